@@ -58,7 +58,7 @@ impl Label {
     #[doc(hidden)]
     #[must_use]
     pub fn random() -> Self {
-        Self { pipeline: fastrand::u64(..), table: 0, era: 0, epoch: 0, part: 0 }
+        Self { pipeline: fastrand::u64(..), target: 0, era: 0, epoch: 0, part: 0 }
     }
 
     /// Creates a label. `pipeline` is the pipeline's random 64-bit id and `target` is the target table's number, both

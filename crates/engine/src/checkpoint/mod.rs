@@ -20,6 +20,7 @@ mod remark;
 #[doc(hidden)]
 pub mod remote;
 mod renewal;
+pub(crate) mod resume;
 mod resync;
 mod schema;
 mod shaping;

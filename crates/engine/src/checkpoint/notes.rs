@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use millstream_binlog::Column;
 use serde::{Deserialize, Serialize};
 
+use super::resume::Stop;
 use crate::checkpoint::state::StoredTarget;
 use crate::delivery::{SourceOffset, TableMode, TargetNo};
 use crate::schema::hidden::is_among;
@@ -87,6 +88,8 @@ pub(crate) struct TableNotes {
     /// Targets that have been quarantined for a cause inside Doris.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) retries: Vec<Retry>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) stops: Vec<Stop>,
     /// The upsert targets must be compared with the source. The number identifies this request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unchecked: Option<u64>,
@@ -146,6 +149,7 @@ fn add_names(to: &mut Vec<String>, names: impl IntoIterator<Item = String>) {
 }
 
 impl TableNotes {
+    pub(crate) const SCHEMA_CHANGED: &str = "the table's schema or settings have changed for its other targets";
     /// What `last` says after the name of a target whose rebuild begins.
     pub(crate) const REBUILDING: &str =
         "is being rebuilt in a new table (the old table keeps its last consistent rows until the rebuild finishes)";
@@ -220,6 +224,13 @@ impl TableNotes {
         self.replaces.retain(|name| *name != sink);
         self.replaces.push(sink);
         self.supersede(columns);
+    }
+
+    /// None of its quarantined targets can resume from the binlog any more.
+    pub(crate) fn forbid_resuming(&mut self, why: &str) {
+        for stop in &mut self.stops {
+            stop.obstacle.get_or_insert_with(|| why.to_owned());
+        }
     }
 
     /// Asks for the upsert targets to be compared with the source.

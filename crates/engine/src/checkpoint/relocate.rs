@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use super::format::{FORMAT, REPLAYING, WITH_SHAPES};
+use super::resume::ReplayHead;
+use super::table_write::TableWrite;
 use crate::checkpoint::change::{BEFORE, MIGRATIONS, NOTES, named};
 use crate::checkpoint::{Backend, RECORD, Remark, SourceState, Store, StoreError, TableNotes, encode, state};
 use crate::delivery::{EpochRecord, TargetNo, TargetOffset, TargetState, XaChange};
@@ -24,9 +27,41 @@ pub(crate) struct Relocation {
     pub(crate) completes: Option<Remark>,
 }
 
+/// The values to write, and the keys to remove.
+type Write = (Vec<(String, String)>, Vec<String>);
+
 impl<B: Backend> Store<B> {
     pub(crate) fn relocate(&mut self, era: u32, to: &Relocation) -> Result<(), StoreError> {
         self.own(era)?;
+        let (batch, removed) = self.relocation(to)?;
+        self.apply(&batch, &removed)
+    }
+
+    /// Rewinds the stream, and stores the `writes` that resume targets, in one write.
+    pub(crate) fn begin_replay(
+        &mut self,
+        era: u32,
+        to: &Relocation,
+        head: &ReplayHead,
+        writes: &[TableWrite],
+    ) -> Result<(), StoreError> {
+        let (mut batch, _) = self.relocation(to)?;
+        batch.extend([encode(Remark::ReplayHead.key(), head)?, encode(FORMAT, &REPLAYING)?]);
+        self.write_tables(era, writes, batch)
+    }
+
+    /// The highest sequence number that a checkpoint has listed for a target.
+    pub(crate) fn last_sequence(&self, target: TargetNo) -> Result<Option<i64>, StoreError> {
+        Ok(self.target(target)?.1)
+    }
+
+    /// No target needs the binlog before the head any more.
+    pub(crate) fn end_replay(&mut self, era: u32) -> Result<(), StoreError> {
+        self.own(era)?;
+        self.apply(&[encode(FORMAT, &WITH_SHAPES)?], &[Remark::ReplayHead.key().to_owned()])
+    }
+
+    fn relocation(&self, to: &Relocation) -> Result<Write, StoreError> {
         let mut batch = vec![
             encode(state::SOURCE, &to.source)?,
             encode(state::STREAM, &to.stream)?,
@@ -47,6 +82,6 @@ impl<B: Backend> Store<B> {
             batch.push(encode(&named(NOTES, database, table), notes)?);
             removed.push(named(BEFORE, database, table));
         }
-        self.apply(&batch, &removed)
+        Ok((batch, removed))
     }
 }

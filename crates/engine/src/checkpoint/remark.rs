@@ -30,6 +30,10 @@ pub(crate) enum Remark {
     Lineage,
     /// The columns that were loaded in clear text before they were hidden.
     Exposures,
+    /// A [`ResumeRequest`](super::resume::ResumeRequest).
+    Resume,
+    /// A [`ReplayHead`](super::resume::ReplayHead).
+    ReplayHead,
     /// A [`RebuildWhen`].
     Rebuild,
 }
@@ -54,6 +58,8 @@ impl Remark {
             | Self::LeastEra
             | Self::ClaimDatabases
             | Self::Rebuild
+            | Self::Resume
+            | Self::ReplayHead
             | Self::Lineage
             | Self::Exposures => false,
         }
@@ -62,6 +68,8 @@ impl Remark {
     pub(super) const fn key(self) -> &'static str {
         match self {
             Self::History => "remark/history",
+            Self::Resume => "remark/resume",
+            Self::ReplayHead => "remark/replay_head",
             Self::Lineage => "remark/lineage",
             Self::Exposures => "remark/exposures",
             Self::Accepted => "remark/accepted",

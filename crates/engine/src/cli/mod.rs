@@ -141,6 +141,8 @@ enum Commands {
         #[arg(long, conflicts_with_all = ["truncate", "quarantined", "sweep", "rebuild"])]
         layout: bool,
     },
+    /// Resume the quarantined targets of tables from the binlog, without reading the tables again
+    Retry(recovery::RetryArgs),
     /// Declare transactions harmless that the source lacks or has purged, so that the pipeline continues without them
     Accept(recovery::AcceptArgs),
     /// Release the Doris tables of a pipeline that no longer exists, so that another pipeline can write to them
@@ -184,6 +186,7 @@ impl Program {
 
             Commands::Accept(args) => return print_reply(recovery::accept(&locate(&args.config)?, &args.gtids)),
 
+            Commands::Retry(args) => return print_reply(recovery::retry(&locate(&args.config)?, &args)),
             Commands::Retire(args) => return retire::retire(&args),
             Commands::Selftest(args) => return selftest::selftest(&args),
             Commands::Binlog(args) => Command::Binlog(args),

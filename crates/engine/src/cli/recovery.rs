@@ -1,6 +1,7 @@
-//! Implements `millstream accept` and `millstream resync --all --rebuild`.
+//! Implements `millstream accept`, `millstream retry` and `millstream resync --all --rebuild`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 
@@ -10,6 +11,7 @@ use crate::cli::file::DEFAULT;
 use crate::config::Locator;
 use crate::control::protocol::{Reply, Request};
 use crate::control::recovery;
+use crate::control::retry::Retry;
 use crate::standby;
 
 /// `millstream accept`.
@@ -57,4 +59,28 @@ pub(super) fn rebuild_all(pipeline: &Locator) -> Result<String, String> {
     let running = "--rebuild skips to the current binlog position, so the pipeline must be stopped. Stop it and run this command again";
     let holder = hold::<Reply>(pipeline, &Request::Status)?;
     when_stopped!(pipeline, holder, store => recovery::request_rebuild(&mut store), _ => Err(running.to_owned()))
+}
+
+/// `millstream retry`.
+#[derive(Debug, Args)]
+pub(super) struct RetryArgs {
+    /// Configuration file (TOML)
+    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    pub(super) config: PathBuf,
+    /// How long the replay may delay the other tables at a time, such as 10m. The default is sink.retry_max_delay
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    max_delay: Option<Duration>,
+    /// Source tables, as names or as patterns like those of source.tables
+    #[arg(required = true, value_name = "DB.TABLE")]
+    tables: Vec<String>,
+}
+
+pub(super) fn retry(pipeline: &Locator, args: &RetryArgs) -> Result<String, String> {
+    let retry =
+        Retry { tables: args.tables.clone(), max_delay: args.max_delay.map(|delay| delay.max(Duration::from_secs(1))) };
+    let holder = hold(pipeline, &Command::Retry(retry.clone()))?;
+    when_stopped!(pipeline, holder, store => crate::control::store_retry(&mut store, &retry), reply => match reply {
+        Reply::Done(text) => Ok(text),
+        other => Err(unexpected(other)),
+    })
 }

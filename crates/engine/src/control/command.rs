@@ -26,6 +26,7 @@ pub(crate) enum Command {
     Rebuild(Resync),
     /// `resync --layout`.
     Layout(Resync),
+    Retry(super::retry::Retry),
     /// The tables that the process's `exclude` rules name. `check` cannot read them from a locked state.
     Protected,
     /// A copy of the state, for `check`.

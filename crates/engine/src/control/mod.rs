@@ -11,6 +11,7 @@ mod offline;
 pub mod protocol;
 pub(crate) mod recovery;
 pub(crate) mod resync;
+pub(crate) mod retry;
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
@@ -27,7 +28,7 @@ use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 pub use client::ask;
 pub(crate) use client::exchange;
 pub(crate) use observer::{Observer, ProbeWishes};
-pub(crate) use offline::{left_out, store_request, stored_tables, uncaptured, whole_status};
+pub(crate) use offline::{left_out, store_request, store_retry, stored_tables, uncaptured, whole_status};
 pub use offline::{request_when_stopped, stored_status};
 
 use crate::status::Board;
@@ -53,6 +54,7 @@ pub(crate) enum Asked {
     Refresh(oneshot::Sender<()>),
     /// A resync with options that [`Request::Resync`] does not have.
     Resync(protocol::Resync, resync::Options, oneshot::Sender<Result<String, String>>),
+    Retry(retry::Retry, oneshot::Sender<Result<String, String>>),
     Accept(String, oneshot::Sender<Result<String, String>>),
     Verify(serde_json::Value, oneshot::Sender<serde_json::Value>),
     State(oneshot::Sender<Result<Vec<(String, String)>, String>>),
@@ -211,6 +213,10 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
         Command::Sweep(resync) => {
             ask_for_resync(observer, resync, resync::Options { sweep: true, ..Default::default() }).await
         }
+        Command::Retry(retry) => ask_loop(observer, |reply| Asked::Retry(retry, reply))
+            .await
+            .flatten()
+            .map_or_else(Answer::Error, Answer::Done),
         Command::Accept { gtids } => ask_loop(observer, |reply| Asked::Accept(gtids, reply))
             .await
             .flatten()

@@ -101,7 +101,14 @@ fn status_and_topology<B: Backend>(store: &Store<B>, state: &StoredState) -> Res
     Ok((status, topology))
 }
 
-/// The same as part of an overview.
+pub(crate) fn store_retry<B: Backend>(store: &mut Store<B>, retry: &super::retry::Retry) -> Result<String, String> {
+    let (state, pending) =
+        (store.read().map_err(|e| e.to_string())?, store.pending_changes().map_err(|e| e.to_string())?);
+    let topology = state.map(|state| stored_topology(&state, &pending)).unwrap_or_default();
+    retry.store(store, &topology, NameCase::Sensitive, "at the next start (the pipeline is not running)")
+}
+
+/// The stored tables, for an overview.
 pub(crate) fn stored_tables<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<Tables, StoreError> {
     let (status, topology) = status_and_topology(store, state)?;
     let mut tables = Tables::from(status);

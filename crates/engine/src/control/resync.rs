@@ -26,6 +26,8 @@ pub(crate) struct Known {
     whole: bool,
     /// Its targets that get no rows.
     quarantined: Vec<String>,
+    /// An automatic retry has overtaken the advice to resync it.
+    is_recovering: bool,
     /// It is not captured at present.
     waits: bool,
     /// The source has dropped it.
@@ -42,6 +44,7 @@ impl Known {
             whole: false,
             quarantined: Vec::new(),
 
+            is_recovering: false,
             waits: false,
             gone: false,
         }
@@ -55,7 +58,9 @@ impl Known {
         let mut known = Self { waits: !source.is_captured(), ..Self::new(name.clone()) };
         known.whole = matches!(source.state, CaptureState::Captured { whole: true, .. });
         known.keeps_rows = source.notes.keeps_rows;
-        for (_, destination) in topology.targets_of(source) {
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        for (no, destination) in topology.targets_of(source) {
+            known.is_recovering |= topology.is_recovering(no, now);
             known.has_upsert |= destination.mode == TableMode::Upsert;
             if destination.is_quarantined() {
                 known.quarantined.push(destination.name.to_string());
@@ -191,6 +196,7 @@ impl Asking<'_> {
             )),
             _ if self.options.sweep => Ok(Request::SWEEP),
             (false, _) => Ok(Request::recover(truncate)),
+            _ if k.is_recovering && (!k.append.is_empty() || k.whole) => Ok(Request::recover(false)),
             _ if !k.append.is_empty() => Err(format!(
                 "{name}: its append target {} would contain every row twice; give --rebuild to start a new \
                  history and keep the old one under a dated name",
@@ -219,6 +225,9 @@ impl Asking<'_> {
                 Request { truncate: true, .. } => "The targets are emptied first.",
                 Request { rebuild: true, .. } => {
                     "All targets are rebuilt. Rows that only Doris has are carried over, or kept in a dated table."
+                }
+                Request { recover: true, .. } if k.quarantined.is_empty() => {
+                    "An automatic retry has already started, so nothing more is read."
                 }
                 Request { discard: true, .. } => "Only the quarantined targets are emptied and filled again.",
                 Request { recover: true, .. } => {

@@ -2,6 +2,7 @@
 
 mod lanes;
 mod late;
+mod unfinished;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -49,6 +50,13 @@ struct Load {
     epoch: Option<u64>,
     /// Set if it is part of a shared load.
     carrier: Option<Carrier>,
+}
+
+impl Load {
+    fn record(&self, id: LoadId, txn: u64) -> LoadRecord {
+        let Sealed { mode, seq, rows, end, more, staged } = self.sealed.clone();
+        LoadRecord { id, label: self.label.clone(), txn, seq, rows, mode, end, more, staged }
+    }
 }
 
 #[derive(Debug)]
@@ -430,17 +438,7 @@ impl Delivery {
                 let mut loads = Vec::with_capacity(self.loads.len());
                 for (id, load) in self.of_closed(epoch) {
                     let Some((txn, _)) = load.precommitted else { return Step::Wait };
-                    loads.push(LoadRecord {
-                        id: *id,
-                        label: load.label.clone(),
-                        txn,
-                        seq: load.sealed.seq,
-                        rows: load.sealed.rows,
-                        mode: load.sealed.mode,
-                        end: load.sealed.end.clone(),
-                        more: load.sealed.more,
-                        staged: load.sealed.staged,
-                    });
+                    loads.push(load.record(*id, txn));
                 }
                 let record = EpochRecord {
                     epoch,

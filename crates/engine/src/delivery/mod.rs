@@ -22,6 +22,7 @@ pub use record::{
 pub use recovery::{
     Inconsistent, LoadAction, LoadFate, RecoveryPlan, TargetPlan, TxnFact, fate, is_leftover, plan, smallest,
 };
+pub(crate) use resume::Progress;
 pub use resume::resume;
 pub(crate) use shared::{in_order, plan_shared};
 

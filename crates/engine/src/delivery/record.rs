@@ -87,6 +87,8 @@ pub struct LoadRecord {
 impl LoadRecord {
     /// The transaction ID of a write-ahead load. Its bytes are stored durably, and its outcome is looked up by label.
     pub const AHEAD: u64 = 0;
+    /// In place of the transaction ID of a load whose commit has not been requested.
+    pub(crate) const UNSENT: u64 = u64::MAX;
 }
 
 /// The durable state of a target.

@@ -2,7 +2,32 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
+use crate::delivery::record::LoadRecord;
 use crate::delivery::{TargetNo, TargetOffset, TargetState, smallest};
+
+/// What Doris certainly has of a target, and the later loads that it may also have.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Progress {
+    /// Its position is always set.
+    pub(crate) state: TargetState,
+    pub(crate) loads: Vec<LoadRecord>,
+}
+
+impl Progress {
+    /// The first `count` loads are committed. Loads that were cut from one batch count only together.
+    pub(crate) fn advance(&mut self, count: usize) {
+        let whole = self.loads.iter().take(count).rposition(|load| !load.more).map_or(0, |last| last.saturating_add(1));
+        if let Some(last) = self.loads.drain(..whole).next_back() {
+            (self.state.ahead, self.state.done) = (Some(last.end.coordinate), last.end.done);
+        }
+    }
+
+    pub(crate) fn offset(&self) -> TargetOffset {
+        self.state.ahead.clone().unwrap_or_default()
+    }
+}
 
 /// Returns the position at which the shared stream restarts, which is the lowest position of all targets. Makes the
 /// targets' states relative to it.

@@ -11,6 +11,7 @@ mod history;
 mod pacing;
 mod partial_rows;
 mod prefetch;
+mod replay;
 mod rollback;
 mod rows;
 mod statements;
@@ -41,6 +42,7 @@ use transaction::{GtidText, Names};
 pub(crate) use verbs::{Carried, ReadChunk};
 pub(crate) use xa::Xa;
 
+use crate::checkpoint::resume::ReplayHead;
 use crate::config::{NameCase, TableRules};
 use crate::delivery::{Delivery, SourceKind, TargetOffset, TxnId};
 use crate::error::{REBUILD_HINT, RunError};
@@ -217,6 +219,7 @@ pub(crate) struct Dispatcher {
     /// An event that waits for weights, or for the catalog: nothing of it is judged.
     unweighed: Option<PendingEvent>,
     statements: Statements,
+    replay_head: Option<Box<ReplayHead>>,
     /// What holds for single tables.
     rules: TableRules,
     /// While a target is verified or repaired.
@@ -283,6 +286,7 @@ impl Dispatcher {
             statements: Statements::default(),
             rules: TableRules::default(),
             tap: None,
+            replay_head: None,
             cascades: crate::cascades::Cascades::default(),
         }
     }
@@ -506,13 +510,20 @@ impl Dispatcher {
                 Ok(())
             }
             EventBody::Rows(ref rows) => {
-                self.note_cascades(rows)?;
+                if !self.is_replayed() {
+                    self.note_cascades(rows)?;
+                } else if self.has_rows_of(rows.table_id) {
+                    self.report.skip("judged_before");
+                    return Ok(());
+                }
                 self.rows(rows, raw)
             }
             EventBody::TableMap(ref map) => {
                 self.history.table_map(event.header.timestamp);
                 self.activity.written_by(event.header.server_id);
-                self.cascades.table_map(map);
+                if !self.is_replayed() {
+                    self.cascades.table_map(map);
+                }
                 self.table_map(map)
             }
             // Its events follow.

@@ -108,6 +108,8 @@ impl Dispatcher {
         let mapped = match known.map(|name| self.topology.source(name)).transpose()? {
             Some(source) if source.is_captured() => Mapped::Asleep,
             Some(_) => Mapped::Late,
+            // It may have been dropped since.
+            None if self.is_replayed() => Mapped::Late,
             None if self.wants(database, table) && !self.is_skipped(database, table) => {
                 self.table_created(database, table);
                 Mapped::Late

@@ -208,9 +208,18 @@ impl Dispatcher {
         if !is_change {
             self.statements.facts = Facts::default();
         }
-        self.notice_lineage(statement, &database);
-        self.track_ddl(statement, &database);
-        self.cascades.statement(statement, &database, (sql, query.status.sql_mode().unwrap_or(0)), self.at.position());
+        let is_new = !self.is_replayed();
+        if is_new {
+            self.notice_lineage(statement, &database);
+            self.track_ddl(statement, &database);
+            self.cascades.statement(
+                statement,
+                &database,
+                (sql, query.status.sql_mode().unwrap_or(0)),
+                self.at.position(),
+            );
+            self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
+        }
         if let Statement::Alter(alter) = statement
             && let Some(table) =
                 self.names.find(alter.table.database.as_deref().unwrap_or(&database), &alter.table.table)
@@ -218,16 +227,17 @@ impl Dispatcher {
             let targets = self.numbers_of(table);
             self.statements.altered.extend(targets);
         }
-        self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
         for (database, table) in &effect.written {
             self.stop_members((database, table));
-            if is_change {
+            if is_change && is_new {
                 self.cascades.written_by_statement((database, table));
             }
         }
         self.report_effect(&effect, &text);
         let mut tables = self.changed_tables(effect, &text, is_change)?;
-        tables.extend(self.idle_tables(statement, &database, &text));
+        if is_new {
+            tables.extend(self.idle_tables(statement, &database, &text));
+        }
         for table in &mut tables {
             table.renamed =
                 renamed(statement, &database, (&table.name, self.names.case)).filter(|new| *new != table.name);

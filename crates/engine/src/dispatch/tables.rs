@@ -1,6 +1,7 @@
 //! Connects the stream to the topology: collects the table events found in the binlog. This is the only place where the
 //! dispatcher applies them.
 
+use crate::checkpoint::resume::ResumePoint;
 use crate::delivery::{TargetNo, TargetState, TxnId};
 use crate::dispatch::{Dispatcher, Group};
 use crate::error::RunError;
@@ -31,15 +32,30 @@ impl Dispatcher {
     }
 
     /// Applies an event at `now`, in seconds of Unix time. The actions must be carried out before anything else happens.
-    pub(crate) fn transition(&mut self, event: TableEvent, now: u64) -> Result<Vec<TableAction>, RunError> {
-        let Self { topology, delivery, outputs, closed_at, rules, names, .. } = self;
+    pub(crate) fn transition(
+        &mut self,
+        event: TableEvent,
+        now: u64,
+        as_of: &dyn Fn(TargetNo) -> Option<u64>,
+    ) -> Result<Vec<TableAction>, RunError> {
+        let Self { topology, delivery, outputs, closed_at, rules, names, xa, activity, .. } = self;
         let committed = &|no: TargetNo| {
             let last = || Some(outputs.target(outputs.index_of(no)?)?.last.clone());
             let state = delivery.committed_state(no).or_else(last).unwrap_or_default();
             TargetState { ahead: Some(state.ahead.unwrap_or_else(|| closed_at.clone())), ..state }
         };
+        let resume_point = &|no: TargetNo| {
+            let last = outputs.target(outputs.index_of(no)?)?.last.clone();
+            let progress = delivery
+                .progress(no, TargetState { ahead: Some(last.ahead.unwrap_or_else(|| closed_at.clone())), ..last });
+            let mut state = xa.places.at(&progress.offset().passed);
+            // The stream has read everything before the point, and nothing was prepared there.
+            state.read_from.take_if(|_| !xa.has_prepared && activity.times().is_some());
+            Some(ResumePoint { progress, xa: state, as_of: as_of(no) })
+        };
         let policy = &|name: &QualifiedName| rules.schema(&name.database, &name.table, names.case);
-        topology.apply(event, &Context { now, sequence: outputs.sequence().upcoming().1, committed, policy })
+        topology
+            .apply(event, &Context { now, sequence: outputs.sequence().upcoming().1, committed, resume_point, policy })
     }
 
     /// Finds the tables that a statement creates, changes or drops, which the configuration wants and which get no rows.
@@ -134,6 +150,7 @@ impl Dispatcher {
         let Some(open) = &self.transaction else { return false };
         let passed = |group: &Group| self.merge.ahead(group.id).is_some_and(|at| at.passed.contains(&open.origin.txn));
         open.known
+            || self.is_replayed_for_others(table)
             || self.is_before_schema(table)
             || self.tables.get(table).is_some_and(|t| t.groups.iter().all(passed))
     }

@@ -25,6 +25,8 @@ const CHECKSUM: usize = 4;
 
 /// What is kept of XA transactions.
 pub(crate) struct Xa {
+    /// This attempt has read an XA PREPARE.
+    pub(super) has_prepared: bool,
     pub(crate) book: XaTracker,
     room: XaBuffer,
     kept: BTreeMap<Xid, Kept>,
@@ -126,6 +128,7 @@ impl Xa {
             book,
             room,
             kept: BTreeMap::new(),
+            has_prepared: false,
             open: None,
             replay: None,
             checksum: true,
@@ -371,6 +374,7 @@ impl Dispatcher {
     /// XA PREPARE at `at`, in seconds since 1970 by the source's clock.
     pub(crate) fn xa_prepare(&mut self, xid: Xid, at: u64) -> Result<(), RunError> {
         self.report.skip("xa_prepare");
+        self.xa.has_prepared = true;
         let Open { mut rows, tables, named, changed, .. } = self.xa.open.take().unwrap_or_default();
         rows.finish().map_err(|e| self.not_kept(e))?;
         if let Some(t) = &self.transaction {

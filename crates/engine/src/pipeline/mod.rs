@@ -275,6 +275,10 @@ async fn attempts<B: Backend>(
                 continue;
             }
         };
+        if core::mem::take(&mut session.is_planned_restart) {
+            session.board.interrupted((&carried.total).into());
+            continue;
+        }
         if *stop.borrow() {
             return Err(error.into_fatal());
         }

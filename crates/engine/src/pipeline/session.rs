@@ -27,6 +27,10 @@ pub(crate) struct RunContext {
     pub(crate) barrier: Option<TxnId>,
     pub(crate) board: Board,
     pub(crate) bad_values: error_log::Counts,
+    /// This process has retried its quarantined targets.
+    pub(crate) has_retried: bool,
+    /// The last attempt ended on purpose, so the next one starts at once.
+    pub(crate) is_planned_restart: bool,
     /// The counters of cascade rounds.
     pub(crate) cascades: CascadeStatus,
     /// The host of the source that the last loop read from.
@@ -52,6 +56,8 @@ impl RunContext {
             rate,
             workers,
             barrier: None,
+            has_retried: false,
+            is_planned_restart: false,
             bad_values: error_log::Counts::default(),
             board,
             cascades: CascadeStatus::default(),

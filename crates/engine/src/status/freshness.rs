@@ -116,6 +116,11 @@ impl Freshness {
         Reached { as_of: reached.as_of.or(self.first), ..reached.clone() }
     }
 
+    /// How far one target's loads are committed.
+    pub(crate) fn of(&self, target: TargetNo) -> &Reached {
+        &self.behind.get(&target).unwrap_or(&self.settled).1
+    }
+
     /// The moment that a target shows, if epochs go on without it.
     pub(crate) fn behind_since(&self, target: TargetNo) -> Option<Time> {
         self.behind.get(&target)?.1.as_of.or(self.first)

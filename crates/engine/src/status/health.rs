@@ -138,7 +138,8 @@ fn quarantines(table: &Table) -> impl Iterator<Item = Finding> {
     table.quarantine.iter().map(|why| {
         let (name, target) = (&table.table, why.target.as_deref().unwrap_or(&table.table));
         let fix = if table.state == "requested" { "Wait: a resync is already requested." } else { &why.way_out };
-        finding("problem", format!("quarantined {target} (from {name}): {}", why.reason), fix)
+        let age = table.lag_seconds.map(|age| format!(". Its data is {} old", span(age))).unwrap_or_default();
+        finding("problem", format!("quarantined {target} (from {name}): {}{age}", why.reason), fix)
     })
 }
 

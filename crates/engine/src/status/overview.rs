@@ -82,7 +82,7 @@ impl Problem {
     }
 
     /// Reasons that the first release stored have no code.
-    pub(crate) fn quarantine(QuarantinedTarget { target, way_out }: QuarantinedTarget) -> Self {
+    pub(crate) fn quarantine(QuarantinedTarget { target, way_out, .. }: QuarantinedTarget) -> Self {
         let code = StopReason::of_marked(&target.reason).map(|why| why.code().to_owned());
         Self { code, reason: target.reason, way_out, target: Some(target.target), at: None }
     }
@@ -244,6 +244,8 @@ impl Tables {
     /// Shows a quarantined target with its table.
     pub(crate) fn quarantine(&mut self, quarantined: QuarantinedTarget) {
         let Some(table) = self.find(&quarantined.target.source) else { return };
+        let age = quarantined.as_of.map(|as_of| Time::now().since(Time(as_of as f64)));
+        table.lag_seconds = table.lag_seconds.into_iter().chain(age).reduce(f64::max);
         table.quarantine.push(Problem::quarantine(quarantined));
         if table.state != "requested" && table.state != "refused" {
             "quarantined".clone_into(&mut table.state);

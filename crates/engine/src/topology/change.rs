@@ -109,6 +109,8 @@ impl Topology {
         let source = self.source_mut(&name)?;
         notes.frozen_columns = core::mem::take(&mut source.notes.frozen_columns);
         notes.retries = core::mem::take(&mut source.notes.retries);
+        notes.stops = core::mem::take(&mut source.notes.stops);
+        notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
         source.notes = notes;
         self.set_schema(Arc::new(table.schema.clone()), Some(table.whole))?;
         let plans = plans.into_iter().filter_map(|(no, plan)| Some((no, plan.ok()?)));

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use millstream_binlog::{Position, TableSchema};
 
 use crate::checkpoint::Sweep;
+use crate::checkpoint::resume::ResumePoint;
 use crate::checkpoint::{Renewal, Request, Rewind, Step, StoredTable, TableNotes, TableWrite};
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
@@ -20,6 +22,8 @@ pub(crate) struct Context<'c> {
     pub(crate) sequence: i64,
     /// What Doris is known to have of a target. `ahead` is always set.
     pub(crate) committed: &'c dyn Fn(TargetNo) -> TargetState,
+    /// Where a target would resume if it were quarantined now.
+    pub(crate) resume_point: &'c dyn Fn(TargetNo) -> Option<ResumePoint>,
     /// A table's `[schema]` settings.
     pub(crate) policy: &'c dyn Fn(&QualifiedName) -> SchemaPolicy,
 }
@@ -133,6 +137,8 @@ pub(crate) enum Cause {
     Decision,
     /// Doris has rejected a statement for its table. Like a decision, but a later attempt may succeed.
     Rejection,
+    /// Its replay has delayed the other tables for this long, and continues later.
+    SliceEnded(Duration),
 }
 
 /// Why a target cannot get its rows.
@@ -306,6 +312,12 @@ pub(crate) enum TableEvent {
     Retry(TargetNo),
     /// A quarantined target waits for a request from now on. The next update of its table stores that.
     RetryCancelled(TargetNo),
+    /// At a start: a quarantined target continues from this state.
+    Resumed(TargetNo, Box<TargetState>),
+    /// A quarantined target's resume point is unusable, for this reason.
+    CannotResume(TargetNo, String),
+    /// A cascade round runs without this quarantined target.
+    CascadesMissed(TargetNo),
     /// Doris does not accept a target's loads, so no barrier can come.
     Blocked(TargetNo),
     ScanInterrupted(TargetNo),

@@ -63,12 +63,12 @@ impl Topology {
         }
         let is_spared = |no: &TargetNo| match cause {
             Cause::Source => !targets.iter().any(|failed| source(failed) == source(no)),
-            Cause::Destination | Cause::Decision | Cause::Rejection => !targets.contains(no),
+            _ => !targets.contains(no),
         };
         // With nothing else to replicate, a stop is better: the cause can be fixed, and no resync is needed.
         // If the next start still finds it, that start continues.
         !self.started
-            || matches!(cause, Cause::Decision | Cause::Rejection)
+            || matches!(cause, Cause::Decision | Cause::Rejection | Cause::SliceEnded(_))
             || self.targets.keys().any(|no| is_spared(no) && self.gate(*no).takes_rows())
             || self.pending.iter().any(|name| self.sources.get(name).is_some_and(|source| source.renewal.is_some()))
     }
@@ -100,6 +100,7 @@ impl Topology {
         let at = visible_up_to(no, destination, context);
         let why = Quarantine { at, reason: failure.why.marked(&failure.text), since: context.now };
         let target = Quarantined::new(name.to_string(), destination.name.to_string(), &why.at, why.reason.clone());
+        self.note_stop(no, failure, context)?;
         let destination = self.destination_mut(no)?;
         let leftovers = destination.abandon_rebuild();
         (destination.state, destination.interrupted, destination.sweep) =
@@ -108,8 +109,21 @@ impl Topology {
         if let CaptureState::Captured { schema, .. } = &source.state {
             source.notes.froze(schema.columns.iter().map(|column| column.name.clone()));
         }
-        self.schedule_retry(no, matches!(failure.cause, Cause::Destination | Cause::Rejection), context.now)?;
-        QuarantinedTarget { way_out: self.way_out(no, (&name, self.source(&name)?), &target.reason), target }.log();
+        self.schedule_retry(
+            no,
+            matches!(failure.cause, Cause::Destination | Cause::Rejection | Cause::SliceEnded(_)),
+            context.now,
+        )?;
+        if self.next_slice(no).is_some() {
+            tracing::info!("{}", failure.text);
+        } else {
+            QuarantinedTarget {
+                way_out: self.way_out(no, (&name, self.source(&name)?), &target.reason),
+                target,
+                as_of: None,
+            }
+            .log();
+        }
         // Durable before any checkpoint that no longer mentions the target.
         let update = self.update(&name, [(no, Some((context.committed)(no)))])?;
         self.persist(TableWrite::Update(Box::new(TableUpdate { leftovers: leftovers.clone(), ..update })));
@@ -264,6 +278,7 @@ impl Topology {
             return Err(impossible(format_args!("{name} is released, and is not captured")));
         };
         let columns = schema.columns.iter().map(|column| column.name.clone()).collect();
+        source.notes.forbid_resuming("its source table was renamed, replaced or reloaded");
         let mut renewal = Renewal::new(name, columns, core::mem::take(&mut source.notes), statement);
         let (mut leftovers, mut detach) = (Vec::new(), Vec::new());
         let targets = core::mem::take(&mut source.targets);

@@ -26,6 +26,8 @@
 //!    `--------------> Quarantined --- resync, Retry ---> Altering (create, or reset)
 //! ```
 //!
+//! A start can also [resume] a quarantined destination, which opens it at its earlier position.
+//!
 //! A refill with a [sweep] takes the path of a rebuild, and ends with the sweep instead of the swap.
 //!
 //! Snapshot progress stays in `Merge`, late loads in `Delivery`, and pacing in `Throttle`.
@@ -42,6 +44,7 @@ mod model_tests;
 pub(crate) mod names;
 mod report;
 mod restore;
+mod resume;
 mod resumption;
 mod resync;
 mod retry;
@@ -201,7 +204,13 @@ impl Topology {
             TableEvent::Damaged(members) => self.damaged(members, context)?,
             TableEvent::ResyncRequested(requests) => self.resync_requested(requests, context)?,
             TableEvent::Retry(target) => self.retry(target, context)?,
-            TableEvent::RetryCancelled(target) => self.set_retry(target, None)?,
+            TableEvent::RetryCancelled(target) => {
+                self.set_retry(target, None)?;
+                self.cannot_resume(target, "its settings have changed")?;
+            }
+            TableEvent::Resumed(target, state) => self.resumed(target, *state, context)?,
+            TableEvent::CannotResume(target, why) => self.cannot_resume(target, &why)?,
+            TableEvent::CascadesMissed(target) => self.cascades_missed(target)?,
             TableEvent::Checked { table, id, result } => self.checked(&table, id, result, context)?,
             TableEvent::Blocked(target) => self.blocked(target, context)?,
             TableEvent::ScanInterrupted(target) => self.destination_mut(target)?.interrupted = true,

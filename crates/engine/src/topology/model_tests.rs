@@ -110,7 +110,8 @@ impl World {
             ..self.run.attached.get(&no).cloned().unwrap_or_default()
         };
         let case = format!("{event:?}");
-        let context = Context { now: 0, sequence: 1, committed, policy: &|_| SchemaPolicy::default() };
+        let context =
+            Context { now: 0, sequence: 1, resume_point: &|_| None, committed, policy: &|_| SchemaPolicy::default() };
         for action in self.run.topology.apply(event, &context).unwrap_or_else(|e| panic!("{e}: {case}")) {
             self.perform(action)?;
             self.survive()?;
@@ -429,7 +430,7 @@ impl World {
             self.or_restart(|world| world.request(table, Request::SWEEP));
         }
         self.settle();
-        for QuarantinedTarget { target, way_out } in self.run.topology.quarantined() {
+        for QuarantinedTarget { target, way_out, .. } in self.run.topology.quarantined() {
             assert!(way_out.contains(&format!("`millstream resync -c FILE {}`", target.source)), "{way_out}");
             self.or_restart(|world| world.request(target.source.trim_start_matches("d."), Request::recover(false)));
         }

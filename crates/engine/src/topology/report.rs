@@ -15,6 +15,8 @@ use crate::text::advice::argument;
 #[derive(Clone, Debug)]
 pub(crate) struct QuarantinedTarget {
     pub(crate) target: Quarantined,
+    /// The time of the source that it shows, in Unix seconds.
+    pub(crate) as_of: Option<u64>,
     /// What to do, with the exact command.
     pub(crate) way_out: String,
 }
@@ -38,13 +40,20 @@ impl Topology {
     pub(crate) fn quarantined(&self) -> Vec<QuarantinedTarget> {
         let mut all = Vec::new();
         for (name, source) in &self.sources {
-            let mut add = |target: &QualifiedName, at: &TargetOffset, reason: &str, way_out| {
+            let mut add = |target: &QualifiedName, at: &TargetOffset, reason: &str, way_out, as_of| {
                 let target = Quarantined::new(name.to_string(), target.to_string(), at, reason.to_owned());
-                all.push(QuarantinedTarget { target, way_out });
+                all.push(QuarantinedTarget { target, as_of, way_out });
             };
             for (no, destination) in self.targets_of(source) {
                 let Some(why) = destination.quarantine() else { continue };
-                add(&destination.name, &why.at, &why.reason, self.way_out(no, (name, source), &why.reason));
+                let as_of = self.stop_of(no).and_then(|stop| stop.point.as_of).unwrap_or(why.since);
+                add(
+                    &destination.name,
+                    &why.at,
+                    &why.reason,
+                    self.way_out(no, (name, source), &why.reason),
+                    Some(as_of),
+                );
             }
             if let (CaptureState::Refused { .. }, Some(reason), Some(renewal)) =
                 (&source.state, &source.refusal, &source.renewal)
@@ -56,7 +65,9 @@ impl Topology {
                 );
                 for target in renewal.targets.iter().map(QualifiedName::from) {
                     let at = renewal.detached(&target).map(|detached| detached.at.clone()).unwrap_or_default();
-                    add(&target, &at, &StopReason::Statement.marked(reason), way_out.clone());
+                    let since =
+                        renewal.detached(&target).and_then(|detached| Some(detached.quarantine.as_ref()?.since));
+                    add(&target, &at, &StopReason::Statement.marked(reason), way_out.clone(), since);
                 }
             }
         }
@@ -71,7 +82,15 @@ impl Topology {
     }
 
     pub(super) fn way_out(&self, no: TargetNo, (name, source): (&QualifiedName, &SourceTable), reason: &str) -> String {
-        let manual = self.manual_fix((no, name, source), reason);
+        if self.resumable(no).is_some() {
+            return self.way_to_resume(no, name, reason);
+        }
+        let obstacle = self.stop_of(no).and_then(|stop| stop.obstacle.as_deref()).filter(|why| !why.is_empty());
+        let manual = format!(
+            "{} It cannot resume from the binlog, because {}.",
+            self.manual_fix((no, name, source), reason),
+            obstacle.unwrap_or("its exact position is not known")
+        );
         let Some((due, attempts)) = self.next_retry(no) else { return manual };
         format!(
             "millstream rebuilds this target automatically at {} (attempt {}). To recover sooner: {manual}",
@@ -80,10 +99,48 @@ impl Topology {
         )
     }
 
+    fn way_to_resume(&self, no: TargetNo, name: &QualifiedName, reason: &str) -> String {
+        let name = argument(name);
+        if let Some(due) = self.next_slice(no) {
+            return format!(
+                "Wait: the replay continues at {}, or when the other tables have caught up. If this target's data keeps \
+                 getting older, run `millstream retry -c FILE --max-delay 1h {name}`.",
+                utc(due)
+            );
+        }
+        let reread = format!(
+            "Correcting a row in the source does not correct the binlog: after that, run \
+             `millstream resync -c FILE {name}`, which reads the table again."
+        );
+        if StopReason::of_marked(reason) == Some(StopReason::ValueRefused) {
+            let retry = if self.policy.first_retry.is_some() {
+                String::new()
+            } else {
+                format!(" Then run `millstream retry -c FILE {name}`.")
+            };
+            return format!(
+                "Change the setting that the error names, or set sink.on_bad_value = \"null\" (not for keys and filters), \
+                 and restart millstream.{retry} The target resumes from the binlog. {reread}"
+            );
+        }
+        let automatic = self.next_retry(no).map(|(due, attempts)| {
+            format!(
+                " millstream also does this automatically at {} (attempt {}).",
+                utc(due),
+                attempts.saturating_add(1)
+            )
+        });
+        format!(
+            "Fix what Doris reports. Then run `millstream retry -c FILE {name}`, which resumes the target from the binlog.{} {reread}",
+            automatic.unwrap_or_default()
+        )
+    }
+
     fn manual_fix(&self, (no, name, source): (TargetNo, &QualifiedName, &SourceTable), reason: &str) -> String {
         let first = match StopReason::of_marked(reason) {
             Some(StopReason::ValueRefused) => {
-                "Fix or delete the row in the source, change the setting that the error names, or exclude the column. Then run"
+                "Fix or delete the row in the source. Or change the setting that the error names, or exclude the column, \
+                 and restart millstream. Then run"
             }
             Some(StopReason::LoadRefused) => "Fix what Doris reports. Then run",
             Some(StopReason::Statement | StopReason::TargetChanged) => "Run",

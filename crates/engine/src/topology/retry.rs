@@ -1,6 +1,7 @@
-//! Retries targets that are quarantined for a cause inside Doris, by rebuilding them at growing intervals.
+//! Retries targets that are quarantined for a cause inside Doris, at growing intervals. A target
+//! [resumes](super::resume) from the binlog if it can, and is rebuilt otherwise.
 //!
-//! A retry is a resync that nobody has asked for, so it must lose nothing. It is never used for a history or for kept rows, and a
+//! Such a rebuild is a resync that nobody has asked for, so it must lose nothing. It is never used for a history or for kept rows, and a
 //! column that a user has added still stops the rebuild. Each attempt reads the whole source table, so the wait before the next one
 //! doubles, and is several times as long as the failed attempt took.
 
@@ -14,6 +15,8 @@ use crate::schema::ident::QualifiedName;
 
 /// Seconds of the longest interval. A target that stays healthy for as long begins with the shortest one again.
 const DAY: u64 = 86_400;
+/// The longest interval between two replays, which are cheap, and possible only while the source has the binlogs.
+const MAX_REPLAY_INTERVAL: u64 = 1800;
 /// The wait after a failed attempt is at least this multiple of its duration.
 const REST: u64 = 4;
 
@@ -31,7 +34,21 @@ impl Topology {
             && policy.tables.schema(&name.database, &name.table, policy.case).reread != Reread::Ask
     }
 
-    fn retry_of(&self, no: TargetNo) -> Option<Retry> {
+    /// Whether a quarantined target would be rebuilt without a request if it could not resume.
+    pub(crate) fn is_rebuilt_automatically(&self, no: TargetNo) -> bool {
+        self.may_retry(no) && self.next_retry(no).is_some()
+    }
+
+    /// Whether a target is being rebuilt automatically, or has been recovered in the last minute.
+    pub(crate) fn is_recovering(&self, no: TargetNo, now: u64) -> bool {
+        self.retry_of(no).is_some_and(|retry| match retry.phase {
+            RetryPhase::Waiting { .. } => false,
+            RetryPhase::Rebuilding { .. } => true,
+            RetryPhase::Recovered { since } => now.saturating_sub(since) < 60,
+        })
+    }
+
+    pub(super) fn retry_of(&self, no: TargetNo) -> Option<Retry> {
         self.source(self.source_of(no).ok()?).ok()?.notes.retries.iter().find(|retry| retry.target == no).copied()
     }
 
@@ -40,7 +57,16 @@ impl Topology {
         let Retry { attempts, phase: RetryPhase::Waiting { since, spent }, .. } = self.retry_of(no)? else {
             return None;
         };
+        if let Some(due) = self.next_slice(no) {
+            return Some((due, attempts));
+        }
         let interval = self.policy.first_retry?.saturating_mul(2_u64.saturating_pow(attempts)).min(DAY);
+        if self.resumable(no).is_some() {
+            return Some((
+                since.saturating_add(interval.min(self.policy.first_retry?.max(MAX_REPLAY_INTERVAL))),
+                attempts,
+            ));
+        }
         let due = since.saturating_add(interval.max(spent.saturating_mul(REST)));
         (self.destination(no).ok()?.is_quarantined() && self.may_retry(no)).then_some((due, attempts))
     }
@@ -50,9 +76,16 @@ impl Topology {
         self.policy.first_retry <= Some(30) && matches!(self.next_retry(no), Some((_, 0)))
     }
 
-    /// A target whose retry is due at `now`, and has not begun.
+    /// A target whose rebuild is due at `now`, and has not begun.
     pub(crate) fn due_retry(&self, now: u64) -> Option<TargetNo> {
-        self.retry_times.iter().find(|(_, due)| **due <= now).map(|(no, _)| *no)
+        // Rebuilding a table that gets no rows would discard the resume points of its other targets.
+        let waits = |no: TargetNo| {
+            let is_replayed = |name| {
+                self.is_idle(name) && self.resumable_of(name).any(|stop| self.retry_times.contains_key(&stop.target))
+            };
+            self.resumable(no).is_some() || self.source_of(no).is_ok_and(is_replayed)
+        };
+        self.retry_times.iter().find(|(no, due)| **due <= now && !waits(**no)).map(|(no, _)| *no)
     }
 
     pub(super) fn set_retry(&mut self, no: TargetNo, retry: Option<(u32, RetryPhase)>) -> Result<(), RunError> {
@@ -70,10 +103,10 @@ impl Topology {
             Some((_, RetryPhase::Recovered { since })) if now.saturating_sub(since) >= DAY => (0, 0),
             earlier => (earlier.map_or(0, |(attempts, _)| attempts), 0),
         };
-        let is_upsert = self.destination(no)?.mode == TableMode::Upsert;
+        let is_possible = self.destination(no)?.mode == TableMode::Upsert || self.resumable(no).is_some();
         self.set_retry(
             no,
-            (is_inside_doris && is_upsert).then_some((attempts, RetryPhase::Waiting { since: now, spent })),
+            (is_inside_doris && is_possible).then_some((attempts, RetryPhase::Waiting { since: now, spent })),
         )
     }
 

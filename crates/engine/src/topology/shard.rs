@@ -52,6 +52,11 @@ impl Topology {
     /// Quarantines the members of a merged table that have lost rows or values in Doris.
     pub(super) fn damaged(&mut self, members: Vec<(TargetNo, String)>, context: &Context<'_>) -> Result<(), RunError> {
         for (no, text) in members {
+            let table = self.destination(no).map(|shard| shard.name.clone());
+            let all = table.iter().flat_map(|table| self.members(table)).map(|(member, _)| member);
+            for member in Vec::from_iter(all.filter(|member| self.resumable(*member).is_some())) {
+                self.cannot_resume(member, "its merged table has lost rows or values in Doris")?;
+            }
             // Its table may have been released or resynced meanwhile.
             if self.destination(no).is_ok_and(|shard| !shard.awaits_refill()) {
                 self.failed(no, &Failure { why: StopReason::TargetChanged, text, cause: Cause::Rejection }, context)?;

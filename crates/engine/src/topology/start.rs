@@ -33,6 +33,7 @@ impl Topology {
             let source = self.source_mut(&name)?;
             source.targets.retain(|other| other != no);
             source.notes.retries.retain(|retry| retry.target != *no);
+            source.notes.stops.retain(|stop| stop.target != *no);
             leftovers.extend(self.remove_target(*no)?.abandon_rebuild());
             self.outdated.remove(no);
         }
@@ -71,6 +72,10 @@ impl Topology {
         }
         // This start may have quarantined targets since the planner read the notes.
         notes.retries = core::mem::take(&mut source.notes.retries);
+        notes.stops = core::mem::take(&mut source.notes.stops);
+        if is_new || !targets.is_empty() {
+            notes.forbid_resuming("the table has got another target or key");
+        }
         (notes.since, notes.frozen_columns) =
             (source.notes.since.take(), core::mem::take(&mut source.notes.frozen_columns));
         if is_reset {

@@ -77,7 +77,10 @@ pub(crate) fn apply_at(topology: &mut Topology, event: TableEvent, at: usize) ->
 
 fn apply_when(topology: &mut Topology, event: TableEvent, at: usize, now: u64) -> Result<Vec<TableAction>, RunError> {
     let committed = &|_| TargetState { ahead: Some(offset(at)), ..TargetState::default() };
-    topology.apply(event, &Context { now, sequence: 1, committed, policy: &|_| SchemaPolicy::default() })
+    topology.apply(
+        event,
+        &Context { now, sequence: 1, resume_point: &|_| None, committed, policy: &|_| SchemaPolicy::default() },
+    )
 }
 
 /// A topology with the state that it writes. `d.other` has the targets 1 and 2.
@@ -301,7 +304,7 @@ fn a_quarantine_during_a_rebuild_reports_the_position_of_the_table_that_readers_
         [TableAction::Persist(_), TableAction::Detach(UPSERT), TableAction::DropLeftover(_)]
     ));
     for topology in [&bench.topology, &restored(&bench.store, 1)] {
-        let [QuarantinedTarget { target, way_out }] = &topology.quarantined()[..] else { panic!("not one target") };
+        let [QuarantinedTarget { target, way_out, .. }] = &topology.quarantined()[..] else { panic!("not one target") };
         assert_eq!((&*target.target, &target.at), ("ods.t", &offset(10).passed.to_string()));
         assert!(way_out.contains("`millstream resync -c FILE d.t`"), "{way_out}");
     }

@@ -307,6 +307,7 @@ impl Verifier {
         if pace.retry.max(rest.filter(|_| !hurries)) > Some(now) {
             return;
         }
+        dispatcher.note_cascade_round(&table);
         let targets = upsert_targets(dispatcher, &table);
         let Some(source) =
             targets.first().map(|(_, target)| target.source).filter(|_| dispatcher.cascades().follows(&table))

@@ -43,7 +43,9 @@ impl Dispatcher {
     pub(crate) fn remember(&mut self, stored: &Migrations) {
         let past = &mut self.statements.past;
         past.migrations = stored.clone();
-        past.migrations.rewind(self.merge.judged());
+        let mut processed = self.merge.judged().clone();
+        self.replay_head.iter().for_each(|head| processed.union(&head.offset));
+        past.migrations.rewind(&processed);
         // The start finds those that are still there.
         past.migrations.left_out.clear();
         past.unsaved = past.migrations != *stored;

@@ -49,6 +49,15 @@ impl XaPlaces {
         XaChange { previous, next }
     }
 
+    /// The XA state for a restart at the position of a target.
+    pub(crate) fn at(&self, offset: &SourceOffset) -> XaCheckpoint {
+        let index = self.places.iter().skip(1).take_while(|(place, _)| offset.is_superset(place)).count();
+        self.places
+            .get(index)
+            .filter(|(place, _)| place == offset)
+            .map_or_else(|| self.from(index), |(_, state)| state.clone())
+    }
+
     /// The last place that every target has behind it.
     fn needed(&self) -> usize {
         self.places.iter().skip(1).take_while(|(place, _)| self.least.is_superset(place)).count()

@@ -109,6 +109,7 @@ impl<B: Backend> Driver<'_, B> {
         let stream = &mut Stream { dispatcher, sink, collations, at_boundary, has_room };
         let (has_ended, repaired) = verifier.serve_rounds(stream, cascades.goal_since.is_some())?;
         self.session.cascades.add(has_ended.into(), repaired);
+        self.lifecycle().apply_found()?;
         if has_ended { self.save_suspects(false) } else { Ok(()) }
     }
 

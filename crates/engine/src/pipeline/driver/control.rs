@@ -3,6 +3,8 @@
 use tokio::time::Instant;
 
 use crate::checkpoint::Backend;
+use crate::checkpoint::remark::Remark;
+use crate::checkpoint::resume::ResumeRequest;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status, TableState, TableStatus};
 use crate::control::resync::Options;
 use crate::control::resync::{self, Asking};
@@ -32,6 +34,12 @@ impl<B: Backend> Driver<'_, B> {
             }
             Asked::Accept(gtids, reply) => {
                 reply.send(crate::control::recovery::accept(self.store, &gtids)).ok();
+                return Ok(());
+            }
+            Asked::Retry(retry, reply) => {
+                reply.send(retry.store(self.store, self.dispatcher.topology(), self.preparer.case, "now")).ok();
+                self.replay.requested =
+                    self.store.remark::<ResumeRequest>(Remark::Resume)?.map(|request| request.not_before);
                 return Ok(());
             }
             Asked::State(reply) => {
@@ -83,7 +91,7 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Stores the request; it is carried out at the next barrier.
     fn request_resync(&mut self, resync: &Resync, options: Options) -> Result<Result<String, String>, RunError> {
-        if self.ending {
+        if self.ending && self.replay.restarting.is_none() {
             return Ok(Err("millstream is stopping; try again after it has stopped".to_owned()));
         }
         let asked = Asking { resync, options, running: true };

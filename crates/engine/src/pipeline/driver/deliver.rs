@@ -402,7 +402,7 @@ impl<B: Backend> Driver<'_, B> {
             && !self.sink.is_aborting()
             && self.commits.uploading_bytes == 0;
         let patience = LATE_PATIENCE.min(self.preparer.config.operation().shutdown_timeout.div_f32(4.0));
-        if idle && self.stop_seen.is_none() {
+        if idle && self.stop_seen.is_none() && self.replay.restarting.is_none() {
             self.sink.wait_visible().await?;
         } else if idle {
             // What is committed comes by itself.

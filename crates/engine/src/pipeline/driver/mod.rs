@@ -11,6 +11,7 @@ mod idle;
 mod lifecycle;
 mod look;
 mod questions;
+mod replay;
 mod report;
 mod source;
 mod stop;
@@ -33,6 +34,7 @@ use crate::key::Collations;
 use crate::metrics::Report;
 use crate::mutants::Rules;
 use crate::pipeline::add_table::TablePreparer;
+use crate::pipeline::driver::replay::Replay;
 use crate::pipeline::session::RunContext;
 use crate::reason::StopReason;
 use crate::sink::Sink;
@@ -171,6 +173,7 @@ pub(crate) struct Driver<'r, B> {
     background: Background,
     inherited: Inherited,
     questions: Questions,
+    replay: Replay,
     cascades: cascades::CascadeState,
     /// The run is ending: nothing new is read, the epoch is closed.
     ending: bool,
@@ -238,6 +241,7 @@ impl<'r, B: Backend> Driver<'r, B> {
             inherited: parts.inherited,
             questions: Questions::default(),
             cascades: cascades::CascadeState::default(),
+            replay: Replay::new(now),
             ending: false,
             stop_seen: None,
             stopped: None,
@@ -278,6 +282,7 @@ impl<B: Backend> Driver<'_, B> {
         self.store.clear_remark(Remark::LastStop)?;
         self.report_tables(Instant::now())?;
         self.session.board.enter(Phase::Running, None);
+        Replay::start(self)?;
         let mut ticks = Ticks::new();
         loop {
             self.write_pieces().await?;
@@ -301,6 +306,7 @@ impl<B: Backend> Driver<'_, B> {
             if self.is_finished().await? {
                 self.look_before_stop().await;
                 self.report_snapshots(now, true)?;
+                Replay::restart(self)?;
                 return self.stopped.take().map_or(Ok(()), |(error, _)| Err(error));
             }
             self.ask_for_foreign_keys();
@@ -502,6 +508,7 @@ impl<B: Backend> Driver<'_, B> {
         self.heed_stop(now)?;
         self.look_after(now)?;
         self.advance_changes(now)?;
+        Replay::tick(self, now)?;
         self.check_precommit_age(now)?;
         if now >= self.commits.leftovers_at {
             self.commits.leftovers_at = now.checked_add(Duration::from_secs(600)).unwrap_or(now);
@@ -554,7 +561,7 @@ impl<B: Backend> Driver<'_, B> {
         if !self.ending {
             if self.goal_reached() && self.are_cascades_followed() && self.is_last_sweep_over() {
                 self.ending = true;
-            } else if !pausing && !self.reporter.paused().is_any() {
+            } else if !pausing && !self.reporter.paused().is_any() && !self.dispatcher.is_replaying() {
                 self.ask_for_xa(now);
                 if self.dispatcher.is_live() || self.throttle.allows_read() {
                     self.assign(now);
@@ -570,7 +577,8 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     fn goal_reached(&self) -> bool {
-        if self.background.comments.is_busy()
+        if Replay::is_pending(self)
+            || self.background.comments.is_busy()
             || self.background.clear_text.is_busy(self.dispatcher.topology())
             || self.background.claims.is_busy()
             || self.dispatcher.has_altered_targets()

@@ -34,7 +34,7 @@ const TRANSIT_HOLDS: f64 = 10.0;
 
 /// What the loop keeps for its reports.
 pub(super) struct Reporter {
-    freshness: Freshness,
+    pub(super) freshness: Freshness,
     paused: Paused,
     /// Seconds by which the source's clock is ahead.
     clock_ahead: f64,
@@ -83,6 +83,11 @@ impl Reporter {
         self.freshness.committed().passed.to_string()
     }
 
+    /// The time of the source that a target shows, in Unix seconds.
+    pub(super) fn as_of(&self, target: TargetNo) -> Option<u64> {
+        Some(Duration::try_from_secs_f64(self.freshness.of(target).as_of?.0).ok()?.as_secs())
+    }
+
     /// A target gets no rows any more.
     pub(super) fn forget(&mut self, target: TargetNo) {
         self.freshness.forget(target);
@@ -121,7 +126,7 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     /// The last moment of the source up to which the stream is read.
-    fn read_as_of(&self) -> Option<Time> {
+    pub(super) fn read_as_of(&self) -> Option<Time> {
         let latest = self.dispatcher.activity().times().map(|(_, latest)| self.reporter.local(latest));
         if latest > self.reporter.idle_at { latest } else { self.reporter.idle_at }
     }

@@ -155,7 +155,10 @@ impl<B: Backend> Driver<'_, B> {
             .with_source(e));
         }
         if e.is_position_lost() {
-            if self.limits.failover_after.is_some() || self.store.remark::<Vec<String>>(Remark::Accepted)?.is_some() {
+            if self.limits.failover_after.is_some()
+                || self.dispatcher.is_replaying()
+                || self.store.remark::<Vec<String>>(Remark::Accepted)?.is_some()
+            {
                 return Err(RunError::away(format!(
                     "the source has purged binlogs that this pipeline still needs: {e}"
                 ))

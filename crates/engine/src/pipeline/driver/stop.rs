@@ -52,7 +52,8 @@ impl<B: Backend> Driver<'_, B> {
     /// What the loop waits for, for the watchdog; `None` if it has no work that is due.
     pub(super) fn wait(&self) -> Option<Wait> {
         let (dispatcher, paused) = (&self.dispatcher, self.reporter.paused());
-        let reads = !paused.is_any() && !dispatcher.is_live() && self.throttle.reason().is_none();
+        let reads =
+            !paused.is_any() && !dispatcher.is_live() && !dispatcher.is_replaying() && self.throttle.reason().is_none();
         let wait = if !self.commits.stuck.is_empty() {
             Wait::Long("Doris to accept the loads of a table")
         } else if dispatcher.outputs().bulk.loads().next().is_some() {

@@ -36,7 +36,11 @@ pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, throttle: Re
 impl<B: Backend> Driver<'_, B> {
     /// The values of [`Stream::at_boundary`] and [`Stream::has_room`].
     pub(super) fn verifier_may(&self) -> (bool, bool) {
-        let at_boundary = !(self.dispatcher.is_inside() || self.dispatcher.is_held() || self.pausing || self.ending);
+        let at_boundary = !(self.dispatcher.is_inside()
+            || self.dispatcher.is_held()
+            || self.pausing
+            || self.ending
+            || self.dispatcher.is_replaying());
         (at_boundary, self.output_bytes() < self.limits.output)
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use millstream_wire::LargePackets;
 use tokio::sync::watch;
 
+use crate::checkpoint::remark::Remark;
 use crate::pipeline::start::bounds::check_bounds;
 use crate::pipeline::start::identify::Known;
 use crate::pipeline::start::layout::Layout;
@@ -79,6 +80,7 @@ pub(crate) async fn build<'r, B: Backend>(
     let (dialect, rules, hooks) = (fencing.dialect, options.rules(), &options.hooks);
     let stream = Stream { offset, era, dialect, rules, limits: &limits };
     let mut dispatcher = Box::pin(stream.dispatcher(&mut known, topology, session, &mut carried.total)).await?;
+    dispatcher.set_replay_head(store.remark(Remark::ReplayHead)?);
     dispatcher.remember(&pending.migrations);
     dispatcher.trace_lineage(&known.config, &pending);
     *dispatcher.cascades_mut() = cascades;

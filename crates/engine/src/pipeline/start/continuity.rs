@@ -28,12 +28,16 @@ pub(super) struct Candidate<'a> {
 
 /// The stored positions, after the last epoch is recovered.
 pub(super) struct Stored {
-    positions: Relocation,
+    pub(super) positions: Relocation,
     /// The arguments of `millstream accept`.
     accepted: Vec<String>,
 }
 
 impl Stored {
+    pub(super) const fn of(positions: Relocation) -> Self {
+        Self { positions, accepted: Vec::new() }
+    }
+
     /// The `targets` are relative to `begin`, as [`resume`](crate::delivery::resume) leaves them.
     pub(super) fn read<B: Backend>(
         store: &Store<B>,

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::checkpoint::resume::ResumePoint;
 use crate::checkpoint::{Backend, PendingChanges, Store, StoredState, TableWrite, first_number};
 use crate::config::{Config, NameCase, SchemaPolicy};
+use crate::delivery::Progress;
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
 use crate::mutants::Rules;
@@ -17,6 +19,8 @@ pub(crate) struct Executor {
     /// What Doris is known to have of each target, and where those stand that have no position of their own.
     committed: BTreeMap<TargetNo, TargetState>,
     stream: TargetOffset,
+    /// For the targets of a checkpoint that is not recovered yet.
+    points: BTreeMap<TargetNo, ResumePoint>,
     era: u32,
     writes: Vec<TableWrite>,
 }
@@ -31,7 +35,7 @@ impl Executor {
         let wants = |name: &QualifiedName| config.source.tables.captures(&name.database, &name.table, case);
         let topology = Topology::restore(Policy::of(config, case, rules), stored, &wants, fastrand::Rng::new());
         let (committed, stream, writes) = Default::default();
-        let mut this = Self { topology, committed, stream, era: 0, writes };
+        let mut this = Self { topology, committed, stream, points: BTreeMap::new(), era: 0, writes };
         this.read_positions(stored.0);
         this
     }
@@ -39,11 +43,21 @@ impl Executor {
     /// Takes the era and the positions from a state whose last checkpoint is not recovered yet.
     pub(crate) fn read_positions(&mut self, state: &StoredState) {
         self.committed = state.targets.iter().map(|t| (t.target, t.state.clone())).collect();
+        self.points.clear();
         // A checkpoint is written before its commits.
         for record in state.record.iter().filter(|record| !record.committed) {
             for change in &record.targets {
                 let ahead = change.previous.ahead.clone().unwrap_or_else(|| record.previous.clone());
                 self.committed.insert(change.target, TargetState { ahead: Some(ahead), ..change.previous.clone() });
+            }
+            for load in &record.loads {
+                let Some(state) = self.committed.get(&load.id.target).cloned() else { continue };
+                let new = || ResumePoint {
+                    progress: Progress { state, loads: Vec::new() },
+                    xa: record.xa.previous.clone(),
+                    as_of: None,
+                };
+                self.points.entry(load.id.target).or_insert_with(new).progress.loads.push(load.clone());
             }
         }
         (self.stream, self.era) = (state.stream.clone(), state.era);
@@ -52,6 +66,7 @@ impl Executor {
     /// The last checkpoint is recovered: the stream and the targets stand here.
     pub(crate) fn recovered(&mut self, stream: &TargetOffset, states: &BTreeMap<TargetNo, TargetState>) {
         self.stream.clone_from(stream);
+        self.points.clear();
         self.committed.extend(states.clone());
     }
 
@@ -83,7 +98,8 @@ impl Executor {
             TargetState { ahead: Some(state.ahead.unwrap_or_else(|| self.stream.clone())), ..state }
         };
         let (now, sequence) = (unix_seconds(), first_number(self.era));
-        let context = Context { now, sequence, committed, policy: &|_| SchemaPolicy::default() };
+        let resume_point = &|no| self.points.get(&no).cloned();
+        let context = Context { now, sequence, committed, resume_point, policy: &|_| SchemaPolicy::default() };
         // Nothing is attached yet, and `Started` asks again for the other actions.
         for action in self.topology.apply(event, &context)? {
             if let TableAction::Persist(write) = action {

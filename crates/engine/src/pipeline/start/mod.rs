@@ -15,10 +15,12 @@ mod owner;
 mod persist;
 mod rebuild;
 mod recover;
+mod replay;
 mod reshape;
 mod survey;
 mod swaps;
 mod translate;
+mod uncertain;
 mod unchanged;
 
 use std::collections::BTreeSet;

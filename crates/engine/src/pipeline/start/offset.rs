@@ -2,6 +2,9 @@
 
 use std::collections::HashMap;
 
+use super::replay;
+use crate::checkpoint::resume::ReplayHead;
+use crate::checkpoint::resume::ResumeRequest;
 use crate::offset::history::{GtidsAt, History};
 use crate::pipeline::start::continuity::{Candidate, Continuation, Stored, check};
 use crate::pipeline::start::identify::Known;
@@ -53,6 +56,27 @@ pub(crate) async fn find_offset<B: Backend>(
     } else {
         resume(&state.stream, &mut layout.recovered).passed
     };
+    if past == StartMode::Kept {
+        if replay::end(known, layout, store, &begin)? {
+            return Ok(None);
+        }
+        if store.remark::<ResumeRequest>(Remark::Resume)?.is_some() {
+            let mut stored = Stored::read(store, &known.state, &begin, &layout.recovered)?;
+            let Known { control, connect, facts, config, .. } = known;
+            if let Ok(Continuation::Same(history)) =
+                check(&mut Candidate { control, connect, facts, config }, &stored).await?
+            {
+                stored.positions.history = history;
+                if Box::pin(replay::begin(known, layout, store, &stored)).await? {
+                    return Ok(None);
+                }
+            }
+        }
+        replay::forget_outdated_points(layout, store)?;
+    } else if store.remark::<ReplayHead>(Remark::ReplayHead)?.is_some() {
+        store.end_replay(era)?;
+    }
+    let Known { state, config, .. } = known;
     if past != StartMode::Dropped {
         rewind(config, layout, &begin, store)?;
     }
@@ -63,9 +87,22 @@ pub(crate) async fn find_offset<B: Backend>(
         let Known { control, connect, facts, config, .. } = known;
         match check(&mut Candidate { control, connect, facts, config }, &stored).await? {
             Ok(Continuation::Same(history)) => offset.history = history,
-            Ok(Continuation::Relocated(to)) => {
+            Ok(Continuation::Relocated(mut to)) => {
                 hosts.accept();
+                if !to.keeps_ids || to.stream != stored.positions.stream {
+                    if replay::abandon(layout, store, &offset.begin)? {
+                        return Ok(None);
+                    }
+                    to.notes
+                        .values_mut()
+                        .for_each(|notes| notes.forbid_resuming("binlog positions have changed in a failover"));
+                }
                 store.relocate(era, &to)?;
+                return Ok(None);
+            }
+            Err(Unfit::Other(e))
+                if e.reason() == Some(StopReason::LogPurged) && replay::abandon(layout, store, &offset.begin)? =>
+            {
                 return Ok(None);
             }
             Err(Unfit::Other(e))

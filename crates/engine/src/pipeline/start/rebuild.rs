@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::checkpoint::resume::ReplayHead;
 use crate::checkpoint::{Backend, Relocation, Remark, SourceState, Store};
 use crate::delivery::{TargetOffset, resume};
 use crate::error::RunError;
@@ -21,6 +22,9 @@ pub(super) async fn rebuild_all<B: Backend>(
     layout: &mut Layout,
     store: &mut Store<B>,
 ) -> Result<(), RunError> {
+    if store.remark::<ReplayHead>(Remark::ReplayHead)?.is_some() {
+        store.end_replay(layout.era)?;
+    }
     store.set_lineage(layout.era, &layout.survey.pending.lineage)?;
     let (Known { facts, state, .. }, Layout { era, executor, removal, recovered, .. }) = (&*known, &mut *layout);
     let (era, from, now) = (*era, resume(&state.stream, recovered), facts.now());

@@ -134,7 +134,12 @@ async fn resend(
             continue;
         };
         // An upsert target may get rows twice. A history may not, and an earlier request may still be on its way.
-        let patience = if load.mode == TableMode::Upsert { PATIENCE } else { Duration::MAX };
+        let patience = if load.mode == TableMode::Upsert {
+            let bytes = load_log.size(&load.label)?;
+            PATIENCE.saturating_add(Duration::from_secs(bytes >> 20))
+        } else {
+            Duration::MAX
+        };
         let sent = if abandoned.contains(&no) {
             None
         } else if let Some(outcome) = done.get(&load.label) {

@@ -112,6 +112,15 @@ impl LoadLog {
         finish().map_err(failed)
     }
 
+    /// The size of a saved load, or 0. Downloads it if only the object store has it.
+    pub(crate) fn size(&self, label: &str) -> Result<u64, StoreError> {
+        let local = || self.path(label).and_then(std::fs::metadata).map_or(0, |file| file.len());
+        if local() == 0 {
+            self.download(label)?;
+        }
+        Ok(local())
+    }
+
     /// Brings all bodies from the object store.
     pub(crate) fn download_all(&self) -> Result<(), StoreError> {
         let names = self.lease.as_ref().map(Lease::load_labels).transpose()?.unwrap_or_default();

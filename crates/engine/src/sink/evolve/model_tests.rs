@@ -266,7 +266,16 @@ impl World {
         let policy = &|_: &QualifiedName| SchemaPolicy { drops: self.drops, ..SchemaPolicy::default() };
         for action in run
             .topology
-            .apply(event, &topology::Context { now: 0, sequence: 1, committed: &|_| state.clone(), policy })
+            .apply(
+                event,
+                &topology::Context {
+                    now: 0,
+                    sequence: 1,
+                    resume_point: &|_| None,
+                    committed: &|_| state.clone(),
+                    policy,
+                },
+            )
             .unwrap()
         {
             match action {

@@ -105,7 +105,8 @@ impl World {
     /// Before `Started`, only the writes of an event are carried out.
     fn writes_of(&mut self, event: TableEvent) -> Vec<TableWrite> {
         let committed = &|_| TargetState { ahead: Some(offset(self.at)), ..TargetState::default() };
-        let context = Context { now: 0, sequence: 1, committed, policy: &|_| SchemaPolicy::default() };
+        let context =
+            Context { now: 0, sequence: 1, resume_point: &|_| None, committed, policy: &|_| SchemaPolicy::default() };
         let actions = self.run.topology.apply(event, &context).unwrap();
         self.run.topology.check();
         actions

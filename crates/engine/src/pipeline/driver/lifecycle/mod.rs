@@ -85,7 +85,10 @@ impl<B: Backend> Lifecycle<'_, B> {
     }
 
     fn apply_one(&mut self, event: TableEvent) -> Result<(), RunError> {
-        self.dispatcher.transition(event, unix_seconds())?.into_iter().try_for_each(|action| self.perform(action))
+        self.dispatcher
+            .transition(event, unix_seconds(), &|no| self.reporter.as_of(no))?
+            .into_iter()
+            .try_for_each(|action| self.perform(action))
     }
 
     fn perform(&mut self, action: TableAction) -> Result<(), RunError> {
@@ -110,7 +113,8 @@ impl<B: Backend> Lifecycle<'_, B> {
 
     /// Whether a barrier here would change a table.
     pub(super) fn wants_barrier(&self) -> bool {
-        self.dispatcher.topology().wants_barrier(self.dispatcher.merge().position(), self.may_add())
+        !self.dispatcher.is_replaying()
+            && self.dispatcher.topology().wants_barrier(self.dispatcher.merge().position(), self.may_add())
     }
 
     fn skips_snapshot(&self) -> bool {
@@ -142,7 +146,9 @@ impl<B: Backend> Lifecycle<'_, B> {
                 sequence: self.dispatcher.outputs().sequence().upcoming(),
                 always_swept: Arc::clone(&always_swept),
             };
-            let actions = self.dispatcher.transition(TableEvent::Barrier(barrier), unix_seconds())?;
+            let actions = self
+                .dispatcher
+                .transition(TableEvent::Barrier(barrier), unix_seconds(), &|no| self.reporter.as_of(no))?;
             for action in actions {
                 let TableAction::Create { description, destinations } = action else {
                     self.perform(action)?;

@@ -176,6 +176,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             return Ok(false);
         }
         notes.last = Some(self.summary(&plans, &changed.statement));
+        notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
         if !self.store.evolve_at(self.era, &before, &table.stored(), &notes, &txn)? {
             return Ok(false);
         }

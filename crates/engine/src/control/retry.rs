@@ -1,0 +1,74 @@
+//! Validates and stores the requests of `millstream retry`.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::checkpoint::remark::Remark;
+use crate::checkpoint::resume::ResumeRequest;
+use crate::checkpoint::{Backend, Store, StoreError};
+use crate::config::NameCase;
+use crate::config::selection::{Selected, select};
+use crate::topology::Topology;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Retry {
+    /// Names or patterns of source tables.
+    pub(crate) tables: Vec<String>,
+    pub(crate) max_delay: Option<Duration>,
+}
+
+/// Adds to the stored request. Returns `false` if `request` has no target.
+pub(crate) fn add_request<B: Backend>(store: &mut Store<B>, mut request: ResumeRequest) -> Result<bool, StoreError> {
+    if request.targets.is_empty() {
+        return Ok(false);
+    }
+    let stored: ResumeRequest = store.remark(Remark::Resume)?.unwrap_or_default();
+    request.targets.extend(stored.targets);
+    (request.max_delay, request.is_manual) =
+        (request.max_delay.max(stored.max_delay), request.is_manual || stored.is_manual);
+    store.set_remark(Remark::Resume, &request).and_then(|()| store.flush()).map(|()| true)
+}
+
+impl Retry {
+    /// Returns the answer for the user. `when` says when the request is carried out.
+    pub(crate) fn store<B: Backend>(
+        &self,
+        store: &mut Store<B>,
+        topology: &Topology,
+        case: NameCase,
+        when: &str,
+    ) -> Result<String, String> {
+        let names = Vec::from_iter(topology.sources().map(|(name, _)| name.to_string()));
+        let (selected, unmatched) =
+            select(&self.tables, &Vec::from_iter(names.iter().map(|name| [name.as_str()])), case);
+        if let Some(name) = unmatched.first() {
+            return Err(format!(
+                "{name} matches no source table of this pipeline. Run `millstream status -c FILE` to list them"
+            ));
+        }
+        let (mut request, mut lines) =
+            (ResumeRequest { max_delay: self.max_delay, is_manual: true, ..ResumeRequest::default() }, Vec::new());
+        let quarantined = topology.quarantined();
+        for ((name, _), _) in
+            topology.sources().zip(selected).filter(|(_, how)| matches!(how, Selected::ByName | Selected::ByPattern))
+        {
+            for stopped in quarantined.iter().filter(|stopped| stopped.target.source == name.to_string()) {
+                let target = &stopped.target.target;
+                let stop = topology
+                    .resumable_of(name)
+                    .find(|stop| topology.destination(stop.target).is_ok_and(|it| it.name.to_string() == *target));
+                request.targets.extend(stop.map(|stop| stop.target));
+                lines.push(match stop {
+                    Some(_) => format!("{target} resumes from the binlog {when}."),
+                    None => format!("{target} stays quarantined. {}", stopped.way_out),
+                });
+            }
+        }
+        match add_request(store, request).map_err(|e| e.to_string())? {
+            true => Ok(lines.join(" ")),
+            false if lines.is_empty() => Ok("No target of these tables is quarantined.".to_owned()),
+            false => Err(lines.join(" ")),
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! Limits a replay of the binlog to the tables of resumed targets. Everything else has processed these transactions.
+
+use super::{Dispatcher, Mapped};
+use crate::checkpoint::resume::ReplayHead;
+use crate::delivery::TableMode;
+use crate::schema::ident::QualifiedName;
+use crate::topology::TableEvent;
+
+impl Dispatcher {
+    /// The head, until every resumed target has committed it.
+    pub(crate) fn replay_head(&self) -> Option<&ReplayHead> {
+        self.replay_head.as_deref()
+    }
+
+    pub(crate) fn set_replay_head(&mut self, head: Option<ReplayHead>) {
+        self.replay_head = head.map(Box::new);
+    }
+
+    /// Whether the stream is still before the head.
+    pub(crate) fn is_replaying(&self) -> bool {
+        self.replay_head().is_some_and(|head| !self.merge.judged().is_superset(&head.offset))
+    }
+
+    /// Whether the open transaction is before the head.
+    #[inline]
+    pub(super) fn is_replayed(&self) -> bool {
+        self.replay_head()
+            .is_some_and(|head| self.transaction.as_ref().is_some_and(|open| head.offset.contains(&open.origin.txn)))
+    }
+
+    /// The same if this table has no resumed target.
+    pub(super) fn is_replayed_for_others(&self, table: usize) -> bool {
+        let is_resumed = |head: &ReplayHead| self.numbers_of(table).into_iter().any(|no| head.targets.contains(&no));
+        self.is_replayed() && !self.replay_head().is_some_and(is_resumed)
+    }
+
+    /// Whether every target of the table with this ID already has the rows of the open transaction.
+    pub(super) fn has_rows_of(&self, table_id: u64) -> bool {
+        matches!(self.maps.get(&table_id), Some(Mapped::Captured { table, .. }) if self.has_passed(*table))
+    }
+
+    /// A table's suspects are about to be used up. The binlog cannot bring these cascades to its quarantined targets.
+    pub(crate) fn note_cascade_round(&mut self, table: &QualifiedName) {
+        let stops = self.topology.find(table).into_iter().flat_map(|table| self.topology.resumable_of(table));
+        let is_upsert =
+            |no| self.topology.destination(no).is_ok_and(|destination| destination.mode == TableMode::Upsert);
+        let missed = stops.filter(|stop| !stop.missed_cascades && is_upsert(stop.target));
+        self.events.extend(missed.map(|stop| TableEvent::CascadesMissed(stop.target)));
+    }
+}

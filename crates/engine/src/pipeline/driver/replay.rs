@@ -1,0 +1,145 @@
+//! Restarts the attempt when quarantined targets are to resume, and limits how long their replay delays other tables.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{Driver, StopCondition};
+use crate::checkpoint::Backend;
+use crate::checkpoint::remark::Remark;
+use crate::checkpoint::resume::ResumeRequest;
+use crate::control::retry::add_request;
+use crate::delivery::TargetNo;
+use crate::error::RunError;
+use crate::pipeline::clock::unix_seconds;
+use crate::reason::StopReason;
+use crate::status::time::Time;
+use crate::topology::{Cause, Destination, Failure, TableEvent};
+
+/// How long a restart waits for the last epoch. Recovery finishes the rest.
+const FLUSH_TIME: Duration = Duration::from_secs(10);
+/// An automatic replay starts only while the stream is less than so many seconds behind, or after the longest wait.
+const CURRENT: f64 = 10.0;
+const MAX_WAIT: u64 = 1800;
+
+pub(super) struct Replay {
+    began: Instant,
+    /// The Unix time from which the stored request is due, if there is one.
+    pub(super) requested: Option<u64>,
+    /// Since when the attempt is ending for a restart.
+    pub(super) restarting: Option<Instant>,
+}
+
+impl Replay {
+    pub(super) const fn new(began: Instant) -> Self {
+        Self { began, requested: None, restarting: None }
+    }
+
+    /// Reads the stored request. A new process retries every target, because its settings may have been corrected.
+    pub(super) fn start<B: Backend>(driver: &mut Driver<'_, B>) -> Result<(), RunError> {
+        if !core::mem::replace(&mut driver.session.has_retried, true)
+            && driver.preparer.config.retry_quarantined().is_some()
+        {
+            let targets = driver.dispatcher.topology().all_resumable().map(|stop| stop.target).collect();
+            add_request(driver.store, ResumeRequest { targets, ..ResumeRequest::default() })?;
+        }
+        driver.replay.requested =
+            driver.store.remark::<ResumeRequest>(Remark::Resume)?.map(|request| request.not_before);
+        Self::tick(driver, Instant::now())
+    }
+
+    pub(super) fn tick<B: Backend>(driver: &mut Driver<'_, B>, now: Instant) -> Result<(), RunError> {
+        if let Some(since) = driver.replay.restarting {
+            let is_overdue = now.duration_since(since) > FLUSH_TIME && !driver.dispatcher.is_inside();
+            return if is_overdue { Self::restart(driver) } else { Ok(()) };
+        }
+        let restarts = match driver.dispatcher.replay_head() {
+            _ if driver.ending => false,
+            Some(_) if driver.dispatcher.is_replaying() => Self::is_slice_over(driver, now),
+            Some(head) => {
+                if driver.reporter.freshness.committed().passed.is_superset(&head.offset) {
+                    driver.store.end_replay(driver.era)?;
+                    driver.dispatcher.set_replay_head(None);
+                    tracing::info!("the replay for resumed targets has ended");
+                }
+                false
+            }
+            // A restart would discard the rows of full table scans.
+            None => driver.chunks.in_one_piece.count() == 0 && Self::is_due(driver)?,
+        };
+        if restarts {
+            (driver.ending, driver.replay.restarting) = (true, Some(now));
+        }
+        Ok(())
+    }
+
+    fn is_due<B: Backend>(driver: &mut Driver<'_, B>) -> Result<bool, RunError> {
+        let (topology, now) = (driver.dispatcher.topology(), unix_seconds());
+        if driver.replay.requested.is_some_and(|due| now < due) || driver.reporter.paused().stream {
+            return Ok(false);
+        }
+        let is_current = driver.read_as_of().is_some_and(|as_of| Time::now().since(as_of) < CURRENT);
+        let mut request = ResumeRequest::default();
+        for stop in topology.due_replays(if is_current { now } else { now.saturating_sub(MAX_WAIT) }) {
+            // A table has one schema, so its targets must pass a statement together.
+            request.targets.extend(topology.resumable_of(topology.source_of(stop.target)?).map(|stop| stop.target));
+            request.max_delay = request.max_delay.max(stop.slice);
+        }
+        Ok(add_request(driver.store, request)? || driver.replay.requested.is_some())
+    }
+
+    /// The resumed targets that are still replaying.
+    fn targets<B: Backend>(driver: &Driver<'_, B>) -> Vec<TargetNo> {
+        let head = driver.dispatcher.replay_head().filter(|_| driver.dispatcher.is_replaying());
+        head.into_iter()
+            .flat_map(|head| &head.targets)
+            .copied()
+            .filter(|no| driver.dispatcher.numbered(*no).is_some())
+            .collect()
+    }
+
+    /// Whether a quarantine would leave each of these targets a resume point.
+    fn may_pause<B: Backend>(driver: &Driver<'_, B>, targets: &[TargetNo]) -> bool {
+        let topology = driver.dispatcher.topology();
+        topology.may_quarantine(targets, Cause::Decision)
+            && !targets.iter().any(|no| topology.destination(*no).is_ok_and(Destination::is_changing))
+    }
+
+    fn is_slice_over<B: Backend>(driver: &Driver<'_, B>, now: Instant) -> bool {
+        let (targets, dispatcher) = (Self::targets(driver), &driver.dispatcher);
+        targets.is_empty()
+            || dispatcher.replay_head().is_some_and(|head| now.duration_since(driver.replay.began) >= head.max_delay)
+                // Each slice makes progress, however long it takes to reach its first transaction.
+                && dispatcher.activity().times().is_some()
+                && matches!(driver.goal, StopCondition::None)
+                && dispatcher.targets().count() > targets.len()
+                && !dispatcher.is_held()
+                && Self::may_pause(driver, &targets)
+    }
+
+    /// Whether a run with a goal has a replay to wait for.
+    pub(super) fn is_pending<B: Backend>(driver: &Driver<'_, B>) -> bool {
+        driver.dispatcher.replay_head().is_some() || driver.replay.requested == Some(0)
+    }
+
+    /// Returns the error that restarts the attempt, if it is ending for that.
+    pub(super) fn restart<B: Backend>(driver: &mut Driver<'_, B>) -> Result<(), RunError> {
+        if driver.replay.restarting.is_none() || *driver.stop.borrow() || driver.stopped.is_some() {
+            return Ok(());
+        }
+        let length = driver.dispatcher.replay_head().map(|head| head.max_delay).unwrap_or_default();
+        for no in Some(Self::targets(driver)).filter(|targets| Self::may_pause(driver, targets)).unwrap_or_default() {
+            let Some(target) = driver.dispatcher.numbered(no) else { continue };
+            let (text, cause) = match driver.commits.why_stuck(target) {
+                Some(text) => (text, Cause::Rejection),
+                None => (
+                    format!("the replay for {} is paused, so that the other tables can catch up", target.name()),
+                    Cause::SliceEnded(length),
+                ),
+            };
+            driver.lifecycle().apply(TableEvent::Failed(no, Failure { why: StopReason::LoadRefused, text, cause }))?;
+        }
+        driver.session.is_planned_restart = true;
+        Err(RunError::away("the stream is moving for a replay"))
+    }
+}

@@ -1,0 +1,200 @@
+//! Rewinds the stream for quarantined targets that resume, and moves it forward again when they stop.
+//!
+//! A resumed target is like a late one after a crash: the stream starts at its position, and the others are ahead.
+
+use std::collections::BTreeMap;
+
+use super::continuity::{Candidate, Continuation, Stored, check};
+use super::identify::Known;
+use super::layout::Layout;
+use super::uncertain::{Verdict, settle};
+use crate::checkpoint::relocate::Relocation;
+use crate::checkpoint::remark::Remark;
+use crate::checkpoint::resume::{ReplayHead, ResumeRequest, Stop};
+use crate::checkpoint::{Backend, Store};
+use crate::delivery::{TargetNo, TargetState, resume};
+use crate::error::{RunError, chain};
+use crate::offset::{SourceOffset, TargetOffset, XaCheckpoint};
+use crate::pipeline::clock::unix_seconds;
+use crate::reason::StopReason;
+use crate::topology::TableEvent;
+
+/// An upsert target below this compressed size, about 1 GiB in the source, is rebuilt after so many failed replays.
+/// The source may have corrected the row that Doris rejects.
+const SMALL_TABLE: u64 = 200 << 20;
+const FAILURES_BEFORE_REBUILD: u32 = 3;
+
+/// The positions with one more target, which stands at `state`.
+fn rewound(from: &Relocation, no: TargetNo, state: &TargetState, xa: &XaCheckpoint) -> Relocation {
+    let mut to = Relocation { notes: BTreeMap::new(), ..from.clone() };
+    to.targets.insert(no, state.clone());
+    to.stream = resume(&from.stream, &mut to.targets);
+    for state in to.targets.values_mut() {
+        state.ahead.get_or_insert_with(|| to.stream.clone());
+    }
+    let mut read_from = to.stream.passed.clone();
+    from.xa.read_from.iter().chain(&xa.read_from).for_each(|earlier| read_from.intersect(earlier));
+    to.xa.read_from = Some(read_from).filter(|from| !from.is_superset(&to.stream.passed));
+    to.xa.without_rows.extend(xa.without_rows.iter().cloned());
+    to
+}
+
+async fn judge<B: Backend>(
+    known: &Known,
+    layout: &Layout,
+    store: &Store<B>,
+    stop: &Stop,
+    is_manual: bool,
+) -> Result<Verdict, RunError> {
+    let topology = layout.executor.topology();
+    let destination = topology.destination(stop.target)?;
+    let Some(client) = &known.doris else { return Ok(Verdict::Never("it is not a Doris table".to_owned())) };
+    let last = store.last_sequence(stop.target)?;
+    let verdict = async {
+        if !is_manual && stop.failures >= FAILURES_BEFORE_REBUILD && topology.is_rebuilt_automatically(stop.target) {
+            let sizes = client.partition_sizes(&destination.name.database, &destination.name.table).await?;
+            if sizes.iter().map(|size| size.bytes).sum::<u64>() < SMALL_TABLE {
+                return Ok(Verdict::Never(format!("{} replays have failed at the same position", stop.failures)));
+            }
+        }
+        settle(client, destination, stop, last.is_some()).await
+    };
+    Ok(verdict.await.unwrap_or_else(|error| Verdict::Later(chain(&error))))
+}
+
+/// Carries out the stored request. `stored` is valid on this server. Returns whether the start must begin again.
+pub(super) async fn begin<B: Backend>(
+    known: &mut Known,
+    layout: &mut Layout,
+    store: &mut Store<B>,
+    stored: &Stored,
+) -> Result<bool, RunError> {
+    let Some(mut request) = store.remark::<ResumeRequest>(Remark::Resume)? else { return Ok(false) };
+    // A changed configuration is applied first, since it may make points unusable. The loop then restarts.
+    let survey = &layout.survey;
+    let is_reconfigured =
+        survey.former.is_some() || survey.new_targets().next().is_some() || !survey.plan.routing.released.is_empty();
+    if is_reconfigured || store.remark::<ReplayHead>(Remark::ReplayHead)?.is_some() {
+        return Ok(false);
+    }
+    let (mut positions, mut resumed) = (stored.positions.clone(), BTreeMap::new());
+    for no in core::mem::take(&mut request.targets) {
+        let topology = layout.executor.topology();
+        let Some(stop) = topology.resumable(no).cloned() else { continue };
+        let table = topology.destination(no)?.name.clone();
+        let why = match judge(known, layout, store, &stop, request.is_manual).await? {
+            Verdict::Resume(state) => {
+                // The point's XA state belongs to its own position, which may be before `state`.
+                let from = stop.point.progress.offset();
+                let read_from = stop
+                    .point
+                    .xa
+                    .read_from
+                    .clone()
+                    .or_else(|| (state.ahead.as_ref() != Some(&from)).then_some(from.passed));
+                let candidate =
+                    Stored::of(rewound(&positions, no, &state, &XaCheckpoint { read_from, ..stop.point.xa }));
+                let Known { control, connect, facts, config, .. } = known;
+                if matches!(
+                    check(&mut Candidate { control, connect, facts, config }, &candidate).await?,
+                    Ok(Continuation::Same(_))
+                ) {
+                    tracing::info!(%table, "resuming a quarantined target from the binlog");
+                    positions = candidate.positions;
+                    resumed.insert(no, state);
+                    continue;
+                }
+                "the source no longer has those binlogs".to_owned()
+            }
+            Verdict::Later(reason) => {
+                tracing::warn!(%table, reason, "this target cannot resume yet; retrying later");
+                request.targets.insert(no);
+                continue;
+            }
+            Verdict::Never(why) => why,
+        };
+        layout.executor.apply(TableEvent::CannotResume(no, why))?;
+    }
+    let Relocation { stream, xa, history, .. } = stored.positions.clone();
+    let max_delay = request.max_delay.unwrap_or_else(|| known.config.recovery().retry_max_delay);
+    let head = ReplayHead { offset: stream.passed, xa, history, targets: resumed.keys().copied().collect(), max_delay };
+    resumed.into_iter().try_for_each(|(no, state)| layout.executor.apply(TableEvent::Resumed(no, state)))?;
+    if head.targets.is_empty() {
+        layout.executor.persist(store)?;
+    } else {
+        store.begin_replay(layout.era, &positions, &head, &layout.executor.take_writes())?;
+    }
+    if request.targets.is_empty() {
+        store.clear_remark(Remark::Resume)?;
+    } else {
+        store
+            .set_remark(Remark::Resume, &ResumeRequest { not_before: unix_seconds().saturating_add(60), ..request })?;
+    }
+    Ok(!head.targets.is_empty())
+}
+
+/// Ends a replay that no target needs any more. Returns whether the start must begin again.
+pub(super) fn end<B: Backend>(
+    known: &Known,
+    layout: &Layout,
+    store: &mut Store<B>,
+    begin: &SourceOffset,
+) -> Result<bool, RunError> {
+    let Some(head) = store.remark::<ReplayHead>(Remark::ReplayHead)? else { return Ok(false) };
+    if behind(layout, begin, &head).next().is_some() {
+        return Ok(false);
+    }
+    if !begin.is_superset(&head.offset) || !known.state.stream.passed.is_superset(&head.offset) {
+        let mut to = Stored::read(store, &known.state, begin, &layout.recovered)?.positions;
+        // Targets that were added during the replay have no position of their own, and start at the head.
+        to.targets.values_mut().for_each(|state| drop(state.ahead.take_if(|at| !at.passed.is_superset(&head.offset))));
+        to.stream = TargetOffset::boundary(begin.clone());
+        to.stream.passed.union(&head.offset);
+        let read_from = head.xa.read_from.or_else(|| (!head.offset.is_superset(begin)).then_some(head.offset));
+        (to.xa, to.history, to.notes) = (XaCheckpoint { read_from, ..head.xa }, head.history, BTreeMap::new());
+        store.relocate(layout.era, &to)?;
+    }
+    store.end_replay(layout.era)?;
+    Ok(true)
+}
+
+/// The resumed targets that have not reached the head.
+fn behind(layout: &Layout, begin: &SourceOffset, head: &ReplayHead) -> impl Iterator<Item = TargetNo> {
+    let is_behind =
+        |state: &TargetState| !state.ahead.as_ref().map_or(begin, |at| &at.passed).is_superset(&head.offset);
+    head.targets.iter().copied().filter(move |no| layout.recovered.get(no).is_some_and(is_behind))
+}
+
+/// The source cannot serve a replay in progress: quarantines its targets, so that the others continue. Returns whether
+/// there was one.
+pub(super) fn abandon<B: Backend>(
+    layout: &mut Layout,
+    store: &mut Store<B>,
+    begin: &SourceOffset,
+) -> Result<bool, RunError> {
+    let Some(head) = store.remark::<ReplayHead>(Remark::ReplayHead)? else { return Ok(false) };
+    for no in Vec::from_iter(behind(layout, begin, &head)) {
+        layout.executor.fail(
+            no,
+            StopReason::LogPurged,
+            "the source lost the binlogs from which this target was resuming",
+        )?;
+    }
+    layout.executor.persist(store)
+}
+
+/// Gives up the points that lie before a schema change which needed no step in Doris. This start forgets earlier schemas.
+pub(super) fn forget_outdated_points<B: Backend>(layout: &mut Layout, store: &Store<B>) -> Result<(), RunError> {
+    let points = layout.executor.topology().all_resumable().map(|stop| (stop.target, stop.point.progress.offset()));
+    for (no, at) in Vec::from_iter(points) {
+        if store
+            .as_of(layout.executor.topology().source_of(no)?, &at.passed)?
+            .is_some_and(|rewind| rewind.table.is_some())
+        {
+            layout
+                .executor
+                .apply(TableEvent::CannotResume(no, "its table was altered while its loads were waiting".to_owned()))?;
+        }
+    }
+    Ok(())
+}

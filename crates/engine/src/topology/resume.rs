@@ -1,0 +1,132 @@
+//! Keeps the resume points of quarantined targets, and releases such targets when the stream is rewound for them.
+
+use std::time::Duration;
+
+use super::{CaptureState, Cause, Context, DestinationState, Failure, Topology};
+use crate::checkpoint::notes::RetryPhase;
+use crate::checkpoint::resume::Stop;
+use crate::delivery::{TargetNo, TargetState};
+use crate::error::RunError;
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+
+/// The most uncertain loads that a point lists. Loads are committed in order, so later ones are rarely in Doris.
+const MAX_LOADS: usize = 64;
+
+impl Topology {
+    /// The record of a target's present quarantine.
+    pub(crate) fn stop_of(&self, no: TargetNo) -> Option<&Stop> {
+        self.destination(no).ok()?.quarantine()?;
+        self.source(self.source_of(no).ok()?).ok()?.notes.stops.iter().find(|stop| stop.target == no)
+    }
+
+    /// The same if the target can resume from the binlog.
+    pub(crate) fn resumable(&self, no: TargetNo) -> Option<&Stop> {
+        self.stop_of(no).filter(|stop| stop.obstacle.is_none())
+    }
+
+    pub(crate) fn all_resumable(&self) -> impl Iterator<Item = &Stop> {
+        self.sources.values().flat_map(|source| &source.notes.stops).filter_map(|stop| self.resumable(stop.target))
+    }
+
+    pub(crate) fn resumable_of(&self, table: &QualifiedName) -> impl Iterator<Item = &Stop> + use<'_> {
+        self.sources.get(table).into_iter().flat_map(|source| &source.targets).filter_map(|no| self.resumable(*no))
+    }
+
+    /// The targets whose automatic replay is due at `now`.
+    pub(crate) fn due_replays(&self, now: u64) -> impl Iterator<Item = &Stop> {
+        self.retry_times.iter().filter(move |(_, due)| **due <= now).filter_map(|(no, _)| self.resumable(*no))
+    }
+
+    /// Records the point of a target that is about to be quarantined.
+    pub(super) fn note_stop(&mut self, no: TargetNo, failure: &Failure, context: &Context<'_>) -> Result<(), RunError> {
+        let (name, destination, point) =
+            (self.source_of(no)?.clone(), self.destination(no)?, (context.resume_point)(no));
+        let source = self.source(&name)?;
+        let is_scanned = matches!(source.state, CaptureState::Captured { whole: true, .. });
+        let obstacle = match (&point, failure.why) {
+            (_, StopReason::TargetChanged) => Some("its table or one of its columns was changed or dropped"),
+            (_, StopReason::LogPurged) => Some("the source no longer has those binlogs"),
+            (_, why) if !matches!(why, StopReason::LoadRefused | StopReason::ValueRefused) => {
+                Some("a replay would stop at the same change")
+            }
+            _ if destination.is_changing() => Some("it stopped during a rebuild, a sweep or a schema change"),
+            (Some(point), _) if is_scanned && point.progress.state.done.is_empty() => {
+                Some("it stopped during a full table scan")
+            }
+            (Some(_), _) if !destination.is_atomic(&self.policy) => None,
+            _ => Some("its exact position is not known"),
+        };
+        let mut point = point.unwrap_or_default();
+        let last_sequence = point.progress.loads.iter().map(|load| load.seq.1).max().unwrap_or(0);
+        point.progress.loads.truncate(if obstacle.is_some() { 0 } else { MAX_LOADS });
+        let stops = &mut self.source_mut(&name)?.notes.stops;
+        let earlier = stops.extract_if(.., |stop| stop.target == no).last();
+        let repeated = earlier.filter(|stop| stop.point.progress.offset() == point.progress.offset());
+        // A new attempt may not know the time of its first position.
+        point.as_of = repeated.as_ref().and_then(|stop| stop.point.as_of).or(point.as_of);
+        let slice = if let Cause::SliceEnded(length) = failure.cause { Some(length) } else { None };
+        stops.push(Stop {
+            target: no,
+            point,
+            obstacle: obstacle.map(str::to_owned),
+            last_sequence,
+            failures: repeated.filter(|_| slice.is_none()).map_or(0, |stop| stop.failures.saturating_add(1)),
+            missed_cascades: false,
+            slice,
+        });
+        Ok(())
+    }
+
+    fn change_stop(&mut self, no: TargetNo, change: impl FnOnce(&mut Stop)) -> Result<(), RunError> {
+        let name = self.source_of(no)?.clone();
+        self.source_mut(&name)?.notes.stops.iter_mut().find(|stop| stop.target == no).map(change);
+        let update = self.update(&name, [])?;
+        self.commit(update);
+        Ok(())
+    }
+
+    pub(super) fn cannot_resume(&mut self, no: TargetNo, why: &str) -> Result<(), RunError> {
+        if self.resumable(no).is_none() {
+            return Ok(());
+        }
+        tracing::warn!(table = %self.destination(no)?.name, "this target cannot resume from the binlog, because {why}");
+        self.change_stop(no, |stop| (stop.obstacle, stop.slice) = (Some(why.to_owned()), None))
+    }
+
+    pub(super) fn cascades_missed(&mut self, no: TargetNo) -> Result<(), RunError> {
+        if self.resumable(no).is_some() { self.change_stop(no, |stop| stop.missed_cascades = true) } else { Ok(()) }
+    }
+
+    /// When the next slice of a replay is due, in Unix seconds.
+    pub(super) fn next_slice(&self, no: TargetNo) -> Option<u64> {
+        let length: Duration = self.resumable(no)?.slice?;
+        // The other tables first catch up, which normally takes less than the slice did.
+        Some(self.destination(no).ok()?.quarantine()?.since.saturating_add(length.as_secs()))
+    }
+
+    pub(super) fn resumed(&mut self, no: TargetNo, state: TargetState, context: &Context<'_>) -> Result<(), RunError> {
+        let Some(stop) = self.resumable(no).filter(|_| !self.started).cloned() else {
+            return Err(super::impossible(format_args!("target {} cannot resume", no.0)));
+        };
+        let attempts = self.retry_of(no).map_or(0, |retry| retry.attempts).saturating_add(stop.slice.is_none().into());
+        self.set_retry(no, Some((attempts, RetryPhase::Recovered { since: context.now })))?;
+        self.destination_mut(no)?.state = DestinationState::Open;
+        let name = self.source_of(no)?.clone();
+        let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
+        let notes = &mut self.source_mut(&name)?.notes;
+        // Starts may have moved the position from which the schema is valid along with the stream.
+        notes.since.iter_mut().for_each(|since| since.intersect(&stop.point.progress.offset().passed));
+        notes.frozen_columns.retain(|_| !is_last);
+        if stop.missed_cascades {
+            notes.request_check();
+        }
+        for own in notes.stops.iter_mut().filter(|own| own.target == no) {
+            (own.obstacle, own.point.progress.loads) = (Some(String::new()), Vec::new());
+        }
+        let mut update = self.update(&name, [(no, Some(state))])?;
+        update.targets.iter_mut().for_each(|target| target.last = Some(stop.last_sequence).filter(|last| *last > 0));
+        self.commit(update);
+        Ok(())
+    }
+}
