@@ -12,8 +12,7 @@ use std::error::Error;
 use std::io::Write;
 
 use millstream_wire::codec::Reader;
-use millstream_wire::statements::{Ask, statement};
-use millstream_wire::{BinlogDump, ConnectOptions, Connection, DumpStart};
+use millstream_wire::{BinlogDump, ConnectOptions, Connection};
 
 /// Prints events to `out`, and stops after the first event of type `until`.
 pub(crate) async fn run(
@@ -22,14 +21,11 @@ pub(crate) async fn run(
     out: &mut impl Write,
 ) -> Result<(), Box<dyn Error>> {
     let mut connection = Connection::connect(options).await?;
-    let status = connection.query_all(statement(Ask::BinlogStatus, connection.version())).await?;
-    let (file, position) = (status.text(0, "File"), status.text(0, "Position"));
-    let (Some(file), Some(position)) = (file, position) else { return Err("the server writes no binlog".into()) };
-    writeln!(out, "from {file}:{position} of {}", connection.server_version())?;
+    let start = connection.binlog_position().await?;
+    writeln!(out, "from {start} of {}", connection.server_version())?;
 
     // The server id and the UUID must be unique among the replicas of the server.
-    let start = DumpStart::Position { file: file.to_owned(), position: position.parse()? };
-    let mut dump = BinlogDump::new(start, 4_294_000_001, "b9a6d0f2-5e0c-4c8e-9f57-3b7c1f3f9a10");
+    let mut dump = BinlogDump::new(start.into(), 4_294_000_001, "b9a6d0f2-5e0c-4c8e-9f57-3b7c1f3f9a10");
     dump.register = false;
     let mut stream = connection.dump(dump).await?;
     while let Some(event) = stream.next().await? {

@@ -65,6 +65,8 @@ pub(crate) enum Kind {
     Timeout { during: &'static str, after: Duration },
     /// The caller asked for something that cannot be.
     Usage(&'static str),
+    /// `Row::get` found no such column, or could not convert its value.
+    Column(String),
     /// An earlier error or a cancelled write left the connection in an unknown state.
     #[cfg_attr(not(feature = "client"), allow(dead_code, reason = "only the driver keeps a connection"))]
     Broken,
@@ -263,14 +265,14 @@ impl Error {
     }
 
     /// Whether the connection can still be used. True for non-fatal errors that the server reported, for a declined
-    /// LOCAL INFILE request, and for usage errors detected before anything was sent.
+    /// LOCAL INFILE request, for failed value conversions, and for usage errors detected before anything was sent.
     #[must_use]
     pub fn is_connection_usable(&self) -> bool {
         match &*self.0 {
             Kind::Server { error, .. } => {
                 !(matches!(error.code, 1053 | 1152..=1161 | 1236 | 1927 | 3169 | 4031) || self.is_duplicate_replica())
             }
-            Kind::Usage(_) | Kind::LocalFile { .. } => true,
+            Kind::Usage(_) | Kind::Column(_) | Kind::LocalFile { .. } => true,
             _ => false,
         }
     }
@@ -320,6 +322,7 @@ impl fmt::Display for Error {
                 write!(f, "{during}: timed out after {}.{:03} s", after.as_secs(), after.subsec_millis())
             }
             Kind::Usage(what) => f.write_str(what),
+            Kind::Column(message) => f.write_str(message),
             Kind::Broken => f.write_str(
                 "the connection is unusable after an earlier error or a cancelled command: open a new connection",
             ),

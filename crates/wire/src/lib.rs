@@ -44,21 +44,23 @@ mod version;
 mod io;
 #[cfg(feature = "client")]
 mod options;
+#[cfg(feature = "client")]
+mod url;
 
 pub use compress::Compression;
 pub use dump::{BinlogDump, DumpChecksum, DumpStart};
 pub use error::{Error, ServerError};
 pub use password::Password;
 pub use response::{
-    ColumnDefinition, ColumnType, OkPacket, Row, RowFormat, SessionChange, SessionChanges, TransactionStart,
-    TransactionState, Value, Values,
+    ColumnDefinition, ColumnIndex, ColumnType, FromValue, OkPacket, Row, RowFormat, SessionChange, SessionChanges,
+    TransactionStart, TransactionState, Value, Values,
 };
 pub use version::{Flavor, ServerVersion};
 
 #[cfg(feature = "client")]
 pub use io::{
-    BinlogStream, ByteStream, ClientCertificate, Connection, Cursor, Dial, Dialer, Dialing, LargePackets, ResultSet,
-    Rows, Statement,
+    BinlogPosition, BinlogStream, ByteStream, ClientCertificate, Connection, Cursor, Dial, Dialer, Dialing,
+    LargePackets, ResultSet, Rows, Statement,
 };
 #[cfg(feature = "client")]
 pub use options::{ConnectOptions, SslMode};

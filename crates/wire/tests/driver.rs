@@ -5,7 +5,9 @@
 mod allocations;
 mod compressed;
 mod logins;
+mod position;
 mod results;
+mod streams;
 
 use std::time::Duration;
 

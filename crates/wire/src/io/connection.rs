@@ -32,20 +32,18 @@ const QUERY_ALL_LIMIT: usize = 64 * 1024 * 1024;
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), millstream_wire::Error> {
-/// use millstream_wire::{ConnectOptions, Connection, Value};
+/// use millstream_wire::{ConnectOptions, Connection};
 ///
 /// let options = ConnectOptions::tcp("127.0.0.1", 3306).user("app").password("secret");
 /// let mut connection = Connection::connect(&options).await?;
 ///
-/// // Small results as a whole, large ones row by row.
+/// // Buffer small results, and stream large ones.
 /// let mode = connection.query_all("SELECT @@GLOBAL.gtid_mode").await?;
 /// println!("gtid_mode is {}", mode.scalar().unwrap_or("NULL"));
 /// let statement = connection.prepare("SELECT id, name FROM shop.orders WHERE id > ? ORDER BY id").await?;
-/// let mut rows = connection.execute_statement(&statement, &[Value::Int(0)]).await?;
+/// let mut rows = connection.execute_statement(&statement, &[0.into()]).await?;
 /// while let Some(row) = rows.next().await? {
-///     for value in row.values() {
-///         println!("{:?}", value?);
-///     }
+///     println!("{} {}", row.get::<u64>(0)?, row.get::<&str>("name")?);
 /// }
 /// # Ok(())
 /// # }

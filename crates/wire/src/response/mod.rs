@@ -3,9 +3,11 @@
 mod binary_row;
 mod classify;
 mod column;
+mod convert;
 mod display;
 mod eof;
 mod err;
+mod get;
 mod ok;
 mod row;
 mod session;
@@ -14,8 +16,10 @@ mod value;
 
 pub use classify::{Phase, Reply, classify};
 pub use column::{ColumnDefinition, ColumnType};
+pub use convert::FromValue;
 pub use eof::EofPacket;
 pub use err::{encode_err, parse_err};
+pub use get::ColumnIndex;
 pub use ok::OkPacket;
 pub use row::{Row, RowFormat, Values};
 pub use session::{SessionChange, SessionChanges, TransactionStart, TransactionState};

@@ -7,6 +7,8 @@
 /// * BIT (big-endian), blobs, GEOMETRY (SRID and WKB) and VECTOR.
 ///
 /// Text rows and binary rows yield the same values, except that a FLOAT has only six digits in a text row.
+///
+/// To make a parameter, call `into()` on a number, a `bool`, a borrowed string, borrowed bytes, or an `Option` of these.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Value<'a> {
