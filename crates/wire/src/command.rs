@@ -29,7 +29,7 @@ pub const DUMP_HEARTBEAT_V2: u16 = 2;
 /// where this bit has a different meaning.
 pub const DUMP_ANNOTATE_ROWS: u16 = 2;
 
-/// Begins an acknowledgement of a replica (`kPacketMagicNum` in `plugin/semisync/semisync.cc`).
+/// The first byte of a semi-sync acknowledgement (`kPacketMagicNum` in `plugin/semisync/semisync.cc`).
 const SEMI_SYNC_ACK: u8 = 0xef;
 
 fn text(command: u8, text: &[u8]) -> Vec<u8> {

@@ -22,7 +22,7 @@ use crate::handshake::{HandshakeResponse41, HandshakeV10, SslRequest, UTF8MB4_GE
 use crate::response::{OkPacket, Phase, Reply, classify, parse_err};
 use crate::version::{Flavor, ServerVersion};
 
-/// How many packets an authentication may take: an honest one takes four.
+/// The maximum number of packets in an authentication exchange. A valid one needs at most four.
 const MAX_ROUNDS: u8 = 8;
 
 #[derive(Debug)]
@@ -38,7 +38,7 @@ enum State {
 pub struct Connect {
     login: Login,
     state: State,
-    /// What TLS found out; nothing without TLS.
+    /// The server certificate from the TLS handshake, or `None` without TLS.
     certificate: Option<Certificate>,
     capabilities: CapabilityFlags,
 }
@@ -70,7 +70,7 @@ impl Connect {
             password: &self.login.password,
             encrypted,
             secure: encrypted || local,
-            // Where nobody can stand in between, the key is the server's.
+            // A local connection has no man-in-the-middle, so the key can be trusted.
             allow_public_key_retrieval: (self.login.allow_public_key_retrieval || local) && !unproven,
             public_key: self.login.server_public_key.as_deref(),
             allow_cleartext: self.login.allow_cleartext_password,
@@ -109,7 +109,7 @@ impl Connect {
             | CapabilityFlags::PLUGIN_AUTH
             | CapabilityFlags::PLUGIN_AUTH_LENENC
             | CapabilityFlags::DEPRECATE_EOF
-            // Without it an account with more factors is refused without a word of why.
+            // Without this flag, the server rejects a multi-factor account without giving the reason.
             | CapabilityFlags::MULTI_FACTOR_AUTHENTICATION;
         // A cleared LONG_PASSWORD in the answer would announce MariaDB's extended capabilities.
         self.capabilities = (wanted & offered) | CapabilityFlags::LONG_PASSWORD;
@@ -186,8 +186,9 @@ impl Connect {
     }
 
     fn send_login(&mut self, greeting: HandshakeV10) -> Result<Action, Error> {
-        // A default plugin this crate does not speak need not be the account's: start with one it speaks, and the
-        // server switches. sha256_password is never the opening, since on a plain connection it needs a key first.
+        // The account may not use the server's default plugin. If that is unsupported, start with a supported one and
+        // let the server switch. Never start with sha256_password, which needs a key first on an unencrypted
+        // connection.
         let plugin = match Plugin::by_name(greeting.auth_plugin.as_bytes()) {
             Some(plugin) if plugin.can_open() => plugin,
             Some(Plugin::Sha256) => Plugin::CachingSha2,
@@ -267,7 +268,7 @@ impl Connect {
         Ok(action)
     }
 
-    /// Who says that the server is the right one, now that it has accepted the login.
+    /// Determines how the server's identity was verified, after a successful login.
     fn identity(&self, info: &[u8], greeting: &HandshakeV10, exchange: &Exchange) -> Result<Identity, Error> {
         let (sha256, needed) = match self.certificate {
             None => return Ok(Identity::Unknown),

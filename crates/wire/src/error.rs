@@ -37,33 +37,33 @@ impl fmt::Display for ServerError {
 
 impl core::error::Error for ServerError {}
 
-/// Blame: who is at fault is the variant.
+/// The cause of an error.
 #[derive(Debug)]
 pub(crate) enum Kind {
     /// The server answered with an ERR packet.
     Server { during: &'static str, error: ServerError },
     /// The server sent bytes that do not parse.
     Malformed { during: &'static str, source: ParseError },
-    /// The server sent a packet that has no place here.
+    /// The server sent a packet that is invalid in the current state.
     Unexpected { during: &'static str, what: &'static str },
-    /// The server asked for a local file and was given nothing.
+    /// The server requested a local file, and the client declined.
     LocalFile { name: String },
     /// Frames came out of order.
     OutOfOrder { expected: u8, got: u8 },
     /// Something is larger than its limit.
     Limit { what: &'static str, limit: usize },
-    /// An authentication step that cannot or may not be taken.
+    /// An authentication step is unsupported or not permitted.
     Auth { what: &'static str, plugin: Option<String> },
-    /// TLS was asked for and cannot be had.
+    /// TLS could not be established.
     #[cfg_attr(not(feature = "client"), allow(dead_code, reason = "only the driver has a TLS stack that can fail"))]
     Tls { what: &'static str, source: Option<Box<dyn core::error::Error + Send + Sync>> },
-    /// The network.
+    /// A network error.
     #[cfg_attr(not(feature = "client"), allow(dead_code, reason = "only the driver has sockets"))]
     Transport { during: &'static str, target: Option<String>, source: std::io::Error },
-    /// Nothing came in time.
+    /// An operation timed out.
     #[cfg_attr(not(feature = "client"), allow(dead_code, reason = "only the driver has a clock"))]
     Timeout { during: &'static str, after: Duration },
-    /// The caller asked for something that cannot be.
+    /// The caller's request is invalid.
     Usage(&'static str),
     /// `Row::get` found no such column, or could not convert its value.
     Column(String),
@@ -98,7 +98,7 @@ impl Error {
         Self::new(Kind::Server { during, error })
     }
 
-    /// The same error, said to have happened during something else.
+    /// Replaces the operation named in a server error.
     #[cfg(feature = "client")]
     #[cold]
     pub(crate) fn while_doing(mut self, what: &'static str) -> Self {
@@ -175,7 +175,7 @@ impl Error {
         // server_id is already connected".
         const SAME_ID: &str = "with the same server_";
         self.dump_error(|m| m.contains(SAME_ID))
-            // ER_SLAVE_SAME_ID of MariaDB; the number is another error of MySQL.
+            // MariaDB's ER_SLAVE_SAME_ID. MySQL uses this code for a different error.
             || self.server_error().is_some_and(|e| e.code == 4052 && e.message.contains(SAME_ID))
     }
 
@@ -193,7 +193,7 @@ impl Error {
     pub fn is_purged(&self) -> bool {
         // ER_MASTER_HAS_PURGED_REQUIRED_GTIDS.
         self.code() == Some(1789)
-            || self.dump_error(says(&[
+            || self.dump_error(contains_any(&[
                 "purged",
                 "Could not find first log file name",
                 "Could not open log file",
@@ -204,14 +204,14 @@ impl Error {
     /// The position is outside the binlog file, or is not the start of an event.
     #[must_use]
     pub fn is_bad_position(&self) -> bool {
-        self.dump_error(says(&[
+        self.dump_error(contains_any(&[
             "impossible position",
             "position > file size",
             "position < 4",
             "bogus data in log event",
             "binlog truncated in the middle of event",
-            // What the bytes inside an event look like when they are read as a header. A dump takes events of up
-            // to 1 GiB whatever max_allowed_packet says.
+            // This occurs when the server reads the middle of an event as a header. A dump allows events of up to 1
+            // GiB, regardless of max_allowed_packet.
             "log event entry exceeded max_allowed_packet",
         ]))
     }
@@ -220,7 +220,7 @@ impl Error {
     /// is a different server.
     #[must_use]
     pub fn is_diverged(&self) -> bool {
-        self.dump_error(says(&[
+        self.dump_error(contains_any(&[
             "more GTIDs than",
             // MariaDB.
             "which is not in the master's binlog",
@@ -231,11 +231,11 @@ impl Error {
     /// The binlog has checksums, but the replica did not declare checksum support.
     #[must_use]
     pub fn is_checksum_undeclared(&self) -> bool {
-        self.dump_error(says(&["can not handle replication events with the checksum"]))
+        self.dump_error(contains_any(&["can not handle replication events with the checksum"]))
     }
 
-    /// 1236 is one number for many causes; they differ by text alone. Behind the cause the text names files, which are
-    /// not to be taken for one.
+    /// Tests the message of error 1236, whose many causes differ only in their text. File names after the cause are
+    /// excluded, so that they cannot match.
     fn dump_error(&self, text: impl Fn(&str) -> bool) -> bool {
         let cause = |message: &str| text(message.split("; the first event '").next().unwrap_or_default());
         self.server_error().is_some_and(|e| e.code == 1236 && cause(&e.message))
@@ -260,7 +260,7 @@ impl Error {
         const PROXY: [u16; 7] = [2002, 2003, 2005, 2006, 2013, 9001, 9002];
         self.is_transport()
             || self.is_duplicate_replica()
-            || self.dump_error(says(&["Binary log is not open"]))
+            || self.dump_error(contains_any(&["Binary log is not open"]))
             || self.code().is_some_and(|code| [&SERVER[..], &CLUSTER, &PROXY].iter().any(|list| list.contains(&code)))
     }
 
@@ -278,8 +278,8 @@ impl Error {
     }
 }
 
-/// Whether a text has one of these in it.
-fn says(texts: &'static [&'static str]) -> impl Fn(&str) -> bool {
+/// A predicate for messages that contain any of `texts`.
+fn contains_any(texts: &'static [&'static str]) -> impl Fn(&str) -> bool {
     |message| texts.iter().any(|text| message.contains(text))
 }
 
@@ -371,10 +371,10 @@ mod tests {
 
     /// Conformance: D4, D8
     #[test]
-    fn texts_of_1236_are_told_apart() {
+    fn error_1236_is_classified_by_its_message() {
         const BEHIND: &str =
             "; the first event 'purged.000038' at 5000, the last event read from 'purged.000038' at 5000";
-        // Texts as servers sent them (recordings, live tests) or as their sources have them.
+        // Messages from recordings, live servers and the servers' source code.
         for (kind, text) in [
             ("purged", "Could not find first log file name in binary log index file"),
             ("purged", "Cannot replicate because the source purged required binary logs. Replicate the missing …"),
@@ -446,7 +446,7 @@ mod tests {
         let denied = ServerError { code: 1045, sqlstate: *b"28000", message: "Access denied".into() };
         let login = Error::server(LOGIN, denied);
         assert!(login.is_auth() && !login.is_access_denied());
-        // A dump without the privilege is refused by the same number.
+        // A dump without the privilege fails with the same code.
         assert!(!server(1045, "Access denied").is_auth() && server(1045, "Access denied").is_access_denied());
         assert!(server(1227, "Access denied; you need REPLICATION SLAVE").is_access_denied());
         assert!(server(1040, "Too many connections").is_retryable());
@@ -455,9 +455,9 @@ mod tests {
         assert_eq!(server(1064, "syntax").to_string(), "opening a dump: server error 1064 (HY000): syntax");
     }
 
-    /// Whoever embeds the crate sends errors between threads and boxes them.
+    /// Library users box errors and send them between threads.
     #[test]
-    fn errors_are_one_word_and_cross_threads() {
+    fn errors_are_pointer_sized_send_and_sync() {
         const fn crosses<E: core::error::Error + Send + Sync + 'static>() {}
         crosses::<Error>();
         crosses::<ServerError>();

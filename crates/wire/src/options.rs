@@ -29,7 +29,6 @@ pub enum SslMode {
     VerifyIdentity,
 }
 
-/// Where the server is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Endpoint {
     Tcp { host: String, port: u16 },
@@ -249,7 +248,7 @@ impl ConnectOptions {
             },
             local,
             allow_public_key_retrieval: self.allow_public_key_retrieval,
-            // Read and drawn by the driver.
+            // `Connection::login` loads the key and generates the nonce.
             server_public_key: None,
             client_nonce: None,
             allow_cleartext_password: self.allow_cleartext_password,

@@ -15,10 +15,10 @@ pub const LOGIN_LIMIT: usize = 64 * 1024;
 /// The largest packet that a server sends (`max_log_event_size`, which is always allowed in a dump).
 pub const MAX_PACKET: usize = 1 << 30;
 
-/// The longest packet that is waited for in the read buffer.
+/// The largest packet that is assembled in the read buffer.
 const MAX_IN_PLACE: usize = 256 * 1024;
-/// The first room of a packet's own buffer.
-const FIRST_ROOM: usize = 2 * 1024 * 1024;
+/// The limit on the first allocation of a large packet's own buffer.
+const INITIAL_CAPACITY: usize = 2 * 1024 * 1024;
 
 /// Splits a byte stream into packets, and encodes packets. Tracks the sequence id, which client and server share.
 ///
@@ -28,11 +28,11 @@ const FIRST_ROOM: usize = 2 * 1024 * 1024;
 #[derive(Debug)]
 pub struct PacketCodec {
     sequence: u8,
-    /// No packet came since the last command.
+    /// No packet has been received since the last command.
     fresh: bool,
     /// The next packet may have any sequence id.
     any_order: bool,
-    /// No packet's sequence id says anything.
+    /// Sequence ids are not checked at all.
     unordered: bool,
     limit: usize,
     joining: Option<Joining>,
@@ -45,18 +45,19 @@ struct Joining {
     left: usize,
     /// The current frame is the packet's last.
     last: bool,
-    /// What comes is not kept.
+    /// The rest of the packet is discarded as it arrives.
     skipped: bool,
 }
 
 impl Joining {
-    /// Takes what has come of the current frame.
+    /// Consumes the available bytes of the current frame.
     fn take(&mut self, buf: &mut BytesMut) {
         let n = self.left.min(buf.len());
         let kept = if self.skipped { 0 } else { n };
         if self.body.capacity().saturating_sub(self.body.len()) < kept {
-            // Room for the whole frame, but not for more than was there already: what is declared may never come.
-            self.body.reserve_exact(self.left.min(self.body.len().max(FIRST_ROOM)).max(n));
+            // Reserve for the frame, but grow only in proportion to the data received: the declared length may be
+            // false.
+            self.body.reserve_exact(self.left.min(self.body.len().max(INITIAL_CAPACITY)).max(n));
         }
         self.body.extend_from_slice(buf.get(..kept).unwrap_or_default());
         buf.advance(n);
@@ -154,11 +155,11 @@ impl PacketCodec {
                 return Err(Error::new(Kind::Limit { what: "a packet from the server", limit: self.limit }));
             }
             if sequence != self.sequence && !self.any_order && !self.unordered {
-                // A server that gives up an idle session says why with an ERR of its own numbering.
-                let may_be_farewell = self.fresh && sequence == 0 && len > 0;
+                // A server that closes an idle session sends its error with sequence id 0.
+                let may_be_disconnect = self.fresh && sequence == 0 && len > 0;
                 match buf.get(HEADER_LEN) {
-                    None if may_be_farewell => return Ok(None),
-                    Some(0xff) if may_be_farewell => {}
+                    None if may_be_disconnect => return Ok(None),
+                    Some(0xff) if may_be_disconnect => {}
                     _ => return Err(Error::new(Kind::OutOfOrder { expected: self.sequence, got: sequence })),
                 }
             }
@@ -205,7 +206,7 @@ impl PacketCodec {
         match (&self.joining, buf.first_chunk::<HEADER_LEN>()) {
             (None, Some(&[a, b, c, _])) => {
                 let len = usize::from(a) | usize::from(b) << 8 | usize::from(c) << 16;
-                // Of a large one each byte is taken as it comes; the first tells an ERR.
+                // A large frame is consumed as it arrives. Its first byte is needed to recognize an ERR packet.
                 HEADER_LEN.saturating_add(if len <= MAX_IN_PLACE { len } else { 1 })
             }
             _ => HEADER_LEN.saturating_add(1),
@@ -240,7 +241,7 @@ impl PacketCodec {
     /// Reserves `bytes` bytes for the packet being assembled, so that its buffer is not reallocated as it grows.
     pub fn expect_size(&mut self, bytes: usize) {
         if let Some(joining) = &mut self.joining {
-            // Without that room it grows as ever.
+            // If this fails, the buffer grows incrementally instead.
             joining.body.try_reserve_exact(bytes.min(self.limit).saturating_sub(joining.body.len())).ok();
         }
     }
@@ -285,7 +286,7 @@ mod tests {
 
     #[test]
     fn a_large_packet_has_a_buffer_of_its_own_size() {
-        for len in [MAX_IN_PLACE + 1, 3 * FIRST_ROOM, MAX_FRAME, 3 * MAX_FRAME + 5_000_000] {
+        for len in [MAX_IN_PLACE + 1, 3 * INITIAL_CAPACITY, MAX_FRAME, 3 * MAX_FRAME + 5_000_000] {
             let bytes = frames(&vec![7; len]);
             let (mut codec, mut buf, mut largest) = (PacketCodec::new(MAX_PACKET), BytesMut::new(), 0);
             let mut packet = None;
@@ -293,7 +294,7 @@ mod tests {
                 buf.extend_from_slice(part);
                 packet = codec.decode(&mut buf).unwrap();
                 let room = codec.joining.as_ref().map_or(0, |joining| joining.body.capacity());
-                assert!(room <= (2 * (i + 1) * 100_000).max(FIRST_ROOM + part.len()), "{room} after {i} parts");
+                assert!(room <= (2 * (i + 1) * 100_000).max(INITIAL_CAPACITY + part.len()), "{room} after {i} parts");
                 assert!(packet.is_some() || codec.gathering() > 0);
                 largest = largest.max(room);
             }
@@ -308,7 +309,7 @@ mod tests {
         let mut buf = BytesMut::from(&[0xff, 0xff, 0x7f, 0][..]);
         let e = PacketCodec::new(LOGIN_LIMIT).decode(&mut buf).unwrap_err();
         assert_eq!(e.to_string(), "a packet from the server exceeds the limit of 65536 bytes");
-        // Joined packets count as a whole.
+        // The limit applies to the total size of a multi-frame packet.
         let mut codec = PacketCodec::new(MAX_FRAME + 2);
         let mut bytes = frames(&vec![1; MAX_FRAME]);
         bytes.truncate(MAX_FRAME + HEADER_LEN);
@@ -317,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn order_is_checked_but_a_farewell_is_heard() {
+    fn sequence_ids_are_checked_except_for_disconnect_errors() {
         let mut codec = PacketCodec::new(100);
         codec.encode(b"?", &mut Vec::new());
         assert!(codec.decode(&mut BytesMut::from(&[1, 0, 0, 2, 0][..])).is_err());
@@ -326,7 +327,7 @@ mod tests {
             assert!(codec.decode(&mut BytesMut::from(&farewell[..cut])).unwrap().is_none());
         }
         assert_eq!(codec.decode(&mut BytesMut::from(&farewell[..])).unwrap().unwrap().len(), 3);
-        // One that claims to be large asks for more than there is, too.
+        // For a large frame too, `needed` must exceed the buffered length.
         let mut other = PacketCodec::new(MAX_PACKET);
         other.encode(b"?", &mut Vec::new());
         let mut large = BytesMut::from(&[0, 0, 0xc8, 0][..]);
@@ -337,7 +338,7 @@ mod tests {
     /// Conformance: D6
     /// Bug: 94
     #[test]
-    fn acknowledgements_are_apart_and_events_count_from_one_again() {
+    fn acknowledgements_are_out_of_band_and_reset_the_sequence() {
         let mut codec = PacketCodec::new(100);
         codec.encode(b"dump", &mut Vec::new());
         let one = |sequence| BytesMut::from(&[1, 0, 0, sequence, 7][..]);
@@ -351,7 +352,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_cut_gives_the_same_packets(
+        fn any_split_gives_the_same_packets(
             payloads in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..20),
             cuts in prop::collection::vec(1usize..64, 1..40),
         ) {

@@ -26,7 +26,7 @@ pub struct Prepared {
 pub struct PrepareReader {
     capabilities: CapabilityFlags,
     head: Option<(u32, u16, u16)>,
-    /// Packets of the parameter list still to come, and of the column list.
+    /// The remaining packets of the parameter list and of the column list.
     left: (u32, u32),
     columns: Vec<ColumnDefinition>,
 }

@@ -14,7 +14,7 @@ use crate::error::{Error, Kind, escape};
 use crate::flags::{CapabilityFlags, StatusFlags};
 use crate::response::{ColumnDefinition, EofPacket, OkPacket, Phase, Reply, RowFormat, classify, parse_err};
 
-/// Columns a server allows in a result.
+/// The server's limit on the columns of a result.
 const MAX_COLUMNS: u64 = 4096;
 const DURING: &str = "running a statement";
 
@@ -48,7 +48,7 @@ enum State {
     },
     ColumnsEof,
     Rows,
-    /// A file was asked for; nothing is given.
+    /// Declining a LOCAL INFILE request.
     Refusing,
     Finished,
 }
@@ -62,8 +62,8 @@ pub struct ResultReader {
     columns: Vec<ColumnDefinition>,
     /// A cursor was asked for.
     cursor: bool,
-    /// The EOF after the columns said that the rows are OUT parameters. MySQL does not say it again after them, nor that the
-    /// procedure's OK follows (`Protocol_binary::send_out_parameters`).
+    /// The EOF after the columns marked the rows as OUT parameters. MySQL's EOF after the rows neither repeats that
+    /// flag nor announces the procedure's OK (`Protocol_binary::send_out_parameters`).
     out_params: bool,
     /// The file that the server asked for.
     file: String,
@@ -229,7 +229,7 @@ mod tests {
     /// Conformance: W10
     /// Bug: 106
     #[test]
-    fn both_ends_of_rows() {
+    fn rows_end_with_eof_or_ok() {
         let row = encode_text_row([Some(&b"1"[..])]);
         let column = ColumnDefinition::text("a").encode();
         let eof = |status| EofPacket { warnings: 0, status }.encode();
@@ -244,7 +244,7 @@ mod tests {
         assert_eq!(feed(&mut r, &classic), [Pending, Pending, columns(), Row, Row, done(more), done(none)]);
         assert!(r.is_finished());
 
-        // OUT parameters are told by the EOF after their columns, and so is the OK behind them.
+        // The EOF after the columns marks OUT parameters, which implies that an OK follows the rows.
         let out = StatusFlags::PS_OUT_PARAMS;
         let mut r = ResultReader::new(CapabilityFlags::empty(), RowFormat::Text);
         let packets = [vec![1], column.clone(), eof(out | more), row.clone(), eof(none), vec![0, 0, 0, 0, 0, 0, 0]];
@@ -267,7 +267,7 @@ mod tests {
 
     /// Conformance: W13
     #[test]
-    fn a_request_for_a_file_is_given_nothing() {
+    fn a_local_infile_request_is_declined() {
         for (end, good) in [
             (OkPacket::default().encode(), true),
             (encode_err(1148, *b"42000", "The used command is not allowed"), true),
@@ -292,14 +292,14 @@ mod tests {
         let columns = || QueryEvent::Columns(Arc::new([ColumnDefinition::text("a")]));
         use QueryEvent::{Pending, Row};
 
-        // Without DEPRECATE_EOF the only EOF tells of the cursor.
+        // Without DEPRECATE_EOF, the only EOF packet has the cursor flag.
         let mut r = ResultReader::with_cursor(CapabilityFlags::empty());
         assert_eq!(feed(&mut r, &[vec![1], column.clone(), eof(open)]), [Pending, Pending, columns()]);
         assert!(r.is_finished());
         let mut r = ResultReader::with_cursor(CapabilityFlags::empty());
         feed(&mut r, &[vec![1], column.clone(), eof(StatusFlags::empty())]);
         assert!(!r.is_finished());
-        // A server cannot make a cursor of an answer that was asked for without one.
+        // The cursor flag is ignored if the client did not request a cursor.
         let mut r = ResultReader::new(CapabilityFlags::empty(), RowFormat::Binary);
         feed(&mut r, &[vec![1], column.clone(), eof(open)]);
         assert!(!r.is_finished());
@@ -316,7 +316,7 @@ mod tests {
 
     /// Bug: 105
     #[test]
-    fn what_a_rogue_server_may_try() {
+    fn malicious_responses_are_rejected() {
         for packet in [&[][..], &[0xfc, 1, 0x10], &[2, 2], &[0xfe, 1, 0, 0, 0, 0, 0, 0, 0]] {
             let mut r = ResultReader::new(CapabilityFlags::DEPRECATE_EOF, RowFormat::Text);
             assert!(r.handle(packet).is_err(), "{packet:?}");

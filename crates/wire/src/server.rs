@@ -15,7 +15,7 @@ pub use crate::auth::check_native_password;
 pub use crate::handshake::HandshakeResponse41;
 pub use crate::response::{encode_err as err, encode_text_row as text_row};
 
-/// What the greeting below offers: no TLS, no compression, no session tracking, classic EOF packets.
+/// The capabilities of [`greeting`]: no TLS, no compression, no session tracking, classic EOF packets.
 pub const CAPABILITIES: CapabilityFlags = CapabilityFlags::LONG_PASSWORD
     .union(CapabilityFlags::LONG_FLAG)
     .union(CapabilityFlags::CONNECT_WITH_DB)
@@ -98,7 +98,7 @@ mod tests {
     use crate::response::RowFormat;
 
     #[test]
-    fn our_client_understands_it() {
+    fn the_client_parses_the_server_packets() {
         let nonce = *b"01234567890123456789";
         let login = Login {
             user: "root".into(),

@@ -91,7 +91,7 @@ mod tests {
     /// Conformance: W14
     /// Bug: 113, 114
     #[test]
-    fn words_change_at_the_version_that_changed_them() {
+    fn syntax_changes_at_the_right_versions() {
         use Ask::{BinlogFiles, BinlogStatus, GtidPosition, ReplicaStatus, Replicas, ResetBinlog};
         let old = ["SHOW MASTER STATUS", "SHOW BINARY LOGS", "SHOW SLAVE HOSTS", "SHOW SLAVE STATUS", "RESET MASTER"];
         let middle = ["SHOW MASTER STATUS", "SHOW BINARY LOGS", "SHOW REPLICAS", "SHOW REPLICA STATUS", "RESET MASTER"];

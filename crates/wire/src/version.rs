@@ -33,7 +33,7 @@ pub struct ServerVersion {
     pub patch: u16,
 }
 
-/// What MariaDB puts before its version from 10.0 to 10.11, since replicas of MySQL took "10" for older than "5"
+/// The version prefix of MariaDB 10.0 to 10.11. It exists because MySQL replicas considered "10" older than "5"
 /// (`RPL_VERSION_HACK` in MariaDB's `include/mysql_com.h`).
 const MARIADB_PREFIX: &str = "5.5.5-";
 
@@ -47,7 +47,7 @@ impl ServerVersion {
     pub fn parse(text: &str) -> Self {
         let named = text.to_ascii_lowercase().contains("mariadb");
         match text.strip_prefix(MARIADB_PREFIX) {
-            // A real 5.5.5 with a suffix has no second version behind it.
+            // The suffix of a real MySQL 5.5.5 is not a second version number.
             Some(rest) if named || rest.starts_with("10.") => Self::numbers(Flavor::MariaDb, rest),
             _ if named => Self::numbers(Flavor::MariaDb, text),
             _ => Self::numbers(Flavor::MySql, text),

@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_accepted_this_one() {
+    fn the_response_matches_a_recorded_login() {
         // Nonce, password and answer of a recorded login to MySQL 9.7.4.
         let nonce = b"iG\x1b\x0f\tKj,D\x01qL9H*G{\x13J\x17";
         let answer = scramble(b"pa55-w0rd", nonce);

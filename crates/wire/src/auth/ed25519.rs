@@ -6,8 +6,8 @@ use zeroize::Zeroizing;
 /// Length in bytes of the challenge in the AuthSwitchRequest.
 pub const CHALLENGE_LEN: usize = 32;
 
-/// Ed25519 as RFC 8032 has it, but with a password of any length where the RFC has a seed of 32 bytes: SHA-512 makes the
-/// scalar and the prefix of either.
+/// Derives the key as in RFC 8032, but from a password of any length instead of a 32-byte seed. SHA-512 of the password
+/// gives the scalar and the prefix.
 fn key(password: &[u8]) -> ExpandedSecretKey {
     let hash = Zeroizing::new(<[u8; 64]>::from(Sha512::digest(password)));
     ExpandedSecretKey::from_bytes(&hash)
@@ -22,13 +22,13 @@ pub fn sign(password: &[u8], challenge: &[u8; CHALLENGE_LEN]) -> [u8; 64] {
     raw_sign::<Sha512>(&key, challenge, &public).to_bytes()
 }
 
-/// What the server keeps of a password: the public key.
+/// The public key, which the server stores instead of the password.
 #[must_use]
 pub(super) fn public_key(password: &[u8]) -> [u8; 32] {
     VerifyingKey::from(&key(password)).to_bytes()
 }
 
-/// The same two with a seed of 32 bytes, for `parsec`.
+/// Returns the signature and the public key for a 32-byte seed, as `parsec` needs them.
 pub(super) fn sign_with_seed(seed: &[u8; 32], message: &[u8]) -> ([u8; 64], [u8; 32]) {
     use ed25519_dalek::Signer;
     let key = SigningKey::from_bytes(seed);
@@ -41,8 +41,8 @@ mod tests {
     use crate::auth::tests::hex;
 
     #[test]
-    fn with_thirty_two_bytes_it_is_the_rfcs() {
-        // RFC 8032, 7.1, test 1: the public key and the signature of nothing.
+    fn matches_rfc8032_vector() {
+        // RFC 8032, 7.1, test 1: the public key and the signature of the empty message.
         let seed = hex("9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60");
         let public = hex("d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a");
         assert_eq!(public_key(&seed)[..], public[..]);
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_accepted_this_one() {
+    fn the_response_matches_a_recorded_login() {
         // Challenge and answer of a recorded login to MariaDB 11.8.9 with the password pa55-w0rd.
         let challenge = hex("d44a21d335f8287f05158b640376c2b4904be03249019de5b2147d4f56065701");
         let answer = sign(b"pa55-w0rd", &challenge[..].try_into().unwrap());

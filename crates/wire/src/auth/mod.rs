@@ -10,7 +10,7 @@ mod native_password;
 mod parsec;
 mod proof;
 mod rsa;
-mod unspoken;
+mod unsupported;
 
 pub use caching_sha2::scramble as caching_sha2;
 pub use ed25519::{CHALLENGE_LEN, sign as ed25519};
@@ -22,7 +22,7 @@ pub(crate) use proof::{claimed as claimed_proof, expected as expected_proof};
 #[cfg(feature = "client")]
 pub(crate) use rsa::encrypt;
 use rsa::obfuscate;
-pub(crate) use unspoken::refusal;
+pub(crate) use unsupported::refusal;
 
 use zeroize::Zeroizing;
 
@@ -31,7 +31,7 @@ use crate::error::{Error, LOGIN as DURING};
 use crate::handshake::NONCE_LEN;
 use crate::password::Password;
 
-/// A plugin this crate can answer.
+/// A supported authentication plugin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Plugin {
     NativePassword,
@@ -61,41 +61,41 @@ impl Plugin {
         }
     }
 
-    /// Whether its first answer can go into the login packet, over the greeting's nonce. The others begin with an
+    /// Whether the plugin can respond to the greeting's nonce in the login packet. The others need an
     /// AuthSwitchRequest.
     pub(crate) const fn can_open(self) -> bool {
         matches!(self, Self::NativePassword | Self::CachingSha2)
     }
 }
 
-/// What is known and what is permitted on this connection.
+/// The credentials and security settings of a connection.
 pub(crate) struct Context<'a> {
     pub(crate) password: &'a Password,
-    /// Inside TLS.
+    /// Whether the connection uses TLS.
     pub(crate) encrypted: bool,
-    /// Nobody can listen or stand in between: the password may be sent as it is, if the plugin wants that.
+    /// Whether the transport is considered secure, so that a plugin may send the password in cleartext.
     pub(crate) secure: bool,
-    /// The server's RSA key may be asked for and believed.
+    /// Whether the client may request and trust the server's RSA key.
     pub(crate) allow_public_key_retrieval: bool,
-    /// The server's RSA key, known beforehand.
+    /// The server's RSA key, if it is configured.
     pub(crate) public_key: Option<&'a [u8]>,
-    /// `mysql_clear_password` may be answered.
+    /// Whether `mysql_clear_password` is allowed.
     pub(crate) allow_cleartext: bool,
     /// Random bytes for `parsec`.
     pub(crate) client_nonce: Option<&'a [u8; CLIENT_NONCE_LEN]>,
 }
 
-/// The client's next move.
+/// The client's next action.
 pub(crate) enum Step {
     /// Send these bytes as a packet (possibly an empty one).
     Send(Zeroizing<Vec<u8>>),
     /// Encrypt `plaintext` with the key, then send the result.
     Encrypt { public_key_pem: Vec<u8>, plaintext: Zeroizing<Vec<u8>> },
-    /// Nothing to send: the server speaks next.
+    /// Wait for the server's next packet.
     Wait,
 }
 
-/// What the server wants the password mixed with.
+/// The server's challenge.
 #[derive(Clone, Copy, Debug)]
 enum Nonce {
     None,
@@ -106,31 +106,31 @@ enum Nonce {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Begun,
-    /// `caching_sha2_password`, `sha256_password`: the RSA key is due.
+    /// `caching_sha2_password`, `sha256_password`: waiting for the RSA key.
     KeyRequested,
-    /// `parsec`: the salt is due.
+    /// `parsec`: waiting for the salt.
     SaltRequested,
     Finished,
 }
 
-/// One run of one plugin.
+/// The state of an authentication exchange with one plugin.
 #[derive(Debug)]
 pub(crate) struct Exchange {
     plugin: Plugin,
     nonce: Nonce,
     stage: Stage,
-    /// What the server keeps of the password, once the exchange told it.
+    /// The credential that the server stores, once it can be derived from the exchange.
     stored: Option<Vec<u8>>,
 }
 
 impl Exchange {
-    /// The plugin of the login packet.
+    /// Creates the exchange that starts in the login packet.
     pub(crate) const fn opening(plugin: Plugin, nonce: [u8; NONCE_LEN]) -> Self {
         Self { plugin, nonce: Nonce::Short(nonce), stage: Stage::Begun, stored: None }
     }
 
-    /// The plugin of an AuthSwitchRequest with the data that came with it. The nonce of the SHA plugins ends in a NUL that
-    /// is not part of it, and that some servers leave out.
+    /// Creates the exchange for an AuthSwitchRequest. For the SHA plugins, a NUL follows the nonce, but some servers
+    /// omit it.
     pub(crate) fn switched(plugin: Plugin, data: &[u8]) -> Result<Self, ParseError> {
         let mut r = Reader::new(data);
         let nonce = match plugin {
@@ -153,24 +153,24 @@ impl Exchange {
         Error::auth(what, Some(self.plugin.name().as_bytes()))
     }
 
-    /// The first answer: inside the login packet, or to an AuthSwitchRequest.
+    /// The first response, sent in the login packet or after an AuthSwitchRequest.
     pub(crate) fn start(&mut self, context: &Context<'_>) -> Result<Step, Error> {
         let password = context.password.expose();
         let answer = match (self.plugin, self.nonce) {
             (Plugin::Clear, _) => return self.clear_if_allowed(context),
-            // A request for the salt, with and without a password.
+            // Request the salt, even if the password is empty.
             (Plugin::Parsec, _) => {
                 self.stage = Stage::SaltRequested;
                 Vec::new()
             }
-            // An empty password is an empty answer: a scramble of nothing would be refused.
+            // An empty password needs an empty response. The server would reject its scramble.
             (Plugin::Sha256, _) if password.is_empty() => vec![0],
             (Plugin::NativePassword | Plugin::CachingSha2, _) if password.is_empty() => Vec::new(),
             (Plugin::NativePassword, Nonce::Short(nonce)) => native_password::scramble(password, &nonce).to_vec(),
             (Plugin::CachingSha2, Nonce::Short(nonce)) => caching_sha2::scramble(password, &nonce).to_vec(),
-            // Not over a unix socket: for this plugin, unlike caching_sha2_password, servers do not take it as secure.
+            // This requires TLS. Unlike for caching_sha2_password, the server does not consider a Unix socket secure.
             (Plugin::Sha256, _) if context.encrypted => return Ok(self.clear(context)),
-            (Plugin::Sha256, _) => return self.by_key(context, 1),
+            (Plugin::Sha256, _) => return self.send_encrypted(context, 1),
             (Plugin::Ed25519, Nonce::Long(challenge)) => {
                 self.stored = Some(ed25519::public_key(password).to_vec());
                 ed25519::sign(password, &challenge).to_vec()
@@ -180,7 +180,7 @@ impl Exchange {
         Ok(Step::Send(Zeroizing::new(answer)))
     }
 
-    /// An AuthMoreData packet, without its first byte.
+    /// Handles an AuthMoreData packet, without its first byte.
     pub(crate) fn more(&mut self, data: &[u8], context: &Context<'_>) -> Result<Step, Error> {
         match (self.stage, self.plugin, data) {
             (Stage::Finished, ..) => Err(self.fail("the server sent more data after authentication was complete")),
@@ -192,7 +192,7 @@ impl Exchange {
                 Ok(Step::Wait)
             }
             (_, Plugin::CachingSha2, [4]) if context.secure => Ok(self.clear(context)),
-            (_, Plugin::CachingSha2, [4]) => self.by_key(context, 2),
+            (_, Plugin::CachingSha2, [4]) => self.send_encrypted(context, 2),
             _ => Err(self.fail("the server sent an unexpected authentication packet")),
         }
     }
@@ -225,7 +225,7 @@ impl Exchange {
     }
 
     /// Sends the password encrypted by the server's key, which may have to be asked for first.
-    fn by_key(&mut self, context: &Context<'_>, request: u8) -> Result<Step, Error> {
+    fn send_encrypted(&mut self, context: &Context<'_>, request: u8) -> Result<Step, Error> {
         if let Some(key) = context.public_key {
             return self.encrypt(key, context);
         }
@@ -260,8 +260,8 @@ impl Exchange {
         Ok(Step::Send(Zeroizing::new(answer)))
     }
 
-    /// What the server keeps of the password and the nonce that its proof is made with: the greeting's, or that of a
-    /// switch to `mysql_native_password`. Nothing for plugins that know no proof.
+    /// The stored credential and the nonce for verifying the server's certificate proof. The nonce is from the
+    /// greeting, or from a switch to `mysql_native_password`. `None` if the plugin does not support the proof.
     pub(crate) fn proof_parts(
         &self,
         password: &Password,

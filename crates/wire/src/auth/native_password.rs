@@ -23,7 +23,7 @@ pub fn scramble(password: &[u8], nonce: &[u8; NONCE_LEN]) -> [u8; 20] {
     out
 }
 
-/// What the server keeps of a password.
+/// The password hash that the server stores.
 pub(crate) fn stored(password: &[u8]) -> [u8; 20] {
     sha1(&[&sha1(&[password])])
 }

@@ -8,7 +8,7 @@ use crate::codec::{ParseError, ParseErrorKind, Reader};
 /// Length in bytes of the random nonce that the client appends to the server's challenge.
 pub const CLIENT_NONCE_LEN: usize = 32;
 const SALT_LEN: usize = 18;
-/// 8192 rounds: the most that a server of today asks for (MariaDB: `plugin/auth_parsec`).
+/// 8192 rounds, the maximum that current servers request (MariaDB: `plugin/auth_parsec`).
 const MAX_FACTOR: u8 = 3;
 
 /// Password hashing parameters sent by the server: `'P'`, `u8 n` for 1024 << n iterations, `salt[18]`.
@@ -70,7 +70,7 @@ mod tests {
     use crate::auth::tests::hex;
 
     #[test]
-    fn a_server_accepted_this_one() {
+    fn the_response_matches_a_recorded_login() {
         // A recorded login to MariaDB 11.8.9 with the password pa55-w0rd.
         let challenge = hex("f460fc4e05e4fab0aefd1485e2e6c7fd7590b88dcaa969be0890d1cccb5aaf93");
         let parameters = Parameters::parse(&hex("5000528c182878cf5ddb527446acb515468d191a")).unwrap();
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_server_asks_for() {
+    fn invalid_parameters_are_rejected() {
         let good = [&[b'P', 3][..], &[7; 18]].concat();
         assert_eq!(Parameters::parse(&good).unwrap().factor, 3);
         for (at, byte) in [(0, b'Q'), (1, 4), (1, 255)] {

@@ -2,9 +2,8 @@ use sha2::{Digest, Sha256};
 
 use crate::handshake::NONCE_LEN;
 
-/// How a server of MariaDB 11.4 and later shows that a certificate is its own: in the remark of the login's OK,
-/// `01` and 64 hexadecimal digits (MariaDB: `sql/sql_acl.cc`). Without SESSION_TRACK the remark's length, `41`, is part
-/// of it.
+/// Extracts the certificate proof that MariaDB 11.4 and later put in the info field of the login's OK packet: `01` and
+/// 64 hex digits (MariaDB: `sql/sql_acl.cc`). Without SESSION_TRACK, the field includes its length byte, `41`.
 pub(crate) fn claimed(info: &[u8]) -> Option<[u8; 32]> {
     let digits = match info {
         [1, digits @ ..] | [0x41, 1, digits @ ..] if digits.len() == 64 => digits,
@@ -18,9 +17,8 @@ pub(crate) fn claimed(info: &[u8]) -> Option<[u8; 32]> {
     Some(out)
 }
 
-/// What it must be: SHA-256 of what the server keeps of the password, the nonce that the password was mixed with, and the
-/// SHA-256 of the certificate in DER. Whoever stands in between shows a certificate of his own and does not know the
-/// first of them.
+/// The expected proof: SHA-256 of the stored credential, the nonce, and the SHA-256 of the DER certificate. A
+/// man-in-the-middle cannot compute it for another certificate without the credential.
 pub(crate) fn expected(stored: &[u8], nonce: &[u8; NONCE_LEN], certificate: &[u8; 32]) -> [u8; 32] {
     let mut hash = Sha256::new();
     hash.update(stored);
@@ -34,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_whole_proof_is_one() {
+    fn incomplete_proofs_are_not_recognized() {
         let digits = b"0123456789abcdefABCDEF0123456789abcdefABCDEF0123456789abcdefABCD";
         let proof = [&[1][..], digits].concat();
         let with_length = [&[0x41][..], &proof].concat();

@@ -2,7 +2,7 @@ use zeroize::Zeroizing;
 
 use crate::handshake::NONCE_LEN;
 
-/// The password and a NUL, XORed with the nonce over and over (20 bytes of it: its own NUL has no part in this).
+/// XORs the NUL-terminated password with the repeated 20-byte nonce. The nonce's own NUL is not used.
 pub(super) fn obfuscate(password: &[u8], nonce: &[u8; NONCE_LEN]) -> Zeroizing<Vec<u8>> {
     let mut out = Zeroizing::new(Vec::new());
     out.reserve_exact(password.len().saturating_add(1));
@@ -10,7 +10,8 @@ pub(super) fn obfuscate(password: &[u8], nonce: &[u8; NONCE_LEN]) -> Zeroizing<V
     out
 }
 
-/// RSA-OAEP with SHA-1 twice (`sha256_password`, `caching_sha2_password`), under the key a server sent as PEM.
+/// Encrypts with the server's PEM key, for `sha256_password` and `caching_sha2_password`. Uses RSA-OAEP with SHA-1 for
+/// both the digest and MGF1.
 #[cfg(feature = "client")]
 pub(crate) fn encrypt(public_key_pem: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, crate::Error> {
     use aws_lc_rs::rsa::{OAEP_SHA1_MGF1SHA1, OaepPublicEncryptingKey, PublicEncryptingKey};
@@ -49,7 +50,7 @@ mod tests {
     /// Bug: 99
     #[cfg(feature = "client")]
     #[test]
-    fn the_holder_of_the_key_reads_it() {
+    fn the_private_key_decrypts_the_password() {
         use aws_lc_rs::encoding::{AsDer, PublicKeyX509Der};
         use aws_lc_rs::rsa::{KeySize, OAEP_SHA1_MGF1SHA1, OaepPrivateDecryptingKey, PrivateDecryptingKey};
         use core::fmt::Write as _;

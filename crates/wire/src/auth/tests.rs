@@ -52,7 +52,7 @@ fn sent(step: Step) -> Vec<u8> {
 }
 
 #[test]
-fn strangers_are_unknown() {
+fn unsupported_plugin_names_are_not_recognized() {
     for name in ["mysql_old_password", "ed25519", "", "caching_sha2_password\0"] {
         assert_eq!(Plugin::by_name(name.as_bytes()), None, "{name}");
     }
@@ -63,7 +63,7 @@ fn strangers_are_unknown() {
 
 /// Conformance: W5
 #[test]
-fn caching_sha2_in_full_by_channel() {
+fn caching_sha2_full_authentication_depends_on_the_transport() {
     let begun = |given: &Given| {
         let mut e = Exchange::opening(Plugin::CachingSha2, NONCE);
         assert_eq!(sent(e.start(&given.context()).unwrap()).len(), 32);
@@ -87,7 +87,7 @@ fn caching_sha2_in_full_by_channel() {
 
 /// Conformance: W4
 #[test]
-fn a_known_key_needs_no_request_and_sha256_shows_nothing_on_a_plain_connection() {
+fn a_configured_key_is_used_and_sha256_sends_no_cleartext_without_tls() {
     let key = Given { key: Some(b"PINNED".to_vec()), ..given("secret") };
     let mut e = Exchange::switched(Plugin::Sha256, &NONCE).unwrap();
     assert!(
@@ -95,7 +95,7 @@ fn a_known_key_needs_no_request_and_sha256_shows_nothing_on_a_plain_connection()
     );
     let mut e = Exchange::opening(Plugin::CachingSha2, NONCE);
     e.start(&key.context()).unwrap();
-    // Whatever key the server sends after that has no place.
+    // The configured key is used, and a key from the server is not accepted.
     assert!(
         matches!(e.more(&[4], &key.context()).unwrap(), Step::Encrypt { public_key_pem, .. } if public_key_pem == b"PINNED")
     );
@@ -105,12 +105,12 @@ fn a_known_key_needs_no_request_and_sha256_shows_nothing_on_a_plain_connection()
     assert!(start(&given("secret")).is_err());
     assert_eq!(sent(start(&Given { retrieval: true, ..given("secret") }).unwrap()), [1]);
     assert_eq!(sent(start(&Given { encrypted: true, secure: true, ..given("secret") }).unwrap()), b"secret\0");
-    // A unix socket: the server wants it encrypted all the same.
+    // The server requires RSA encryption even on a Unix socket.
     assert_eq!(sent(start(&Given { secure: true, retrieval: true, ..given("secret") }).unwrap()), [1]);
 }
 
 #[test]
-fn the_clear_password_needs_leave_and_a_channel() {
+fn cleartext_needs_permission_and_a_secure_transport() {
     let start = |given: &Given| Exchange::switched(Plugin::Clear, b"").unwrap().start(&given.context());
     for (secure, cleartext, text) in
         [(false, false, "allow_cleartext_password"), (true, false, "allow_cleartext_password"), (false, true, "TLS")]
@@ -123,7 +123,7 @@ fn the_clear_password_needs_leave_and_a_channel() {
 
 /// Conformance: W6
 #[test]
-fn ed25519_and_parsec_take_challenges_of_their_length_only() {
+fn ed25519_and_parsec_reject_wrong_challenge_lengths() {
     for plugin in [Plugin::Ed25519, Plugin::Parsec] {
         assert!(!plugin.can_open());
         for length in [0, 20, 31, 33] {
@@ -146,7 +146,7 @@ fn ed25519_and_parsec_take_challenges_of_their_length_only() {
     assert_eq!(e.proof_parts(&pw.password, &NONCE).unwrap().0.len(), 52);
     assert!(e.more(&salt, &pw.context()).is_err());
 
-    // Without random bytes of its own the client signs nothing.
+    // The client does not sign without its own nonce.
     let bare = Given { client_nonce: None, ..given("secret") };
     let mut e = Exchange::switched(Plugin::Parsec, &[1; 32]).unwrap();
     e.start(&bare.context()).unwrap();
@@ -155,7 +155,7 @@ fn ed25519_and_parsec_take_challenges_of_their_length_only() {
 
 /// Bug: 100
 #[test]
-fn no_password_is_an_empty_answer() {
+fn an_empty_password_gives_an_empty_response() {
     for (plugin, answer) in [(Plugin::NativePassword, &[][..]), (Plugin::CachingSha2, &[]), (Plugin::Sha256, &[0])] {
         let mut e = Exchange::switched(plugin, &NONCE).unwrap();
         assert_eq!(sent(e.start(&given("").context()).unwrap()), answer);
@@ -164,7 +164,7 @@ fn no_password_is_an_empty_answer() {
 }
 
 #[test]
-fn nonsense_ends_the_exchange() {
+fn unexpected_data_fails_the_exchange() {
     let secure = Given { secure: true, ..given("secret") };
     for data in [&[][..], &[1], &[5], &[3, 3]] {
         assert!(Exchange::opening(Plugin::CachingSha2, NONCE).more(data, &secure.context()).is_err());

@@ -90,7 +90,7 @@ impl<'a> Bitmap<'a> {
 #[derive(Clone, Debug)]
 pub struct Bits<'a> {
     bytes: core::slice::Iter<'a, u8>,
-    /// What is left of the byte that is read, below a bit that says where it ends.
+    /// The unread bits of the current byte, below a sentinel bit that marks their end.
     byte: u32,
 }
 
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_only_the_asked_bits() {
+    fn counts_only_bits_in_range() {
         let b = Bitmap::new(&[0b1010_1010, 0xff]);
         assert_eq!(b.count_ones(8), 4);
         assert_eq!(b.count_ones(11), 7);
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn full_is_every_asked_bit() {
+    fn a_bitmap_is_full_if_all_bits_in_range_are_set() {
         let b = Bitmap::new(&[0xff, 0b0000_0111]);
         for bits in 0..40 {
             assert_eq!(b.is_full(bits), (0..bits).all(|i| b.is_set(i)), "{bits}");
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn clear_is_none_of_the_asked_bits() {
+    fn a_bitmap_is_clear_if_no_bit_in_range_is_set() {
         for bytes in [[0, 0, 0], [1, 0, 0], [0, 0b0001_0000, 0], [0, 0, 0x80]] {
             let b = Bitmap::new(&bytes);
             for bits in 0..40 {
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn bits_are_those_that_are_set() {
+    fn bit_iteration_matches_is_set() {
         for bytes in [&[][..], &[0], &[1], &[0b1010_1010, 0xff, 0, 0x80]] {
             let b = Bitmap::new(bytes);
             let bits: Vec<bool> = b.bits().collect();

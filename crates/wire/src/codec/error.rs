@@ -72,10 +72,10 @@ impl fmt::Display for ParseError {
 
 impl core::error::Error for ParseError {}
 
-/// The field of an error until whoever runs the grammar names it.
+/// The placeholder field name in nom errors, until the caller sets the real one.
 pub(super) const GRAMMAR: &str = "grammar";
 
-// For the grammars of this workspace; no part of the interface.
+// Only for the nom parsers in this workspace; not part of the public API.
 #[doc(hidden)]
 impl<'a> nom::error::ParseError<&'a [u8]> for ParseError {
     #[cold]

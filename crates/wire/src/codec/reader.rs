@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn lenenc_takes_each_form_and_refuses_the_markers() {
+    fn lenenc_accepts_all_widths_and_rejects_marker_bytes() {
         for (bytes, value) in [
             (&[0xfa][..], 0xfa),
             (&[0xfc, 1, 2], 0x0201),
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_declared_length_is_never_believed_beyond_the_bytes_left() {
+    fn a_length_beyond_the_input_is_rejected() {
         let mut r = Reader::new(&[0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f, b'x']);
         assert!(matches!(r.lenenc_bytes("info").unwrap_err().kind, ParseErrorKind::Short { .. }));
     }

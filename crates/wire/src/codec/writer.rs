@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_marked_length_counts_what_follows() {
+    fn a_patched_length_covers_the_following_bytes() {
         let mut w = Writer::new();
         w.u8(9);
         let mark = w.mark_u32_le();

@@ -2,17 +2,17 @@ use super::Compression;
 use crate::codec::ParseErrorKind;
 use crate::error::Error;
 
-/// Scratch space kept between frames; a larger one is given back.
+/// The maximum scratch buffer size retained between frames.
 const KEPT_SCRATCH: usize = 256 * 1024;
-/// No frame inflates to more than 16 MiB, so no honest window is larger; one is allocated as declared.
+/// zstd allocates the window that a frame declares. No valid frame needs more than 16 MiB.
 #[cfg(feature = "zstd")]
 const ZSTD_WINDOW_LOG: u32 = 24;
 
-/// One step of inflating.
+/// The result of one decompression step.
 pub(super) struct Step {
-    /// Bytes of the body used up.
+    /// Input bytes consumed.
     pub(super) read: usize,
-    /// Bytes that came out.
+    /// Output bytes produced.
     pub(super) written: usize,
     /// The end of the compressed data was seen.
     pub(super) ended: bool,
@@ -62,7 +62,7 @@ impl Algorithm {
         Ok(Self { kind, scratch: Vec::new() })
     }
 
-    /// The data compressed, or `None` where that does not make it shorter.
+    /// Compresses `data`. Returns `None` if that does not make it shorter.
     pub(super) fn deflate(&mut self, data: &[u8]) -> Option<&[u8]> {
         if self.scratch.capacity() > KEPT_SCRATCH {
             self.scratch = Vec::new();
@@ -87,7 +87,7 @@ impl Algorithm {
         (fits && self.scratch.len() < data.len()).then_some(&self.scratch)
     }
 
-    /// Begins a body.
+    /// Resets the decompressor for a new frame.
     pub(super) fn begin(&mut self) -> Result<(), ParseErrorKind> {
         match &mut self.kind {
             Kind::None => Err(ParseErrorKind::Unsupported),
@@ -137,7 +137,7 @@ impl Algorithm {
 
 impl core::fmt::Debug for Algorithm {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        // The scratch space may hold what was sent.
+        // Omit the scratch buffer, which may contain sensitive data.
         f.write_str(match self.kind {
             Kind::None => "None",
             #[cfg(feature = "zlib")]

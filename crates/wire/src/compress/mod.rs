@@ -20,10 +20,10 @@ use algorithm::Algorithm;
 
 /// Length of the frame header in bytes.
 pub const HEADER_LEN: usize = 7;
-/// Shorter payloads are stored: they would not shrink (`MIN_COMPRESS_LENGTH`).
+/// Shorter payloads would not shrink, and are sent uncompressed (`MIN_COMPRESS_LENGTH`).
 const MIN_LEN: usize = 50;
-/// Inflated bytes to make room for at first, whatever is declared.
-const FIRST_ROOM: usize = 64 * 1024;
+/// The limit on the first output allocation, regardless of the declared size.
+const INITIAL_CAPACITY: usize = 64 * 1024;
 const DURING: &str = "reading a compressed frame";
 
 /// The compression algorithm used after login.
@@ -43,7 +43,7 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// Whether it can be used: that the feature is there and the level exists.
+    /// Checks that the algorithm's feature is enabled and the level is valid.
     pub(crate) fn check(self) -> Result<(), Error> {
         match self {
             Self::Zlib if !cfg!(feature = "zlib") => Err(Error::usage("this build does not include zlib support")),
@@ -63,9 +63,9 @@ impl Compression {
 pub struct CompressedFrames {
     algorithm: Algorithm,
     sequence: u8,
-    /// No frame came since the last command.
+    /// No frame has been received since the last command.
     fresh: bool,
-    /// The next frame may have any number.
+    /// The next frame may have any sequence id.
     any_order: bool,
 }
 
@@ -130,7 +130,7 @@ impl CompressedFrames {
             return Ok(false);
         };
         let len = u24(a, b, c);
-        // A server that gives up an idle session says why in a frame of its own numbering.
+        // A server that closes an idle session sends its error with sequence id 0.
         if sequence != self.sequence && !self.any_order && !(self.fresh && sequence == 0) {
             return Err(Error::new(Kind::OutOfOrder { expected: self.sequence, got: sequence }));
         }
@@ -157,7 +157,7 @@ impl CompressedFrames {
         let (mut rest, mut done) = (body, 0usize);
         self.algorithm.begin()?;
         loop {
-            let room = FIRST_ROOM.max(body.len().saturating_mul(8)).max(done.saturating_mul(2)).min(len);
+            let room = INITIAL_CAPACITY.max(body.len().saturating_mul(8)).max(done.saturating_mul(2)).min(len);
             out.resize(start.saturating_add(room), 0);
             let into = out.get_mut(start.saturating_add(done)..).unwrap_or_default();
             let step = self.algorithm.inflate(rest, into)?;
@@ -166,7 +166,7 @@ impl CompressedFrames {
             match step.ended {
                 true if done == len && rest.is_empty() => return Ok(()),
                 true => return Err(ParseErrorKind::BadLength),
-                // Neither an end nor a byte further: the body is short, or it holds more than it declares.
+                // No progress: the body is truncated, or holds more than it declares.
                 false if step.read == 0 && step.written == 0 => return Err(ParseErrorKind::BadLength),
                 false => {}
             }

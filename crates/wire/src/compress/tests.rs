@@ -20,7 +20,7 @@ fn inflated(compression: Compression, bytes: &[u8]) -> Result<Vec<u8>, Error> {
     Ok(out.to_vec())
 }
 
-/// Bytes that do not shrink.
+/// Incompressible bytes.
 fn noise(len: usize) -> Vec<u8> {
     let mut rng = fastrand::Rng::with_seed(1);
     std::iter::repeat_with(|| rng.u8(..)).take(len).collect()
@@ -35,15 +35,24 @@ fn header(body: usize, sequence: u8, inflated: usize) -> [u8; 7] {
 #[test]
 fn frames_round_trip_at_every_size_that_matters() {
     for compression in ALL {
-        for len in [1, MIN_LEN - 1, MIN_LEN, 1000, FIRST_ROOM, FIRST_ROOM + 1, MAX_FRAME, MAX_FRAME + 1, 2 * MAX_FRAME]
-        {
+        for len in [
+            1,
+            MIN_LEN - 1,
+            MIN_LEN,
+            1000,
+            INITIAL_CAPACITY,
+            INITIAL_CAPACITY + 1,
+            MAX_FRAME,
+            MAX_FRAME + 1,
+            2 * MAX_FRAME,
+        ] {
             let bytes: Vec<u8> = noise(len.min(3000)).into_iter().cycle().take(len).collect();
             let frames = frames_of(compression, &bytes);
             assert!(inflated(compression, &frames).unwrap() == bytes, "{compression:?} {len}");
             let stored = frames[4..7] == [0, 0, 0];
-            assert_eq!(stored, compression == Compression::None || len < FIRST_ROOM, "{compression:?} {len}");
+            assert_eq!(stored, compression == Compression::None || len < INITIAL_CAPACITY, "{compression:?} {len}");
         }
-        // What does not shrink is stored.
+        // Incompressible data is sent uncompressed.
         assert_eq!(frames_of(compression, &noise(5000))[..7], header(5000, 0, 0));
     }
 }
@@ -57,7 +66,7 @@ fn packets_and_frames_are_not_aligned() {
         let mut packets = Vec::new();
         let mut writer = PacketCodec::new(MAX_PACKET);
         for payload in &payloads {
-            // As a server does at each flush.
+            // Reset the sequence id, as a server does at each flush.
             writer.begin_command();
             writer.encode(payload, &mut packets);
         }
@@ -93,7 +102,7 @@ fn the_declared_length_must_be_the_true_one() {
             let frame = [&header(body.len(), 0, declared)[..], &body].concat();
             assert_eq!(inflated(compression, &frame).is_ok(), ok, "{compression:?} {declared}");
         }
-        // A body cut short, one with a byte too many, one of another kind, none.
+        // A truncated body, a trailing byte, a wrong format, and an empty body.
         let short = [&header(body.len() - 1, 0, 5000)[..], &body[..body.len() - 1]].concat();
         let long = [&header(body.len() + 1, 0, 5000)[..], &body, &[0]].concat();
         let other = [&header(8, 0, 60)[..], b"12345678"].concat();
@@ -102,24 +111,24 @@ fn the_declared_length_must_be_the_true_one() {
             assert!(!e.is_connection_usable() && e.to_string().contains("compressed frame"), "{e}");
         }
     }
-    // Nothing was agreed on, so nothing can be inflated.
+    // A compressed frame is an error if no algorithm was negotiated.
     let frame = frames_of(Compression::Zlib, &[7; 5000]);
     assert!(inflated(Compression::None, &frame).is_err());
 }
 
 #[test]
-fn room_is_made_as_bytes_come_out() {
+fn the_buffer_grows_with_output_and_not_the_declared_size() {
     for compression in [Compression::Zlib, Compression::Zstd { level: 1 }] {
         // 16 MiB are declared, 5000 bytes come.
         let body = frames_of(compression, &[7; 5000]).split_off(7);
         let frame = [&header(body.len(), 0, MAX_FRAME)[..], &body].concat();
         let (mut frames, mut out) = (BytesMut::from(&frame[..]), BytesMut::new());
         assert!(CompressedFrames::new(compression).unwrap().decode(&mut frames, &mut out).is_err());
-        assert!(out.capacity() <= 2 * FIRST_ROOM, "{compression:?} {}", out.capacity());
+        assert!(out.capacity() <= 2 * INITIAL_CAPACITY, "{compression:?} {}", out.capacity());
     }
-    // A zstd frame without a size, whose window is declared: 16 MiB are the most that can be needed.
+    // A zstd frame that declares a window but no content size. The window limit is 16 MiB.
     for (window, ok) in [(0x70, true), (0x78, false), (0x88, false)] {
-        // The last block: 100 times one byte.
+        // The last block repeats one byte 100 times.
         let body = [0x28, 0xb5, 0x2f, 0xfd, 0x00, window, 0x23, 0x03, 0x00, b'x'];
         let frame = [&header(body.len(), 0, 100)[..], &body].concat();
         assert_eq!(inflated(Compression::Zstd { level: 1 }, &frame).is_ok(), ok, "{window:x}");
@@ -127,7 +136,7 @@ fn room_is_made_as_bytes_come_out() {
 }
 
 #[test]
-fn frames_are_numbered_through_a_command() {
+fn frame_sequence_ids_continue_within_a_command() {
     let frame = |sequence| [&header(1, sequence, 0)[..], b"x"].concat();
     let mut codec = CompressedFrames::new(Compression::Zlib).unwrap();
     let take = |codec: &mut CompressedFrames, sequence| {
@@ -137,14 +146,14 @@ fn frames_are_numbered_through_a_command() {
     assert!(take(&mut codec, 1) && take(&mut codec, 2) && !take(&mut codec, 4));
     codec.skip_order_check();
     assert!(take(&mut codec, 9) && take(&mut codec, 10) && !take(&mut codec, 0));
-    // A goodbye of the server's own numbering.
+    // A disconnect error arrives with sequence id 0.
     codec.begin_command();
     codec.encode(b"command", &mut Vec::new());
     assert!(take(&mut codec, 0));
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn invalid_compression_settings_are_rejected() {
     for level in [0, 23, 255] {
         assert!(CompressedFrames::new(Compression::Zstd { level }).is_err());
     }

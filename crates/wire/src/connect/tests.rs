@@ -41,7 +41,7 @@ fn sent(action: Action) -> Vec<u8> {
 const OK: &[u8] = &[0, 0, 0, 2, 0, 0, 0];
 
 #[test]
-fn native_password_and_done() {
+fn native_password_login_succeeds() {
     let mut c = Connect::new(login(TlsUse::Never)).unwrap();
     let packet = sent(c.handle(&greeting("mysql_native_password", CapabilityFlags::empty())).unwrap());
     let parsed = HandshakeResponse41::parse(&packet).unwrap();
@@ -56,7 +56,7 @@ fn native_password_and_done() {
 }
 
 #[test]
-fn tls_is_never_given_up() {
+fn required_tls_is_never_downgraded() {
     let no_tls = greeting("caching_sha2_password", CapabilityFlags::SSL);
     let e = Connect::new(login(TlsUse::Always)).unwrap().handle(&no_tls).err().unwrap();
     assert!(e.is_tls() && !e.is_retryable());
@@ -79,7 +79,7 @@ fn tls_is_never_given_up() {
 
 /// Bug: 101
 #[test]
-fn switches_are_followed_with_the_new_nonce() {
+fn an_auth_switch_uses_the_new_nonce() {
     let nonce = *b"abcdefghijklmnopqrst";
     // Some servers end the nonce with a NUL, some do not.
     for data in [&nonce[..], &[&nonce[..], &[0]].concat()] {
@@ -113,7 +113,7 @@ fn hostile_servers_get_an_error_and_no_password() {
     assert!(e.is_auth());
     let e = start().handle(b"\x02authentication_webauthn_client\0data").err().unwrap().to_string();
     assert!(e.contains("authentication_webauthn_client") && e.contains("multi-factor"), "{e}");
-    // Ping-pong ends.
+    // Endless plugin switches reach the round limit.
     let mut c = start();
     let mut rounds = 0;
     while c.handle(&switch("mysql_native_password", b"abcdefghijklmnopqrst")).is_ok() {
@@ -131,7 +131,7 @@ fn an_error_instead_of_the_greeting() {
 
 /// Conformance: W9
 #[test]
-fn compression_and_tracking_are_used_where_both_want_them() {
+fn compression_and_session_tracking_are_negotiated() {
     let all = CapabilityFlags::COMPRESS | CapabilityFlags::ZSTD_COMPRESSION | CapabilityFlags::SESSION_TRACK;
     let mut wanted = vec![(Compression::None, CapabilityFlags::empty())];
     if cfg!(feature = "zlib") {
@@ -149,7 +149,7 @@ fn compression_and_tracking_are_used_where_both_want_them() {
         assert_eq!(parsed.zstd_level, matches!(compression, Compression::Zstd { .. }).then_some(7));
         assert!(matches!(c.handle(OK).unwrap(), Action::Done(s) if s.compression == compression));
 
-        // A server without it.
+        // A server that does not offer compression.
         let refused = Connect::new(login.clone()).unwrap().handle(&greeting("mysql_native_password", all));
         assert_eq!(refused.is_err(), compression != Compression::None);
 
@@ -163,7 +163,7 @@ fn compression_and_tracking_are_used_where_both_want_them() {
 }
 
 #[test]
-fn what_cannot_be_sent_is_refused() {
+fn invalid_login_options_are_rejected() {
     let mut l = login(TlsUse::Never);
     l.user = "a\0b".into();
     assert!(Connect::new(l).is_err());
@@ -172,7 +172,7 @@ fn what_cannot_be_sent_is_refused() {
     assert!(Connect::new(l).is_err());
 }
 
-/// A login inside TLS to a server that has no certificate of a CA.
+/// Starts a TLS login to a server whose certificate is not verified by a CA.
 fn unproven(version: &str, password: &str) -> (Connect, Result<Action, Error>) {
     let login = Login { password: password.into(), client_nonce: Some([3; 32]), ..login(TlsUse::Always) };
     let mut c = Connect::new(login).unwrap();
@@ -183,7 +183,7 @@ fn unproven(version: &str, password: &str) -> (Connect, Result<Action, Error>) {
     (c, action)
 }
 
-/// The OK of a login with a remark.
+/// An OK packet with this info field.
 fn ok_with(remark: &[u8]) -> Vec<u8> {
     [&[0, 0, 0, 2, 0, 0, 0][..], remark].concat()
 }
@@ -203,7 +203,7 @@ fn a_server_proves_its_certificate_by_the_password() {
     let Action::Done(session) = c.handle(&ok_with(&proof(&stored, [9; 32]))).unwrap() else { panic!() };
     assert_eq!((session.tls, session.identity), (true, Identity::Password));
 
-    // The proof of the server behind somebody who shows a certificate of his own; none; one of another password.
+    // A proof for another certificate (man-in-the-middle), a missing proof, and a proof for another password.
     let other = crate::auth::stored_native_password(b"secreT");
     for (remark, text) in [
         (proof(&stored, [8; 32]), "man-in-the-middle"),
@@ -220,7 +220,7 @@ fn a_server_proves_its_certificate_by_the_password() {
 
 /// Conformance: W2
 #[test]
-fn who_cannot_prove_is_told_at_once_and_learns_nothing() {
+fn an_unverifiable_server_is_rejected_without_seeing_the_password() {
     for (version, password, text) in [
         ("9.7.4", "secret", "ssl_ca"),
         ("5.5.5-10.11.18-MariaDB", "secret", "11.4"),
@@ -229,7 +229,7 @@ fn who_cannot_prove_is_told_at_once_and_learns_nothing() {
         let e = unproven(version, password).1.err().unwrap();
         assert!(e.is_tls() && e.to_string().contains(text), "{e}");
     }
-    // Whoever claims to be able to is given nothing from which the password could be read.
+    // Before its proof, a server receives nothing that reveals the password.
     let sha2 = b"abcdefghijklmnopqrst";
     for (plugin, data) in
         [("mysql_clear_password", &b""[..]), ("sha256_password", sha2), ("caching_sha2_password", sha2)]

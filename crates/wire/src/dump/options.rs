@@ -127,7 +127,7 @@ impl BinlogDump {
             both("@rpl_semi_sync_slave", "@rpl_semi_sync_replica", "1".into());
         }
         if version.is_mariadb() {
-            // MARIA_SLAVE_CAPABILITY_GTID: without it, GTIDs come as BEGIN, or end the dump.
+            // MARIA_SLAVE_CAPABILITY_GTID. Without it, the server replaces GTID events with BEGIN, or ends the dump.
             set.push(("@mariadb_slave_capability", "4".into()));
         }
         if let DumpStart::MariaGtid(gtids) = &self.start {
@@ -220,7 +220,7 @@ mod tests {
     /// Conformance: D4, D5, D6
     /// Bug: 69, 114
     #[test]
-    fn each_server_hears_what_it_reads() {
+    fn dump_variables_match_the_server_flavor() {
         let maria = BinlogDump { start: DumpStart::MariaGtid("0-1-42,7-3-9".into()), gtid_strict: true, ..dump() };
         for (dump, server, set) in [
             (
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_can_be_injected() {
+    fn dump_options_cannot_inject_sql() {
         for uuid in ["", "x", "11111111-2222-3333-4444-55555555555'", "11111111222233334444-5555555555555555"] {
             assert!(BinlogDump { replica_uuid: uuid.into(), ..dump() }.statement(version(NEW)).is_err(), "{uuid}");
         }
@@ -271,7 +271,7 @@ mod tests {
     /// Conformance: D1, D2, D3, D9
     /// Bug: 81, 92
     #[test]
-    fn requests_and_what_cannot_be_asked() {
+    fn valid_requests_are_encoded_and_invalid_ones_rejected() {
         let request = |dump: BinlogDump, server| dump.request(version(server)).map_err(|e| e.to_string());
         let at = |position| DumpStart::Position { file: "b.1".into(), position };
         let by_file = |flags: u8| [&[0x12, 9, 0, 0, 0, flags, 0, 7, 0, 0, 0][..], b"b.1"].concat();
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_follows_the_heartbeat() {
+    fn the_idle_timeout_depends_on_the_heartbeat() {
         let s = Duration::from_secs;
         assert_eq!(dump().silence(None), Some(s(10)));
         assert_eq!(BinlogDump { heartbeat: s(30), ..dump() }.silence(None), Some(s(90)));

@@ -22,10 +22,10 @@ pub struct DumpReader {
     ended: bool,
 }
 
-/// Marks an event, and an acknowledgement (`kPacketMagicNum` in `plugin/semisync/semisync.cc`).
+/// The semi-sync magic byte of events and acknowledgements (`kPacketMagicNum` in `plugin/semisync/semisync.cc`).
 const SEMI_SYNC: u8 = 0xef;
 const DURING: &str = "reading the binlog";
-/// Where an event's header has the event's length, and how long the header is.
+/// The offset of the length field in an event header.
 const LENGTH_AT: usize = 9;
 
 impl DumpReader {
@@ -48,7 +48,7 @@ impl DumpReader {
     /// after an error.
     pub fn handle(&mut self, mut packet: Bytes) -> Result<Option<DumpEvent>, Error> {
         let malformed = |e| Error::malformed(DURING, e);
-        // The end of a dump is the classic EOF whatever was agreed.
+        // A dump ends with a classic EOF packet, even with DEPRECATE_EOF.
         match classify(&packet, CapabilityFlags::empty(), Phase::Dump).map_err(malformed)? {
             Reply::Data => {
                 packet.advance(1);
@@ -69,11 +69,11 @@ impl DumpReader {
     }
 }
 
-/// Whether an event has two bytes more in front, and then whether it wants an acknowledgement.
+/// Detects the two-byte semi-sync prefix. If it is present, returns whether the event requests an acknowledgement.
 ///
-/// It is not said anywhere. MySQL marks events only while semi-sync is on at the source, which changes in the middle of a
-/// dump when a commit waited too long; MariaDB marks all events of a replica that asked, also while semi-sync is off. So
-/// each packet is looked at: a header that begins behind the mark tells the length that is left.
+/// The protocol does not announce the prefix. MySQL sends it only while semi-sync is on, which can change during a dump
+/// when a commit times out. MariaDB always sends it to a replica that requested it. So each packet is tested: the event
+/// header after the prefix must contain the remaining length.
 fn mark(packet: &[u8]) -> Option<bool> {
     let (&[magic, flag], event) = packet.split_first_chunk::<2>()?;
     let length = event.get(LENGTH_AT..)?.first_chunk::<4>()?;
@@ -81,7 +81,7 @@ fn mark(packet: &[u8]) -> Option<bool> {
     (magic == SEMI_SYNC && flag <= 1 && fits).then_some(flag == 1)
 }
 
-/// A dump that waits for more has no end: servers before 8.0 end it in this way when they kill it.
+/// The error for an EOF in a blocking dump, which servers before 8.0 send when they kill the dump.
 #[cold]
 fn ended_by_server() -> std::io::Error {
     std::io::Error::new(
@@ -108,7 +108,7 @@ mod tests {
     /// Conformance: D7
     /// Bug: 83
     #[test]
-    fn events_ends_and_errors() {
+    fn events_eof_and_errors_are_recognized() {
         let mut reader = DumpReader::new(false, true);
         let bytes = packet(&[&[0], &event(0)]);
         let at = bytes.as_ptr() as usize;
@@ -127,9 +127,9 @@ mod tests {
     /// Conformance: D6
     /// Bug: 96
     #[test]
-    fn semi_sync_marks_are_seen_packet_by_packet() {
+    fn the_semi_sync_prefix_is_detected_per_packet() {
         let (mut asked, mut unasked) = (DumpReader::new(true, false), DumpReader::new(false, false));
-        // An event whose own first bytes are the mark's: a timestamp that ends in ef 01.
+        // An event whose timestamp looks like the semi-sync prefix, ef 01.
         let mut like = event(8);
         like[..2].copy_from_slice(&[0xef, 1]);
         for (mark, event, wants_ack) in [

@@ -75,7 +75,7 @@ impl HandshakeV10 {
         let part2_len = usize::from(auth_len).saturating_sub(8).max(13).min(r.left());
         let part2 = r.bytes(part2_len, "nonce part 2")?;
         let (plugin, rest) = r.parse("auth plugin", |input| (opt(until_nul), rest).parse(input))?;
-        // Without its NUL the name is what is left.
+        // If the NUL is missing, the name is the rest of the packet.
         let plugin = plugin.unwrap_or(rest);
 
         let mut nonce = [0; NONCE_LEN];
@@ -138,13 +138,13 @@ mod tests {
         for cut in 0..nonce_end {
             assert!(HandshakeV10::parse(&bytes[..cut]).is_err(), "{cut}");
         }
-        // The nonce's NUL and the plugin's NUL are not insisted on.
+        // The NULs after the nonce and the plugin name are optional.
         assert_eq!(HandshakeV10::parse(&bytes[..nonce_end]).unwrap().auth_plugin, "");
         assert_eq!(HandshakeV10::parse(&bytes[..bytes.len() - 1]).unwrap(), greeting());
     }
 
     #[test]
-    fn old_protocols_are_named() {
+    fn old_protocols_give_a_specific_error() {
         assert_eq!(
             HandshakeV10::parse(b"\x093.23\0").unwrap_err().to_string(),
             "protocol version: unexpected value 0x09 (6 left)"

@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tls_request_is_the_front_of_the_login() {
+    fn the_tls_request_is_a_prefix_of_the_login_packet() {
         let l = login();
         let ssl = SslRequest { capabilities: l.capabilities, max_packet: l.max_packet }.encode();
         assert_eq!(ssl.len(), 32);
@@ -177,7 +177,7 @@ mod tests {
         for cut in 0..58 {
             assert!(HandshakeResponse41::parse(&bytes[..cut]).is_err(), "{cut}");
         }
-        // From there on optional parts are missing: what is left must still be the front of the whole.
+        // These truncations affect only optional fields. The remaining fields must be unchanged.
         for cut in 58..bytes.len() {
             if let Ok(part) = HandshakeResponse41::parse(&bytes[..cut]) {
                 assert_eq!((part.user, part.auth), (login().user, login().auth), "{cut}");

@@ -11,11 +11,11 @@ use crate::error::Error;
 const DURING: &str = "waiting for the next binlog event";
 
 /// How long a server may search its logs for the start of a dump before it sends anything.
-const FIRST_EVENT_PATIENCE: Duration = Duration::from_secs(60);
+const FIRST_EVENT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Once so much of an event has come, the length in its header is believed.
+/// The length in an event's header is trusted once this many bytes have arrived.
 const LARGE_EVENT: usize = 1 << 20;
-/// Where that length stands.
+/// The offset of the length field in an event header.
 const LENGTH_AT: usize = 9;
 
 impl Connection {
@@ -51,7 +51,7 @@ pub struct BinlogStream {
     channel: Channel,
     reader: DumpReader,
     silence: Option<Duration>,
-    /// Bytes of a packet before its event.
+    /// The number of bytes before the event in each packet.
     prefix: usize,
     begun: bool,
     wants_ack: bool,
@@ -99,12 +99,12 @@ impl BinlogStream {
                 if is_unwanted(head) {
                     codec.skip_rest(keep);
                 } else {
-                    self.channel.wait_for_room(bytes).await?;
+                    self.channel.acquire_permit(bytes).await?;
                     self.channel.codec().expect_size(bytes);
                 }
             }
-            let patience = if self.begun { self.silence } else { self.silence.map(|s| s.max(FIRST_EVENT_PATIENCE)) };
-            self.channel.fill(DURING, patience).await?;
+            let timeout = if self.begun { self.silence } else { self.silence.map(|s| s.max(FIRST_EVENT_TIMEOUT)) };
+            self.channel.fill(DURING, timeout).await?;
         }
     }
 
@@ -180,6 +180,6 @@ impl BinlogStream {
     /// Fails if the connection is broken.
     pub async fn acknowledge(&mut self, file: &str, position: u64) -> Result<(), Error> {
         self.wants_ack = false;
-        self.channel.send_apart(&command::acknowledge(file, position)).await
+        self.channel.send_out_of_band(&command::acknowledge(file, position)).await
     }
 }

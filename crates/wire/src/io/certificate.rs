@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 
 use crate::error::{Error, Kind};
 
-/// Bytes of a PEM file at most; all public authorities together take a quarter of a MiB.
+/// The maximum size of a PEM file. A bundle of all public CAs is about 256 KiB.
 const PEM_LIMIT: u64 = 16 << 20;
 
 /// A client certificate and its private key, as PEM files. The files are read for each new connection, so you can renew
@@ -53,7 +53,7 @@ impl ClientCertificate {
         let key = any_supported_type(&key)
             .map_err(|_| unusable(&self.key, "the key must be RSA (at least 2048 bits), ECDSA or Ed25519"))?;
         let pair = CertifiedKey::new(chain, key);
-        // Certificates of X.509 version 1 cannot be compared, and servers take them.
+        // Reject only a definite mismatch. X.509 v1 certificates cannot be checked, but servers accept them.
         if pair.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
             return Err(unusable(
                 &self.key,
@@ -79,9 +79,9 @@ fn unusable(path: &Path, why: &str) -> Error {
     Error::new(Kind::Tls { what: "the client certificate cannot be used", source })
 }
 
-/// A file's bytes, up to a limit: the path may name a device without an end.
+/// Reads a file up to a limit, because the path may be an endless device.
 pub(super) fn read_pem(path: &Path) -> std::io::Result<Vec<u8>> {
-    // Room for any key, so that growing leaves no copy of one behind.
+    // Large enough for any key, so that no reallocation leaves a copy of it in memory.
     let mut pem = Vec::with_capacity(32 << 10);
     std::fs::File::open(path)?.take(PEM_LIMIT).read_to_end(&mut pem)?;
     Ok(pem)

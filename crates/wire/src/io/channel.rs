@@ -7,18 +7,18 @@ use tokio::time::timeout;
 use zeroize::Zeroize;
 
 use super::dial::ByteStream;
-use super::large::{LargePackets, Place};
+use super::large::{LargePackets, Permit};
 use super::socket::Socket;
 use crate::compress::{CompressedFrames, Compression};
 use crate::error::{Error, Kind};
 use crate::packet::{LOGIN_LIMIT, PacketCodec};
 
-/// Room made before each read: many packets come with one system call.
-const READ_ROOM: usize = 256 * 1024;
-/// The most room made ahead for one packet; beyond that the buffer grows as bytes arrive.
-const MAX_ROOM: usize = 2 * 1024 * 1024;
+/// The capacity reserved before each read, so that one system call can return many packets.
+const READ_CAPACITY: usize = 256 * 1024;
+/// The maximum capacity reserved in advance for one packet. Beyond that, the buffer grows as bytes arrive.
+const MAX_RESERVE: usize = 2 * 1024 * 1024;
 
-/// Packets over a byte stream.
+/// Reads and writes packets on a byte stream.
 pub(super) struct Channel {
     stream: Box<dyn ByteStream>,
     /// The socket under `stream`, unless the caller has provided the stream.
@@ -26,22 +26,22 @@ pub(super) struct Channel {
     codec: PacketCodec,
     input: BytesMut,
     output: Vec<u8>,
-    /// The frames around all bytes, once they are agreed on.
+    /// The compression layer, once it is negotiated.
     compressed: Option<Compressed>,
-    /// The buffer that is read into was enlarged for a packet over [`READ_ROOM`].
+    /// The read buffer has grown for a packet larger than [`READ_CAPACITY`].
     grown: bool,
     pub(super) timeout: Option<Duration>,
-    /// What large packets wait for.
+    /// The limit on large packets, shared with other connections.
     pub(super) large: Option<LargePackets>,
-    /// The place of the large packet that is being read.
-    place: Option<Place>,
+    /// The permit for the large packet that is being read.
+    permit: Option<Permit>,
     /// A write was begun and not finished, or an error left the stream in an unknown state.
     broken: bool,
 }
 
 struct Compressed {
     frames: CompressedFrames,
-    /// Bytes as they come; `Channel::input` then holds what came out of them.
+    /// Compressed input. `Channel::input` holds the decompressed bytes.
     input: BytesMut,
     output: Vec<u8>,
 }
@@ -58,7 +58,7 @@ impl Channel {
             grown: false,
             timeout: None,
             large: None,
-            place: None,
+            permit: None,
             broken: false,
         }
     }
@@ -71,14 +71,14 @@ impl Channel {
         &mut self.codec
     }
 
-    /// Waits for the one place of large packets, where the packet that is being gathered has so many bytes. Safe to cancel.
-    pub(super) async fn wait_for_room(&mut self, bytes: usize) -> Result<(), Error> {
+    /// Acquires the permit if a packet of this size counts as large. Cancel safe.
+    pub(super) async fn acquire_permit(&mut self, bytes: usize) -> Result<(), Error> {
         if let Some(large) = &self.large
-            && self.place.is_none()
+            && self.permit.is_none()
             && large.is_large(bytes)
         {
-            match within(large.patience, "waiting for memory for a large packet", large.place()).await {
-                Ok(place) => self.place = place,
+            match within(large.patience, "waiting for memory for a large packet", large.permit()).await {
+                Ok(permit) => self.permit = permit,
                 Err(timeout) => {
                     self.broken = true;
                     return Err(timeout);
@@ -109,7 +109,7 @@ impl Channel {
         suspended.map_err(|source| Error::new(Kind::Transport { during, target: None, source }))
     }
 
-    /// Changes the stream underneath, once nothing is left of the old one's bytes.
+    /// Wraps the underlying stream, for TLS. No unread input may be buffered.
     pub(super) async fn wrap<F, E>(mut self, wrap: impl FnOnce(Box<dyn ByteStream>) -> F) -> Result<Self, Error>
     where
         F: Future<Output = Result<Box<dyn ByteStream>, E>>,
@@ -122,7 +122,7 @@ impl Channel {
         Ok(self)
     }
 
-    /// Goes on in compressed frames, both ways.
+    /// Enables compression in both directions.
     pub(super) fn compress(&mut self, compression: Compression) -> Result<(), Error> {
         let frames = CompressedFrames::new(compression)?;
         self.codec.ignore_order();
@@ -156,8 +156,8 @@ impl Channel {
         self.write_output().await
     }
 
-    /// Sends a packet apart from the conversation: with sequence id 0, and without an answer.
-    pub(super) async fn send_apart(&mut self, payload: &[u8]) -> Result<(), Error> {
+    /// Sends an out-of-band packet, which has sequence id 0 and gets no response.
+    pub(super) async fn send_out_of_band(&mut self, payload: &[u8]) -> Result<(), Error> {
         if self.broken {
             return Err(Error::new(Kind::Broken));
         }
@@ -170,7 +170,7 @@ impl Channel {
         self.write_output().await
     }
 
-    /// The server's packets count from sequence id 1 again.
+    /// Expects sequence id 1 on the server's next packet.
     pub(super) fn begin_answer(&mut self) {
         self.codec.begin_answer();
         if let Some(compressed) = &mut self.compressed {
@@ -180,7 +180,7 @@ impl Channel {
 
     /// Writes what was encoded.
     async fn write_output(&mut self) -> Result<(), Error> {
-        // Until the last byte is out, a drop of this future leaves half a packet behind.
+        // Dropping this future before the write completes leaves a partial packet on the stream.
         self.broken = true;
         let mut rest = self.compressed.as_ref().map_or(&self.output, |c| &c.output).as_slice();
         while !rest.is_empty() {
@@ -191,14 +191,14 @@ impl Channel {
             };
             match sent {
                 Ok(n) => rest = rest.get(n..).unwrap_or_default(),
-                Err(source) => return Err(self.farewell("sending", source).await),
+                Err(source) => return Err(self.write_error("sending", source).await),
             }
         }
         if let Err(source) = within(self.timeout, "sending", self.stream.flush()).await? {
-            return Err(self.farewell("sending", source).await);
+            return Err(self.write_error("sending", source).await);
         }
         for output in [Some(&mut self.output), self.compressed.as_mut().map(|c| &mut c.output)].into_iter().flatten() {
-            if output.capacity() > READ_ROOM {
+            if output.capacity() > READ_CAPACITY {
                 *output = Vec::new();
             }
         }
@@ -206,16 +206,16 @@ impl Channel {
         Ok(())
     }
 
-    /// Wipes what was sent last: it held a password.
+    /// Zeroizes the output buffer after it held a password.
     pub(super) fn wipe(&mut self) {
         self.output.zeroize();
     }
 
-    /// A server that refuses a packet (too large, a killed session) says why and closes: what it said is worth more
-    /// than "broken pipe".
-    async fn farewell(&mut self, during: &'static str, source: io::Error) -> Error {
-        const PATIENCE: Duration = Duration::from_secs(1);
-        match timeout(PATIENCE, self.try_receive(during)).await {
+    /// Tries to read the server's error after a failed write. A server sends one before it closes (packet too large,
+    /// session killed), and it is more useful than "broken pipe".
+    async fn write_error(&mut self, during: &'static str, source: io::Error) -> Error {
+        const TIMEOUT: Duration = Duration::from_secs(1);
+        match timeout(TIMEOUT, self.try_receive(during)).await {
             Ok(Ok(Some(packet))) if packet.first() == Some(&0xff) => {
                 if let Ok(error) = crate::response::parse_err(&packet) {
                     return Error::server(during, error);
@@ -228,7 +228,7 @@ impl Channel {
     }
 
     async fn try_receive(&mut self, during: &'static str) -> Result<Option<Bytes>, Error> {
-        // The command was cut short, so the answer's sequence id is not the one that is due.
+        // The command was incomplete, so the response has an unexpected sequence id.
         self.codec.skip_order_check();
         if let Some(compressed) = &mut self.compressed {
             compressed.frames.skip_order_check();
@@ -239,7 +239,7 @@ impl Channel {
             }
             let input = self.compressed.as_mut().map_or(&mut self.input, |c| &mut c.input);
             match self.stream.read_buf(input).await {
-                // An alert of TLS.
+                // A TLS alert.
                 Err(source) if source.kind() == io::ErrorKind::InvalidData => {
                     return Err(Error::new(Kind::Transport { during, target: None, source }));
                 }
@@ -249,7 +249,7 @@ impl Channel {
         }
     }
 
-    /// The next packet if it is here already.
+    /// The next packet, if it is fully buffered.
     #[inline]
     pub(super) fn buffered(&mut self) -> Result<Option<Bytes>, Error> {
         if self.broken {
@@ -270,8 +270,8 @@ impl Channel {
     fn decode(&mut self) -> Result<Option<Bytes>, Error> {
         loop {
             let packet = self.codec.decode(&mut self.input)?;
-            if packet.is_some() && self.place.is_some() {
-                return Ok(packet.zip(self.place.take()).map(|(packet, place)| place.hold(packet)));
+            if packet.is_some() && self.permit.is_some() {
+                return Ok(packet.zip(self.permit.take()).map(|(packet, permit)| permit.hold(packet)));
             }
             let Some(compressed) = &mut self.compressed else {
                 return Ok(packet);
@@ -279,8 +279,8 @@ impl Channel {
             if packet.is_some() {
                 return Ok(packet);
             }
-            // One frame after the other, and only as long as no packet is whole.
-            if self.input.is_empty() && self.input.capacity() > READ_ROOM {
+            // Decompress one frame at a time, and only until a packet is complete.
+            if self.input.is_empty() && self.input.capacity() > READ_CAPACITY {
                 self.input = BytesMut::new();
             }
             if !compressed.frames.decode(&mut compressed.input, &mut self.input)? {
@@ -299,9 +299,9 @@ impl Channel {
         }
     }
 
-    /// Reads once, when there is room for what is coming. Safe to cancel.
+    /// Reserves buffer space and reads once. Cancel safe.
     pub(super) async fn fill(&mut self, during: &'static str, limit: Option<Duration>) -> Result<(), Error> {
-        self.wait_for_room(self.codec.gathering()).await?;
+        self.acquire_permit(self.codec.gathering()).await?;
         let input = match &mut self.compressed {
             None => {
                 let needed = self.codec.needed(&self.input);
@@ -318,7 +318,7 @@ impl Channel {
         let source = match read {
             Ok(Ok(n)) if n > 0 => return Ok(()),
             Ok(Ok(_)) => closed(),
-            // rustls tells a TLS stream that ended without a goodbye apart; MySQL servers end most of them so.
+            // rustls reports a missing close_notify as an error, but MySQL servers usually close without one.
             Ok(Err(source)) if source.kind() == io::ErrorKind::UnexpectedEof => closed(),
             Ok(Err(source)) => source,
             Err(timeout) => {
@@ -330,25 +330,25 @@ impl Channel {
         Err(Error::new(Kind::Transport { during, target: None, source }))
     }
 
-    /// Ends the stream in good order; a server that is gone already does not matter.
+    /// Shuts down the stream gracefully, and ignores errors.
     pub(super) async fn shutdown(mut self) {
-        const PATIENCE: Duration = Duration::from_secs(1);
-        drop(timeout(PATIENCE, self.stream.shutdown()).await);
+        const TIMEOUT: Duration = Duration::from_secs(1);
+        drop(timeout(TIMEOUT, self.stream.shutdown()).await);
     }
 }
 
 /// Makes room for a read. A buffer that grew for a large packet is not kept for the small ones after it: a connection
 /// should not hold 16 MiB because it once saw a row of that size.
 fn make_room(input: &mut BytesMut, grown: &mut bool, needed: usize) {
-    let wanted = needed.clamp(READ_ROOM, MAX_ROOM.max(input.len().saturating_mul(2)));
-    if *grown && wanted <= READ_ROOM {
-        let mut small = BytesMut::with_capacity(READ_ROOM);
+    let wanted = needed.clamp(READ_CAPACITY, MAX_RESERVE.max(input.len().saturating_mul(2)));
+    if *grown && wanted <= READ_CAPACITY {
+        let mut small = BytesMut::with_capacity(READ_CAPACITY);
         small.extend_from_slice(input);
         *input = small;
         *grown = false;
-    } else if input.capacity().saturating_sub(input.len()) < READ_ROOM / 8 {
-        input.reserve(wanted.saturating_sub(input.len()).max(READ_ROOM / 2));
-        *grown = wanted > READ_ROOM;
+    } else if input.capacity().saturating_sub(input.len()) < READ_CAPACITY / 8 {
+        input.reserve(wanted.saturating_sub(input.len()).max(READ_CAPACITY / 2));
+        *grown = wanted > READ_CAPACITY;
     }
 }
 
@@ -393,13 +393,13 @@ mod tests {
         for size in sizes {
             let packet = channel.receive("test").await.unwrap();
             assert_eq!(packet.len(), size);
-            assert!(channel.input.capacity() <= 2 * READ_ROOM, "{}", channel.input.capacity());
+            assert!(channel.input.capacity() <= 2 * READ_CAPACITY, "{}", channel.input.capacity());
         }
         writer.await.unwrap();
     }
 
-    /// Whether a packet does not come, however often it is looked for.
-    async fn is_held_up(channel: &mut Channel) -> bool {
+    /// Whether repeated polls fail to return a packet.
+    async fn is_blocked(channel: &mut Channel) -> bool {
         let for_long = async {
             for _ in 0..10_000 {
                 tokio::task::yield_now().await;
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn connections_have_one_large_packet_between_them() {
+    async fn connections_share_one_large_packet_permit() {
         const MIB: usize = 1 << 20;
         let large = LargePackets::over(MIB);
         let connected = || {
@@ -426,7 +426,7 @@ mod tests {
                 for size in [1000, 20 * MIB, MIB, 2 * MIB] {
                     codec.encode(&vec![7; size], &mut out);
                 }
-                // The other side may be gone before it has taken everything.
+                // The client may disconnect before it has read everything.
                 server.write_all(&out).await.ok();
             });
             channel
@@ -438,27 +438,27 @@ mod tests {
         let first = one.receive("test").await.unwrap();
         let last = first.slice(first.len() - 1..);
         drop(first);
-        assert!(is_held_up(&mut other).await, "a slice of a large packet is still there");
+        assert!(is_blocked(&mut other).await, "a slice of a large packet is still there");
         assert_eq!(one.receive("test").await.unwrap().len(), MIB, "which is not large");
         drop(last);
         // No byte was lost while it waited.
         let second = other.receive("test").await.unwrap();
         assert_eq!(second.len(), 20 * MIB);
-        assert!(is_held_up(&mut one).await);
+        assert!(is_blocked(&mut one).await);
         drop(second);
         assert_eq!(other.receive("test").await.unwrap().len(), MIB);
-        // A connection that ends inside a large packet gives its place back.
-        while other.place.is_none() {
+        // A connection that closes in the middle of a large packet releases its permit.
+        while other.permit.is_none() {
             assert!(other.buffered().unwrap().is_none());
             other.fill("test", None).await.unwrap();
         }
-        assert!(is_held_up(&mut one).await);
+        assert!(is_blocked(&mut one).await);
         drop(other);
         assert_eq!(one.receive("test").await.unwrap().len(), 2 * MIB);
     }
 
     #[tokio::test]
-    async fn a_connection_with_patience_fails_instead_of_waiting_for_ever() {
+    async fn waiting_for_the_large_packet_permit_can_time_out() {
         let large = LargePackets::over(1 << 20);
         let (client, mut server) = tokio::io::duplex(1 << 16);
         let mut channel = Channel::new(Box::new(client));
@@ -469,7 +469,7 @@ mod tests {
             PacketCodec::new(MAX_PACKET).encode(&vec![7; 3 << 20], &mut out);
             server.write_all(&out).await.ok();
         });
-        let _place = large.place().await;
+        let _place = large.permit().await;
         let error = channel.receive("test").await.unwrap_err();
         assert!(error.is_transport() && error.to_string().contains("memory for a large packet"), "{error}");
         assert!(channel.receive("test").await.is_err());
@@ -483,6 +483,6 @@ mod tests {
         server.write_all(&[0xff, 0xff, 0xfe, 0, 1, 2, 3]).await.unwrap();
         drop(server);
         assert!(channel.receive("test").await.unwrap_err().is_transport());
-        assert!(channel.input.capacity() <= MAX_ROOM);
+        assert!(channel.input.capacity() <= MAX_RESERVE);
     }
 }

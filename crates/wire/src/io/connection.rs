@@ -7,7 +7,7 @@ use super::dial::connect_tcp;
 use super::result_set::ResultSet;
 use super::rows::Rows;
 use super::socket::Socket;
-use super::tls::{Tls, late_refusal};
+use super::tls::{Tls, classify_late_tls_error};
 use crate::auth::CLIENT_NONCE_LEN;
 use crate::command;
 use crate::compress::Compression;
@@ -52,13 +52,13 @@ const QUERY_ALL_LIMIT: usize = 64 * 1024 * 1024;
 pub struct Connection {
     pub(super) channel: Channel,
     pub(super) session: Session,
-    /// The answer that is being read. It outlives a dropped future, so that the next command can read the rest of it.
+    /// The response that is being read. It outlives a dropped future, so that the next command can drain it.
     pub(super) answer: Option<Answer>,
-    /// Rows end with their last column, whatever else is sent.
+    /// Whether to ignore values after a row's last column.
     pub(super) allow_extra_values: bool,
 }
 
-/// What an answer is read with.
+/// The parser for the current response.
 #[derive(Debug)]
 pub(super) enum Answer {
     Results(ResultReader),
@@ -113,7 +113,7 @@ impl Connection {
         login.server_public_key =
             options.server_public_key.as_deref().map(super::tls::server_public_key).transpose()?;
         let mut nonce = [0; CLIENT_NONCE_LEN];
-        // The TLS library would gather entropy of its own first, for a tenth of a second.
+        // Use the OS generator, because the TLS library would first spend about 100 ms gathering entropy.
         login.client_nonce = getrandom::fill(&mut nonce).is_ok().then_some(nonce);
         let mut tls = match login.tls {
             crate::connect::TlsUse::Never => None,
@@ -124,11 +124,13 @@ impl Connection {
         let mut action = Action::Wait;
         let session = loop {
             action = match action {
-                Action::Wait => connect.handle(&channel.receive(crate::error::LOGIN).await.map_err(late_refusal)?)?,
+                Action::Wait => {
+                    connect.handle(&channel.receive(crate::error::LOGIN).await.map_err(classify_late_tls_error)?)?
+                }
                 Action::Send(payload) => {
                     let sent = channel.send(&payload).await;
                     channel.wipe();
-                    sent.map_err(late_refusal)?;
+                    sent.map_err(classify_late_tls_error)?;
                     Action::Wait
                 }
                 Action::StartTls(payload) => {
@@ -285,9 +287,9 @@ impl Connection {
     /// Sends COM_QUIT and closes the connection. Dropping the connection also closes it, but the server then counts an
     /// aborted client.
     pub async fn close(mut self) {
-        // Nothing depends on the goodbye being heard.
-        let goodbye = self.channel.send_command(&command::quit()).await;
-        if goodbye.is_ok() {
+        // A failure to send COM_QUIT is harmless.
+        let sent = self.channel.send_command(&command::quit()).await;
+        if sent.is_ok() {
             self.channel.shutdown().await;
         }
     }
@@ -299,7 +301,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads what is left of an unfinished answer.
+    /// Reads and discards the rest of an unfinished response.
     pub(super) async fn drain(&mut self) -> Result<(), Error> {
         loop {
             let result = match &self.answer {
@@ -308,14 +310,14 @@ impl Connection {
                 Some(Answer::Prepare(_)) => self.prepare_step().await.map(drop),
             };
             match result {
-                // The server's error belongs to an answer nobody wants any more.
+                // Ignore server errors in an abandoned response.
                 Err(e) if e.server_error().is_none() => return Err(e),
                 _ => {}
             }
         }
     }
 
-    /// Sends a command whose answer `step` reads.
+    /// Sends a command. `step` reads its response.
     pub(super) async fn start(&mut self, payload: &[u8], format: RowFormat) -> Result<(), Error> {
         self.drain().await?;
         self.channel.send_command(payload).await?;
@@ -323,12 +325,12 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads one packet of the answer.
+    /// Reads one packet of the response.
     async fn step(&mut self) -> Result<QueryEvent, Error> {
         self.step_with_packet().await.map(|(event, _)| event)
     }
 
-    /// Reads one packet of the answer and gives it too. Safe to cancel.
+    /// Like `step`, but also returns the packet. Cancel safe.
     pub(super) async fn step_with_packet(&mut self) -> Result<(QueryEvent, Bytes), Error> {
         let packet = self.channel.receive("waiting for the server's response").await?;
         let Some(Answer::Results(reader)) = &mut self.answer else {
@@ -345,7 +347,7 @@ impl Connection {
         Ok((event, packet))
     }
 
-    /// After an answer that does not parse nothing that follows can be believed; after some errors nothing follows.
+    /// Marks the connection as broken after a malformed response or a fatal error.
     pub(super) fn checked<T>(&mut self, result: Result<T, Error>) -> Result<T, Error> {
         if result.as_ref().is_err_and(|e| !e.is_connection_usable()) {
             self.channel.mark_broken();

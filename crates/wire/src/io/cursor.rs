@@ -17,19 +17,19 @@ pub struct Cursor<'c> {
     statement_id: u32,
     columns: Arc<[ColumnDefinition]>,
     batch: u32,
-    place: Place,
-    /// Rows came since the last fetch.
-    moved: bool,
+    state: State,
+    /// Whether any row has arrived since the last fetch.
+    made_progress: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
-    /// Rows, or their end, are on their way.
-    Among,
-    /// The server has a cursor that may give more rows.
-    Before,
+enum State {
+    /// Rows or the end-of-rows packet are still to be read.
+    Reading,
+    /// The cursor is open, and more rows require a fetch.
+    NeedsFetch,
     /// There are no more rows.
-    After,
+    Finished,
 }
 
 impl<'c> Cursor<'c> {
@@ -42,15 +42,21 @@ impl<'c> Cursor<'c> {
         connection.drain().await?;
         connection.channel.send_command(&command::execute_with_cursor(statement_id, params)).await?;
         connection.answer = Some(Answer::Results(ResultReader::with_cursor(connection.session.capabilities)));
-        let mut cursor =
-            Self { connection, statement_id, columns: Arc::new([]), batch, place: Place::After, moved: true };
+        let mut cursor = Self {
+            connection,
+            statement_id,
+            columns: Arc::new([]),
+            batch,
+            state: State::Finished,
+            made_progress: true,
+        };
         loop {
             match cursor.connection.step_with_packet().await?.0 {
                 QueryEvent::Columns(columns) => {
                     cursor.columns = columns;
-                    // Without DEPRECATE_EOF the answer is over with the columns if there is a cursor.
+                    // Without DEPRECATE_EOF, the response ends after the columns if the server opened a cursor.
                     let over = cursor.connection.answer.is_none();
-                    cursor.place = if over { Place::Before } else { Place::Among };
+                    cursor.state = if over { State::NeedsFetch } else { State::Reading };
                     return Ok(cursor);
                 }
                 QueryEvent::Done { .. } => return Ok(cursor),
@@ -71,25 +77,25 @@ impl<'c> Cursor<'c> {
     /// Fails on a server error or a broken connection.
     pub async fn next(&mut self) -> Result<Option<Row>, Error> {
         loop {
-            match self.place {
-                Place::After => return Ok(None),
-                Place::Before => self.fetch().await?,
-                Place::Among => {}
+            match self.state {
+                State::Finished => return Ok(None),
+                State::NeedsFetch => self.fetch().await?,
+                State::Reading => {}
             }
             let stepped = self.connection.step_with_packet().await;
             if stepped.as_ref().is_err_and(|e| e.server_error().is_some()) {
-                self.place = Place::After;
+                self.state = State::Finished;
             }
             match stepped? {
                 (QueryEvent::Row, packet) => {
-                    self.moved = true;
+                    self.made_progress = true;
                     return Ok(Some(Row::new(packet, Arc::clone(&self.columns), RowFormat::Binary)));
                 }
                 (QueryEvent::Done { ok, .. }, _) => {
                     let open = ok.status.contains(StatusFlags::CURSOR_EXISTS)
                         && !ok.status.contains(StatusFlags::LAST_ROW_SENT)
                         && self.connection.answer.is_none();
-                    self.place = if open { Place::Before } else { Place::After };
+                    self.state = if open { State::NeedsFetch } else { State::Finished };
                 }
                 _ => {}
             }
@@ -97,13 +103,13 @@ impl<'c> Cursor<'c> {
     }
 
     async fn fetch(&mut self) -> Result<(), Error> {
-        if !core::mem::take(&mut self.moved) {
-            self.place = Place::After;
+        if !core::mem::take(&mut self.made_progress) {
+            self.state = State::Finished;
             return Err(Error::unexpected("fetching from a cursor", "neither rows nor an end-of-rows packet"));
         }
         self.connection.channel.send_command(&command::fetch(self.statement_id, self.batch)).await?;
         self.connection.answer = Some(Answer::Results(ResultReader::fetched(self.connection.session.capabilities)));
-        self.place = Place::Among;
+        self.state = State::Reading;
         Ok(())
     }
 
@@ -112,9 +118,9 @@ impl<'c> Cursor<'c> {
     /// # Errors
     /// Fails on a server error or a broken connection.
     pub async fn close(self) -> Result<(), Error> {
-        match self.place {
-            Place::After => Ok(()),
-            Place::Before | Place::Among => self.connection.reset(self.statement_id).await,
+        match self.state {
+            State::Finished => Ok(()),
+            State::NeedsFetch | State::Reading => self.connection.reset(self.statement_id).await,
         }
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 #[derive(Clone, Debug)]
 pub struct LargePackets {
     over: usize,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     pub(super) patience: Option<Duration>,
 }
 
@@ -21,7 +21,7 @@ impl LargePackets {
     /// packets are never limited.
     #[must_use]
     pub fn over(bytes: usize) -> Self {
-        Self { over: bytes, places: Arc::new(Semaphore::new(1)), patience: None }
+        Self { over: bytes, permits: Arc::new(Semaphore::new(1)), patience: None }
     }
 
     /// Sets how long a connection may wait for its turn to read a large packet. After that time it fails with a timeout
@@ -37,19 +37,19 @@ impl LargePackets {
         size > self.over
     }
 
-    /// Waits for the place. Safe to cancel.
-    pub(super) async fn place(&self) -> Option<Place> {
-        // Nobody closes the semaphore.
-        Arc::clone(&self.places).acquire_owned().await.ok().map(Place)
+    /// Waits for the permit. Cancel safe.
+    pub(super) async fn permit(&self) -> Option<Permit> {
+        // The semaphore is never closed.
+        Arc::clone(&self.permits).acquire_owned().await.ok().map(Permit)
     }
 }
 
-/// The place of one large packet.
+/// The permit to hold one large packet in memory.
 #[derive(Debug)]
-pub(super) struct Place(OwnedSemaphorePermit);
+pub(super) struct Permit(OwnedSemaphorePermit);
 
-impl Place {
-    /// Gives the place back together with the last slice of `packet`.
+impl Permit {
+    /// Attaches the permit to `packet`, so that dropping its last slice releases the permit.
     pub(super) fn hold(self, packet: Bytes) -> Bytes {
         Bytes::from_owner(Held { packet, _place: self.0 })
     }

@@ -22,7 +22,7 @@ enum State {
     Closed,
 }
 
-/// Clones are the same socket, so that one can be kept outside the layers of TLS.
+/// A shared socket handle, so that the socket stays accessible after TLS wraps it.
 #[derive(Clone)]
 pub(super) struct Socket(Arc<Mutex<State>>);
 
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn data_and_the_end_arrive_after_a_suspension() {
+    async fn data_and_eof_arrive_after_a_suspension() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         loses_nothing(Socket::tcp(stream), listener.accept().await.unwrap().0).await;

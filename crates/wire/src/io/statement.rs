@@ -15,7 +15,7 @@ use crate::response::{ColumnDefinition, RowFormat, Value};
 pub struct Statement {
     prepared: Prepared,
     connection_id: u32,
-    /// It was executed with a cursor.
+    /// Whether the statement has been executed with a cursor.
     cursor: Arc<AtomicBool>,
 }
 
@@ -58,7 +58,8 @@ impl Connection {
     /// cursor. Also fails on a server error or a broken connection.
     pub async fn execute_statement(&mut self, statement: &Statement, params: &[Value<'_>]) -> Result<Rows<'_>, Error> {
         self.check(statement, params)?;
-        // MySQL 9.7.4 sends no rows then, puts an OK in place of their end, and adds the rows to the next cursor.
+        // If a statement that had a cursor runs without one, MySQL 9.7.4 sends an OK instead of the rows, and adds the
+        // rows to the next cursor.
         if statement.cursor.load(Ordering::Relaxed) {
             return Err(Error::usage(
                 "a statement that was used with a cursor cannot be executed without one: prepare it again",

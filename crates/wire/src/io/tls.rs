@@ -21,7 +21,8 @@ fn failed(what: &'static str, source: impl Into<Box<dyn core::error::Error + Sen
     Error::new(Kind::Tls { what, source: Some(source.into()) })
 }
 
-/// Everything TLS needs, made before the first byte is sent so that a bad CA file is no half-open connection.
+/// The TLS configuration. It is built before anything is sent, so that a bad CA file does not leave a half-open
+/// connection.
 pub(super) struct Tls {
     connector: TlsConnector,
     name: ServerName<'static>,
@@ -59,12 +60,12 @@ impl Tls {
             Some(own) => config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own.load()?))),
             None => config.with_no_client_auth(),
         };
-        // Where it is not compared, the name only goes into the hello: what is no DNS name goes without one.
+        // An unverified name is used only for SNI. For an invalid DNS name, use an IP address, which disables SNI.
         let name = name.unwrap_or_else(|| ServerName::IpAddress(core::net::Ipv4Addr::LOCALHOST.into()));
         Ok(Self { connector: TlsConnector::from(Arc::new(config)), name, mode, has_ca })
     }
 
-    /// Runs the handshake, and says what it found out about the certificate.
+    /// Runs the handshake, and reports the server's certificate.
     pub(super) async fn handshake(
         self,
         stream: Box<dyn ByteStream>,
@@ -116,9 +117,9 @@ const fn is_about_certificate(alert: rustls::AlertDescription) -> bool {
     )
 }
 
-/// With TLS 1.3 the server judges the client's certificate after the client's handshake is over, so its refusal looks like a
-/// failed read. It is no fault of the network: trying again does not help.
-pub(super) fn late_refusal(error: Error) -> Error {
+/// Reclassifies a rejected client certificate as a non-retryable TLS error. In TLS 1.3, the rejection arrives after the
+/// client's handshake completes, so it looks like a failed read.
+pub(super) fn classify_late_tls_error(error: Error) -> Error {
     let io = core::error::Error::source(&error).and_then(|e| e.downcast_ref::<std::io::Error>());
     match io.and_then(|e| e.get_ref()?.downcast_ref::<rustls::Error>()) {
         Some(tls @ rustls::Error::AlertReceived(alert)) if is_about_certificate(*alert) => {
@@ -128,7 +129,7 @@ pub(super) fn late_refusal(error: Error) -> Error {
     }
 }
 
-/// What a failed handshake means to somebody who runs a MySQL or MariaDB.
+/// Explains a handshake failure in terms of the server's configuration.
 fn why(error: &rustls::Error) -> &'static str {
     use rustls::{AlertDescription as A, CertificateError as C, PeerIncompatible as P};
     match error {
@@ -192,8 +193,9 @@ fn roots(path: &std::path::Path) -> Result<RootCertStore, Error> {
     Ok(roots)
 }
 
-/// Checks the chain up to `roots` if there are any, and the name if that is asked for: the certificates that MySQL makes
-/// for itself have no subjectAltName. Handshake signatures are always checked, so the peer holds the key of the certificate it shows.
+/// Verifies the chain if there are `roots`. The name check is optional, because MySQL's auto-generated certificates
+/// have no subjectAltName. Handshake signatures are always verified, which proves that the peer has the certificate's
+/// key.
 #[derive(Debug)]
 struct ChainVerifier {
     roots: Option<RootCertStore>,
@@ -252,7 +254,7 @@ mod tests {
     fn a_ca_that_is_named_must_be_readable() {
         for mode in [SslMode::VerifyCa, SslMode::VerifyIdentity] {
             let o = ConnectOptions::tcp("db", 3306).ssl_mode(mode);
-            // Without one the server has to prove itself, which shows later.
+            // Without a CA, the server's password-based proof is checked later, at login.
             assert!(!Tls::new(&o).unwrap().has_ca);
             let e = Tls::new(&o.ssl_ca("/nowhere/ca.pem")).err().unwrap();
             assert!(e.is_tls() && e.to_string().contains("/nowhere/ca.pem"));
@@ -273,7 +275,7 @@ mod tests {
         -----END CERTIFICATE-----\n";
 
     #[test]
-    fn what_the_two_sides_lack_is_told_apart() {
+    fn handshake_incompatibilities_have_distinct_messages() {
         use rustls::{AlertDescription as A, Error as E, PeerIncompatible as P};
         for (error, words) in [
             (E::AlertReceived(A::HandshakeFailure), "no cipher in common"),
@@ -288,7 +290,7 @@ mod tests {
 
     /// Bug: 111
     #[test]
-    fn a_certificate_of_version_1_is_told_by_its_name() {
+    fn an_x509_v1_certificate_gives_a_specific_error() {
         let der = CertificateDer::from_pem_slice(VERSION_1.as_bytes()).unwrap();
         let e = ParsedCertificate::try_from(&der).err().unwrap();
         assert!(why(&e).contains("X.509 version 1"), "{e:?}");

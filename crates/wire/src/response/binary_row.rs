@@ -2,7 +2,7 @@ use super::{ColumnDefinition, ColumnType, Value};
 use crate::codec::{ParseError, ParseErrorKind, Reader};
 use crate::flags::ColumnFlags;
 
-/// One value that is not NULL of a binary row (`page_protocol_binary_resultset_row_value`).
+/// Decodes a non-NULL value of a binary row (`page_protocol_binary_resultset_row_value`).
 #[inline]
 #[allow(clippy::cast_possible_wrap, reason = "the bytes of a signed column are its two's complement")]
 pub(super) fn next_value<'a>(r: &mut Reader<'a>, column: &ColumnDefinition) -> Result<Value<'a>, ParseError> {

@@ -79,7 +79,7 @@ pub fn classify(payload: &[u8], capabilities: CapabilityFlags, phase: Phase) -> 
         (Phase::TextRow | Phase::BinaryRow, 0xfe) if deprecate_eof && payload.len() < MAX_FRAME => Reply::Ok,
         (Phase::TextRow | Phase::BinaryRow, 0xfe) if !deprecate_eof && short => Reply::Eof,
         (Phase::TextRow, _) | (Phase::BinaryRow | Phase::Dump, 0) => Reply::Data,
-        // The end of a dump is the classic EOF whatever was agreed.
+        // A dump ends with a classic EOF packet, even with DEPRECATE_EOF.
         (Phase::Dump, 0xfe) if short => Reply::Eof,
         _ => return Err(ParseError::new("first byte", ParseErrorKind::BadTag(first), payload.len())),
     })
@@ -91,7 +91,7 @@ mod tests {
 
     /// Conformance: W10
     #[test]
-    fn the_first_byte_alone_decides_nothing() {
+    fn classification_needs_more_than_the_first_byte() {
         let (new, old) = (CapabilityFlags::DEPRECATE_EOF, CapabilityFlags::empty());
         let long = vec![0xfe; 9];
         let huge = vec![0xfe; MAX_FRAME];

@@ -34,7 +34,7 @@ impl fmt::Display for Value<'_> {
     }
 }
 
-/// The digits behind the point, without zeros at their end.
+/// Writes the fractional seconds without trailing zeros.
 fn fraction(micros: u32, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     if micros == 0 {
         return Ok(());
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_print_as_a_person_reads_them() {
+    fn values_display_as_readable_text() {
         let moment = |micros| Value::DateTime { year: 2026, month: 1, day: 2, hour: 3, minute: 4, second: 5, micros };
         let time = Value::Time { negative: true, days: 1, hours: 2, minutes: 3, seconds: 4, micros: 50_000 };
         for (value, text) in [

@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn with_and_without_a_state() {
+    fn errors_parse_with_and_without_sqlstate() {
         let e = parse_err(&encode_err(1045, *b"28000", "Access denied\n")).unwrap();
         assert_eq!((e.code, e.sqlstate(), &*e.message), (1045, "28000", "Access denied\\n"));
         let e = parse_err(b"\xff\x10\x04Too many connections").unwrap();

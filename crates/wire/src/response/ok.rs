@@ -33,8 +33,8 @@ impl OkPacket {
         let last_insert_id = r.lenenc("last insert id")?;
         let status = StatusFlags::from_bits_retain(r.u16_le("status")?);
         let warnings = r.u16_le("warnings")?;
-        // With SESSION_TRACK the remark has a length and the session's changes follow; without it, it is the rest.
-        // Some servers leave the empty remark out altogether, some the empty block of changes.
+        // With SESSION_TRACK, the info field is length-prefixed and session changes follow. Otherwise it is the rest of
+        // the packet. Some servers omit an empty info field or an empty block of changes.
         let mut changes = SessionChanges::default();
         let info = if capabilities.contains(CapabilityFlags::SESSION_TRACK) && !r.is_empty() {
             let info = r.lenenc_bytes("info")?;
@@ -48,7 +48,7 @@ impl OkPacket {
         Ok(Self { affected_rows, last_insert_id, status, warnings, info: escape(info, 512), changes })
     }
 
-    /// The remark as the server sent it.
+    /// The raw info field.
     pub(crate) fn info_bytes(payload: &[u8], capabilities: CapabilityFlags) -> Result<&[u8], ParseError> {
         let mut r = Reader::new(payload);
         r.skip(1, "header")?;

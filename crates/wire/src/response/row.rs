@@ -34,7 +34,7 @@ impl Row {
         Self { packet, columns, format }
     }
 
-    /// A text row without what follows its last column. One that does not parse stays as it is.
+    /// Removes data after the last column of a text row. A malformed row is unchanged.
     #[cfg(feature = "client")]
     pub(crate) fn without_extra_values(mut self) -> Self {
         let mut rest = Reader::new(&self.packet);
@@ -88,7 +88,7 @@ impl Row {
                     left = fewer;
                     text_row::next_text(&mut rest)
                 }
-                // Bytes left over are told once.
+                // Report trailing bytes once.
                 None => Err(Reader::new(rest.rest()).finish("row").err()?),
             };
             if text.is_err() {
@@ -108,7 +108,7 @@ pub struct Values<'a> {
     format: RowFormat,
     nulls: Bitmap<'a>,
     next_bit: usize,
-    /// The header of a binary row did not parse: told instead of the first value.
+    /// An error in a binary row's header, returned instead of the first value.
     failed: Option<ParseError>,
     done: bool,
 }
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn the_texts_of_a_row() {
+    fn texts_yields_raw_values_and_at_most_one_error() {
         let columns: Arc<[_]> = ["a", "b", "c"].map(|name| column_named(name, ColumnType::LONGLONG)).into();
         let packet = Bytes::from(encode_text_row([Some(&b"007"[..]), None, Some(b"no number")]));
         let row = |packet| Row::new(packet, Arc::clone(&columns), RowFormat::Text);
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn odd_lengths_of_times_are_refused() {
+    fn invalid_temporal_lengths_are_rejected() {
         for (t, bytes) in [(ColumnType::DATE, [0, 0, 3, 1, 1]), (ColumnType::TIME, [0, 0, 9, 0, 0])] {
             assert!(Values::new(&bytes, &[column(t, ColumnFlags::empty())], RowFormat::Binary).any(|v| v.is_err()));
         }

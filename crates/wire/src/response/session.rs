@@ -9,7 +9,7 @@ use crate::codec::{ParseError, Reader};
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SessionChanges {
-    /// Parsed once without an error.
+    /// The encoded changes, already validated.
     bytes: Vec<u8>,
 }
 
@@ -102,10 +102,10 @@ impl TransactionState {
 }
 
 impl SessionChanges {
-    /// Takes the block of an OK packet.
+    /// Parses the session state block of an OK packet.
     ///
     /// # Errors
-    /// A length that goes beyond its bytes.
+    /// Fails if a length exceeds the available bytes.
     pub(super) fn parse(block: &[u8]) -> Result<Self, ParseError> {
         let mut r = Reader::new(block);
         while !r.is_empty() {
@@ -151,7 +151,7 @@ impl SessionChanges {
     }
 }
 
-/// Kind and data of one entry, and that the texts in it end inside it.
+/// Reads an entry's type and data, and checks that its strings fit in it.
 fn entry<'a>(r: &mut Reader<'a>) -> Result<(u8, &'a [u8]), ParseError> {
     let kind = r.u8("session change")?;
     let data = r.lenenc_bytes("session change")?;
@@ -246,7 +246,7 @@ mod tests {
         ];
         assert_eq!(changes.iter().collect::<Vec<_>>(), want);
         assert_eq!(changes.gtids().as_deref(), Some("u:1"));
-        // Every cut is an error or the front of the changes.
+        // Every truncation gives an error or a prefix of the changes.
         for cut in 0..bytes.len() {
             if let Ok(part) = SessionChanges::parse(&bytes[..cut]) {
                 assert!(want.starts_with(&part.iter().collect::<Vec<_>>()), "{cut}");
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn the_eight_letters() {
+    fn transaction_state_flags_are_parsed() {
         assert_eq!(TransactionState::parse(b"________"), TransactionState::default());
         assert_eq!(TransactionState::parse(b"").start, TransactionStart::None);
         let all = TransactionState::parse(b"IrRwWsSL");
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_leave_their_entry_are_refused() {
+    fn strings_that_overrun_their_entry_are_rejected() {
         for bytes in [&b"\x01\x02\x05ab"[..], b"\x00\x02\x01a", b"\x03\x01\x00", b"\x01\xff", b"\x01"] {
             assert!(SessionChanges::parse(bytes).is_err(), "{bytes:?}");
         }

@@ -23,7 +23,7 @@ pub(super) fn next_value<'a>(r: &mut Reader<'a>, column: &ColumnDefinition) -> R
     }
 }
 
-/// What a server's text of a value means; `None` for text that is no value of the type.
+/// Parses text according to the column's type. `None` if it is invalid for that type.
 fn value<'a>(text: &'a [u8], column: &ColumnDefinition) -> Option<Value<'a>> {
     Some(match column.column_type {
         ColumnType::TINY | ColumnType::SHORT | ColumnType::INT24 | ColumnType::LONG | ColumnType::LONGLONG => {
@@ -78,7 +78,7 @@ fn date(text: &[u8]) -> Option<(u16, u8, u8)> {
     }
 }
 
-/// `23:59:58.123456`, of which the front (hours) may have more digits and the fraction fewer or none.
+/// Parses `23:59:58.123456`. The hours may have more digits, and the fraction fewer or none.
 fn clock(text: &[u8]) -> Option<(u32, u8, u8, u32)> {
     let (whole, micros) = match text.iter().position(|b| *b == b'.') {
         None => (text, 0),
@@ -141,7 +141,7 @@ mod tests {
     /// Conformance: W11
     /// Bug: 1, 5, 9, 10, 17
     #[test]
-    fn text_means_what_its_column_says() {
+    fn text_is_parsed_by_column_type() {
         let (signed, unsigned) = (ColumnFlags::empty(), ColumnFlags::UNSIGNED);
         let zerofill = ColumnFlags::UNSIGNED | ColumnFlags::ZEROFILL;
         let at = |year, month, day, hour, minute, second, micros| Value::DateTime {

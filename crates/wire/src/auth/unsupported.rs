@@ -1,6 +1,6 @@
 use crate::error::Error;
 
-/// Plugins that servers ask for and that are not spoken here, with what to do. The advice for the rest is general.
+/// Unsupported plugins that have specific advice. All others get generic advice.
 const KNOWN: [(&str, &str); 9] = [
     (
         "mysql_old_password",
@@ -24,7 +24,7 @@ const KNOWN: [(&str, &str); 9] = [
     ("authentication_windows_client", "Windows authentication is not supported: use password authentication"),
 ];
 
-/// The refusal of a plugin by its name.
+/// The error for an unsupported plugin.
 pub(crate) fn refusal(plugin: &[u8]) -> Error {
     let known = KNOWN.iter().find(|(name, _)| name.as_bytes() == plugin);
     let what = known.map_or(
