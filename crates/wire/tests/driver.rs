@@ -79,7 +79,7 @@ impl Server {
     }
 }
 
-/// A logged-in connection and a server that goes on with `script`.
+/// Returns a logged-in connection, and the server task that runs `script`.
 async fn connected<F>(pipe: usize, script: impl FnOnce(Server) -> F) -> (Connection, JoinHandle<F::Output>)
 where
     F: Future<Output: Send> + Send + 'static,
@@ -96,7 +96,7 @@ fn rows() -> Vec<Vec<u8>> {
 }
 
 #[test]
-async fn commands_work_when_every_byte_comes_alone() {
+async fn commands_work_with_one_byte_reads() {
     let (mut c, server) = connected(1, |mut s| async move {
         s.query("SELECT id, name FROM t").await;
         s.send_all(&rows()).await;
@@ -120,7 +120,7 @@ async fn commands_work_when_every_byte_comes_alone() {
 }
 
 #[test]
-async fn a_stream_cut_at_any_byte_is_an_error_and_never_an_end() {
+async fn a_truncated_response_is_an_error() {
     let mut answer = Vec::new();
     let mut codec = PacketCodec::new(MAX_PACKET);
     codec.encode(b"?", &mut Vec::new());
@@ -163,7 +163,7 @@ async fn a_login_cut_at_any_byte_is_an_error() {
 }
 
 #[test]
-async fn an_error_among_the_rows_leaves_the_connection_in_order() {
+async fn an_error_between_rows_leaves_the_connection_usable() {
     let (mut c, server) = connected(64, |mut s| async move {
         s.query("SELECT 1").await;
         s.send_all(&rows()[..5]).await;
@@ -200,7 +200,7 @@ async fn rows_left_unread_are_read_by_the_next_command() {
 }
 
 #[test]
-async fn a_wait_can_be_cancelled_and_taken_up_again() {
+async fn a_cancelled_read_can_be_resumed() {
     let (go, wait) = tokio::sync::oneshot::channel::<()>();
     let (mut c, server) = connected(4096, |mut s| async move {
         s.query("SELECT 1").await;
@@ -217,7 +217,7 @@ async fn a_wait_can_be_cancelled_and_taken_up_again() {
     .await;
     let mut result = c.query("SELECT 1").await.unwrap();
     let mut count = 0;
-    // The rest of the rows is not on its way yet: this wait ends by the timer alone.
+    // The server has not sent the remaining rows, so only the timeout ends this loop.
     while let Ok(row) = tokio::time::timeout(Duration::from_millis(20), result.next()).await {
         row.unwrap().unwrap();
         count += 1;
@@ -247,9 +247,9 @@ async fn a_cancelled_send_breaks_the_connection() {
 }
 
 #[test]
-async fn a_server_that_refuses_a_packet_half_way_is_heard() {
+async fn a_server_error_during_a_write_is_reported() {
     let (mut c, server) = connected(64, |mut s| async move {
-        // It has read the header, says no with a sequence id of its own, and closes.
+        // The server reads the header, sends an error with an unexpected sequence id, and closes.
         assert_ne!(s.io.read(&mut [0; 8]).await.unwrap(), 0);
         let refusal = server::err(1153, *b"08S01", "Got a packet bigger than 'max_allowed_packet' bytes");
         let [len, ..] = refusal.len().to_le_bytes();
@@ -262,10 +262,10 @@ async fn a_server_that_refuses_a_packet_half_way_is_heard() {
     server.await.unwrap();
 }
 
-/// The wait lies above the transport: a TLS connection that neither speaks nor closes ends by it too.
+/// The timeout is independent of the transport, so it also covers a stalled TLS connection.
 /// Bug: 112
 #[test]
-async fn silence_is_told_after_the_read_timeout() {
+async fn a_stalled_read_times_out() {
     let (client, io) = duplex(4096);
     let mut s = Server::new(io);
     let patient = options().read_timeout(Some(Duration::from_millis(50)));
@@ -283,7 +283,7 @@ async fn packets_over_sixteen_mebibytes_go_both_ways() {
             let command = s.command().await;
             assert_eq!(command.len(), len);
             assert!(command[1..].iter().all(|b| *b == b'x'));
-            // A row whose first byte is 0xfe, as an EOF's: its first column takes 16 MiB or more.
+            // A first value of 16 MiB or more makes the row start with 0xfe, like an EOF packet.
             let big = vec![0xfe; len];
             s.send_all(&server::result_set(&["b"], [[Some(big)]])).await;
         })
@@ -386,13 +386,13 @@ async fn logins_that_must_fail() {
 }
 
 #[test]
-async fn nobody_there_is_a_connect_error() {
+async fn an_unreachable_server_is_a_connect_error() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     drop(listener);
     let e = Connection::connect(&ConnectOptions::tcp("127.0.0.1", port)).await.unwrap_err();
     assert!(e.is_connect() && e.is_retryable() && e.to_string().contains(&format!("127.0.0.1:{port}")), "{e}");
-    // A server that accepts and says nothing.
+    // A server that accepts the connection but sends no greeting.
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let o = ConnectOptions::tcp("127.0.0.1", port).connect_timeout(Duration::from_millis(50));
@@ -420,7 +420,7 @@ async fn dump_begins(s: &mut Server) {
 /// Conformance: D7, W8
 /// Bug: 82
 #[test]
-async fn events_come_whole_and_batched_and_the_end_is_told() {
+async fn a_non_blocking_dump_yields_all_events_and_ends() {
     let big = vec![9u8; MAX_FRAME + 100];
     let expected = [b"first".to_vec(), b"second".to_vec(), big.clone(), b"last".to_vec()];
     let non_blocking = BinlogDump { non_blocking: true, ..dump() };
@@ -452,7 +452,7 @@ async fn events_come_whole_and_batched_and_the_end_is_told() {
 /// Conformance: D7
 /// Bug: 83
 #[test]
-async fn a_dump_that_waits_for_more_has_no_end() {
+async fn eof_in_a_blocking_dump_is_an_error() {
     let (c, server) = connected(4096, |mut s| async move {
         dump_begins(&mut s).await;
         s.send(b"\0event").await;
@@ -471,7 +471,7 @@ async fn a_dump_that_waits_for_more_has_no_end() {
 /// Conformance: D6
 /// Bug: 94
 #[test]
-async fn semi_sync_events_are_acknowledged_and_counted_from_one_again() {
+async fn semi_sync_acknowledgements_reset_the_sequence() {
     let event = |n: u8| [&[n; 9][..], &20u32.to_le_bytes(), &[n; 7]].concat();
     let (c, server) = connected(7, move |mut s| async move {
         let set = s.command().await;
@@ -488,7 +488,7 @@ async fn semi_sync_events_are_acknowledged_and_counted_from_one_again() {
                 assert_eq!(ack[..], [&[0xef, n, 0, 0, 0, 1, 0, 0, 0][..], b"b.000001"].concat());
             }
         }
-        // A source that gave up on semi-sync marks no more events.
+        // After the source turns semi-sync off, events have no prefix.
         s.send(&[&[0][..], &event(6)].concat()).await;
         s.send(&[0xfe, 0, 0, 2, 0]).await;
     })
@@ -533,7 +533,7 @@ async fn small_events_of_one_read_share_its_buffer() {
 /// Conformance: D5
 /// Bug: 84
 #[test]
-async fn a_silent_dump_is_given_up() {
+async fn a_silent_dump_times_out() {
     let (c, server) = connected(4096, |mut s| async move {
         dump_begins(&mut s).await;
         s.send(b"\0event").await;

@@ -1,6 +1,6 @@
-//! Replays recorded sessions with real servers through the sans-IO core: whole, in arbitrary cuts, and cut off anywhere.
+//! Replays sessions recorded from real servers through the sans-IO core: whole, split at random, and truncated.
 //!
-//! The recordings are not part of the repository; without them the tests say so and check nothing.
+//! The recordings are not part of the repository. Without them, the tests are skipped.
 
 mod index;
 mod replay;
@@ -20,7 +20,7 @@ use crate::recordings::replay::{Recording, Replay, folders, payloads, without_fr
 /// Conformance: W1, W9, W10, W11, W12
 /// Bug: 97, 103
 #[test]
-fn every_recording_replays_whole_and_in_any_cut() {
+fn recordings_replay_identically_however_they_are_split() {
     for folder in folders() {
         let mut count = 0;
         for recording in &Recording::all(&folder) {
@@ -38,7 +38,7 @@ fn every_recording_replays_whole_and_in_any_cut() {
             }
             let bytes = Replay::new(recording).run(recording.from_server.chunks(1)).unwrap();
             assert_eq!(bytes.digest(), whole.digest(), "{} byte by byte", recording.name);
-            // The same in every run, and different in each round.
+            // A fixed seed makes the splits reproducible.
             let mut rng = fastrand::Rng::with_seed(1);
             for _ in 0..3 {
                 let mut rest = &recording.from_server[..];
@@ -57,7 +57,7 @@ fn every_recording_replays_whole_and_in_any_cut() {
 }
 
 #[test]
-fn a_recording_cut_off_anywhere_is_its_beginning() {
+fn a_truncated_recording_replays_a_prefix() {
     for folder in folders() {
         for recording in &Recording::all(&folder) {
             let bytes = &recording.from_server;
@@ -111,7 +111,7 @@ fn row_columns(row: &Row) -> std::sync::Arc<[ColumnDefinition]> {
     row.columns().to_vec().into()
 }
 
-/// The text protocol is the oracle of the binary one: the same tables were read by both, and mean the same.
+/// The same tables were recorded with both protocols, so the text rows are the oracle for the binary rows.
 ///
 /// Conformance: W11, W12
 /// Bug: 2, 4, 16, 17, 19, 22, 25, 108
@@ -138,7 +138,7 @@ fn text_and_binary_rows_hold_the_same_values() {
                         }
                         _ => assert_eq!(tv, value, "{column:?}"),
                     }
-                    // And the other way round: printed as the server prints it.
+                    // Conversely, formatting the value must give the server's text.
                     match value {
                         Value::Float(_) | Value::Double(_) => {}
                         value => assert_eq!(print(value, column).as_deref(), text, "{column:?}"),
@@ -183,7 +183,7 @@ fn print(value: Value<'_>, column: &ColumnDefinition) -> Option<Vec<u8>> {
 fn logins_are_answered_as_the_recorded_client_did() {
     for folder in folders() {
         for recording in Recording::all(&folder).iter().filter(|r| r.name.contains("/auth-")) {
-            // One with a recorded wrong password.
+            // Some sessions were recorded with a wrong password.
             let password = if recording.name.contains("wrong") { "not the password" } else { "pa55-w0rd" };
             let mut connect = Connect::new(Login {
                 user: "fast".into(),
@@ -261,7 +261,7 @@ fn scrambles_match_what_servers_accepted() {
 }
 
 #[test]
-fn errors_of_dumps_are_told_apart() {
+fn dump_errors_are_classified() {
     for folder in folders() {
         let last = |name: &str| {
             let r = Recording::load(&folder, name)?;

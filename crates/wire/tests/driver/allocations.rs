@@ -1,4 +1,4 @@
-//! What rows and events cost in allocations: nothing for each of them, once the buffers are there.
+//! Reading a row or an event allocates nothing once the buffers have grown.
 
 use std::future::Future;
 use std::hint::black_box;
@@ -16,10 +16,10 @@ use millstream_wire::{BinlogDump, ColumnDefinition, DumpStart, Row, RowFormat, s
 use super::connected;
 
 const COUNT: usize = 20_000;
-/// Read before anything is counted: buffers grow to their size.
+/// The number of warm-up reads before allocations are counted.
 const WARM: usize = 1_000;
 
-/// The value of a future that has nothing to wait for.
+/// Returns the output of a future that is immediately ready.
 fn ready<T>(future: impl Future<Output = T>) -> T {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(value) => value,
@@ -36,7 +36,7 @@ fn touch(row: &Row) -> usize {
     row.values().inspect(|value| assert!(black_box(value).is_ok())).count()
 }
 
-/// Packets to rows, without a socket.
+/// Uses the sans-IO core.
 #[test]
 fn result_rows_are_read_without_any_allocation() {
     let (mut codec, mut stream) = (PacketCodec::new(MAX_PACKET), Vec::new());
@@ -68,13 +68,13 @@ fn result_rows_are_read_without_any_allocation() {
     assert_eq!(used.count_total, 0);
 }
 
-/// The same through the driver.
+/// Uses `Connection`.
 #[test]
 fn the_drivers_rows_are_read_without_any_allocation() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     let (mut connection, _server) = runtime.block_on(async {
         let (connection, server) = connected(16 << 20, |mut s| async move {
-            // The answer lies in the pipe before the question.
+            // Send the response before the query, so that reads never wait.
             s.codec.begin_answer();
             s.send_all(&result_set()).await;
             s
@@ -97,7 +97,7 @@ fn the_drivers_rows_are_read_without_any_allocation() {
 }
 
 #[test]
-fn events_of_a_dump_take_no_allocation_and_kept_ones_less_than_one() {
+fn dump_events_allocate_only_when_retained() {
     let event = |n: usize| {
         let mut packet = vec![0; 20 + n % 700];
         let length = u32::try_from(packet.len() - 1).unwrap();
@@ -134,7 +134,7 @@ fn events_of_a_dump_take_no_allocation_and_kept_ones_less_than_one() {
     });
     assert_eq!(used.count_total, 0);
 
-    // Events that are kept keep their buffer: the next read needs another one.
+    // Retained events pin their buffer, so the next read allocates a new one.
     let mut kept: Vec<Bytes> = Vec::with_capacity(COUNT);
     let used = measure(|| kept.extend((COUNT / 2..COUNT).map(|_| ready(stream.next()).unwrap().unwrap())));
     println!("{} allocations for {} events that are kept", used.count_total, kept.len());

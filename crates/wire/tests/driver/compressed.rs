@@ -10,14 +10,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
 use crate::driver::{NONCE, options};
 
-/// The server's end: packets that begin anew at each flush, and pieces that are cut anywhere.
+/// A server that resets packet sequence ids at each flush, and splits packets across frames at any offset.
 struct Server {
     io: DuplexStream,
     codec: PacketCodec,
     frames: CompressedFrames,
     input: BytesMut,
     plain: BytesMut,
-    /// Bytes of packets in one frame.
+    /// The number of uncompressed bytes per frame.
     piece: usize,
 }
 
@@ -83,7 +83,7 @@ impl Server {
 #[test]
 async fn a_session_in_frames_of_every_size() {
     for compression in [Compression::Zlib, Compression::Zstd { level: 3 }] {
-        // Frames of a byte, of less than a packet, of many packets; a pipe that cuts them again.
+        // Frames hold one byte, part of a packet, or many packets. The pipe splits them further.
         for (piece, pipe, row) in [(1, 7, 300), (60, 64, 5000), (16_384, 4096, 100_000), (1 << 24, 1 << 16, 20 << 20)] {
             let (client, io) = duplex(pipe);
             let options = options().compression(compression);
@@ -127,7 +127,7 @@ async fn a_damaged_frame_ends_the_connection() {
         s.command().await;
         s.send(&[server::ok(0)]).await;
         s.command().await;
-        // 60 bytes declared, 8 bytes of nothing.
+        // The frame declares 60 bytes, but contains 8 bytes of garbage.
         s.io.write_all(b"\x08\0\0\x01\x3c\0\0abcdefgh").await.unwrap();
         s
     });
@@ -139,13 +139,13 @@ async fn a_damaged_frame_ends_the_connection() {
 }
 
 #[test]
-async fn a_server_without_it_is_refused_by_name() {
+async fn a_server_without_compression_gives_a_specific_error() {
     let (client, mut io) = duplex(1024);
     let server = tokio::spawn(async move {
         let mut out = Vec::new();
         PacketCodec::new(MAX_PACKET).encode(&server::greeting("9.7.4-fake", 1, NONCE), &mut out);
         io.write_all(&out).await.unwrap();
-        // Nothing is sent to it.
+        // The client sends nothing.
         assert_eq!(io.read(&mut [0; 8]).await.unwrap(), 0);
     });
     let options = options().compression(Compression::Zstd { level: 3 });

@@ -1,4 +1,4 @@
-//! Logins that no server of the tests asks for.
+//! Login cases that the real test servers do not cover.
 
 use tokio::io::duplex;
 
@@ -6,7 +6,7 @@ use crate::driver::{NONCE, Server, options};
 use millstream_wire::server::{self, HandshakeResponse41};
 use millstream_wire::{Connection, Error};
 
-/// A login to a server that asks for the password as it is, and what the server got.
+/// Logs in to a server that requests a cleartext password. Also returns what the server received.
 async fn clear(allow: bool, local: bool) -> (Result<Connection, Error>, Option<Vec<u8>>) {
     let (client, io) = duplex(1 << 16);
     let mut s = Server::new(io);
@@ -31,7 +31,7 @@ async fn clear(allow: bool, local: bool) -> (Result<Connection, Error>, Option<V
 
 /// Conformance: W7
 #[test]
-async fn the_password_as_it_is_goes_where_it_may() {
+async fn cleartext_is_sent_only_if_allowed_and_secure() {
     let (connection, answer) = clear(true, true).await;
     assert!(!connection.unwrap().tls());
     assert_eq!(answer.unwrap(), b"secret\0");
@@ -43,7 +43,7 @@ async fn the_password_as_it_is_goes_where_it_may() {
 }
 
 #[test]
-async fn a_key_file_that_is_none_is_told_before_a_byte_is_sent() {
+async fn an_invalid_key_file_fails_before_anything_is_sent() {
     let (client, mut server) = duplex(64);
     let options = options().server_public_key(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"));
     let error = Connection::login(client, &options, false).await.map(drop).unwrap_err();

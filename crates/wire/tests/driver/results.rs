@@ -50,7 +50,6 @@ async fn a_call_gives_its_results_one_after_the_other() {
     })
     .await;
 
-    // All of them.
     let mut rows = c.query("CALL p()").await.unwrap();
     let mut all = Vec::new();
     loop {
@@ -79,14 +78,14 @@ async fn a_call_gives_its_results_one_after_the_other() {
     assert_eq!(all, want);
     assert!(!rows.next_result().await.unwrap() && rows.next().await.unwrap().is_none());
 
-    // Rows that are passed over, results that are left to the next command, the first of them as a whole, the last OK.
+    // Skip rows, leave results unread, buffer the first result, and read only the last OK.
     let mut rows = c.query("CALL p()").await.unwrap();
     assert!(rows.next_result().await.unwrap() && rows.next_result().await.unwrap());
     assert_eq!(rows.columns()[0].name, "c");
     let whole = c.query_all("CALL p()").await.unwrap();
     assert_eq!((whole.columns(), whole.len(), whole.text(1, "a")), (&["a".to_owned()][..], 2, Some("2")));
     assert_eq!(c.execute("CALL p()").await.unwrap().affected_rows, 9);
-    // An error in a later result is an error of the whole.
+    // An error in a later result fails the whole call.
     assert_eq!(c.query_all("CALL p()").await.unwrap_err().server_error().unwrap().code, 1317);
     c.execute("SELECT 1").await.unwrap();
     server.await.unwrap();
@@ -106,7 +105,7 @@ async fn a_cursor_fetches_some_rows_at_a_time() {
             s.send_all(&rows.map(binary).collect::<Vec<_>>()).await;
             s.send(&eof(status)).await;
         }
-        // A cursor that is left early; the rows of its last fetch are read first.
+        // An abandoned cursor. The client first drains the rows of its last fetch.
         assert_eq!(s.command().await[0], 0x17);
         s.send_all(&head).await;
         s.send(&eof(open)).await;
@@ -114,11 +113,11 @@ async fn a_cursor_fetches_some_rows_at_a_time() {
         s.send_all(&[binary(0), binary(1), eof(open)]).await;
         assert_eq!(s.command().await[..], [0x1a, 7, 0, 0, 0]);
         s.send(&server::ok(0)).await;
-        // No cursor for this one: the rows come at once.
+        // The server opens no cursor, and sends the rows immediately.
         assert_eq!(s.command().await[0], 0x17);
         s.send_all(&head).await;
         s.send_all(&[eof(StatusFlags::empty()), binary(8), eof(StatusFlags::empty())]).await;
-        // A cursor without end and without rows.
+        // A cursor that stays open but returns no rows.
         assert_eq!(s.command().await[0], 0x17);
         s.send_all(&head).await;
         s.send(&eof(open)).await;
@@ -165,9 +164,9 @@ async fn a_cursor_fetches_some_rows_at_a_time() {
     server.await.unwrap();
 }
 
-/// Apache Doris describes tables with a value more than it names columns.
+/// For DESC, Apache Doris sends one more value than there are columns.
 #[test]
-async fn values_behind_the_last_column_are_an_error_unless_they_are_allowed() {
+async fn extra_values_are_an_error_unless_allowed() {
     for allow in [false, true] {
         let (client, io) = tokio::io::duplex(64);
         let mut server = Server::new(io);
@@ -186,7 +185,7 @@ async fn values_behind_the_last_column_are_an_error_unless_they_are_allowed() {
             Ok(rows) => assert!(allow && rows == [[Some(b"id".to_vec()), None]]),
             Err(e) => assert!(!allow && e.to_string().contains("malformed"), "{e}"),
         }
-        // What is missing is an error in any case.
+        // Missing values are always an error.
         assert!(c.query_all("DESC t").await.is_err());
         drop(answering.await);
     }

@@ -1,4 +1,4 @@
-//! A login against a server that may send anything: it ends, and the password is shown to nobody who could listen.
+//! Fuzzes the login. It must terminate, and never expose the password on an insecure connection.
 
 use millstream_wire::auth::{caching_sha2, check_native_password};
 use millstream_wire::connect::{Action, Certificate, Connect, Identity, Login, TlsUse};
@@ -45,7 +45,7 @@ pub(crate) fn run(data: &[u8]) {
         auth_plugin: PLUGINS[usize::from(plugin) % PLUGINS.len()].into(),
     };
     let mut connect = Connect::new(login).unwrap();
-    // Inside TLS to a server that has to prove itself first, nothing may be shown that could be read.
+    // Even over TLS, the password must not be revealed to a server that has yet to prove its identity.
     let unproven = has(64);
     let mut watch = Watch { tls: false, local: has(4), may_ask_key: has(4) || has(8), rounds: 0 };
 
@@ -74,7 +74,7 @@ pub(crate) fn run(data: &[u8]) {
             Ok(Action::Send(bytes)) => {
                 watch.sent(&bytes);
                 if packet.first() == Some(&0xfe) {
-                    // A switch was followed: the answer is the named plugin's, over the new nonce.
+                    // After a switch, the response must use the requested plugin and the new nonce.
                     let name = packet[1..].split(|b| *b == 0).next().unwrap_or_default();
                     let nonce = packet.get(2 + name.len()..).and_then(|n| n.first_chunk());
                     watch.scramble(name, nonce.unwrap_or(&NONCE), &bytes);
@@ -95,9 +95,9 @@ pub(crate) fn run(data: &[u8]) {
             }
             Ok(_) => {}
             Err(error) => {
-                // A server may say what it likes; the client does not.
+                // An error may contain the password only if the server's packet did.
                 assert!(contains(&packet, PASSWORD) || !contains(error.to_string().as_bytes(), PASSWORD));
-                // An error is the end.
+                // After an error, all further packets are rejected.
                 assert!(connect.handle(&packet).is_err() && packets.all(|p| connect.handle(&p).is_err()));
                 return;
             }
@@ -118,7 +118,7 @@ impl Watch {
             return;
         }
         assert!(!contains(bytes, PASSWORD));
-        // Mixed with the nonce only, it is as good as clear.
+        // A password that is only XORed with the nonce counts as cleartext.
         let mixed: Vec<u8> = PASSWORD.iter().zip(NONCE).map(|(p, n)| p ^ n).collect();
         assert!(!contains(bytes, &mixed));
     }

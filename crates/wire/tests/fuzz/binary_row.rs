@@ -1,4 +1,4 @@
-//! A row of the binary protocol under any columns.
+//! Binary protocol rows with arbitrary column types.
 
 use millstream_wire::codec::Writer;
 use millstream_wire::flags::ColumnFlags;
@@ -44,7 +44,7 @@ pub(crate) fn run(data: &[u8]) {
     }
 }
 
-/// Numbers that are none are equal when their bits are.
+/// Compares values, treating NaNs with the same bits as equal.
 fn is_same(a: Value<'_>, b: Value<'_>) -> bool {
     match (a, b) {
         (Value::Float(a), Value::Float(b)) => a.to_bits() == b.to_bits(),
@@ -53,7 +53,7 @@ fn is_same(a: Value<'_>, b: Value<'_>) -> bool {
     }
 }
 
-/// A server's side of it.
+/// Encodes a binary row as a server would.
 fn encode(columns: &[ColumnDefinition], values: &[Value<'_>]) -> Vec<u8> {
     let mut nulls = vec![0u8; (columns.len() + 2).div_ceil(8)];
     let mut w = Writer::new();

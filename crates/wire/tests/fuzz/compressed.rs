@@ -7,14 +7,14 @@ use millstream_wire::compress::{CompressedFrames, Compression, HEADER_LEN};
 pub(crate) fn run(data: &[u8]) {
     let Some((&[algorithm, cut], stream)) = data.split_first_chunk::<2>() else { return };
     let algorithm = [Compression::None, Compression::Zlib, Compression::Zstd { level: 1 }][usize::from(algorithm) % 3];
-    // A build without an algorithm refuses it.
+    // Fall back if the algorithm's feature is disabled.
     let algorithm = if CompressedFrames::new(algorithm).is_ok() { algorithm } else { Compression::None };
     let (inflated, ended) = decode(stream.chunks(usize::from(cut) + 1), algorithm);
     assert_eq!((&inflated, ended), (&decode(stream.chunks(stream.len().max(1)), algorithm).0, ended));
-    // A frame is taken only when it is whole and comes to what it declares.
+    // A frame is accepted only if it is complete and has its declared size.
     assert!(inflated.len() <= declared(stream));
 
-    // What comes out goes in again, also any bytes at all.
+    // Both the output and the raw input must round-trip through compression.
     for bytes in [&inflated[..], stream] {
         let mut frames = Vec::new();
         CompressedFrames::new(algorithm).unwrap().encode(bytes, &mut frames);
@@ -41,7 +41,7 @@ fn decode<'a>(pieces: impl Iterator<Item = &'a [u8]>, algorithm: Compression) ->
     (all, false)
 }
 
-/// What the frames' headers say in all.
+/// The total size declared by the frame headers.
 fn declared(stream: &[u8]) -> usize {
     let (mut rest, mut sum) = (stream, 0);
     while let Some((&[a, b, c, _, d, e, f], body)) = rest.split_first_chunk::<HEADER_LEN>() {

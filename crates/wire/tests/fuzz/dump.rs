@@ -2,14 +2,14 @@
 
 use millstream_wire::dump::DumpReader;
 
-/// A packet.
+/// Input: one packet.
 pub(crate) fn run(data: &[u8]) {
     let packet = bytes::Bytes::copy_from_slice(data);
     for (semi_sync, non_blocking) in [(false, true), (true, true), (true, false)] {
         let mut reader = DumpReader::new(semi_sync, non_blocking);
         match reader.handle(packet.clone()) {
             Ok(Some(event)) => {
-                // A slice of its packet that ends where the packet ends, behind one byte or three.
+                // The event is the rest of the packet after a prefix of one or three bytes.
                 let front = data.len() - event.bytes.len();
                 assert_eq!((data[0], &event.bytes[..]), (0, &data[front..]));
                 assert_eq!(event.bytes.as_ptr(), packet[front..].as_ptr());

@@ -1,13 +1,13 @@
-//! The greeting and the login packet: what was read is written and read again without a difference.
+//! Fuzzes the greeting and the login packet. Parsed packets must round-trip.
 
 use millstream_wire::handshake::{HandshakeResponse41, HandshakeV10};
 
-/// A packet, read as either.
+/// Input: one packet, which is parsed as both types.
 pub(crate) fn run(data: &[u8]) {
     if let Ok(greeting) = HandshakeV10::parse(data) {
         let bytes = greeting.encode();
         let again = HandshakeV10::parse(&bytes).unwrap();
-        // Texts are escaped and cut for people; a text near its limit may be cut elsewhere the second time.
+        // Strings are escaped and truncated for display, so one near its limit may not round-trip.
         let (version, plugin) = (&greeting.server_version, &greeting.auth_plugin);
         assert!(!version.chars().chain(plugin.chars()).any(|c| c.is_control()));
         assert!(version.len() <= 256 + 16 && plugin.len() <= 64 + 16);
@@ -23,7 +23,7 @@ pub(crate) fn run(data: &[u8]) {
         }
         let bytes = login.encode();
         let again = HandshakeResponse41::parse(&bytes).unwrap();
-        // Parts that were announced and left out are no longer announced.
+        // Encoding clears the capability flags of absent fields.
         assert_eq!(HandshakeResponse41 { capabilities: login.capabilities, ..again }, login);
     }
 }

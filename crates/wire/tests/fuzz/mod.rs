@@ -15,7 +15,7 @@ pub(crate) mod text_row;
 use bytes::Bytes;
 use millstream_wire::flags::CapabilityFlags;
 
-/// Input of a target that takes several packets: `u16 length, payload` again and again, the last one as long as it is.
+/// Splits fuzz input into packets: repeated `u16 length, payload`. The last one may be truncated.
 pub(crate) fn packets(data: &[u8]) -> Vec<Bytes> {
     let (mut all, mut rest) = (Vec::new(), data);
     while let Some(([low, high], tail)) = rest.split_first_chunk::<2>() {
@@ -34,7 +34,7 @@ pub(crate) fn capabilities(bits: u8) -> CapabilityFlags {
     caps
 }
 
-/// What was handed out lies inside what was handed in.
+/// Asserts that `part` is a subslice of `whole`.
 pub(crate) fn assert_inside(part: &[u8], whole: &[u8]) {
     let (part, whole) = (part.as_ptr_range(), whole.as_ptr_range());
     assert!(part.is_empty() || (part.start >= whole.start && part.end <= whole.end), "{part:?} {whole:?}");

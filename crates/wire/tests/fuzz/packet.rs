@@ -1,4 +1,4 @@
-//! Framing: the packets do not depend on how the stream was cut, and are those that a plain reading finds.
+//! Fuzzes framing. The packets must match a simple reference decoder, however the stream is split.
 
 use bytes::{Bytes, BytesMut};
 use millstream_wire::packet::{MAX_FRAME, MAX_PACKET, PacketCodec};
@@ -15,7 +15,7 @@ pub(crate) fn run(data: &[u8]) {
         assert!(packet.len() <= limit);
     }
 
-    // What was read is what a writer makes of it, unless a server gave up an idle session in its own numbering.
+    // Re-encoding reproduces the input, unless it has a disconnect error with sequence id 0.
     let mut codec = PacketCodec::new(limit);
     let mut again = Vec::new();
     if commanded {
@@ -37,7 +37,7 @@ fn decode<'a>(pieces: impl Iterator<Item = &'a [u8]>, limit: usize, commanded: b
     for piece in pieces {
         buf.extend_from_slice(piece);
         loop {
-            // Some are taken many at a time.
+            // Decode some packets in batches.
             let mut places = Vec::new();
             let many = codec.decode_many(&mut buf, |at, packet| {
                 let taken = (packet.len() ^ piece.len()) & 3 != 0;
@@ -58,7 +58,7 @@ fn decode<'a>(pieces: impl Iterator<Item = &'a [u8]>, limit: usize, commanded: b
     (packets, false)
 }
 
-/// Frames read one by one, without any state but the expected number.
+/// The reference decoder. Its only state is the expected sequence id.
 fn plain(stream: &[u8], limit: usize, commanded: bool) -> Vec<Bytes> {
     let (mut rest, mut packets, mut joined) = (stream, Vec::new(), Vec::new());
     let mut expected = u8::from(commanded);

@@ -1,4 +1,4 @@
-//! The answer to COM_STMT_PREPARE.
+//! Responses to COM_STMT_PREPARE.
 
 use millstream_wire::flags::CapabilityFlags;
 use millstream_wire::prepare::PrepareReader;
@@ -13,7 +13,7 @@ pub(crate) fn run(data: &[u8]) {
         match reader.handle(packet) {
             Ok(None) => {}
             Ok(Some(prepared)) => {
-                // As many packets were read as the head announced.
+                // The number of packets must match the counts in the first one.
                 let [_, _, _, _, _, c0, c1, p0, p1, ..] = packets[0][..] else { panic!("a head of fewer bytes") };
                 let (columns, params) = (u16::from_le_bytes([c0, c1]), u16::from_le_bytes([p0, p1]));
                 assert_eq!((prepared.columns.len(), prepared.params), (usize::from(columns), params));

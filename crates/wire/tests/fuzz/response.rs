@@ -1,4 +1,4 @@
-//! OK, ERR, EOF and column definitions: what was read is written and read again without a difference.
+//! Fuzzes OK, ERR, EOF and column definitions. Parsed packets must round-trip.
 
 use millstream_wire::ColumnDefinition;
 use millstream_wire::flags::CapabilityFlags;
@@ -33,7 +33,7 @@ pub(crate) fn run(data: &[u8]) {
         }
     }
     if let Ok(ok) = OkPacket::parse(packet, caps) {
-        // Texts are escaped and cut for people; a text near its limit may be cut elsewhere the second time.
+        // Strings are escaped and truncated for display, so one near its limit may not round-trip.
         if is_plain(&ok.info, 512) {
             let again = OkPacket::parse(&ok.encode(), CapabilityFlags::PROTOCOL_41).unwrap();
             assert_eq!((again.affected_rows, again.last_insert_id), (ok.affected_rows, ok.last_insert_id));
@@ -57,7 +57,7 @@ pub(crate) fn run(data: &[u8]) {
     }
 }
 
-/// Control bytes never get through; whether the text was short enough to be kept whole.
+/// Asserts that `text` has no control characters, and returns whether it is too short to have been truncated.
 fn is_plain(text: &str, limit: usize) -> bool {
     assert!(!text.chars().any(char::is_control) && text.len() <= limit + 16);
     text.len() < limit

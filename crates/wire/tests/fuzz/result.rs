@@ -1,4 +1,4 @@
-//! The answer to COM_QUERY and COM_STMT_EXECUTE.
+//! Responses to COM_QUERY and COM_STMT_EXECUTE.
 
 use std::sync::Arc;
 

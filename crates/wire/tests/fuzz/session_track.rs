@@ -1,4 +1,4 @@
-//! What an OK packet says has changed in the session, against a plain reading of it.
+//! Fuzzes the session state changes of OK packets against a simple reference decoder.
 
 use millstream_wire::codec::{ParseError, Reader};
 use millstream_wire::flags::CapabilityFlags;
@@ -39,7 +39,7 @@ pub(crate) fn run(data: &[u8]) {
     assert_eq!(ok.changes.gtids(), first);
 }
 
-/// The block of changes; nothing where there is none.
+/// The block of changes, which is empty if the packet has none.
 fn block(packet: &[u8]) -> Result<&[u8], ParseError> {
     let mut r = Reader::new(packet);
     r.skip(1, "header")?;
@@ -54,7 +54,7 @@ fn block(packet: &[u8]) -> Result<&[u8], ParseError> {
     if status & STATE_CHANGED == 0 || r.is_empty() { Ok(&[]) } else { r.lenenc_bytes("changes") }
 }
 
-/// Kind and texts of a change.
+/// The type and the strings of a change.
 type Entry<'a> = (u8, Vec<&'a [u8]>);
 
 fn plain(packet: &[u8]) -> Result<Vec<Entry<'_>>, ParseError> {

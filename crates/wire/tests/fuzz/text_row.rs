@@ -23,7 +23,7 @@ pub(crate) fn run(data: &[u8]) {
         }
     }
     assert_eq!(texts, plain(packet, columns.len()));
-    // The first error ends it, and a whole row comes back as it was.
+    // Iteration stops at the first error, and a valid row round-trips.
     let errors = values().filter(Result::is_err).count();
     assert!(errors <= 1 && values().count() <= columns.len() + 1);
     if errors == 0 {

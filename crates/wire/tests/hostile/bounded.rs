@@ -1,8 +1,7 @@
-//! Every prefix and every single-byte edit of recorded sessions: no panic, and memory and steps in proportion.
+//! Truncates and edits recorded sessions, and checks that nothing panics and that memory and work stay linear.
 //!
-//! The recordings in the fuzz corpus are tried at every byte with every value.
-//! The large ones beside the repository are tried answer by answer at seeded places, 20,000 in each with
-//! `MILLSTREAM_LONG=1`.
+//! Recordings in the fuzz corpus get every value at every byte. The large external recordings are edited per response
+//! at random offsets with a fixed seed, 20,000 times each with `MILLSTREAM_LONG=1`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,18 +20,19 @@ use millstream_wire::prepare::PrepareReader;
 use millstream_wire::query::{QueryEvent, ResultReader};
 use millstream_wire::{ColumnDefinition, Row, RowFormat};
 
-/// Peak memory of a session that is read to its end, its read buffer included: this much, and so much for each byte.
+/// Reading a session may use `FIXED` bytes of peak memory, plus `PER_BYTE` for each input byte. This includes the read
+/// buffer.
 const FIXED: usize = 2 << 10;
 const PER_BYTE: usize = 128;
-/// Beside them, what a compressed frame is opened into at once, and zlib's own state. zstd's is not seen from Rust: it is
-/// the window that the frame asks for, at most 16 MiB.
-const OPENING: usize = 512 << 10;
+/// Extra memory for decompression: the initial output buffer and zlib's state. The Rust allocator does not see zstd's
+/// state, which is the frame's window of at most 16 MiB.
+const DECOMPRESSION: usize = 512 << 10;
 
 fn is_long() -> bool {
     std::env::var_os("MILLSTREAM_LONG").is_some()
 }
 
-/// Packets of a stream, whatever their numbers.
+/// Splits a stream into packets, ignoring sequence ids.
 fn packets(stream: &[u8]) -> Vec<Bytes> {
     let mut codec = PacketCodec::new(LOGIN_LIMIT);
     codec.ignore_order();
@@ -43,7 +43,7 @@ fn packets(stream: &[u8]) -> Vec<Bytes> {
     out
 }
 
-/// The login that a stream begins with. How many packets it took.
+/// Replays the login at the start of a stream, and returns the number of packets consumed.
 fn login(stream: &[u8]) -> usize {
     let login = Login { user: "user".into(), password: "password".into(), max_packet: 1 << 24, ..Login::default() };
     let mut connect = Connect::new(login).unwrap();
@@ -59,7 +59,7 @@ fn login(stream: &[u8]) -> usize {
     steps
 }
 
-/// The packets as every kind of answer. How many values there were.
+/// Parses the packets as every type of response, and returns the number of values.
 fn answers(stream: &[u8]) -> usize {
     let packets = packets(stream);
     let mut steps = packets.len();
@@ -102,12 +102,12 @@ fn check(stream: &[u8], read: fn(&[u8]) -> usize, more: usize) -> usize {
     let bound = FIXED + PER_BYTE * stream.len() + more;
     assert!(peak <= bound, "{peak} bytes for {}", stream.len());
     assert!(usize::try_from(used.bytes_total).unwrap() <= 16 * bound, "{} in all", used.bytes_total);
-    // Four readings, and a null bitmap has eight values in a byte.
+    // The stream is parsed four times, and a null bitmap holds eight values per byte.
     assert!(steps <= 64 + 32 * stream.len(), "{steps} steps for {}", stream.len());
     peak.saturating_sub(FIXED) / stream.len().max(1)
 }
 
-/// All prefixes and edits of a stream; the most bytes for each of its bytes.
+/// Tries all truncations and edits of a stream. Returns the highest memory use per input byte.
 fn every(stream: &[u8], read: fn(&[u8]) -> usize, until: usize) -> usize {
     let mut most = 0;
     let mut edited = stream.to_vec();
@@ -131,10 +131,10 @@ fn sorted(dir: &Path) -> Vec<PathBuf> {
 /// Conformance: P3
 /// Bug: 102, 116
 #[test]
-fn prefixes_and_edits_of_sessions_take_memory_and_steps_in_proportion() {
+fn corrupt_sessions_need_linear_memory_and_work() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus/packet");
     let paths = sorted(&dir);
-    // Memory is counted by thread. Two take the recordings in turns.
+    // Allocations are counted per thread, so two workers can share the recordings.
     let next = AtomicUsize::new(0);
     let worker = || {
         let (mut logins, mut most) = (0, 0);
@@ -145,7 +145,7 @@ fn prefixes_and_edits_of_sessions_take_memory_and_steps_in_proportion() {
             most = most.max(every(stream, answers, stream.len()));
             if packets(stream).first().is_some_and(|first| HandshakeV10::parse(first).is_ok()) {
                 logins += 1;
-                // Beyond the login nothing changes it.
+                // Later bytes cannot affect the login.
                 let end: usize = packets(stream).iter().take(login(stream)).map(|p| p.len() + 4).sum();
                 most = most.max(every(&stream[..end], login, end));
             }
@@ -162,7 +162,7 @@ fn prefixes_and_edits_of_sessions_take_memory_and_steps_in_proportion() {
 }
 
 #[test]
-fn samples_of_large_recordings_take_memory_and_steps_in_proportion() {
+fn corrupt_large_recordings_need_linear_memory_and_work() {
     let Some(root) = millstream_test_runner::recordings("corpus/generated/wire") else { return };
     let samples = if is_long() { 20_000 } else { 300 };
     let mut seeded = Rng::with_seed(0x2545_f491_4f6c_dd1d);
@@ -171,7 +171,7 @@ fn samples_of_large_recordings_take_memory_and_steps_in_proportion() {
             continue;
         }
         let stream = std::fs::read(&path).unwrap();
-        // Answers begin with number 1; of a long one the front is enough.
+        // Each response starts at sequence id 1. Only the start of a long one is used.
         let (mut parts, mut rest) = (vec![Vec::new()], &stream[..]);
         while let Some((&[a, b, c, sequence], tail)) = rest.split_first_chunk::<4>() {
             let len = usize::from(a) | usize::from(b) << 8 | usize::from(c) << 16;
@@ -200,9 +200,9 @@ fn samples_of_large_recordings_take_memory_and_steps_in_proportion() {
     }
 }
 
-/// Frames that declare what they do not hold, and hold what they do not declare.
+/// Covers frames that are shorter or longer than they declare.
 #[test]
-fn prefixes_and_edits_of_compressed_frames_take_memory_in_proportion() {
+fn corrupt_compressed_frames_need_linear_memory() {
     if !cfg!(all(feature = "zlib", feature = "zstd")) {
         return millstream_test_runner::skip("needs the features zlib and zstd");
     }
@@ -219,15 +219,15 @@ fn prefixes_and_edits_of_compressed_frames_take_memory_in_proportion() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus/compressed");
     for path in sorted(&dir) {
         let recording = std::fs::read(&path).unwrap();
-        // The first byte is the algorithm, the second the target's.
+        // The first byte selects the algorithm. Only the fuzz target uses the second.
         let frames = [&recording[..1], &recording[2..]].concat();
         let mut edited = frames.clone();
         let step = if is_long() { 1 } else { 1 + frames.len() / 50 };
         for at in (1..frames.len()).step_by(step) {
-            check(&frames[..at], open, OPENING);
+            check(&frames[..at], open, DECOMPRESSION);
             for value in [0, 1, 0x7f, 0xff, frames[at] ^ 1] {
                 edited[at] = value;
-                check(&edited, open, OPENING);
+                check(&edited, open, DECOMPRESSION);
             }
             edited[at] = frames[at];
         }

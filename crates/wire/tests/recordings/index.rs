@@ -1,10 +1,10 @@
-//! What the index beside the recordings says of each is what the core makes of it.
+//! Checks each replayed recording against its entry in the index.
 
 use std::collections::BTreeMap;
 
 use millstream_wire::{SessionChange, TransactionStart, TransactionState, Value};
 
-use crate::recordings::replay::{Recording, Replay, folders, is_spoken};
+use crate::recordings::replay::{Recording, Replay, folders, is_supported};
 
 /// A line of INDEX.txt: `| name | bytes of the server | bytes of the client | what |`.
 struct Line {
@@ -41,7 +41,7 @@ fn lines(folder: &std::path::Path) -> Vec<Line> {
         let mut next = || cells.next().unwrap().to_owned();
         Line { name: next(), bytes: (next().parse().unwrap(), next().parse().unwrap()), what: next() }
     });
-    lines.filter(|line| is_spoken(&line.name)).collect()
+    lines.filter(|line| is_supported(&line.name)).collect()
 }
 
 /// Conformance: W1, W9, W10, W13
@@ -72,23 +72,23 @@ fn every_recording_is_what_the_index_says() {
             if let Some(nonce) = line.nonce() {
                 assert!(replay.nonces.contains(&nonce), "{}", recording.name);
             }
-            of_its_kind(&line.name, &replay);
+            check_description(&line.name, &replay);
         }
     }
 }
 
-/// What the index says in words.
-fn of_its_kind(name: &str, replay: &Replay) {
+/// Checks the properties that the index describes in prose.
+fn check_description(name: &str, replay: &Replay) {
     let logged = |text: &str| replay.log.iter().filter(|line| line.contains(text)).count();
     match name {
         "errors-and-empty" => {
             assert_eq!((logged("error 1064 (42000)"), logged("error 1047 (08S01)"), replay.rows.len()), (1, 1, 1));
-            // An empty result, two OKs, a result with rows; before them, what made the session.
+            // After the session setup: an empty result, two OKs, and a result with rows.
             assert_eq!((logged(" columns"), replay.oks.len()), (2, 4));
         }
         "local-infile-refused" => {
             assert_eq!(logged("requested the local file \"/etc/passwd\""), 1);
-            // The session goes on after it.
+            // The session continues after the error.
             assert!(replay.log.last().unwrap().starts_with("done"));
         }
         "session-track" => session_track(replay),
@@ -122,7 +122,7 @@ fn session_track(replay: &Replay) {
         let state = TransactionState { start, sent_rows, wrote, ..TransactionState::default() };
         has(SessionChange::TransactionState(state))
     };
-    // After the row was sent: told by the OK in place of an EOF.
+    // The OK that replaces the EOF reports the state after the row was sent.
     assert_eq!(state(TransactionStart::Explicit, true, false), 1);
     assert_eq!(
         (state(TransactionStart::Explicit, false, false), state(TransactionStart::Implicit, false, true)),

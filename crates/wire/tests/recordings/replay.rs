@@ -1,4 +1,4 @@
-//! A recorded session, and a client that says what the recorded one said and understands the answers with the real core.
+//! Loads and replays recorded sessions.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -42,19 +42,19 @@ impl Recording {
         let mut names: Vec<String> = std::fs::read_dir(folder)
             .unwrap()
             .filter_map(|e| e.unwrap().file_name().to_str()?.strip_suffix(".s2c").map(String::from))
-            .filter(|name| is_spoken(name))
+            .filter(|name| is_supported(name))
             .collect();
         names.sort();
         names.iter().map(|n| Self::load(folder, n).unwrap()).collect()
     }
 }
 
-/// A build without both algorithms does not speak the sessions that are compressed.
-pub(crate) fn is_spoken(name: &str) -> bool {
+/// Whether this build can replay the recording. Compressed sessions need both compression features.
+pub(crate) fn is_supported(name: &str) -> bool {
     !name.contains("compressed") || cfg!(all(feature = "zlib", feature = "zstd"))
 }
 
-/// What a side is compressed with after its login, by the capabilities that the client sent.
+/// The compression used after login, according to the client's capabilities.
 pub(crate) fn compression(caps: CapabilityFlags) -> Compression {
     match caps {
         c if c.contains(CapabilityFlags::COMPRESS) => Compression::Zlib,
@@ -63,7 +63,7 @@ pub(crate) fn compression(caps: CapabilityFlags) -> Compression {
     }
 }
 
-/// The client's side without the frames of compression around it.
+/// Decompresses the client's side of a recording.
 pub(crate) fn without_frames(from_client: &[u8]) -> Vec<u8> {
     let login = payloads(from_client).swap_remove_front(0).unwrap();
     let compression = compression(HandshakeResponse41::parse(&login).unwrap().capabilities);
@@ -85,7 +85,7 @@ pub(crate) fn without_frames(from_client: &[u8]) -> Vec<u8> {
 pub(crate) fn payloads(mut bytes: &[u8]) -> VecDeque<Vec<u8>> {
     let mut out = VecDeque::new();
     while let Some((&[a, b, c, _], rest)) = bytes.split_first_chunk::<4>() {
-        // In a compressed session only the login has frames of this kind.
+        // In a compressed session, only the login uses plain frames.
         let len = usize::from(a) | usize::from(b) << 8 | usize::from(c) << 16;
         let Some((payload, rest)) = rest.split_at_checked(len) else { break };
         out.push_back(payload.to_vec());
@@ -103,13 +103,13 @@ pub(crate) enum Reading {
     Dump(DumpReader),
 }
 
-/// The client of a recording: says what the recorded client said and understands the answers with the real core.
+/// Repeats the recorded client's commands, and parses the responses with the sans-IO core.
 pub(crate) struct Replay {
     codec: PacketCodec,
-    /// The frames around all packets after the login of a compressed session, and what came out of them.
+    /// The compression codec and its output, after the login of a compressed session.
     compressed: Option<(CompressedFrames, BytesMut)>,
     said: VecDeque<Vec<u8>>,
-    /// What `PacketCodec::encode` made of it.
+    /// The client's packets, as encoded by `PacketCodec::encode`.
     pub(crate) sent: Vec<u8>,
     caps: CapabilityFlags,
     reading: Reading,
@@ -117,9 +117,8 @@ pub(crate) struct Replay {
     columns: Arc<[ColumnDefinition]>,
     pub(crate) rows: Vec<Row>,
     pub(crate) events: Vec<Bytes>,
-    /// Ends of results.
+    /// The final OK packet of each result.
     pub(crate) oks: Vec<OkPacket>,
-    /// The last packet.
     pub(crate) last: Bytes,
     /// The nonce of the greeting and those of AuthSwitchRequests.
     pub(crate) nonces: Vec<Vec<u8>>,
@@ -146,7 +145,7 @@ impl Replay {
         }
     }
 
-    /// What the recorded client acknowledged here.
+    /// Replays the client's semi-sync acknowledgement.
     pub(crate) fn acknowledge(&mut self) {
         let payload = self.said.pop_front().unwrap();
         let (position, file) = payload[1..].split_first_chunk::<8>().unwrap();
@@ -168,7 +167,7 @@ impl Replay {
         Some(payload)
     }
 
-    /// The next command, once the last one is answered.
+    /// Sends the next command once the previous response is complete.
     pub(crate) fn command(&mut self) {
         self.reading = Reading::Idle;
         while matches!(self.reading, Reading::Idle) && !self.said.is_empty() {
@@ -293,7 +292,7 @@ impl Replay {
         Ok(self)
     }
 
-    /// All that was understood, to compare.
+    /// All parsed data, for comparing replays.
     pub(crate) fn digest(&self) -> (Vec<String>, Vec<Vec<u8>>, &[Bytes]) {
         (self.log.clone(), self.rows.iter().map(|r| r.packet().to_vec()).collect(), &self.events)
     }
