@@ -35,7 +35,7 @@ pub struct EventDecoder {
     post_headers: PostHeaders,
     extra_header: u8,
     mariadb: bool,
-    /// Fresh: a new one asks anew what the processor can do.
+    /// An unused hasher to clone, because creating one repeats the CPU feature detection.
     crc: crc32fast::Hasher,
 }
 
@@ -110,7 +110,7 @@ impl EventDecoder {
         let body = raw.get(EventHeader::LEN..).unwrap_or_default();
         let fde = FormatDescription::parse(Reader::new(body)).map_err(|e| place.malformed(e))?;
         if fde.checksum == Checksum::Crc32 {
-            // The CRC was computed before the log was opened for writing: without the IN_USE flag.
+            // The server computes this CRC without the IN_USE flag.
             let flags = header.flags & !EventHeader::IN_USE;
             self.checked_body(raw, raw.get(EventHeader::LEN..).unwrap_or_default(), &fde_header(raw, flags), place)?;
         }
@@ -121,8 +121,8 @@ impl EventDecoder {
         Ok(Event { header, body: EventBody::FormatDescription(fde) })
     }
 
-    /// The body of `raw`, after its last four bytes have been found to be the CRC32 of all before them. With a `prefix` it is that
-    /// and `tail` which are summed.
+    /// Verifies the CRC32 in the last four bytes of `raw`, and returns the body. The CRC covers `prefix`, then `tail`
+    /// without those four bytes.
     #[inline(always)]
     fn checked_body<'a>(&self, raw: &'a [u8], tail: &'a [u8], prefix: &[u8], place: Place) -> Result<&'a [u8], Error> {
         let (Some((summed, crc)), true) = (tail.split_last_chunk::<CRC_LEN>(), raw.len() >= EventHeader::LEN + CRC_LEN)
@@ -151,12 +151,11 @@ impl EventDecoder {
         let place = Place { end: place.end.saturating_sub(u32::try_from(crc).unwrap_or(0)), ..place };
         let mut r = Reader::new(body);
         let ty = header.event_type;
-        // Two types have the 19 bytes everywhere: this one and FORMAT_DESCRIPTION.
+        // ROTATE and FORMAT_DESCRIPTION always have a 19-byte header.
         if self.extra_header > 0 && ty != EventType::ROTATE {
             r.skip(usize::from(self.extra_header), "event header").map_err(|e| place.malformed(e))?;
         }
-        // What every transaction has is built where it is returned: an event is large, and moving it would cost more than
-        // reading it.
+        // Construct the common events in place: moving a large `Event` costs more than parsing it.
         let bad = |e| place.malformed(e);
         let body = match ty {
             EventType::TABLE_MAP => {
@@ -217,11 +216,11 @@ impl EventDecoder {
         parsed.map(|body| Event { header, body }).map_err(|e| place.malformed(e))
     }
 
-    /// Types whose bodies are not read.
+    /// Ignores or rejects the event types whose bodies are not parsed.
     #[cold]
     fn other(header: EventHeader, place: Place) -> Result<Event<'static>, Error> {
         let rule = match header.event_type {
-            // They carry data of a statement that follows as EXECUTE_LOAD_QUERY, which decides.
+            // These carry the data of a later EXECUTE_LOAD_QUERY event, which the caller does see.
             EventType::BEGIN_LOAD_QUERY | EventType::APPEND_BLOCK | EventType::DELETE_FILE => "load-data-block",
             EventType::IGNORABLE => "ignorable",
             EventType::TRANSACTION_CONTEXT | EventType::VIEW_CHANGE => "group-replication",

@@ -26,7 +26,7 @@ enum Kind {
     Io { offset: u64, source: io::Error },
 }
 
-/// The event that an error is about.
+/// The event in which an error occurred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) event: EventType,
@@ -78,7 +78,7 @@ impl Error {
         Self(Box::new(Kind::File { offset, what }))
     }
 
-    /// A file that ends behind an event's header and before its end.
+    /// The error for a file that ends inside an event's body.
     #[cold]
     pub(crate) fn cut(offset: u64, event: EventType, length: usize, there: usize) -> Self {
         Self(Box::new(Kind::Cut { offset, event, length, there }))
@@ -191,9 +191,9 @@ impl core::error::Error for Error {
 mod tests {
     use super::*;
 
-    /// Whoever embeds the crate sends errors between threads and boxes them.
+    /// Library users box errors and send them between threads.
     #[test]
-    fn errors_are_one_word_and_cross_threads() {
+    fn errors_are_pointer_sized_send_and_sync() {
         const fn crosses<E: core::error::Error + Send + Sync + 'static>() {}
         crosses::<Error>();
         crosses::<SchemaMismatch>();

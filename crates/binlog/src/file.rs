@@ -18,7 +18,7 @@ pub struct BinlogFile<R> {
     /// Offset in the file of `start`.
     offset: u64,
     max_event: usize,
-    /// START_ENCRYPTION came.
+    /// Whether a START_ENCRYPTION event was read.
     encrypted: bool,
 }
 
@@ -32,7 +32,7 @@ pub struct RawEvent<'a> {
     pub bytes: &'a [u8],
 }
 
-/// Read at a time.
+/// Bytes read per step.
 const STEP: usize = 256 << 10;
 
 impl<R: Read> BinlogFile<R> {
@@ -40,7 +40,7 @@ impl<R: Read> BinlogFile<R> {
     pub fn new(input: R, max_event: usize) -> Result<Self, Error> {
         let mut file = Self { input, buffer: Vec::new(), start: 0, end: 0, offset: 0, max_event, encrypted: false };
         file.fill(MAGIC.len())?;
-        match file.waiting().first_chunk() {
+        match file.unread().first_chunk() {
             Some(&MAGIC) => {}
             Some(&ENCRYPTED) => {
                 return Err(Error::file(
@@ -58,9 +58,9 @@ impl<R: Read> BinlogFile<R> {
     /// event is encrypted.
     #[allow(clippy::should_implement_trait, reason = "lends the buffer, which Iterator cannot")]
     pub fn next(&mut self) -> Result<Option<RawEvent<'_>>, Error> {
-        let (event, length) = match self.waiting_event() {
+        let (event, length) = match self.buffered_event() {
             Some(found) => found,
-            None => match self.await_event()? {
+            None => match self.buffer_event()? {
                 Some(found) => found,
                 None => return Ok(None),
             },
@@ -72,18 +72,18 @@ impl<R: Read> BinlogFile<R> {
         Ok(Some(RawEvent { offset, bytes }))
     }
 
-    /// The type and length of the next event if all of it waits, as nearly always.
+    /// The type and length of the next event if it is fully buffered, which is the common case.
     #[inline]
-    fn waiting_event(&self) -> Option<(EventType, usize)> {
-        let waiting = self.waiting();
-        let [_, _, _, _, ty, _, _, _, _, length @ ..] = waiting.first_chunk::<13>()?;
+    fn buffered_event(&self) -> Option<(EventType, usize)> {
+        let unread = self.unread();
+        let [_, _, _, _, ty, _, _, _, _, length @ ..] = unread.first_chunk::<13>()?;
         let length = usize::try_from(u32::from_le_bytes(*length)).ok()?;
-        let whole = (EventHeader::LEN..=self.max_event.min(waiting.len())).contains(&length);
+        let whole = (EventHeader::LEN..=self.max_event.min(unread.len())).contains(&length);
         (whole && !self.encrypted).then_some((EventType(*ty), length))
     }
 
-    /// The same after reading what is missing of it; `None` at the end of the file.
-    fn await_event(&mut self) -> Result<Option<(EventType, usize)>, Error> {
+    /// Reads until the next event is fully buffered, and returns its type and length. `None` at the end of the file.
+    fn buffer_event(&mut self) -> Result<Option<(EventType, usize)>, Error> {
         if !self.fill(1)? {
             return Ok(None);
         }
@@ -97,7 +97,7 @@ impl<R: Read> BinlogFile<R> {
         if !self.fill(EventHeader::LEN)? {
             return Err(Error::file(self.offset, cut));
         }
-        let Some([_, _, _, _, ty, _, _, _, _, l0, l1, l2, l3]) = self.waiting().first_chunk::<13>() else {
+        let Some([_, _, _, _, ty, _, _, _, _, l0, l1, l2, l3]) = self.unread().first_chunk::<13>() else {
             return Err(Error::file(self.offset, cut));
         };
         let event = EventType(*ty);
@@ -109,7 +109,7 @@ impl<R: Read> BinlogFile<R> {
             return Err(Error::limit("an event", self.max_event as u64));
         }
         if !self.fill(length)? {
-            return Err(Error::cut(self.offset, event, length, self.waiting().len()));
+            return Err(Error::cut(self.offset, event, length, self.unread().len()));
         }
         Ok(Some((event, length)))
     }
@@ -119,7 +119,7 @@ impl<R: Read> BinlogFile<R> {
         self.offset
     }
 
-    fn waiting(&self) -> &[u8] {
+    fn unread(&self) -> &[u8] {
         self.buffer.get(self.start..self.end).unwrap_or_default()
     }
 
@@ -128,8 +128,8 @@ impl<R: Read> BinlogFile<R> {
         self.offset = self.offset.saturating_add(n as u64);
     }
 
-    /// Reads until `need` bytes wait; false when the file ends before. The buffer grows as bytes arrive, never by what
-    /// a length claims.
+    /// Reads until `need` bytes are buffered. Returns false if the file ends first. The buffer grows with the data
+    /// read, never by a declared length.
     fn fill(&mut self, need: usize) -> Result<bool, Error> {
         while self.end.saturating_sub(self.start) < need {
             if self.start > 0 {
@@ -158,7 +158,7 @@ impl<R: Read> BinlogFile<R> {
 mod tests {
     use super::*;
 
-    /// Hands out one byte at a time.
+    /// A reader that returns one byte at a time.
     struct Slow<'a>(&'a [u8]);
 
     impl Read for Slow<'_> {
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn events_come_whole_whatever_the_reads_are() {
+    fn short_reads_yield_complete_events() {
         let log = [&MAGIC[..], &event(24, 5), &event(19, 0)].concat();
         let mut file = BinlogFile::new(Slow(&log), 100).unwrap();
         let mut seen = Vec::new();
@@ -190,7 +190,7 @@ mod tests {
 
     /// Conformance: E15
     #[test]
-    fn events_behind_start_encryption_are_refused() {
+    fn events_after_start_encryption_are_rejected() {
         let mut start = event(36, 17);
         start[4] = 164;
         let log = [&MAGIC[..], &start, &event(24, 5)].concat();
@@ -202,14 +202,14 @@ mod tests {
                 "offset 40: the rest of the file is encrypted (encrypt_binlog=ON); read it from the server"
             );
         }
-        // Without anything behind it there is nothing to refuse.
+        // A file that ends with START_ENCRYPTION is valid.
         let mut file = BinlogFile::new(&log[..40], 100).unwrap();
         file.next().unwrap();
         assert!(file.next().unwrap().is_none());
     }
 
     #[test]
-    fn what_is_no_binlog_or_no_event_is_named() {
+    fn invalid_files_and_events_give_specific_errors() {
         for (log, text) in [
             (&b""[..], "offset 0: not a binlog file"),
             (b"\xfebi", "offset 0: not a binlog file"),

@@ -20,11 +20,11 @@ impl fmt::Debug for Inflater {
     }
 }
 
-/// Inflated at a time.
+/// Bytes decompressed per step.
 const STEP: usize = 128 << 10;
-/// The most that zlib makes of a byte.
+/// The maximum expansion ratio of zlib.
 const ZLIB_RATIO: usize = 1032;
-/// Memory that is kept from one event to the next.
+/// The maximum buffer size retained between events.
 const KEEP: usize = 1 << 20;
 
 impl Inflater {
@@ -34,10 +34,10 @@ impl Inflater {
         Self { zlib: Decompress::new(true), buffer: Vec::new(), max }
     }
 
-    /// Opens `binlog_buf_compress`'s form. The buffer grows as bytes come out, never by what the size claims.
+    /// Decompresses the format of `binlog_buf_compress`. The buffer grows with the output, never by the declared size.
     ///
     /// ```text
-    /// u8: 0x80, algorithm << 4 (0 zlib), n | n bytes size when opened, big endian | zlib data
+    /// u8: 0x80, algorithm << 4 (0 zlib), n | n bytes uncompressed size, big endian | zlib data
     /// ```
     pub(crate) fn open(&mut self, packed: &[u8], place: Place) -> Result<&[u8], Error> {
         let mut r = Reader::new(packed);
@@ -49,28 +49,29 @@ impl Inflater {
         self.zlib.reset(true);
         match inflate(&mut self.zlib, r.peek(), size, &mut self.buffer) {
             Ok(()) => Ok(&self.buffer),
-            Err(Wrong::Data(e)) => Err(place.compressed(e.into())),
-            Err(Wrong::Size) => Err(place.malformed(r.error("compressed data", ParseErrorKind::BadLength))),
+            Err(InflateError::Data(e)) => Err(place.compressed(e.into())),
+            Err(InflateError::Size) => Err(place.malformed(r.error("compressed data", ParseErrorKind::BadLength))),
         }
     }
 }
 
-/// Why data did not open.
-pub(crate) enum Wrong {
-    /// It is no zlib.
+/// Why decompression failed.
+pub(crate) enum InflateError {
+    /// The data is not valid zlib.
     Data(DecompressError),
-    /// It opens to another size than stated, ends early, or something follows it.
+    /// The data does not decompress to the declared size, is truncated, or has trailing bytes.
     Size,
 }
 
-/// Appends `input` opened, which has `size` bytes. `out` grows as bytes come out, never by the size.
-pub(crate) fn inflate(zlib: &mut Decompress, input: &[u8], size: usize, out: &mut Vec<u8>) -> Result<(), Wrong> {
+/// Appends the decompressed `input`, which must be `size` bytes. `out` grows with the output, never by the declared
+/// size.
+pub(crate) fn inflate(zlib: &mut Decompress, input: &[u8], size: usize, out: &mut Vec<u8>) -> Result<(), InflateError> {
     let (begin, mut rest) = (out.len(), input);
     loop {
         let start = out.len();
         let done = start.saturating_sub(begin);
-        // One byte of room beyond the size, so that more data than it says is seen; and not more than zlib makes of the
-        // input, so that a few bytes that state a large size do not cost a whole step.
+        // One spare byte detects output beyond the declared size. The ratio limit keeps a tiny input with a large
+        // declared size from allocating a whole step.
         let most = rest.len().saturating_mul(ZLIB_RATIO).saturating_add(64);
         let room = size.saturating_sub(done).saturating_add(1).min(STEP).min(most);
         out.resize(start.saturating_add(room), 0);
@@ -81,16 +82,16 @@ pub(crate) fn inflate(zlib: &mut Decompress, input: &[u8], size: usize, out: &mu
         rest = rest.get(read..).unwrap_or_default();
         out.truncate(start.saturating_add(written));
         let done = done.saturating_add(written);
-        match status.map_err(Wrong::Data)? {
+        match status.map_err(InflateError::Data)? {
             Status::StreamEnd if done == size && rest.is_empty() => return Ok(()),
-            Status::StreamEnd => return Err(Wrong::Size),
-            _ if done > size || (read == 0 && written == 0) => return Err(Wrong::Size),
+            Status::StreamEnd => return Err(InflateError::Size),
+            _ if done > size || (read == 0 && written == 0) => return Err(InflateError::Size),
             _ => {}
         }
     }
 }
 
-/// The header of compressed data: its size when opened.
+/// Parses the header of compressed data, and returns the uncompressed size.
 fn size(r: &mut Reader<'_>) -> Result<u64, ParseError> {
     let head = r.u8("compression header")?;
     let n = usize::from(head & 7);

@@ -113,7 +113,7 @@ impl PositionTracker {
                 }
             }
             _ if header.is_made_for_stream() => {}
-            // A dump that begins in the middle of a file sends the file's own one without its place.
+            // A dump that starts in the middle of a file sends the file's FORMAT_DESCRIPTION with position 0.
             EventBody::FormatDescription(_) if header.log_pos == 0 => {}
             _ if header.log_pos == 0 => {
                 *offset = offset.saturating_add(u64::from(header.length));
@@ -127,8 +127,8 @@ impl PositionTracker {
     }
 }
 
-/// The place with these low 32 bits that comes next after `before`. A step back of up to 1 GiB is taken as one: the log's
-/// own word counts more than lengths that were added up.
+/// Returns the next offset from `before` that has these low 32 bits. It may move back by up to 1 GiB, because a logged
+/// position overrides one computed from event lengths.
 fn widened(before: u64, low: u64) -> u64 {
     let at = (before & !0xffff_ffff) | (low & 0xffff_ffff);
     if before.saturating_sub(at) > 1 << 30 { at.saturating_add(1 << 32) } else { at }
@@ -141,7 +141,7 @@ mod tests {
     /// Conformance: D9
     /// Bug: 81
     #[test]
-    fn the_low_half_of_a_place_is_widened_across_each_wrap() {
+    fn offsets_are_extended_to_64_bits_across_wraparound() {
         for (before, low, place) in [
             (4, 120, 120),
             (0xffff_ff00, 0xffff_fff0, 0xffff_fff0),
@@ -149,9 +149,9 @@ mod tests {
             (0xffff_ff00, 0xffff_ff00, 0xffff_ff00),
             (0x1_0000_0010, 0x20, 0x1_0000_0020),
             (0x1_ffff_ffff, 0, 0x2_0000_0000),
-            // A gap of nearly 3 GiB, as skipped transactions leave it.
+            // A gap of nearly 3 GiB, as left by skipped transactions.
             (0x1_8000_0000, 0x3000_0000, 0x2_3000_0000),
-            // Steps back.
+            // The position moves backward.
             (0x1_8000_0000, 0x7000_0000, 0x1_7000_0000),
             (0x1_0000_0100, 0x80, 0x1_0000_0080),
             (u64::MAX, 0, u64::MAX),

@@ -37,7 +37,7 @@ impl<'a> ImageShape<'a> {
         Self { present, null_bytes: Bitmap::byte_len(count), full }
     }
 
-    /// Every one of so many columns.
+    /// The shape of a full image.
     #[inline]
     const fn whole(columns: usize) -> Self {
         Self { present: Bitmap::new(&[]), null_bytes: Bitmap::byte_len(columns), full: true }
@@ -54,7 +54,7 @@ pub struct Rows<'a, 't> {
     schema: &'t TableSchema,
     place: Place,
     columns: usize,
-    /// PARTIAL_UPDATE_ROWS: bytes of a bitmap over the table's JSON columns.
+    /// PARTIAL_UPDATE_ROWS: the size in bytes of the bitmap of JSON columns.
     json_bytes: Option<usize>,
 }
 
@@ -88,7 +88,7 @@ impl<'a, 't> Rows<'a, 't> {
         Self { kind, before, after, rest: Reader::new(data), schema, place, columns, json_bytes: None }
     }
 
-    /// The same rows, whose after images may hold differences in the place of JSON documents.
+    /// Allows JSON diffs instead of documents in the after images.
     #[cold]
     pub(crate) fn with_differences(self) -> Self {
         let json_columns = self.schema.columns.iter().filter(|c| c.ty == ColumnType::Json).count();
@@ -109,15 +109,15 @@ impl<'a, 't> Rows<'a, 't> {
     #[inline]
     fn row(&mut self, shape: ImageShape<'a>) -> Result<Row<'a, 't>, ParseError> {
         let image = self.rest.peek();
-        let behind = self.behind(shape)?;
-        let bytes = image.get(..image.len().wrapping_sub(behind.left())).unwrap_or_default();
-        self.rest = behind;
+        let after_image = self.after_image(shape)?;
+        let bytes = image.get(..image.len().wrapping_sub(after_image.left())).unwrap_or_default();
+        self.rest = after_image;
         Ok(Row { bytes, shape, partial: Bitmap::new(&[]), schema: self.schema })
     }
 
-    /// What follows the next image, whose values are checked.
+    /// Validates the next image, and returns a reader positioned after it.
     #[inline(never)]
-    fn behind(&self, shape: ImageShape<'a>) -> Result<Reader<'a>, ParseError> {
+    fn after_image(&self, shape: ImageShape<'a>) -> Result<Reader<'a>, ParseError> {
         let mut r = self.rest;
         let nulls = Bitmap::new(r.bytes(shape.null_bytes, "null bitmap")?);
         if shape.full {
@@ -128,7 +128,7 @@ impl<'a, 't> Rows<'a, 't> {
             }
             return Ok(r);
         }
-        // One column of thousands may be present: a row of a byte must not cost a look at each of them.
+        // Visit only present columns, so that a one-byte row does not cost a scan of thousands of columns.
         let (mut at, mut from) = (0usize, 0usize);
         while let Some(i) = shape.present.next_set(from) {
             let Some(column) = self.schema.columns.get(i) else { break };
@@ -160,7 +160,7 @@ impl<'a, 't> Rows<'a, 't> {
             },
         };
         if self.rest.left() == left {
-            // No column is present: such rows would never end.
+            // A row without columns consumes no bytes, so iteration would never end.
             return Err(self.rest.error("row without columns", ParseErrorKind::BadLength));
         }
         Ok(change)
@@ -187,7 +187,7 @@ impl<'a, 't> Iterator for Rows<'a, 't> {
 pub struct Row<'a, 't> {
     bytes: &'a [u8],
     shape: ImageShape<'a>,
-    /// Bit per JSON column of the table: its value is a difference.
+    /// One bit per JSON column of the table, set if its value is a diff.
     partial: Bitmap<'a>,
     schema: &'t TableSchema,
 }
@@ -292,7 +292,7 @@ impl<'a, 't> Row<'a, 't> {
     }
 }
 
-/// `part` by reference count, if it lies in `packet`; else its bytes are copied.
+/// Returns `part` as a zero-copy slice if it is inside `packet`, and as a copy otherwise.
 pub(crate) fn shared(packet: &Bytes, part: &[u8]) -> Bytes {
     let start = part.as_ptr().addr().checked_sub(packet.as_ptr().addr());
     let range = start.and_then(|s| Some(s..s.checked_add(part.len())?));
@@ -364,13 +364,13 @@ pub struct Values<'a, 't> {
     ordinal: usize,
     nulls: Bitmap<'a>,
     rest: Reader<'a>,
-    /// Every column is there and none of them is a difference, as in nearly all rows: what follows is not looked at then.
+    /// The fast path: all columns are present and none is a JSON diff. The fields below are then unused.
     is_plain: bool,
     schema: &'t TableSchema,
     present: Bitmap<'a>,
     present_at: usize,
     partial: Bitmap<'a>,
-    /// JSON columns of the table before column `json_from`; counted only where it says something.
+    /// The number of JSON columns before column `json_from`, computed lazily.
     json_at: usize,
     json_from: usize,
 }
@@ -381,9 +381,9 @@ impl<'a> Iterator for Values<'a, '_> {
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if !self.is_plain {
-            // On a copy: the address of `self` is taken nowhere, so that what a plain row needs stays in registers.
+            // Work on a copy. If the address of `self` never escapes, the fast path keeps its state in registers.
             let mut copy = self.clone();
-            let next = copy.next_of_some();
+            let next = copy.next_partial();
             *self = copy;
             return next;
         }
@@ -393,11 +393,11 @@ impl<'a> Iterator for Values<'a, '_> {
         if self.nulls.is_set(ordinal) {
             return Some((ordinal, ColumnValue::Null));
         }
-        // The scan in `Rows::next` has read every value of this row before: the error cannot happen.
+        // This cannot fail: `Rows::next` has validated every value of the row.
         Some((ordinal, read_value::<false>(column, &mut self.rest).ok()?))
     }
 
-    /// What `for_each` and the like go by: nothing of the iterator is put down and picked up again for each value.
+    /// Overridden so that `for_each` and similar methods do not store and reload the iterator state for each value.
     #[inline]
     fn fold<B, F: FnMut(B, Self::Item) -> B>(self, init: B, mut f: F) -> B {
         let mut folded = init;
@@ -422,9 +422,9 @@ impl<'a> Iterator for Values<'a, '_> {
 }
 
 impl<'a> Values<'a, '_> {
-    /// The next value of a row that lacks columns or has differences.
+    /// The next value of a row that has absent columns or JSON diffs.
     #[inline(never)]
-    fn next_of_some(&mut self) -> Option<(usize, ColumnValue<'a>)> {
+    fn next_partial(&mut self) -> Option<(usize, ColumnValue<'a>)> {
         let from = self.ordinal;
         let ordinal = self.present.next_set(from)?;
         self.ordinal = ordinal.wrapping_add(1);
@@ -441,7 +441,7 @@ impl<'a> Values<'a, '_> {
         Some((ordinal, value))
     }
 
-    /// Whether the bit of a JSON column, among the table's JSON columns, is set.
+    /// Whether this JSON column holds a diff.
     fn is_difference(&mut self, ordinal: usize) -> bool {
         if self.partial.as_bytes().is_empty() {
             return false;

@@ -5,20 +5,20 @@ use std::io;
 #[cfg(feature = "zstd")]
 use ::zstd::zstd_safe::{DCtx, ErrorCode, InBuffer, OutBuffer, get_error_name};
 
-/// What one payload after another is decompressed with.
+/// A decompression context that is reused across payloads.
 #[cfg(feature = "zstd")]
 pub(crate) struct Context(DCtx<'static>);
 
 #[cfg(not(feature = "zstd"))]
 pub(crate) enum Context {}
 
-/// What one step of decompression did.
+/// The result of one decompression step.
 pub(crate) struct Step {
-    /// Bytes of the input that are done.
+    /// Input bytes consumed.
     pub(crate) read: usize,
-    /// Bytes that came out.
+    /// Output bytes produced.
     pub(crate) written: usize,
-    /// Whether the frame goes on; when it does not, another may follow.
+    /// Whether the current frame is incomplete. Another frame may follow a complete one.
     pub(crate) frame_open: bool,
 }
 
@@ -34,12 +34,12 @@ impl Context {
         DCtx::try_create().map(Self).ok_or_else(|| io::ErrorKind::OutOfMemory.into())
     }
 
-    /// Forgets the frame that was begun.
+    /// Discards any partly decompressed frame.
     pub(crate) fn begin(&mut self) -> io::Result<()> {
         self.0.init().map(drop).map_err(failed)
     }
 
-    /// Decompresses all frames of `input` at once: how many bytes came out, `None` if that did not work.
+    /// Decompresses all frames of `input` in one call. Returns the output length, or `None` on failure.
     pub(crate) fn whole(&mut self, input: &[u8], output: &mut [u8]) -> Option<usize> {
         self.0.decompress(output, input).ok()
     }
@@ -78,7 +78,7 @@ mod tests {
     use crate::{BinlogFile, DecoderOptions, EventDecoder};
 
     #[test]
-    fn without_zstd_a_compressed_transaction_is_refused_by_name() {
+    fn without_zstd_a_compressed_transaction_is_unsupported() {
         let log = include_bytes!("../tests/fixtures/compression-zstd.bin");
         let mut file = BinlogFile::new(&log[..], 1 << 20).unwrap();
         let mut decoder = EventDecoder::new(DecoderOptions::default());

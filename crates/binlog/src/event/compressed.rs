@@ -7,7 +7,7 @@ use crate::inflate::Inflater;
 /// MariaDB's QUERY_COMPRESSED (165): a [`Query`] with compressed SQL text (`log_bin_compress`).
 #[derive(Clone, Copy)]
 pub struct CompressedQuery<'a> {
-    /// Its `sql` is still packed.
+    /// The query, with `sql` still compressed.
     packed: Query<'a>,
     place: Place,
 }

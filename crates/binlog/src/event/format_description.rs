@@ -11,7 +11,7 @@ use crate::header::EventType;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FormatDescription<'a> {
-    /// As the server prints it, e.g. `9.7.4-2`.
+    /// The server version, such as `9.7.4-2`.
     pub server_version: &'a str,
     /// The creation time in Unix seconds if the binlog file was created at server startup. Otherwise 0, and also 0 when
     /// a dump starts in the middle of a file.
@@ -19,7 +19,7 @@ pub struct FormatDescription<'a> {
     /// The checksum algorithm of the following events.
     pub checksum: Checksum,
     pub(crate) post_headers: PostHeaders,
-    /// Bytes of the headers of the events that follow, beyond the 19 that this crate knows: patched servers had some.
+    /// The number of header bytes beyond the standard 19 in later events. Some patched servers added such bytes.
     pub(crate) extra_header: u8,
     pub(crate) has_checksum_field: bool,
 }
@@ -34,7 +34,7 @@ pub enum Checksum {
     Crc32,
 }
 
-/// The post-header lengths that decide a layout; the log's own table is not trusted for anything else.
+/// The post-header lengths that select an event layout. The other lengths in FORMAT_DESCRIPTION are not trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PostHeaders {
     /// QUERY: 13, or 11 before 5.0.
@@ -80,7 +80,7 @@ impl<'a> FormatDescription<'a> {
         let Some(extra_header) = header_length.checked_sub(19) else {
             return Err(r.error("header length", ParseErrorKind::BadTag(header_length)));
         };
-        let has_checksum_field = knows_checksums(server_version);
+        let has_checksum_field = supports_checksums(server_version);
         let mut checksum = Checksum::None;
         let mut lengths = r.peek();
         if has_checksum_field {
@@ -109,8 +109,8 @@ impl<'a> FormatDescription<'a> {
     }
 }
 
-/// MySQL from 5.6.1, MariaDB from 5.3.
-fn knows_checksums(version: &str) -> bool {
+/// Whether the server supports checksums: MySQL since 5.6.1, MariaDB since 5.3.
+fn supports_checksums(version: &str) -> bool {
     let mut parts = version.split(|c: char| !c.is_ascii_digit()).map(|n| n.parse::<u32>().unwrap_or(0));
     let mut next = || parts.next().unwrap_or(0);
     let number = (next(), next(), next());
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn pre_releases_with_other_event_numbers_are_refused_and_longer_headers_are_known() {
+    fn pre_release_formats_are_rejected_and_longer_headers_accepted() {
         let parse =
             |version, length| FormatDescription::parse(Reader::new(&body(version, length))).map(|f| f.extra_header);
         assert_eq!(parse("5.1.63-google-debug-log", 27), Ok(8));
@@ -168,7 +168,7 @@ mod tests {
             ("5.2.14-MariaDB", false),
             ("", false),
         ] {
-            assert_eq!(knows_checksums(version), known, "{version}");
+            assert_eq!(supports_checksums(version), known, "{version}");
         }
     }
 }

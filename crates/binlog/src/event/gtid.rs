@@ -24,7 +24,7 @@ pub struct GtidEvent {
 }
 
 impl GtidEvent {
-    /// Layout of 33 and 34; what follows the logical clock is there only in newer versions.
+    /// Parses GTID (33) and ANONYMOUS_GTID (34). Only newer servers write the fields after the logical clock.
     #[inline(always)]
     pub(crate) fn parse(ty: EventType, mut r: Reader<'_>) -> Result<Self, ParseError> {
         let flags = r.u8("gtid flags")?;
@@ -60,7 +60,7 @@ impl GtidEvent {
         if !r.is_empty() {
             event.transaction_length = r.lenenc("transaction_length")?;
         }
-        // Server versions and the commit group ticket follow; nobody here needs them.
+        // The remaining fields (server versions and commit group ticket) are not needed.
         Ok(event)
     }
 }

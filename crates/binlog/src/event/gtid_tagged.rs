@@ -4,7 +4,7 @@ use super::gtid::{GtidEvent, checked};
 use crate::gtid::{Tag, Uuid};
 
 // A message of the server's serialization library (libs/mysql/serialization):
-//   version | message size | last field that must be known | (field id | value)…, ids ascending
+//   version | message size | last mandatory field | (field id | value)…, ids ascending
 // Every number is a varint: n trailing one bits of the first byte say that n more bytes follow, the value lies in the
 // rest, little endian. Signed numbers are zigzag.
 
@@ -48,7 +48,7 @@ fn signed(r: &mut Reader<'_>, name: &'static str) -> Result<i64, ParseError> {
 }
 
 impl GtidEvent {
-    /// Layout of 42.
+    /// Parses GTID_TAGGED (42).
     pub(crate) fn parse_tagged(mut r: Reader<'_>) -> Result<Self, ParseError> {
         let whole = r.left();
         let version = varint(&mut r, "gtid message version")?;
@@ -107,7 +107,7 @@ impl GtidEvent {
                 unknown if unknown <= must_know => {
                     return Err(r.error("gtid field id", ParseErrorKind::Unsupported));
                 }
-                // A newer server's field that may be ignored; its length is not known, nor is what follows.
+                // An ignorable field of a newer server. Its length is unknown, so parsing stops here.
                 _ => break,
             }
         }
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn varints() {
+    fn varints_decode() {
         for (bytes, value) in [
             (&[0x02][..], 1),
             (&[0x75, 0x03], 0xdd),
@@ -143,7 +143,7 @@ mod tests {
         assert!(varint(&mut Reader::new(&[0xff, 1]), "v").is_err());
     }
 
-    /// The shortest varint.
+    /// Appends `n` as a varint of minimal length.
     fn put(n: u64, out: &mut Vec<u8>) {
         for more in 0..8usize {
             if n < 1 << (7 * (more + 1)) {
@@ -177,7 +177,7 @@ mod tests {
     /// Conformance: E3
     /// Bug: 74, 75
     #[test]
-    fn a_tagged_gtid_has_all_its_fields_and_those_of_later_servers_do_not_harm_it() {
+    fn tagged_gtids_parse_and_skip_unknown_optional_fields() {
         let uuid: Vec<u64> = (0..16).map(|i| 0xf8 + i / 2).collect();
         let tag = vec![3, 0];
         let base = vec![(0, vec![1]), (1, uuid.clone()), (2, vec![zigzag(7)])];
@@ -187,7 +187,7 @@ mod tests {
         let gtid = event.gtid.unwrap().to_string();
         assert_eq!(gtid, "f8f8f9f9-fafa-fbfb-fcfc-fdfdfefeffff:7");
 
-        // The tag's bytes are no varints: they are put in by hand.
+        // The tag's bytes are not varints, so append them directly.
         let mut tagged = message(3, &[&base[..], &[(3, tag)]].concat());
         tagged.truncate(tagged.len() - 1);
         tagged.extend_from_slice(b"t_1");
@@ -211,7 +211,7 @@ mod tests {
         assert_eq!(event.original_commit_micros, 1_600_000_000_000_000);
         assert_eq!(event.transaction_length, 5_000_000_000);
 
-        // A field of a later server: it must be known, or it may be left out with all that follows.
+        // An unknown field is an error if it is mandatory. Otherwise it and all later fields are ignored.
         let later = [&all[..], &[(12, vec![1, 2, 3])]].concat();
         assert_eq!(parse(&message(12, &later)).unwrap_err().kind, ParseErrorKind::Unsupported);
         assert_eq!(parse(&message(11, &later)).unwrap().transaction_length, 5_000_000_000);

@@ -16,7 +16,8 @@ pub struct Heartbeat<'a> {
 }
 
 impl<'a> Heartbeat<'a> {
-    /// The file's name; the position is the header's. MariaDB past 4 GiB has 0 there and the position before the name.
+    /// The body is the file name, and the header has the position. Past 4 GiB, MariaDB writes 0 in the header and puts
+    /// the position before the name.
     pub(crate) fn parse_v1(header: &EventHeader, mariadb: bool, mut r: Reader<'a>) -> Result<Self, ParseError> {
         let is_whole = mariadb && header.log_pos == 0;
         let position = if is_whole { r.u64_le("heartbeat position")? } else { u64::from(header.log_pos) };

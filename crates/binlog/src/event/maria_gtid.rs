@@ -98,7 +98,7 @@ impl<'a> MariaGtidEvent<'a> {
         Ok(event)
     }
 
-    /// Padding is zero, so it says that nothing is there. What flags of later versions announce is not read.
+    /// Parses the optional fields. Zero padding reads as "no flags", and the fields of unknown flags are ignored.
     fn extra(&mut self, mut r: Reader<'_>) -> Result<(), ParseError> {
         const MULTI_ENGINE: u8 = 1;
         const START_ALTER: u8 = 2;

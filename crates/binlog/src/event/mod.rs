@@ -144,7 +144,7 @@ pub enum EventBody<'a> {
 /// ROTATE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rotate<'a> {
-    /// Offset of the first event to come in the next file.
+    /// Offset of the first event in the next file.
     pub position: u64,
     /// Name of the next file: 1 to 512 bytes without NUL and path separators.
     pub file: &'a str,
@@ -174,7 +174,7 @@ impl<'a> PreviousGtids<'a> {
     }
 }
 
-/// A binlog file's name as everything left of `r`. It may become a path, so nothing that leads elsewhere is let in.
+/// Reads the rest of `r` as a binlog file name. Callers may use it as a path, so path traversal is rejected.
 pub(crate) fn file_name<'a>(r: &mut Reader<'a>, field: &'static str) -> Result<&'a str, ParseError> {
     const MAX: usize = 512;
     let left = r.left();

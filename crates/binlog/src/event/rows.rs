@@ -38,7 +38,7 @@ pub struct RowsEvent<'a> {
     pub extra: &'a [u8],
     /// The number of columns in the table.
     pub columns: usize,
-    /// A bit per column that images carry; of an UPDATE one bitmap for the before image and one for the after image.
+    /// The bitmap of columns present in the row images. An UPDATE has two: before image and after image.
     present: &'a [u8],
     partial: bool,
     data: &'a [u8],
@@ -74,7 +74,7 @@ impl<'a> RowsEvent<'a> {
             &[]
         };
         let columns = r.lenenc("column count")?;
-        // The server's limit; the bitmaps that follow then fit by being read.
+        // 4096 is the server's column limit. Reading the bitmaps then checks the count against the event's length.
         let columns = usize::try_from(columns).ok().filter(|n| (1..=4096).contains(n));
         let columns = columns.ok_or_else(|| r.error("column count", ParseErrorKind::Limit))?;
         let bitmaps = if kind == RowsKind::Update { 2 } else { 1 };
@@ -112,7 +112,7 @@ impl<'a> RowsEvent<'a> {
         Bitmap::new(before).is_full(self.columns) && (after.is_empty() || Bitmap::new(after).is_full(self.columns))
     }
 
-    /// What before and after images carry; the same where there is only one image.
+    /// The columns of the before and after images. Both are the same if the event has only one image.
     #[inline]
     fn shapes(&self) -> (ImageShape<'a>, ImageShape<'a>) {
         let (before, after) = self.present.split_at_checked(Bitmap::byte_len(self.columns)).unwrap_or_default();

@@ -86,12 +86,12 @@ pub enum StatusVar<'a> {
 /// The databases that a statement changes or reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Databases<'a> {
-    /// NUL-ended names; `None` when there were more than the server lists (16), or a foreign key leads to others.
+    /// NUL-terminated names. `None` if there are more than 16, or a foreign key involves other databases.
     names: Option<&'a [u8]>,
 }
 
 impl<'a> Databases<'a> {
-    /// The server's mark for "not listed".
+    /// The count that means "the databases are not listed".
     const OVER_MAX: u8 = 254;
 
     fn parse(r: &mut Reader<'a>) -> Result<Self, ParseError> {
@@ -191,7 +191,7 @@ impl<'a> StatusVars<'a> {
     pub fn ddl_xid(&self) -> Option<u64> {
         self.find(|var| match var {
             StatusVar::DdlXid(xid) => Some(xid),
-            // Zero is no number: MariaDB writes the variable whenever the statement may have one.
+            // Zero means no XID: MariaDB writes the variable whenever the statement might have one.
             StatusVar::MariaXid(xid) => (xid != 0).then_some(xid),
             _ => None,
         })
@@ -260,12 +260,12 @@ impl<'a> StatusVar<'a> {
 mod tests {
     use super::*;
 
-    /// Every variable of every server, as its bytes and as it reads.
+    /// Covers the status variables of both MySQL and MariaDB.
     ///
     /// Conformance: E2
     /// Bug: 63, 64
     #[test]
-    fn every_variable_reads_and_is_found_behind_all_others() {
+    fn every_status_variable_parses_alone_and_after_others() {
         let databases = |names: &'static [u8]| StatusVar::Databases(Databases { names: Some(names) });
         let eight = [1, 2, 3, 4, 5, 6, 7, 8];
         let number = u64::from_le_bytes(eight);
@@ -302,7 +302,7 @@ mod tests {
         ];
         for (bytes, var) in table {
             assert_eq!(StatusVars::new(bytes).iter().collect::<Vec<_>>(), [Ok(*var)]);
-            // Cut anywhere, it is an error and nothing else.
+            // Every truncation yields only an error.
             for end in 1..bytes.len() {
                 let cut = StatusVars::new(&bytes[..end]).iter().collect::<Vec<_>>();
                 assert!(matches!(cut[..], [Err(_)]), "{var:?} cut at {end}: {cut:?}");
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_code_ends_the_variables_and_what_came_before_stays() {
+    fn an_unknown_code_stops_parsing_and_keeps_earlier_variables() {
         let vars = [4, 28, 0, 45, 0, 255, 0, 22, 1, 5, 1, b'x'];
         let vars = StatusVars::new(&vars);
         assert_eq!(vars.client_charset(), Some(28));

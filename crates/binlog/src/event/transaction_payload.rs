@@ -10,7 +10,7 @@ use crate::zstd::Context;
 /// TRANSACTION_PAYLOAD: a whole transaction, from BEGIN to XID, as compressed events (`Transaction_payload_event`).
 ///
 /// ```text
-/// (lenenc tag, lenenc length, value)…: 1 payload size, 2 algorithm (0 zstd, 255 none), 3 size when opened, 0 end
+/// (lenenc tag, lenenc length, value)…: 1 payload size, 2 algorithm (0 zstd, 255 none), 3 uncompressed size, 0 end
 /// payload
 /// ```
 #[derive(Clone, Copy)]
@@ -67,7 +67,7 @@ impl<'a> TransactionPayload<'a> {
         if size.is_some_and(|n| n != payload.len() as u64) {
             return Err(Reader::new(payload).error("payload size", ParseErrorKind::BadLength));
         }
-        // The server leaves the algorithm out for none only in theory; without the tag nothing is known.
+        // In practice the server always writes the algorithm, so do not guess a missing one.
         let compression =
             compression.ok_or_else(|| Reader::new(payload).error("payload compression", ParseErrorKind::BadLength))?;
         Ok(Self { compression, uncompressed_size, payload, place })
@@ -83,11 +83,11 @@ impl<'a> TransactionPayload<'a> {
 /// Decompresses transaction payloads. Reuses one decompression context and one buffer for all of them.
 pub struct PayloadReader {
     zstd: Option<Context>,
-    /// What was opened; `start..end` of it waits.
+    /// Decompressed data. `start..end` is unread.
     buffer: Vec<u8>,
     start: usize,
     end: usize,
-    /// A copy of the beginning of what waits, for events that are kept.
+    /// A copy of the first unread bytes, from which owned events are sliced.
     shared: Bytes,
     max_event: usize,
     max_payload: u64,
@@ -99,9 +99,9 @@ impl fmt::Debug for PayloadReader {
     }
 }
 
-/// Decompressed at a time.
+/// Bytes decompressed per step.
 const STEP: usize = 128 << 10;
-/// Memory that is kept from one payload to the next.
+/// The maximum buffer size retained between payloads.
 const KEEP: usize = 1 << 20;
 
 impl PayloadReader {
@@ -136,7 +136,7 @@ impl PayloadReader {
             if self.zstd.is_none() {
                 self.zstd = Some(Context::create().map_err(failed)?);
             }
-            if let Some(size) = self.open_whole(payload) {
+            if let Some(size) = self.decompress_all(payload) {
                 (self.end, input, opened) = (size, &[], size as u64);
             } else if let Some(zstd) = &mut self.zstd {
                 zstd.begin().map_err(failed)?;
@@ -145,11 +145,11 @@ impl PayloadReader {
         Ok(PayloadEvents { reader: self, payload: *payload, input, opened, frame_open: false })
     }
 
-    /// Opens a payload for which there is room at once, as for nearly all of them: a small one costs less so than by steps. `None`
-    /// leaves it to those, also to say what is wrong with it.
-    fn open_whole(&mut self, payload: &TransactionPayload<'_>) -> Option<usize> {
+    /// Decompresses a payload in one call if it fits the buffer, which is common and cheaper than streaming. On `None`,
+    /// the caller falls back to streaming, which also reports any error.
+    fn decompress_all(&mut self, payload: &TransactionPayload<'_>) -> Option<usize> {
         let size = payload.uncompressed_size.filter(|size| *size <= self.max_payload)?;
-        // Out of the reader while its buffer is written to.
+        // Move the context out, so that the buffer can be borrowed mutably.
         let mut zstd = self.zstd.take()?;
         let room = self.room(0);
         let fits = room.len() as u64 >= size;
@@ -169,12 +169,12 @@ impl PayloadReader {
         PayloadEvents { reader: self, payload: *payload, input, opened: place.opened, frame_open: place.frame_open }
     }
 
-    fn waiting(&self) -> &[u8] {
+    fn unread(&self) -> &[u8] {
         self.buffer.get(self.start..self.end).unwrap_or_default()
     }
 
-    /// Free memory behind what waits, of which `need` bytes are wanted. The buffer grows as bytes come out, at most
-    /// fourfold, never by what a length claims.
+    /// Returns the free space after the unread data; the caller wants `need` unread bytes in total. The buffer grows at
+    /// most fourfold when it is full, so a false declared length cannot cause a huge allocation.
     fn room(&mut self, need: usize) -> &mut [u8] {
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
@@ -182,7 +182,7 @@ impl PayloadReader {
             self.start = 0;
         }
         if self.end == self.buffer.len() {
-            // Counted down from the end, so that the last and largest move is that of a quarter.
+            // Derive the sizes from the final one, so that the last reallocation copies only a quarter of it.
             let mut size = if self.end < STEP { STEP } else { need.saturating_add(STEP) };
             while size / 4 > self.end.max(STEP) {
                 size /= 4;
@@ -193,18 +193,18 @@ impl PayloadReader {
         self.buffer.get_mut(self.end..).unwrap_or_default()
     }
 
-    /// Takes the next `n` bytes of what waits.
+    /// Consumes the next `n` unread bytes.
     fn take(&mut self, n: usize) -> &[u8] {
         let from = self.start;
         self.start = self.start.saturating_add(n).min(self.end);
         self.buffer.get(from..self.start).unwrap_or_default()
     }
 
-    /// The same without a copy of these bytes: the buffer goes with them.
-    fn give_away(&mut self, n: usize) -> Bytes {
+    /// Like `take`, but avoids copying these bytes by moving the buffer into the result.
+    fn take_owned(&mut self, n: usize) -> Bytes {
         let from = self.start;
         self.take(n);
-        let rest = self.waiting().to_vec();
+        let rest = self.unread().to_vec();
         let taken = from..self.start;
         (self.start, self.end, self.shared) = (0, rest.len(), Bytes::new());
         Bytes::from(core::mem::replace(&mut self.buffer, rest)).slice(taken)
@@ -234,7 +234,7 @@ impl PayloadEvents<'_, '_> {
     /// The next inner event for [`EventDecoder::decode_inner`](crate::EventDecoder::decode_inner): header and body,
     /// without a checksum. `None` at the end.
     pub fn next_borrowed(&mut self) -> Result<Option<&[u8]>, Error> {
-        let Some(length) = self.await_event()? else { return Ok(None) };
+        let Some(length) = self.buffer_event()? else { return Ok(None) };
         let copied = length.min(self.reader.shared.len());
         self.reader.shared.advance(copied);
         Ok(Some(self.reader.take(length)))
@@ -243,12 +243,12 @@ impl PayloadEvents<'_, '_> {
     /// Like `next_borrowed`, but returns an owned event. Events that were decompressed together share memory. An event
     /// larger than 1 MiB is not copied.
     pub fn next_event(&mut self) -> Result<Option<Bytes>, Error> {
-        let Some(length) = self.await_event()? else { return Ok(None) };
+        let Some(length) = self.buffer_event()? else { return Ok(None) };
         if length > KEEP {
-            return Ok(Some(self.reader.give_away(length)));
+            return Ok(Some(self.reader.take_owned(length)));
         }
         if self.reader.shared.len() < length {
-            self.reader.shared = Bytes::copy_from_slice(self.reader.waiting());
+            self.reader.shared = Bytes::copy_from_slice(self.reader.unread());
         }
         self.reader.take(length);
         Ok(Some(self.reader.shared.split_to(length)))
@@ -258,8 +258,8 @@ impl PayloadEvents<'_, '_> {
     /// payload. The rest of the event does not have to be decompressed for this.
     pub fn peek(&mut self, n: usize) -> Result<&[u8], Error> {
         self.fill(n)?;
-        let waiting = self.reader.waiting();
-        Ok(waiting.get(..n).unwrap_or(waiting))
+        let unread = self.reader.unread();
+        Ok(unread.get(..n).unwrap_or(unread))
     }
 
     /// Skips the next event, with at most one chunk of it in memory at a time. Returns `false` at the end of the
@@ -276,30 +276,30 @@ impl PayloadEvents<'_, '_> {
         Ok(true)
     }
 
-    /// Opens more until a whole event waits, and gives its length. `None` at the end.
+    /// Decompresses until a whole event is buffered, and returns its length. `None` at the end.
     #[inline]
-    fn await_event(&mut self) -> Result<Option<usize>, Error> {
-        if let Some([_, _, _, _, _, _, _, _, _, length @ ..]) = self.reader.waiting().first_chunk::<13>() {
+    fn buffer_event(&mut self) -> Result<Option<usize>, Error> {
+        if let Some([_, _, _, _, _, _, _, _, _, length @ ..]) = self.reader.unread().first_chunk::<13>() {
             let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
-            let most = self.reader.max_event.min(self.reader.waiting().len());
+            let most = self.reader.max_event.min(self.reader.unread().len());
             if (EventHeader::LEN..=most).contains(&length) {
                 return Ok(Some(length));
             }
         }
-        self.open_event()
+        self.decompress_event()
     }
 
-    /// The same where not all of the event waits yet.
-    fn open_event(&mut self) -> Result<Option<usize>, Error> {
+    /// The slow path of `buffer_event`, for an event that is not fully buffered.
+    fn decompress_event(&mut self) -> Result<Option<usize>, Error> {
         let Some(length) = self.next_length()? else { return Ok(None) };
         if self.fill(length)? { Ok(Some(length)) } else { Err(self.cut("inner event")) }
     }
 
     fn cut(&self, field: &'static str) -> Error {
-        self.payload.place.malformed(Reader::new(self.reader.waiting()).error(field, ParseErrorKind::BadLength))
+        self.payload.place.malformed(Reader::new(self.reader.unread()).error(field, ParseErrorKind::BadLength))
     }
 
-    /// Opens more until the next event's header waits, and gives the length that it states. `None` at the end.
+    /// Decompresses until the next header is buffered, and returns the event length in it. `None` at the end.
     fn next_length(&mut self) -> Result<Option<usize>, Error> {
         let place = self.payload.place;
         if !self.fill(1)? {
@@ -312,7 +312,7 @@ impl PayloadEvents<'_, '_> {
         if !self.fill(EventHeader::LEN)? {
             return Err(self.cut("inner event header"));
         }
-        let header = EventHeader::parse(&mut Reader::new(self.reader.waiting())).map_err(|e| place.malformed(e))?;
+        let header = EventHeader::parse(&mut Reader::new(self.reader.unread())).map_err(|e| place.malformed(e))?;
         let length = usize::try_from(header.length).unwrap_or(usize::MAX);
         if length < EventHeader::LEN {
             let e = Reader::new(&[]).error("inner event length", ParseErrorKind::BadLength);
@@ -324,9 +324,9 @@ impl PayloadEvents<'_, '_> {
         Ok(Some(length))
     }
 
-    /// Opens more until `need` bytes wait; false when the payload ends before.
+    /// Decompresses until `need` bytes are buffered. Returns false if the payload ends first.
     fn fill(&mut self, need: usize) -> Result<bool, Error> {
-        while self.reader.waiting().len() < need {
+        while self.reader.unread().len() < need {
             let more = match self.payload.compression {
                 Compression::None => self.copy(need),
                 Compression::Zstd => self.inflate(need)?,
@@ -338,7 +338,7 @@ impl PayloadEvents<'_, '_> {
         Ok(true)
     }
 
-    /// One step of a payload that is not packed: its bytes, `None` at the end.
+    /// Buffers the next chunk of an uncompressed payload, and returns its length. `None` at the end.
     fn copy(&mut self, need: usize) -> Option<usize> {
         let room = self.reader.room(need);
         let n = self.input.len().min(room.len());
@@ -348,13 +348,13 @@ impl PayloadEvents<'_, '_> {
         (n > 0).then_some(n)
     }
 
-    /// One step of decompression: how many bytes came out, `None` at the payload's end.
+    /// Decompresses the next chunk, and returns its length. `None` at the end.
     fn inflate(&mut self, need: usize) -> Result<Option<usize>, Error> {
         let place = self.payload.place;
         if self.input.is_empty() && !self.frame_open {
             return Ok(None);
         }
-        // Out of the reader while its buffer is written to.
+        // Move the context out, so that the buffer can be borrowed mutably.
         let Some(mut zstd) = self.reader.zstd.take() else { return Ok(None) };
         let step = zstd.step(self.input, self.reader.room(need));
         self.reader.zstd = Some(zstd);

@@ -59,7 +59,7 @@ impl<'a> UserVar<'a> {
         let collation = r.u32_le("user variable collation")?;
         let n = r.u32_le("user variable value length")?;
         let bytes = r.bytes(length(n), "user variable value")?;
-        // MariaDB may have more to say about the type after the flags.
+        // MariaDB may append more type information after the flags.
         let unsigned = !r.is_empty() && r.u8("user variable flags")? & 1 != 0;
         Ok(Self { name, value: Some(UserValue { kind, collation, bytes, unsigned }) })
     }

@@ -14,7 +14,7 @@ pub struct XaId<'a> {
 }
 
 impl<'a> XaId<'a> {
-    /// The two parts, whose lengths came before them.
+    /// Reads `gtrid` and `bqual`, given their lengths.
     pub(crate) fn parts(
         r: &mut Reader<'a>,
         format_id: u32,

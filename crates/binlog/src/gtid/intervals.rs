@@ -8,7 +8,7 @@ use super::GNO_END;
 /// time. So `n` changes cost `n log n`, in any order.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Intervals {
-    /// Exclusive end by start.
+    /// Maps each interval's start to its exclusive end.
     ends: BTreeMap<u64, u64>,
 }
 
@@ -42,19 +42,19 @@ impl Intervals {
         self.at_or_before(number).is_some_and(|(_, end)| number < end)
     }
 
-    /// Whether all of `[start, end)` is in.
+    /// Whether the set contains all of `[start, end)`.
     #[must_use]
     pub(super) fn covers(&self, start: u64, end: u64) -> bool {
         start >= end || self.at_or_before(start).is_some_and(|(_, e)| end <= e)
     }
 
-    /// Adds `[start, end)`, cut to the numbers that a transaction can have. Returns whether some of it was new.
+    /// Adds `[start, end)`, clamped to the valid transaction numbers. Returns whether the set changed.
     pub(super) fn insert(&mut self, start: u64, end: u64) -> bool {
         let (mut start, mut end) = (start.max(1), end.min(GNO_END));
         if start >= end {
             return false;
         }
-        // As nearly every transaction does.
+        // Fast path: nearly every transaction extends the last interval.
         if let Some(mut last) = self.ends.last_entry().filter(|last| *last.get() == start) {
             last.insert(end);
             return true;
@@ -67,7 +67,7 @@ impl Intervals {
             }
             start = s;
         }
-        // What it reaches or touches becomes part of it: each stored interval is taken out at most once.
+        // Merge overlapping and adjacent intervals. Each stored interval is removed at most once.
         while let Some((s, e)) = self.first_from(start.saturating_add(1)).filter(|&(s, _)| s <= end) {
             self.ends.remove(&s);
             end = end.max(e);
@@ -76,7 +76,7 @@ impl Intervals {
         true
     }
 
-    /// Takes `[start, end)` away.
+    /// Removes `[start, end)`.
     pub(super) fn remove(&mut self, start: u64, end: u64) {
         if start >= end {
             return;
@@ -97,7 +97,6 @@ impl Intervals {
         }
     }
 
-    /// What is in both.
     pub(super) fn intersection(&self, other: &Self) -> Self {
         let (few, many) = if self.len() <= other.len() { (self, other) } else { (other, self) };
         let mut both = Self::default();
@@ -114,7 +113,7 @@ impl Intervals {
     /// The interval with the greatest start that is not above `number`.
     fn at_or_before(&self, number: u64) -> Option<(u64, u64)> {
         #[cfg(test)]
-        tests::look();
+        tests::count_lookup();
         let last = self.ends.last_key_value().filter(|(start, _)| **start <= number);
         last.or_else(|| self.ends.range(..=number).next_back()).map(|(&s, &e)| (s, e))
     }
@@ -122,7 +121,7 @@ impl Intervals {
     /// The interval with the least start that is not below `number`.
     fn first_from(&self, number: u64) -> Option<(u64, u64)> {
         #[cfg(test)]
-        tests::look();
+        tests::count_lookup();
         self.ends.range(number..).next().map(|(&s, &e)| (s, e))
     }
 }
@@ -134,23 +133,24 @@ mod tests {
     use std::cell::Cell;
 
     std::thread_local! {
-        static LOOKS: Cell<u64> = const { Cell::new(0) };
+        static LOOKUPS: Cell<u64> = const { Cell::new(0) };
     }
 
-    /// Counts the looks at the tree. Nothing is changed without one, so they bound the work but for a logarithm.
-    pub(super) fn look() {
-        LOOKS.set(LOOKS.get() + 1);
+    /// Counts a tree lookup, for tests. Every change needs a lookup, so the count bounds the work up to a logarithmic
+    /// factor.
+    pub(super) fn count_lookup() {
+        LOOKUPS.set(LOOKUPS.get() + 1);
     }
 
-    fn looks(work: impl FnOnce()) -> u64 {
-        let before = LOOKS.get();
+    fn lookups(work: impl FnOnce()) -> u64 {
+        let before = LOOKUPS.get();
         work();
-        LOOKS.get() - before
+        LOOKUPS.get() - before
     }
 
     const N: u64 = 100_000;
 
-    /// Numbers below `N` in orders that hurt simple structures: up, down, scattered, from both ends.
+    /// The numbers below `N` in worst-case orders: ascending, descending, scattered, and from both ends.
     fn orders() -> [Vec<u64>; 4] {
         let scattered = (0..N).map(|i| i * 61_803 % N).collect();
         let ends = (0..N).map(|i| if i % 2 == 0 { i / 2 } else { N - 1 - i / 2 }).collect();
@@ -159,26 +159,27 @@ mod tests {
 
     /// Conformance: P3
     #[test]
-    fn a_hundred_thousand_intervals_in_any_order_cost_a_few_looks_each() {
+    fn inserting_in_any_order_needs_few_lookups_per_interval() {
         for order in orders() {
             let mut set = Intervals::default();
-            let apart = looks(|| order.iter().for_each(|i| assert!(set.insert(3 * i + 1, 3 * i + 2))));
+            let apart = lookups(|| order.iter().for_each(|i| assert!(set.insert(3 * i + 1, 3 * i + 2))));
             assert_eq!((set.len() as u64, set.count()), (N, N));
             // Each of these joins two neighbours, until one interval is left.
             let mut joined = set.clone();
-            let joins = looks(|| order.iter().for_each(|i| assert!(joined.insert(3 * i + 2, 3 * i + 4))));
+            let joins = lookups(|| order.iter().for_each(|i| assert!(joined.insert(3 * i + 2, 3 * i + 4))));
             assert_eq!(joined.iter().collect::<Vec<_>>(), [(1, 3 * N + 1)]);
-            let holes = looks(|| order.iter().for_each(|i| joined.remove(3 * i + 2, 3 * i + 4)));
+            let holes = lookups(|| order.iter().for_each(|i| joined.remove(3 * i + 2, 3 * i + 4)));
             assert_eq!(joined, set);
-            let both = looks(|| assert_eq!(set.intersection(&joined), set));
-            let whole = looks(|| {
+            let both = lookups(|| assert_eq!(set.intersection(&joined), set));
+            let whole = lookups(|| {
                 assert!(joined.insert(1, 3 * N + 1));
                 joined.remove(1, 3 * N + 1);
                 assert!(joined.is_empty());
             });
-            for (what, looks) in [("apart", apart), ("join", joins), ("hole", holes), ("both", both), ("whole", whole)]
+            for (what, lookups) in
+                [("apart", apart), ("join", joins), ("hole", holes), ("both", both), ("whole", whole)]
             {
-                assert!(looks <= 4 * N, "{what}: {looks}");
+                assert!(lookups <= 4 * N, "{what}: {lookups}");
             }
         }
     }

@@ -43,7 +43,7 @@ fn gtid(r: &mut Reader<'_>) -> Result<MariaGtid, ParseError> {
     Ok(MariaGtid { domain, server, sequence })
 }
 
-/// GTIDs between commas, or none. `add` says whether one may stand here.
+/// Parses a possibly empty, comma-separated list of GTIDs. `add` receives each one and can reject it.
 pub(super) fn gtids(
     text: &str,
     what: &'static str,
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_gtid_prints_as_it_is_read_and_bad_ones_are_refused() {
+    fn valid_gtids_round_trip_and_invalid_ones_are_rejected() {
         for text in ["0-1-1", "4294967295-4294967295-18446744073709551615"] {
             assert_eq!(text.parse::<MariaGtid>().unwrap().to_string(), text);
         }

@@ -16,7 +16,7 @@ pub struct MariaGtidList {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Domain {
     last: MariaGtid,
-    /// Sequence by server id, with the last one's.
+    /// The last sequence number of each server id, including the server of `last`.
     servers: BTreeMap<u32, u64>,
 }
 
@@ -113,7 +113,7 @@ mod tests {
     /// Conformance: E4
     /// Bug: 68
     #[test]
-    fn a_log_knows_every_server_and_who_came_last() {
+    fn the_list_tracks_each_server_and_the_latest_gtid() {
         let mut list: MariaGtidList = "0-2-9,0-1-7,5-1-1".parse().unwrap();
         assert_eq!((list.to_string(), list.pos().to_string()), ("0-2-9,0-1-7,5-1-1".into(), "0-1-7,5-1-1".into()));
         list.insert("0-3-10".parse().unwrap());
@@ -128,7 +128,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn agrees_with_the_whole_log(log in proptest::collection::vec((0u32..3, 1u32..4, 1u64..99), 0..40)) {
+        fn matches_a_model_of_the_full_history(log in proptest::collection::vec((0u32..3, 1u32..4, 1u64..99), 0..40)) {
             let log: Vec<_> =
                 log.into_iter().map(|(domain, server, sequence)| MariaGtid { domain, server, sequence }).collect();
             let list: MariaGtidList = log.iter().copied().collect();

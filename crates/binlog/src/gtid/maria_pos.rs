@@ -110,7 +110,7 @@ impl fmt::Display for MariaGtidPos {
     }
 }
 
-/// As the server prints them: commas and no white space.
+/// Writes GTIDs in the server's format: comma-separated, without whitespace.
 pub(super) fn write_gtids(f: &mut fmt::Formatter<'_>, gtids: impl Iterator<Item = MariaGtid>) -> fmt::Result {
     for (i, gtid) in gtids.enumerate() {
         f.write_str(if i == 0 { "" } else { "," })?;
@@ -135,14 +135,14 @@ mod tests {
     /// Conformance: D3
     /// Bug: 68
     #[test]
-    fn each_domain_goes_its_own_way() {
+    fn domains_advance_independently() {
         let mut p = pos(" 1-7-9, 0-1-5 ");
         assert_eq!(p.to_string(), "0-1-5,1-7-9");
         assert!(p.contains(gtid("0-9-5")) && !p.contains(gtid("0-1-6")) && !p.contains(gtid("2-1-1")));
         assert!(p.is_followed_by(gtid("0-2-6")) && !p.is_followed_by(gtid("0-2-5")));
         assert_eq!(p.advance(gtid("0-2-6")), Some(gtid("0-1-5")));
         assert_eq!(p.advance(gtid("2-2-1")), None);
-        // Not in order, and yet where the replica stands.
+        // An out-of-order GTID still becomes the position.
         p.advance(gtid("1-3-2"));
         assert_eq!((p.to_string(), p.domain(1)), ("0-2-6,1-3-2,2-2-1".into(), Some(gtid("1-3-2"))));
         assert!(MariaGtidPos::new().is_empty() && pos("") == MariaGtidPos::new() && pos(" ").to_string().is_empty());
@@ -162,7 +162,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn places_are_ordered_domain_by_domain(a in some(), b in some()) {
+        fn positions_are_compared_per_domain(a in some(), b in some()) {
             let up_to = |p: &MariaGtidPos, domain| p.domain(domain).map_or(0, |gtid| gtid.sequence);
             let covers = |x: &MariaGtidPos, y: &MariaGtidPos| (0..4).all(|d| up_to(x, d) >= up_to(y, d));
             prop_assert_eq!(a.is_superset(&b), covers(&a, &b));

@@ -17,7 +17,7 @@ pub use maria_pos::MariaGtidPos;
 pub use set::GtidSet;
 pub use text::GtidTextError;
 
-/// The greatest transaction number (exclusive end of every interval), `GNO_END` of the server.
+/// The exclusive upper bound of transaction numbers (`GNO_END` in the server).
 pub(crate) const GNO_END: u64 = i64::MAX.unsigned_abs();
 
 /// A server's UUID (SID).
@@ -27,7 +27,7 @@ pub struct Uuid(pub [u8; 16]);
 /// A GTID tag: empty, or `[a-z_][a-z0-9_]{0,31}`. Tags sort by their text, with the empty tag first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Tag {
-    // Zero padded: comparing the bytes, then the length, is comparing the text.
+    // Zero-padded, so that the derived ordering matches the ordering of the text.
     bytes: [u8; 32],
     len: u8,
 }

@@ -13,7 +13,7 @@ pub struct GtidSet {
     sids: Sids,
 }
 
-/// No intervals are empty. Copies of a set share those that neither has changed.
+/// No value is empty. Clones of a set share the intervals that neither has changed.
 type Map = BTreeMap<Tsid, Arc<Intervals>>;
 
 /// A copy-on-write map, so that cloning a set allocates nothing. `None` is an empty map.
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn inserts_join_what_they_touch_and_nothing_else() {
+    fn inserts_merge_only_adjacent_or_overlapping_intervals() {
         for (before, gno, after, new) in [
             ("", 5, "5", true),
             ("1-4", 5, "1-5", true),
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_no_transaction_has_are_not_added() {
+    fn out_of_range_transaction_numbers_are_ignored() {
         let mut s = GtidSet::new();
         for gno in [0, GNO_END, u64::MAX] {
             assert!(!s.insert(Gtid { gno, ..gtid(1) }));
@@ -243,7 +243,7 @@ mod tests {
         assert!(!GtidSet::new().is_superset(&set("1")));
     }
 
-    /// Numbers of nine TSIDs, one by one.
+    /// The reference model: individual transaction numbers of nine TSIDs.
     type Model = BTreeSet<(Tsid, u64)>;
 
     fn tsid(which: usize) -> Tsid {
@@ -275,7 +275,7 @@ mod tests {
         model.iter().rev().map(|&(tsid, gno)| Gtid { tsid, gno }).collect()
     }
 
-    /// The set holds the model's numbers, in the one form there is, and both encodings give it back.
+    /// Checks that the set equals the model, is normalized, and round-trips through both encodings.
     fn check(set: &GtidSet, model: &Model) -> Result<(), TestCaseError> {
         prop_assert_eq!(&numbers(&set.iter().collect::<Vec<_>>()), model);
         prop_assert_eq!(set, &one_by_one(model));

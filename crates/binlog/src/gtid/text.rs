@@ -31,7 +31,7 @@ fn space(input: &[u8]) -> Bytes<'_> {
     take_while(|b: u8| b.is_ascii_whitespace()).parse(input)
 }
 
-/// A parser as the function that [`Reader::parse`] takes.
+/// Adapts a nom parser for [`Reader::parse`].
 pub(super) fn run<'a, O>(
     mut parser: impl Parser<&'a [u8], Output = O, Error = ParseError>,
 ) -> impl FnOnce(&'a [u8]) -> IResult<&'a [u8], O, ParseError> {
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_texts_name_their_place() {
+    fn parse_errors_report_their_offset() {
         for (text, at) in [
             (U.to_string(), U.len()),
             (format!("{U}:"), U.len() + 1),

@@ -84,7 +84,7 @@ impl<'a, 't> Row<'a, 't> {
     }
 }
 
-/// Appends the length and the bytes of the document. `documents` is passed over once for all columns.
+/// Appends the updated document, prefixed with its length. All columns share one pass over `documents`.
 fn apply(
     diffs: JsonDiffs<'_>,
     documents: &mut Peekable<Values<'_, '_>>,

@@ -16,9 +16,9 @@ pub struct Gap {
 /// Describes how to skip one value, or several fixed-length values and an optional length-prefixed value after them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Step {
-    /// Bytes.
+    /// The number of fixed-length bytes.
     known: usize,
-    /// Bytes of the length; 0 where no such value follows.
+    /// The size of the length prefix, or 0 if no length-prefixed value follows.
     length_bytes: u8,
 }
 

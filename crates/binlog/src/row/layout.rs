@@ -11,9 +11,9 @@ use crate::table::TableSchema;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowLayout {
     columns: Vec<Step>,
-    /// Over a row without NULLs.
+    /// Skips a whole row that has no NULLs.
     whole: Gap,
-    /// So many columns reach from the first to the last of the key.
+    /// The number of columns up to and including the last key column.
     key_columns: usize,
     key: Gap,
 }

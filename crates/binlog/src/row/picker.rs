@@ -9,9 +9,9 @@ use crate::table::TableSchema;
 #[derive(Clone, Debug)]
 pub struct ColumnPicker {
     null_bytes: usize,
-    /// Of all columns before the last picked one.
+    /// One step for each column before the last picked one.
     steps: Vec<Step>,
-    /// Each picked ordinal, with the way to it from the previous one in a row without NULLs.
+    /// Each picked ordinal, with the gap from the previous one in a row without NULLs.
     picks: Vec<(usize, Gap)>,
 }
 

@@ -262,7 +262,7 @@ impl Charset {
         if self == Self::Swe7 {
             return single_byte_text(bytes, 0, out, |b| single_byte::SWE7.get(usize::from(b)));
         }
-        // Below 0x80 every other set is ASCII.
+        // All remaining character sets match ASCII below 0x80.
         let ascii = encoding_rs::Encoding::ascii_valid_up_to(bytes);
         let (head, tail) = bytes.split_at_checked(ascii).unwrap_or((bytes, &[]));
         out.extend_from_slice(head);
@@ -314,7 +314,7 @@ impl Charset {
         })
     }
 
-    /// The codec of a multi-byte set and the codes that the server maps otherwise.
+    /// The codec of a multi-byte character set, and the codes that the server maps differently.
     const fn multi_byte(self) -> Option<(&'static encoding_rs::Encoding, &'static [(u32, u16)])> {
         use multi_byte as t;
         Some(match self {
@@ -335,7 +335,7 @@ impl Charset {
         matches!(self, Self::Ujis | Self::Eucjpms)
     }
 
-    /// Bytes of the character that begins with `lead` and `second`.
+    /// The length in bytes of the character that starts with `lead` and `second`.
     const fn char_len(self, lead: u8, second: u8) -> usize {
         match (self, lead) {
             (_, ..0x80) | (Self::Sjis, 0xa1..=0xdf) => 1,
@@ -389,7 +389,7 @@ const ASCII: [u16; 128] = {
     table
 };
 
-/// Rows F5 to FE of the EUC code sets 1 and 3 are a private area.
+/// Maps rows F5 to FE of the EUC code sets 1 and 3 to the Unicode private use area.
 fn user_defined(code: &[u8]) -> Option<u32> {
     let (base, row, column) = match *code {
         [row, column] => (0xe000, row, column),
@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn texts() {
+    fn valid_bytes_decode_to_utf8() {
         for (charset, bytes, text) in [
             (Charset::Latin1, &b"\xe9\x80\x81"[..], "\u{e9}\u{20ac}\u{81}"),
             (Charset::Utf8mb3, "é".as_bytes(), "é"),
@@ -456,7 +456,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_bytes_are_named_and_leave_no_text() {
+    fn invalid_bytes_are_reported_and_append_nothing() {
         for (charset, bytes, at) in [
             (Charset::Utf8mb4, &b"a\xff"[..], 1),
             (Charset::Ascii, b"ab\xc3\xa9", 2),

@@ -17,7 +17,7 @@ pub struct ColumnHint {
     pub dimensions: Option<u64>,
 }
 
-/// Of each column.
+/// Returns one hint per column.
 pub(crate) fn hints(definition: &Definition<'_>) -> Result<Vec<ColumnHint>, ParseError> {
     let mut geometry = definition.geometry_types.map(Reader::new);
     let mut dimensions = definition.dimensions.map(Reader::new);

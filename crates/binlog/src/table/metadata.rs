@@ -12,10 +12,10 @@ const MAX_COLUMNS: usize = 4096;
 
 const BINARY_COLLATION: u16 = 63;
 
-/// The field that an unknown collation id is an error of.
+/// The field name in the error for an unknown collation id.
 pub(crate) const UNKNOWN_COLLATION: &str = "collation id";
 
-/// The columns of a TABLE_MAP with everything that its optional metadata says; `None` where it says nothing.
+/// The columns of a TABLE_MAP event with their optional metadata. Absent metadata is `None`.
 #[derive(Debug)]
 pub(crate) struct Definition<'a> {
     mariadb: bool,
@@ -23,9 +23,9 @@ pub(crate) struct Definition<'a> {
     nullable: Bitmap<'a>,
     /// Bit per numeric column, most significant first.
     signedness: Option<&'a [u8]>,
-    /// Per character column.
+    /// The collation id of each character column.
     charsets: Option<Vec<u16>>,
-    /// Per ENUM and SET column.
+    /// The collation id of each ENUM and SET column.
     enum_charsets: Option<Vec<u16>>,
     names: Option<Vec<&'a str>>,
     set_labels: Option<Vec<Vec<&'a [u8]>>>,
@@ -39,7 +39,7 @@ pub(crate) struct Definition<'a> {
 }
 
 impl<'a> Definition<'a> {
-    /// Reads from the column count on. `mariadb` says who wrote it.
+    /// Parses the event, starting at the column count. `mariadb` is true if MariaDB wrote it.
     pub(crate) fn parse(mut r: Reader<'a>, mariadb: bool) -> Result<Self, ParseError> {
         let count = r.lenenc_len("column count")?;
         if count == 0 || count > MAX_COLUMNS {
@@ -75,7 +75,7 @@ impl<'a> Definition<'a> {
         let mut seen = 0u64;
         while !r.is_empty() {
             let ty = r.u8("optional metadata type")?;
-            // A field of a few bytes may stand for work on every column: once is enough.
+            // Reject repeated fields: a few bytes can cause work for every column.
             let bit = 1u64.checked_shl(u32::from(ty)).unwrap_or(0);
             if seen & bit != 0 {
                 return Err(r.error("optional metadata type", ParseErrorKind::BadTag(ty)));
@@ -87,13 +87,13 @@ impl<'a> Definition<'a> {
         Ok(this)
     }
 
-    /// Whether all behind the first `known` columns are those that MariaDB adds for long unique keys and shows nowhere.
+    /// Whether all columns after the first `known` are MariaDB's hidden hash columns for long unique keys.
     fn has_hidden_hashes(&self, known: usize) -> bool {
         let hidden = self.names.as_deref().and_then(|names| names.get(known..)).unwrap_or_default();
         self.mariadb && !hidden.is_empty() && hidden.iter().all(|name| name.starts_with("DB_ROW_HASH_"))
     }
 
-    /// The first collation id that no server of ours has.
+    /// The first collation id that this crate does not know.
     pub(crate) fn unknown_collation(&self) -> Option<u16> {
         let lists = [&self.charsets, &self.enum_charsets];
         lists.into_iter().flatten().flatten().copied().find(|id| *id != 0 && Charset::from_collation(*id).is_none())
@@ -108,7 +108,7 @@ impl<'a> Definition<'a> {
         self.physical.iter().filter(|p| which(**p)).count()
     }
 
-    /// Which columns the lists of collations count.
+    /// The predicate for the columns that have an entry in the collation lists.
     const fn character(&self) -> fn(Physical) -> bool {
         if self.mariadb { Physical::is_mariadb_character } else { Physical::is_character }
     }
@@ -152,13 +152,13 @@ impl<'a> Definition<'a> {
             7 => self.geometry_types = Some(r.rest()),
             12 => self.visible = Some(r.rest()),
             13 => self.dimensions = Some(r.rest()),
-            // Newer servers.
+            // Ignore the fields of newer servers.
             _ => {}
         }
         Ok(())
     }
 
-    /// The schema. What the log does not say comes from `catalog`, and from defaults without one.
+    /// Builds the columns. Metadata that the binlog lacks comes from `catalog`, or else from defaults.
     fn columns(&self, catalog: Option<&TableSchema>) -> Result<Vec<Column>, ParseError> {
         let (mut numeric, mut character, mut enums, mut set_at, mut enum_at) = (0usize, 0usize, 0usize, 0usize, 0usize);
         let mut out = Vec::new();
@@ -193,7 +193,7 @@ impl<'a> Definition<'a> {
             if !has_collation {
                 collation = BINARY_COLLATION;
             }
-            // Without any word on the collation the catalog's type decides, else bytes are only bytes.
+            // If the binlog has no collation, use the catalog's. Without either, the column is binary.
             let binary = match (collation, hint) {
                 (0, Some(hint)) => hint.charset == Charset::Binary,
                 (0, None) => !p.is_enum_or_set(),
@@ -229,14 +229,14 @@ impl<'a> Definition<'a> {
 
     pub(crate) fn schema(&self, database: &str, table: &str) -> Result<TableSchema, ParseError> {
         let key = match &self.key {
-            // A key over prefixes does not tell rows apart by the values alone.
+            // A prefix key does not identify rows by their full column values, so it is not used.
             Some(key) if key.iter().all(|(_, prefix)| *prefix == 0) => key.iter().map(|(at, _)| *at).collect(),
             _ => Vec::new(),
         };
         Ok(TableSchema { database: database.into(), table: table.into(), columns: self.columns(None)?, key })
     }
 
-    /// The catalog's schema, after everything the log states has been found to agree with it.
+    /// Returns the catalog's schema after checking that the binlog's metadata agrees with it.
     pub(crate) fn resolve(
         &self,
         database: &str,
@@ -273,7 +273,7 @@ impl<'a> Definition<'a> {
                 return Ok(Err(differ(at, "the collation id", log, other)));
             }
         }
-        // Names and no key: full metadata of a table without a primary key.
+        // Column names without a key mean that the metadata is full and the table has no primary key.
         if self.key.is_some() || self.names.is_some() {
             let key = self.key.as_deref().unwrap_or_default();
             let stated: Vec<usize> = key.iter().map(|(at, _)| *at).collect();
@@ -347,7 +347,7 @@ fn decode_labels(list: &[&[u8]], charset: Charset) -> Result<Arc<[String]>, Pars
     let decode = |bytes: &&[u8]| {
         let mut text = Vec::new();
         let error = |kind| ParseError::new("ENUM or SET label", kind, bytes.len());
-        // Labels of `binary` are bytes; they are shown as text when they are text.
+        // Try to decode binary labels as UTF-8.
         let charset = if charset == Charset::Binary { Charset::Utf8mb4 } else { charset };
         charset
             .decode(bytes, &mut text)

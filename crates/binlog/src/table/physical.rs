@@ -6,7 +6,7 @@ use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 
 use super::{Column, ColumnType};
 
-/// `enum_field_types`, as far as a TABLE_MAP can hold it.
+/// The values of `enum_field_types` that can occur in a TABLE_MAP event.
 pub(super) mod code {
     pub(crate) const TINY: u8 = 1;
     pub(crate) const SHORT: u8 = 2;
@@ -42,19 +42,19 @@ pub(super) mod code {
     pub(crate) const GEOMETRY: u8 = 255;
 }
 
-/// A column's physical type: how it lies in a row.
+/// A column's physical type, which determines its encoding in a row image.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Physical {
-    /// With ENUM and SET dug out of STRING.
+    /// The type code. ENUM and SET have their real codes here, although the binlog writes them as STRING.
     pub(super) code: u8,
-    /// Length, precision and scale, or fsp, as the type has it.
+    /// The length, the precision and scale, or the fsp, depending on the type.
     pub(super) meta: [u8; 2],
 }
 
 impl Physical {
     pub(super) fn is_numeric(self) -> bool {
         use code::{DOUBLE, FLOAT, INT24, LONG, LONGLONG, NEWDECIMAL, SHORT, TINY, YEAR};
-        // DECIMAL of 4.1 (0) counts too.
+        // Code 0 is the DECIMAL of MySQL 4.1.
         matches!(self.code, 0 | TINY | SHORT | INT24 | LONG | LONGLONG | YEAR | FLOAT | DOUBLE | NEWDECIMAL)
     }
 
@@ -63,7 +63,8 @@ impl Physical {
         matches!(self.code, STRING | VAR_STRING | VARCHAR | TINY_BLOB | MEDIUM_BLOB | LONG_BLOB | BLOB | VECTOR)
     }
 
-    /// MariaDB counts every type that has a collation inside the server, spatial ones too.
+    /// Whether MariaDB logs a collation for this type. It does for every type that has one internally, including
+    /// spatial types.
     pub(super) fn is_mariadb_character(self) -> bool {
         use code::{BLOB_COMPRESSED, GEOMETRY, VARCHAR_COMPRESSED};
         self.is_character() || matches!(self.code, GEOMETRY | BLOB_COMPRESSED | VARCHAR_COMPRESSED)
@@ -142,7 +143,7 @@ pub(super) fn logical(
         code::DATETIME2 => checked(low <= 6, ColumnType::DateTime { fsp: low }),
         code::TIMESTAMP2 => checked(low <= 6, ColumnType::Timestamp { fsp: low }),
         code::BIT => {
-            // Bits beyond whole bytes, then whole bytes.
+            // The metadata is `bits % 8`, then `bits / 8`.
             let bits = u16::from(high).saturating_mul(8).saturating_add(u16::from(low));
             let ok = low < 8 && (1..=64).contains(&bits);
             checked(ok, ColumnType::Bit { bits: u8::try_from(bits).unwrap_or(0) })
@@ -163,8 +164,8 @@ pub(super) fn logical(
     }
 }
 
-/// The log does not say how many digits of a fraction there are. MySQL has none in this format; MariaDB may, and a wrong
-/// guess would shift every value behind it.
+/// Resolves an old temporal type, whose fractional precision is not logged. It is always 0 on MySQL, but not on
+/// MariaDB, where a wrong guess would misalign all later values.
 pub(super) fn old_temporal(p: Physical, hint: Option<&Column>, mariadb: bool) -> Result<ColumnType, ParseError> {
     use ColumnType::{DateTime, OldDateTime, OldTime, OldTimestamp, Time, Timestamp};
     let fsp = match (hint.map(|c| &c.ty), p.code) {
@@ -185,7 +186,7 @@ pub(super) fn old_temporal(p: Physical, hint: Option<&Column>, mariadb: bool) ->
     })
 }
 
-/// MariaDB's types that the log calls BINARY and VARBINARY.
+/// Uses the catalog to recognize the MariaDB types that are logged as BINARY or VARBINARY.
 pub(super) fn known_from_catalog(ty: ColumnType, hint: Option<&Column>) -> ColumnType {
     use ColumnType::{Binary, Inet4, Inet6, Uuid, VarBinary, VarVector, Vector};
     match (ty, hint.map(|c| &c.ty)) {
@@ -197,7 +198,8 @@ pub(super) fn known_from_catalog(ty: ColumnType, hint: Option<&Column>) -> Colum
     }
 }
 
-/// Whether a column of the log is the catalog's: the catalog says nothing of formats and compression.
+/// Whether a logged type matches the catalog's. Ignores storage formats and compression, which the catalog does not
+/// report.
 pub(super) fn is_same_type(log: &ColumnType, catalog: &ColumnType) -> bool {
     use ColumnType::{
         Blob, Compressed, DateTime, OldDateTime, OldTime, OldTimestamp, Text, Time, Timestamp, VarBinary, VarChar,
@@ -208,7 +210,7 @@ pub(super) fn is_same_type(log: &ColumnType, catalog: &ColumnType) -> bool {
         | (OldDateTime { fsp: a }, DateTime { fsp: b })
         | (OldTimestamp { fsp: a }, Timestamp { fsp: b })
         | (Compressed { length_bytes: a }, Text { length_bytes: b } | Blob { length_bytes: b }) => a == b,
-        // One byte more than the value has, for the header.
+        // The compression header adds one byte to the maximum length.
         (Compressed { length_bytes }, VarChar { max_bytes } | VarBinary { max_bytes }) => {
             *length_bytes == if *max_bytes < 255 { 1 } else { 2 }
         }

@@ -181,7 +181,7 @@ pub enum ColumnType {
 }
 
 impl fmt::Display for ColumnType {
-    /// As in a CREATE TABLE, but with lengths in bytes.
+    /// Formats the type as in CREATE TABLE, but with lengths in bytes.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let int = |f: &mut fmt::Formatter<'_>, name: &str, unsigned: bool| {
             f.write_str(name)?;

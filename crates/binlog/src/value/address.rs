@@ -23,7 +23,7 @@ pub fn write_inet4(address: [u8; 4], out: &mut Vec<u8>) {
 /// dotted decimal notation.
 pub fn write_inet6(address: [u8; 16], out: &mut Vec<u8>) {
     let (pairs, _) = address.as_chunks::<2>();
-    // (start, length) of the run that is left out.
+    // The (start, length) of the zero run that `::` replaces, and of the current run.
     let (mut gap, mut run) = ((0usize, 0usize), (0usize, 0usize));
     for (i, pair) in pairs.iter().enumerate() {
         run = match (*pair == [0, 0], run.1) {
@@ -59,7 +59,7 @@ pub fn write_inet6(address: [u8; 16], out: &mut Vec<u8>) {
     }
 }
 
-/// The lowest half of a byte as a digit.
+/// The hex digit of the low nibble.
 const fn hex(n: u8) -> u8 {
     match n & 15 {
         n @ 0..=9 => b'0'.wrapping_add(n),

@@ -55,7 +55,7 @@ impl<'a> Compressed<'a> {
     }
 }
 
-/// A COMPRESSED column's bytes: empty, 0 and the value as it is, or a compressed value.
+/// Decodes a COMPRESSED column. Its bytes are empty, a zero byte and the uncompressed value, or a compressed value.
 pub(super) fn read_value(bytes: &[u8], charset: Charset) -> Result<ColumnValue<'_>, ParseError> {
     let plain = match *bytes {
         [] => bytes,

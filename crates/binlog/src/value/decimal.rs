@@ -31,14 +31,14 @@ const GROUP_BYTES: [u8; 10] = [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
 
 const POWERS: [u32; 10] = [1, 10, 100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000, 1_000_000_000];
 
-/// Greatest number of digits a group may have for its place, and its bytes.
+/// The exclusive upper bound and the size in bytes of a group with this many digits.
 #[inline(always)]
 fn group(digits: u8) -> (u32, usize) {
     let i = usize::from(digits);
     (POWERS.get(i).copied().unwrap_or(1), usize::from(GROUP_BYTES.get(i).copied().unwrap_or(0)))
 }
 
-/// Bytes of so many digits before or after the point: 4 for each whole group, and those of the odd one.
+/// The packed size of an integer or fractional part, by digit count: 4 bytes per full group, plus the partial group.
 #[allow(clippy::indexing_slicing, clippy::cast_possible_truncation, reason = "the compiler would see a wrong one")]
 const PART_BYTES: [u8; 256] = {
     let mut bytes = [0; 256];
@@ -57,15 +57,15 @@ pub(crate) fn packed_len(precision: u8, scale: u8) -> usize {
     part(precision.saturating_sub(scale)).wrapping_add(part(scale))
 }
 
-/// Passes the sizes of the digit groups to `f` in order until it returns false: the odd one is first before the point and last
-/// after it.
+/// Calls `f` with the digit count of each group until it returns false. The partial group comes first in the integer
+/// part, and last in the fraction.
 #[inline(always)]
 fn for_sizes(precision: u8, scale: u8, mut f: impl FnMut(u8) -> bool) -> bool {
     let whole = precision.saturating_sub(scale);
     let (first, last) = (whole % 9, scale % 9);
     let full = (whole / 9).wrapping_add(scale / 9);
     let groups = full.wrapping_add(u8::from(first > 0)).wrapping_add(u8::from(last > 0));
-    // One place for all of them, so that what `f` goes on with stays in registers.
+    // A single call site lets the compiler keep the state of `f` in registers.
     for group in 1..groups.wrapping_add(1) {
         let digits = match group {
             1 if first > 0 => first,
@@ -84,7 +84,7 @@ struct Groups<'a> {
     rest: &'a [u8],
     /// All ones for a negative number.
     invert: u32,
-    /// The bits to turn in the next group: the first bit of all is the sign.
+    /// The XOR mask for the next group. For the first group, it also flips the sign bit.
     flip: u32,
 }
 
@@ -95,7 +95,7 @@ impl<'a> Groups<'a> {
         Self { rest: bytes, invert, flip: invert ^ (1 << 31) }
     }
 
-    /// The next group, of 1 to 9 digits; `None` if it is cut off or over its greatest value.
+    /// Reads the next group of 1 to 9 digits. `None` if it is truncated or out of range.
     #[inline(always)]
     fn next(&mut self, digits: u8) -> Option<u32> {
         let flip = core::mem::replace(&mut self.flip, self.invert);
@@ -111,7 +111,7 @@ impl<'a> Groups<'a> {
     }
 }
 
-/// Whether no digit group is over its greatest value.
+/// Whether all digit groups are in range.
 #[inline(always)]
 pub(crate) fn is_valid(bytes: &[u8], precision: u8, scale: u8) -> bool {
     let (mut groups, whole) = (Groups::of(bytes), precision.saturating_sub(scale));
@@ -128,7 +128,7 @@ impl<'a> Decimal<'a> {
         Self::of_length(bytes, precision, scale).filter(|_| is_valid(bytes, precision, scale))
     }
 
-    /// The same for any digits.
+    /// Like `new`, but does not validate the digits.
     fn of_length(bytes: &'a [u8], precision: u8, scale: u8) -> Option<Self> {
         let fits = (1..=65).contains(&precision) && scale <= 30 && scale <= precision;
         (fits && bytes.len() == packed_len(precision, scale)).then_some(Self { bytes, precision, scale })
@@ -147,7 +147,7 @@ impl<'a> Decimal<'a> {
         self.write_valid(out);
     }
 
-    /// Whether it is valid: else nothing is appended.
+    /// Appends the number. Returns false and appends nothing if it is invalid.
     fn write_valid(&self, out: &mut Vec<u8>) -> bool {
         let start = out.len();
         let negative = self.bytes.first().is_some_and(|b| b & 0x80 == 0);
@@ -164,7 +164,7 @@ impl<'a> Decimal<'a> {
         true
     }
 
-    /// Appends the digits and the point. Whether one of them is not 0; `None` at a group that is not valid.
+    /// Appends the digits and the decimal point. Returns whether any digit is nonzero, or `None` for an invalid group.
     #[inline(always)]
     fn write_digits(&self, out: &mut Vec<u8>) -> Option<bool> {
         let (mut groups, whole) = (Groups::of(self.bytes), self.precision.saturating_sub(self.scale));

@@ -4,27 +4,27 @@
 const EIGHT_DIGITS: u32 = 100_000_000;
 const ZEROS: u64 = 0x3030_3030_3030_3030;
 
-/// The digits of a number below 10^8, all of them worked out at the same time: halves, quarters, eighths of a 64-bit number.
-/// The first digit is the lowest byte.
+/// Computes the eight digits of a number below 10^8 in parallel (SWAR), in lanes of 32, 16 and then 8 bits. The first
+/// digit is the lowest byte.
 #[inline(always)]
 const fn eight_digits(value: u32) -> u64 {
     let (low, high) = (value % 10_000, value / 10_000);
     let halves = (high as u64) | ((low as u64) << 32);
-    // Multiplied by 1/100 and by 1/10, as far as that is exact for numbers below 10^4 and 100.
+    // Divide by 100 and by 10 with a multiply and a shift. This is exact below 10^4 and 100, respectively.
     let hundreds = (halves.wrapping_mul(10_486) >> 20) & 0x7f_0000_007f;
     let quarters = hundreds | (halves.wrapping_sub(hundreds.wrapping_mul(100)) << 16);
     let tens = (quarters.wrapping_mul(103) >> 10) & 0x000f_000f_000f_000f;
     tens | (quarters.wrapping_sub(tens.wrapping_mul(10)) << 8)
 }
 
-/// Appends eight digits but for the first `skipped`, which are seven at most.
+/// Appends the eight digits without the first `skipped`, which must be at most 7.
 #[inline(always)]
 fn push_last(out: &mut Vec<u8>, digits: u64, skipped: u8) {
     out.extend_from_slice(&(digits | ZEROS).wrapping_shr(u32::from(skipped) << 3).to_le_bytes());
     out.truncate(out.len().wrapping_sub(usize::from(skipped)));
 }
 
-/// Appends exactly 1 to 9 digits of a number that has no more.
+/// Appends `value`, zero-padded to `digits` (1 to 9). The value must fit.
 #[inline(always)]
 pub(super) fn push_padded(out: &mut Vec<u8>, value: u32, digits: u8) {
     if digits == 9 {
@@ -55,14 +55,14 @@ pub fn push_signed(out: &mut Vec<u8>, value: i64) {
     push_unsigned(out, value.unsigned_abs());
 }
 
-/// From 1 to 10^8 - 1.
+/// Appends a number from 1 to 10^8 - 1.
 #[inline(always)]
 fn push_small(out: &mut Vec<u8>, value: u32) {
     let digits = eight_digits(value);
     push_last(out, digits, (digits.trailing_zeros() / 8).to_le_bytes()[0]);
 }
 
-/// From 10^8 on.
+/// Appends a number of at least 10^8.
 fn push_large(out: &mut Vec<u8>, value: u64) {
     let eight = |value: u64| u32::try_from(value % 100_000_000).unwrap_or_default();
     match value / 100_000_000 {
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn eight_digits_are_those_of_the_number() {
+    fn eight_digits_matches_decimal_formatting() {
         let step = if cfg!(debug_assertions) { 997 } else { 1 };
         for n in (0..100_000_000).step_by(step).chain([99_999_999]) {
             assert_eq!((eight_digits(n) | ZEROS).to_le_bytes(), format!("{n:08}").as_bytes(), "{n}");
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_of_every_length_are_what_the_standard_library_writes() {
+    fn integers_of_every_length_match_std_formatting() {
         let edges = (0..20).map(|n| 10_u64.pow(n)).chain((0..64).map(|n| 1 << n)).flat_map(|n| [n - 1, n, n + 1, !n]);
         let spread = (0..100_000_u64).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (n % 64));
         for n in edges.chain(spread).chain((0..10_000).map(|n| n * 10_001)).chain([u64::MAX]) {

@@ -3,8 +3,8 @@ use core::fmt;
 use super::{ColumnValue, Decimal, write_double, write_float, write_inet4, write_inet6, write_uuid};
 use crate::table::Charset;
 
-/// The most that a COMPRESSED value may open to: the server's own limit of a value that it sends.
-const MAX_OPENED: usize = 1 << 30;
+/// The maximum uncompressed size of a COMPRESSED value. The server cannot send a larger value either.
+const MAX_UNCOMPRESSED: usize = 1 << 30;
 
 /// Formats the value like the `mysql` client. Text is converted to UTF-8, TIMESTAMP is shown in UTC, and NULL is
 /// `NULL`. Binary data, and values that are invalid for their type, are shown as `0x` followed by hex digits. ENUM and
@@ -39,7 +39,7 @@ impl fmt::Display for ColumnValue<'_> {
                 }
             }
             Self::Compressed { value, charset } => {
-                return match value.inflate(MAX_OPENED, &mut out) {
+                return match value.inflate(MAX_UNCOMPRESSED, &mut out) {
                     Ok(()) => text(&out, charset, f),
                     Err(_) => f.write_str("(damaged)"),
                 };
@@ -69,7 +69,7 @@ fn text(bytes: &[u8], charset: Charset, f: &mut fmt::Formatter<'_>) -> fmt::Resu
     }
 }
 
-/// How many digits behind the point say all of it.
+/// The number of fractional digits needed to show `micros` exactly.
 const fn digits(micros: u32) -> u8 {
     match micros {
         0 => 0,
@@ -85,7 +85,7 @@ mod tests {
     use crate::{Date, JsonBinary};
 
     #[test]
-    fn values_print_as_a_person_reads_them() {
+    fn values_display_as_readable_text() {
         let latin1 = Charset::from_name("latin1").unwrap();
         let utf8 = Charset::from_name("utf8mb4").unwrap();
         let date = Date { year: 2026, month: 1, day: 2 };

@@ -32,11 +32,11 @@ pub(super) mod ty {
     pub(in crate::value) const DOUBLE: u8 = 0x0b;
     pub(in crate::value) const STRING: u8 = 0x0c;
     pub(in crate::value) const OPAQUE: u8 = 0x0f;
-    /// Of this crate alone: a DOUBLE that is written as MySQL 5.7 prints it, without a last `.0`.
+    /// A type private to this crate: a DOUBLE that is printed without a trailing `.0`, as in MySQL 5.7.
     pub(crate) const PLAIN_DOUBLE: u8 = 0xfe;
 }
 
-/// `enum_field_types` of opaque values that have a text of their own; the others print as base64.
+/// The `enum_field_types` of opaque values that have a text format. All others print as base64.
 mod opaque {
     pub(super) const TIMESTAMP: u8 = 7;
     pub(super) const DATE: u8 = 10;
@@ -76,11 +76,11 @@ impl JsonBinary<'_> {
         write_document::<false>(self.bytes, out)
     }
 
-    /// Where in the document the type of each double stands that the text shows as a whole number. A malformed document may lack
-    /// some, as it has no text either.
+    /// Reports the offset of the type byte of each double that prints as a whole number. It may miss some in a
+    /// malformed document, which cannot be printed anyway.
     pub(crate) fn whole_doubles(&self, found: &mut dyn FnMut(usize)) {
         let Some((&first, body)) = self.bytes.split_first() else { return };
-        // Each value has a type byte of its own.
+        // Each value needs a type byte, so the length bounds the number of values.
         let mut values = self.bytes.len();
         if let Ok(value) = Value::new(first, body) {
             find_whole_doubles(value, 0, self.bytes.as_ptr().addr(), 0, &mut values, found);
@@ -93,7 +93,8 @@ impl JsonBinary<'_> {
     }
 }
 
-/// More text than an honest document has: one byte becomes at most seven (`\\u0000`), or a small entry of three bytes `false, `.
+/// An upper bound for the text of a valid document. One byte expands to at most seven (`\\u0000`), and a three-byte
+/// entry to `false, `.
 pub(super) const fn text_limit(document: &[u8]) -> usize {
     document.len().saturating_mul(8).saturating_add(1024)
 }
@@ -112,8 +113,8 @@ fn write_document<const NESTED: bool>(bytes: &[u8], out: &mut Vec<u8>) -> Result
     done
 }
 
-/// `at`: where the value's type stands in the document, which begins at address `base`. Calls itself for what is inside, at most
-/// [`MAX_DEPTH`] times.
+/// `at` is the offset of the value's type byte in the document, which starts at address `base`. Recurses at most
+/// [`MAX_DEPTH`] levels.
 fn find_whole_doubles(
     value: Value<'_>,
     at: usize,
@@ -153,7 +154,7 @@ fn looks_whole(number: &[u8]) -> bool {
     number.iter().all(|b| !matches!(b, b'.' | b'e'))
 }
 
-/// Calls itself for what is inside, at most [`MAX_DEPTH`] times.
+/// Appends a value as text. Recurses at most [`MAX_DEPTH`] levels.
 pub(super) fn write_value<const NESTED: bool>(
     value: Value<'_>,
     depth: usize,
@@ -205,7 +206,7 @@ impl<'a> Container<'a> {
         let size = number(&mut r, large, "json container size")?;
         let bytes = Reader::new(data).bytes(size, "json container")?;
         let this = Self { bytes, is_object, large, count };
-        // Every member has its entries before the data.
+        // The entries of all members must fit in the container.
         let entries = count.checked_mul(this.key_entry().saturating_add(this.value_entry()));
         if entries.and_then(|n| n.checked_add(this.head())).is_none_or(|n| n > size) {
             return Err(r.error("json member count", ParseErrorKind::BadLength));
@@ -247,7 +248,7 @@ impl<'a> Container<'a> {
         self.at(offset, "json key offset")?.bytes(usize::from(len), "json key")
     }
 
-    /// Where a value's type and place stand.
+    /// The offset of value entry `i`.
     fn entry(&self, i: usize) -> usize {
         let keys = self.count.saturating_mul(self.key_entry());
         self.head().saturating_add(keys).saturating_add(i.saturating_mul(self.value_entry()))
@@ -354,7 +355,7 @@ fn write_opaque<const NESTED: bool>(field_type: u8, mut r: Reader<'_>, out: &mut
         }
         _ => {}
     }
-    // It may be huge, and a vector that doubles is copied each time.
+    // Reserve once: the value may be huge, and each reallocation copies it.
     out.reserve(r.peek().len().saturating_mul(7) / 5);
     push_quote::<NESTED>(out);
     out.extend_from_slice(b"base64:type");
@@ -378,7 +379,7 @@ fn push_quote<const NESTED: bool>(out: &mut Vec<u8>) {
     out.extend_from_slice(if NESTED { b"\\\"" } else { b"\"" });
 }
 
-/// A backslash and what follows it; inside of another string the backslash and a quote are escaped too.
+/// Appends an escape sequence. With `NESTED`, it is escaped again for use inside another string.
 fn push_escape<const NESTED: bool>(escape: &[u8], out: &mut Vec<u8>) {
     for b in escape {
         if NESTED && matches!(b, b'"' | b'\\') {
@@ -388,7 +389,7 @@ fn push_escape<const NESTED: bool>(escape: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// Quotes, backslashes and control characters are escaped; everything else is itself.
+/// Appends a JSON string, escaping only quotes, backslashes and control characters.
 pub(super) fn write_string<const NESTED: bool>(
     bytes: &[u8],
     field: &'static str,
@@ -444,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn documents() {
+    fn valid_documents_print_as_json() {
         for (bytes, expected) in [
             (&[][..], "null"),
             (&[0x04, 0], "null"),
@@ -488,7 +489,7 @@ mod tests {
         let alone = [&[0x0b][..], &double(3.0)].concat();
         JsonBinary { bytes: &alone }.whole_doubles(&mut |at| assert_eq!(at, 0));
 
-        // Cut off anywhere, and with every entry pointing at the whole again: no panic, and an end.
+        // Truncated and self-referencing documents cause neither a panic nor an endless loop.
         for end in 0..document.len() {
             JsonBinary { bytes: &document[..end] }.whole_doubles(&mut |at| assert!(at < end));
         }
@@ -520,7 +521,7 @@ mod tests {
     }
 
     #[test]
-    fn many_entries_at_one_child_do_not_multiply() {
+    fn shared_children_cannot_cause_exponential_output() {
         // Ten arrays, each pointing fifty times at the next: 50^10 members out of 1.6 kB.
         let mut bytes = vec![0x02];
         let level = 4 + 3 * 50u16;

@@ -130,7 +130,8 @@ impl<'a> JsonDiffs<'a> {
                 return Err(JsonDiffError::Rejected { diff: i });
             }
         }
-        // It may be huge, and a vector that grows is copied. A little more is for the rest of its row.
+        // Reserve once, because reallocating would copy a possibly huge document. The margin is for the rest of the
+        // row.
         let size = document.bytes.len().saturating_add(self.bytes.len());
         out.reserve(size.saturating_add(size / 8));
         Ok(root.write(&budget, out)?)

@@ -10,31 +10,33 @@ use super::json::{Container, MAX_DEPTH, Value, ty};
 use super::json_order::Order;
 use super::json_path::Leg;
 
-/// A part of a document. Texts and opaque values stay where they are.
+/// A node of a document. Strings and opaque values borrow from the input.
 #[derive(Clone)]
 pub(super) enum Node<'a> {
     Container(Box<Members<'a>>),
     Literal(u8),
     Int(i64),
     UInt(u64),
-    /// Type byte and the value as it lies: DOUBLE, string with its length, opaque value with type and length.
+    /// The type byte and the encoded value: a DOUBLE, a string with its length, or an opaque value with its type and
+    /// length.
     Raw(u8, &'a [u8]),
 }
 
-/// An object or an array. Members that no path has led to stay where they are: there may be millions, of three bytes each.
+/// An object or an array. Only members that a path visits become nodes, because there may be millions of three-byte
+/// members.
 #[derive(Clone)]
 pub(super) struct Members<'a> {
     stored: Container<'a>,
-    /// Of an object by length of the key, then its bytes: the server's order.
+    /// The order of the members. Like the server, an object sorts by key length and then by key bytes.
     order: Order,
-    /// The others with their keys, by their numbers.
+    /// The visited and inserted members with their keys, by member id.
     own: BTreeMap<usize, (Cow<'a, [u8]>, Node<'a>)>,
 }
 
-/// Runs of members that are moved for the sake of all insertions and removals of one document: as many as take about a second.
+/// The maximum number of runs that the insertions and removals in one document may shift: about a second of work.
 const MAX_MOVED: usize = 1 << 26;
 
-/// What is spent on one document, so that bytes whose entries all point at one place do not multiply.
+/// Resource limits for one document. They prevent exponential growth if many entries point at the same offset.
 pub(super) struct Budget {
     nodes: usize,
     bytes: usize,
@@ -42,9 +44,9 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    /// For documents of `len` bytes together.
+    /// The budget for `len` bytes of input in total.
     pub(super) const fn new(len: usize) -> Self {
-        // A member's entry takes three bytes. Growing to the large form doubles what is there at most.
+        // A member's entry takes three bytes. Converting to the large format at most doubles the size.
         Self { nodes: (len / 3).saturating_add(1), bytes: len.saturating_mul(4).saturating_add(1024), moved: MAX_MOVED }
     }
 }
@@ -59,7 +61,7 @@ fn order(a: &[u8], b: &[u8]) -> core::cmp::Ordering {
     a.len().cmp(&b.len()).then_with(|| a.cmp(b))
 }
 
-/// Looks at all of a value, so that what is malformed is refused whether or not it is changed.
+/// Validates a value recursively, so that malformed parts are rejected even if no diff touches them.
 fn check(value: Value<'_>, depth: usize, budget: &mut Budget) -> Result<(), ParseError> {
     budget.nodes = budget.nodes.checked_sub(1).ok_or_else(|| error("json members", ParseErrorKind::Limit))?;
     let container = match value {
@@ -87,9 +89,9 @@ impl<'a> Members<'a> {
         self.own.get(&number).map_or_else(|| self.stored.key(number), |(key, _)| Ok(key))
     }
 
-    /// In their order; an array has none.
+    /// The keys in order. An array has none.
     fn keys(&self) -> impl Iterator<Item = Result<&[u8], ParseError>> {
-        self.order.numbers().take_while(|_| self.stored.is_object).map(|number| self.key(number))
+        self.order.ids().take_while(|_| self.stored.is_object).map(|number| self.key(number))
     }
 
     fn value(&self, number: usize) -> Result<Cow<'_, Node<'a>>, ParseError> {
@@ -99,12 +101,12 @@ impl<'a> Members<'a> {
         }
     }
 
-    /// The place of a key, or where it would go.
+    /// The index of a key, or the index at which to insert it.
     fn search(&self, name: &[u8]) -> Option<Result<usize, usize>> {
         let (mut from, mut to) = (0, self.order.len());
         while from < to {
             let middle = from.midpoint(to);
-            match order(self.key(self.order.number_at(middle)?).ok()?, name) {
+            match order(self.key(self.order.id_at(middle)?).ok()?, name) {
                 core::cmp::Ordering::Less => from = middle.saturating_add(1),
                 core::cmp::Ordering::Equal => return Some(Ok(middle)),
                 core::cmp::Ordering::Greater => to = middle,
@@ -113,8 +115,9 @@ impl<'a> Members<'a> {
         Some(Err(from))
     }
 
-    /// Where a leg leads, without the leniency that queries have: to a cell only of an array, to a member only of an object.
-    fn place(&self, leg: &Leg<'_>) -> Option<usize> {
+    /// The index that a path leg selects. Unlike in SQL queries, there is no auto-wrapping: an index requires an array,
+    /// and a key an object.
+    fn index(&self, leg: &Leg<'_>) -> Option<usize> {
         match leg {
             Leg::Member(name) if self.stored.is_object => self.search(name)?.ok(),
             _ if self.stored.is_object => None,
@@ -123,7 +126,7 @@ impl<'a> Members<'a> {
     }
 
     fn get_mut(&mut self, leg: &Leg<'_>) -> Option<&mut Node<'a>> {
-        let number = self.order.number_at(self.place(leg)?)?;
+        let number = self.order.id_at(self.index(leg)?)?;
         let (_, node) = match self.own.entry(number) {
             Entry::Occupied(own) => own.into_mut(),
             Entry::Vacant(own) => {
@@ -136,7 +139,7 @@ impl<'a> Members<'a> {
 }
 
 impl<'a> Node<'a> {
-    /// A whole document: type byte and value; nothing at all is JSON null.
+    /// Parses a type byte and a value. Empty input is JSON null.
     pub(super) fn parse(document: &'a [u8], budget: &mut Budget) -> Result<Self, ParseError> {
         let Some((ty, data)) = document.split_first() else { return Ok(Self::Literal(0)) };
         check(Value::new(*ty, data)?, 0, budget)?;
@@ -182,38 +185,38 @@ impl<'a> Node<'a> {
         if let Self::Container(members) = self { Some(members) } else { None }
     }
 
-    /// The container in which the last leg of a path leads somewhere, and that leg.
+    /// Returns the container that the path's last leg applies to, and that leg.
     fn parent<'p>(&mut self, path: &'p [Leg<'a>]) -> Option<(&mut Members<'a>, &'p Leg<'a>)> {
         let (last, before) = path.split_last()?;
         Some((before.iter().try_fold(self, |node, leg| node.members()?.get_mut(leg))?.members()?, last))
     }
 
-    /// Puts `value` in the place of what is at the path; false if nothing is there.
+    /// Replaces the value at the path. Returns false if there is none.
     pub(super) fn replace(&mut self, path: &[Leg<'a>], value: Self) -> bool {
-        self.parent(path).and_then(|(members, last)| members.get_mut(last)).map(|place| *place = value).is_some()
+        self.parent(path).and_then(|(members, last)| members.get_mut(last)).map(|index| *index = value).is_some()
     }
 
-    /// Adds a member that is not there, or a cell before the one at the path, at the array's end when it has none there.
+    /// Adds a new object member, or inserts an array element before the one at the path. An index past the end appends.
     pub(super) fn insert(&mut self, path: &[Leg<'a>], value: Self, budget: &mut Budget) -> Result<bool, ParseError> {
         let Some((members, last)) = self.parent(path) else { return Ok(false) };
         let len = members.order.len();
-        let (place, key) = match (last, members.stored.is_object) {
+        let (index, key) = match (last, members.stored.is_object) {
             (Leg::Member(name), true) => (members.search(name).and_then(Result::err), name.clone()),
             (Leg::Cell(_) | Leg::FromEnd(_), false) => (Some(cell(last, len).unwrap_or(0).min(len)), Cow::default()),
             _ => return Ok(false),
         };
-        let Some(place) = place else { return Ok(false) };
-        budget.moving(members.order.moved_by(place))?;
-        members.own.insert(members.order.insert(place), (key, value));
+        let Some(index) = index else { return Ok(false) };
+        budget.moving(members.order.moved_by(index))?;
+        members.own.insert(members.order.insert(index), (key, value));
         Ok(true)
     }
 
-    /// Takes out what is at the path; false if nothing is there.
+    /// Removes the value at the path. Returns false if there is none.
     pub(super) fn remove(&mut self, path: &[Leg<'a>], budget: &mut Budget) -> Result<bool, ParseError> {
         let Some((members, last)) = self.parent(path) else { return Ok(false) };
-        let Some(place) = members.place(last) else { return Ok(false) };
-        budget.moving(members.order.moved_by(place))?;
-        Ok(members.order.remove(place).map(|number| members.own.remove(&number)).is_some())
+        let Some(index) = members.index(last) else { return Ok(false) };
+        budget.moving(members.order.moved_by(index))?;
+        Ok(members.order.remove(index).map(|number| members.own.remove(&number)).is_some())
     }
 
     /// Appends the document in the server's binary form. On an error nothing is appended.
@@ -230,8 +233,8 @@ impl<'a> Node<'a> {
             Err(e) => {
                 out.truncate(start);
                 Err(match e {
-                    Stop::TooBig => error("json document", ParseErrorKind::Limit),
-                    Stop::Error(e) => e,
+                    WriteError::TooBig => error("json document", ParseErrorKind::Limit),
+                    WriteError::Error(e) => e,
                 })
             }
         }
@@ -245,7 +248,7 @@ impl Budget {
     }
 }
 
-/// The place of a cell in an array of `len`; one from the end is always within or absent.
+/// The index that `leg` selects in an array of length `len`. An index from the end gives `None` if it is out of range.
 fn cell(leg: &Leg<'_>, len: usize) -> Option<usize> {
     match leg {
         Leg::Member(_) => None,
@@ -255,8 +258,8 @@ fn cell(leg: &Leg<'_>, len: usize) -> Option<usize> {
 }
 
 /// Why a value could not be written.
-enum Stop {
-    /// It does not fit the small form: the container around it becomes a large one.
+enum WriteError {
+    /// The value does not fit the small format, so its container must use the large one.
     TooBig,
     Error(ParseError),
 }
@@ -274,13 +277,13 @@ impl Writer<'_> {
         }
     }
 
-    /// A count, a size or an offset.
-    fn number(&mut self, n: usize, large: bool, at: Option<usize>) -> Result<(), Stop> {
-        let bytes = u32::try_from(n).map_err(|_| Stop::TooBig)?.to_le_bytes();
+    /// Writes a count, a size or an offset.
+    fn number(&mut self, n: usize, large: bool, at: Option<usize>) -> Result<(), WriteError> {
+        let bytes = u32::try_from(n).map_err(|_| WriteError::TooBig)?.to_le_bytes();
         let bytes = match large {
             true => bytes.as_slice(),
             false if n <= usize::from(u16::MAX) => bytes.get(..2).unwrap_or_default(),
-            false => return Err(Stop::TooBig),
+            false => return Err(WriteError::TooBig),
         };
         match at {
             Some(at) => self.patch(at, bytes),
@@ -290,9 +293,9 @@ impl Writer<'_> {
     }
 
     /// Appends a value without its type byte, which is returned.
-    fn value(&mut self, node: &Node<'_>, small_parent: bool, depth: usize) -> Result<u8, Stop> {
+    fn value(&mut self, node: &Node<'_>, small_parent: bool, depth: usize) -> Result<u8, WriteError> {
         if self.out.len() > self.end {
-            return Err(Stop::Error(error("json document", ParseErrorKind::Limit)));
+            return Err(WriteError::Error(error("json document", ParseErrorKind::Limit)));
         }
         let mut put = |ty: u8, bytes: &[u8]| {
             self.out.extend_from_slice(bytes);
@@ -313,7 +316,7 @@ impl Writer<'_> {
             },
             Node::Container(members) => {
                 if depth >= MAX_DEPTH {
-                    return Err(Stop::Error(error("json depth", ParseErrorKind::Limit)));
+                    return Err(WriteError::Error(error("json depth", ParseErrorKind::Limit)));
                 }
                 let (small, large) = match members.stored.is_object {
                     true => (ty::SMALL_OBJECT, ty::LARGE_OBJECT),
@@ -322,7 +325,7 @@ impl Writer<'_> {
                 let start = self.out.len();
                 match self.container(members, false, depth) {
                     Ok(()) => Ok(small),
-                    Err(Stop::TooBig) if !small_parent => {
+                    Err(WriteError::TooBig) if !small_parent => {
                         self.out.truncate(start);
                         self.container(members, true, depth).map(|()| large)
                     }
@@ -332,7 +335,7 @@ impl Writer<'_> {
         }
     }
 
-    fn container(&mut self, members: &Members<'_>, large: bool, depth: usize) -> Result<(), Stop> {
+    fn container(&mut self, members: &Members<'_>, large: bool, depth: usize) -> Result<(), WriteError> {
         let (start, count) = (self.out.len(), members.order.len());
         let layout = Container { bytes: &[], is_object: members.stored.is_object, large, count };
         self.number(count, large, None)?;
@@ -342,23 +345,23 @@ impl Writer<'_> {
             (count.saturating_mul(layout.key_entry()), count.saturating_mul(layout.value_entry()));
         let mut key_at = layout.head().saturating_add(key_entries).saturating_add(value_entries);
         for key in members.keys() {
-            let key = key.map_err(Stop::Error)?;
+            let key = key.map_err(WriteError::Error)?;
             let len = u16::try_from(key.len());
-            let len = len.map_err(|_| Stop::Error(error("json key length", ParseErrorKind::Limit)))?;
+            let len = len.map_err(|_| WriteError::Error(error("json key length", ParseErrorKind::Limit)))?;
             self.number(key_at, large, None)?;
             self.out.extend_from_slice(&len.to_le_bytes());
             key_at = key_at.saturating_add(key.len());
         }
-        // Many keys may lie at one place.
+        // Many keys can share one offset in the input, so limit the output.
         if start.saturating_add(key_at) > self.end {
-            return Err(Stop::Error(error("json document", ParseErrorKind::Limit)));
+            return Err(WriteError::Error(error("json document", ParseErrorKind::Limit)));
         }
         let mut entry = self.out.len();
         self.out.resize(entry.saturating_add(value_entries), 0);
         members.keys().flatten().for_each(|key| self.out.extend_from_slice(key));
         let depth = depth.saturating_add(1);
-        for number in members.order.numbers() {
-            let member = members.value(number).map_err(Stop::Error)?;
+        for number in members.order.ids() {
+            let member = members.value(number).map_err(WriteError::Error)?;
             self.member(&member, start, entry, large, depth)?;
             entry = entry.saturating_add(layout.value_entry());
         }
@@ -366,8 +369,15 @@ impl Writer<'_> {
         self.number(size, large, Some(size_at))
     }
 
-    /// The entry of a member, and its value behind everything if it is not inlined.
-    fn member(&mut self, node: &Node<'_>, start: usize, entry: usize, large: bool, depth: usize) -> Result<(), Stop> {
+    /// Writes a member's entry, and appends its value unless it is inlined.
+    fn member(
+        &mut self,
+        node: &Node<'_>,
+        start: usize,
+        entry: usize,
+        large: bool,
+        depth: usize,
+    ) -> Result<(), WriteError> {
         let inlined = match *node {
             Node::Literal(b) => Some((ty::LITERAL, i32::from(b))),
             Node::Int(n) => match (i16::try_from(n), i32::try_from(n)) {

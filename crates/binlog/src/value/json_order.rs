@@ -3,14 +3,15 @@
 
 use core::ops::Range;
 
-/// Members that follow each other, and the place of the first.
+/// Adjacent members with consecutive ids. `index` is the position of the first.
 #[derive(Clone)]
 struct Run {
-    place: usize,
-    numbers: Range<usize>,
+    index: usize,
+    ids: Range<usize>,
 }
 
-/// Members by their numbers: those that were there have their old places as numbers, new ones the next.
+/// A sequence of member ids. An original member's id is its original index, and an inserted member gets the next unused
+/// id.
 #[derive(Clone)]
 pub(super) struct Order {
     runs: Vec<Run>,
@@ -20,62 +21,62 @@ pub(super) struct Order {
 
 impl Order {
     pub(super) fn new(len: usize) -> Self {
-        Self { runs: vec![Run { place: 0, numbers: 0..len }], len, next: len }
+        Self { runs: vec![Run { index: 0, ids: 0..len }], len, next: len }
     }
 
     pub(super) const fn len(&self) -> usize {
         self.len
     }
 
-    pub(super) fn numbers(&self) -> impl Iterator<Item = usize> {
-        self.runs.iter().flat_map(|run| run.numbers.clone())
+    pub(super) fn ids(&self) -> impl Iterator<Item = usize> {
+        self.runs.iter().flat_map(|run| run.ids.clone())
     }
 
-    /// How many runs begin at a place or before it.
-    fn up_to(&self, place: usize) -> usize {
-        self.runs.partition_point(|run| run.place <= place)
+    /// The number of runs that start at or before `index`.
+    fn up_to(&self, index: usize) -> usize {
+        self.runs.partition_point(|run| run.index <= index)
     }
 
-    pub(super) fn number_at(&self, place: usize) -> Option<usize> {
-        let run = self.runs.get(self.up_to(place).checked_sub(1)?)?;
-        run.numbers.clone().nth(place.saturating_sub(run.place))
+    pub(super) fn id_at(&self, index: usize) -> Option<usize> {
+        let run = self.runs.get(self.up_to(index).checked_sub(1)?)?;
+        run.ids.clone().nth(index.saturating_sub(run.index))
     }
 
-    /// The work of an insertion or a removal at a place.
-    pub(super) fn moved_by(&self, place: usize) -> usize {
-        self.runs.len().saturating_sub(self.up_to(place))
+    /// The number of runs that an insertion or removal at `index` shifts.
+    pub(super) fn moved_by(&self, index: usize) -> usize {
+        self.runs.len().saturating_sub(self.up_to(index))
     }
 
-    /// Lets no run reach over the beginning of a place. Gives how many lie before it.
-    fn cut(&mut self, place: usize) -> usize {
-        let before = self.runs.partition_point(|run| run.place < place);
+    /// Splits the run that spans `index`, if any. Returns the number of runs before `index`.
+    fn cut(&mut self, index: usize) -> usize {
+        let before = self.runs.partition_point(|run| run.index < index);
         if let Some(run) = before.checked_sub(1).and_then(|last| self.runs.get_mut(last)) {
-            let rest = run.numbers.start.saturating_add(place.saturating_sub(run.place))..run.numbers.end;
+            let rest = run.ids.start.saturating_add(index.saturating_sub(run.index))..run.ids.end;
             if !rest.is_empty() {
-                run.numbers.end = rest.start;
-                self.runs.insert(before, Run { place, numbers: rest });
+                run.ids.end = rest.start;
+                self.runs.insert(before, Run { index, ids: rest });
             }
         }
         before
     }
 
-    /// Makes room at a place, which is at most the length. Gives the new member's number.
-    pub(super) fn insert(&mut self, place: usize) -> usize {
-        let (at, number) = (self.cut(place), self.next);
-        (self.len, self.next) = (self.len.saturating_add(1), number.saturating_add(1));
-        self.runs.iter_mut().skip(at).for_each(|run| run.place = run.place.saturating_add(1));
-        self.runs.insert(at, Run { place, numbers: number..self.next });
-        number
+    /// Inserts a member at `index`, which is at most the length. Returns its id.
+    pub(super) fn insert(&mut self, index: usize) -> usize {
+        let (at, id) = (self.cut(index), self.next);
+        (self.len, self.next) = (self.len.saturating_add(1), id.saturating_add(1));
+        self.runs.iter_mut().skip(at).for_each(|run| run.index = run.index.saturating_add(1));
+        self.runs.insert(at, Run { index, ids: id..self.next });
+        id
     }
 
-    /// Takes the member at a place out; gives its number.
-    pub(super) fn remove(&mut self, place: usize) -> Option<usize> {
-        let number = self.number_at(place)?;
-        let (at, behind) = (self.cut(place), self.cut(place.saturating_add(1)));
-        self.runs.drain(at..behind);
-        self.runs.iter_mut().skip(at).for_each(|run| run.place = run.place.saturating_sub(1));
+    /// Removes the member at `index`, and returns its id.
+    pub(super) fn remove(&mut self, index: usize) -> Option<usize> {
+        let id = self.id_at(index)?;
+        let (at, end) = (self.cut(index), self.cut(index.saturating_add(1)));
+        self.runs.drain(at..end);
+        self.runs.iter_mut().skip(at).for_each(|run| run.index = run.index.saturating_sub(1));
         self.len = self.len.saturating_sub(1);
-        Some(number)
+        Some(id)
     }
 }
 
@@ -84,21 +85,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_a_vector_of_the_numbers() {
+    fn inserts_and_removals_match_a_vec_model() {
         let mut rng = fastrand::Rng::with_seed(21);
         for len in (0..12).cycle().take(600) {
             let (mut order, mut plain) = (Order::new(len), Vec::from_iter(0..len));
             for _ in 0..30 {
-                let place = rng.usize(..=plain.len());
+                let index = rng.usize(..=plain.len());
                 if rng.bool() {
-                    let number = order.insert(place);
-                    assert!(number >= len && !plain.contains(&number));
-                    plain.insert(place, number);
+                    let id = order.insert(index);
+                    assert!(id >= len && !plain.contains(&id));
+                    plain.insert(index, id);
                 } else {
-                    assert_eq!(order.remove(place), (place < plain.len()).then(|| plain.remove(place)));
+                    assert_eq!(order.remove(index), (index < plain.len()).then(|| plain.remove(index)));
                 }
-                assert_eq!((order.len(), &order.numbers().collect()), (plain.len(), &plain));
-                assert!((0..=plain.len()).all(|place| order.number_at(place) == plain.get(place).copied()));
+                assert_eq!((order.len(), &order.ids().collect()), (plain.len(), &plain));
+                assert!((0..=plain.len()).all(|index| order.id_at(index) == plain.get(index).copied()));
             }
         }
     }

@@ -13,13 +13,13 @@ pub(super) enum Leg<'a> {
     FromEnd(usize),
 }
 
-/// As deep as a document may be.
+/// Equal to the maximum depth of a document.
 const MAX_LEGS: usize = 100;
 
 const FIELD: &str = "json path";
 
-/// The path of a difference (`parse_path` of `sql/json_path.cc`): `$`, then `.name`, `."quoted name"`, `[n]`, `[last]` and
-/// `[last-n]` with white space around its parts. A difference changes one place: wildcards and ranges do not occur.
+/// Parses the path of a diff (`parse_path` in `sql/json_path.cc`): `$`, then `.name`, `."quoted name"`, `[n]`, `[last]`
+/// and `[last-n]`, with optional whitespace. A diff changes one value, so wildcards and ranges do not occur.
 pub(super) fn parse(path: &str) -> Result<Vec<Leg<'_>>, ParseError> {
     let mut p = Parser { rest: path.trim_start_matches(SPACE) };
     p.expect('$')?;
@@ -86,7 +86,7 @@ impl<'a> Parser<'a> {
         Ok(Leg::Member(Cow::Borrowed(name.as_bytes())))
     }
 
-    /// Behind the first quote of a JSON string.
+    /// Parses a quoted key, starting after the opening quote.
     fn quoted(&mut self) -> Result<Leg<'a>, ParseError> {
         let plain = self.rest.find(['"', '\\']).unwrap_or(self.rest.len());
         let (name, rest) = self.rest.split_at_checked(plain).unwrap_or_default();
@@ -136,7 +136,7 @@ impl<'a> Parser<'a> {
         Ok(unit)
     }
 
-    /// Behind `[`.
+    /// Parses an array index, starting after `[`.
     fn cell(&mut self) -> Result<Leg<'a>, ParseError> {
         self.skip_space();
         let leg = if self.rest.starts_with('*') {
@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths() {
+    fn valid_paths_parse() {
         let member = |name: &'static str| Leg::Member(Cow::Borrowed(name.as_bytes()));
         for (path, legs) in [
             ("$", vec![]),
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_single_place_is_refused() {
+    fn paths_that_do_not_select_one_value_are_rejected() {
         for (path, kind) in [
             ("", ParseErrorKind::BadLength),
             ("a", ParseErrorKind::BadLength),

@@ -25,14 +25,14 @@ impl JsonBinary<'_> {
 
 struct Pieces<'w> {
     size: usize,
-    /// What is not handed over yet, and how long that may become.
+    /// Text not yet passed to `write`. Its length must not exceed `left`.
     text: Vec<u8>,
     left: usize,
     write: &'w mut dyn FnMut(&[u8]),
 }
 
 impl Pieces<'_> {
-    fn hand_over(&mut self) {
+    fn flush_if_full(&mut self) {
         if self.text.len() >= self.size {
             (self.write)(&self.text);
             self.left = self.left.saturating_sub(self.text.len());
@@ -57,7 +57,7 @@ impl Pieces<'_> {
     fn members(&mut self, container: &Container<'_>, depth: usize) -> Result<(), ParseError> {
         self.text.push(if container.is_object { b'{' } else { b'[' });
         for i in 0..container.count {
-            self.hand_over();
+            self.flush_if_full();
             self.text.extend_from_slice(if i > 0 { b", " } else { b"" });
             if container.is_object {
                 write_string::<false>(container.key(i)?, "json key", &mut self.text)?;
@@ -80,7 +80,7 @@ impl Pieces<'_> {
             (part, rest) = rest.split_at_checked(self.size.saturating_add(inside)).unwrap_or((rest, &[]));
             let start = self.text.len();
             write_string::<false>(part, "json string", &mut self.text)?;
-            // Of the quotes around each part the first and the last stay.
+            // Each part is written with quotes. Keep only the first opening quote and the last closing one.
             if core::mem::replace(&mut follows, true) {
                 self.text.remove(start);
             }
@@ -88,7 +88,7 @@ impl Pieces<'_> {
                 return Ok(());
             }
             self.text.pop();
-            self.hand_over();
+            self.flush_if_full();
         }
     }
 }

@@ -1,7 +1,7 @@
 use super::text::push_short;
 
-/// The point after this many digits at most, and as many zeros after it at most: beyond, `e` notation
-/// (`MAX_DECPT_FOR_F_FORMAT` of `strings/dtoa.cc`).
+/// The maximum number of digits before the point, or of leading zeros after it, without `e` notation
+/// (`MAX_DECPT_FOR_F_FORMAT` in `strings/dtoa.cc`).
 const PLAIN_DIGITS: i32 = 15;
 
 /// Appends a DOUBLE as the server prints it, using the shortest digits that parse back to the same number. Plain
@@ -25,8 +25,8 @@ pub fn write_float(value: f32, out: &mut Vec<u8>) {
     }
 }
 
-/// Lays out the digits anew where that is needed: without an exponent, and with up to 15 digits before the point, the text is the
-/// server's but for a last `.0`.
+/// Appends a float's shortest text in the server's format. Text without an exponent and with up to 15 integer digits
+/// only needs a trailing `.0` removed.
 fn write_shortest(text: &str, out: &mut Vec<u8>) {
     let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
     let is_short = |digits: usize| i32::try_from(digits).is_ok_and(|digits| digits <= PLAIN_DIGITS);
@@ -46,7 +46,7 @@ fn lay_out(text: &str, out: &mut Vec<u8>) {
     });
     let (mantissa, exponent) = text.split_once('e').unwrap_or((text, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    // The digits without zeros around them, and the place of the point after the first of them.
+    // Find the significant digits, and the position of the decimal point relative to them.
     let mut digits = [0u8; 40];
     let mut len = 0usize;
     for (slot, digit) in digits.iter_mut().zip(whole.bytes().chain(fraction.bytes())) {

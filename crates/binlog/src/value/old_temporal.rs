@@ -11,15 +11,15 @@ use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 
 use super::temporal::{Date, DateTime, Time, Timestamp};
 
-/// Microseconds of the last digit of the fraction.
+/// Microseconds per unit of the last fractional digit, indexed by fsp.
 const UNIT: [u64; 7] = [1_000_000, 100_000, 10_000, 1000, 100, 10, 1];
 
-/// Bytes of values with a fraction, by its digits.
+/// The size of a value in bytes, indexed by fsp.
 const TIME_BYTES: [usize; 7] = [3, 4, 4, 5, 5, 5, 6];
 const DATETIME_BYTES: [usize; 7] = [8, 6, 6, 7, 7, 7, 8];
 const FRACTION_BYTES: [usize; 7] = [0, 1, 1, 2, 2, 3, 3];
 
-/// The first second that TIME does not have: its zero with a fraction.
+/// The bias of a fractional TIME in seconds: 839:00:00, one second beyond the maximum.
 const TIME_ZERO: u64 = 3_020_400;
 
 #[cold]
@@ -31,13 +31,13 @@ fn by_fsp<T: Copy>(table: [T; 7], fsp: u8, r: &Reader<'_>) -> Result<T, ParseErr
     table.get(usize::from(fsp)).copied().ok_or_else(|| bad(r))
 }
 
-/// A whole number of units of the last digit, big endian, as microseconds.
+/// Reads a big-endian count of `unit`s, and converts it to microseconds.
 fn read_micros(bytes: usize, unit: u64, r: &mut Reader<'_>) -> Result<u64, ParseError> {
     let units = r.uint_be(bytes, "old-format temporal value")?;
     units.checked_mul(unit).ok_or_else(|| bad(r))
 }
 
-/// Without a fraction three bytes, little endian, signed: the decimal number hhmmss. With one, the units since
+/// With fsp 0: the decimal number hhmmss in three signed little-endian bytes. Otherwise: the count of [`UNIT`]s since
 /// -839:00:00.
 pub(super) fn read_old_time(fsp: u8, r: &mut Reader<'_>) -> Result<Time, ParseError> {
     let (negative, seconds, micros) = if fsp == 0 {
@@ -67,8 +67,8 @@ pub(super) fn read_old_time(fsp: u8, r: &mut Reader<'_>) -> Result<Time, ParseEr
     })
 }
 
-/// Without a fraction eight bytes, little endian: the decimal number YYYYMMDDhhmmss. With one, big endian: year * 13 +
-/// month, day of 32, hour, minute and second as one number of units.
+/// With fsp 0: the decimal number YYYYMMDDhhmmss in eight little-endian bytes. Otherwise: a big-endian count of
+/// [`UNIT`]s, with 13 months per year and 32 days per month.
 pub(super) fn read_old_datetime(fsp: u8, r: &mut Reader<'_>) -> Result<DateTime, ParseError> {
     let (year, month, day, clock, micros) = if fsp == 0 {
         let v = r.u64_le("old-format DATETIME")?;
@@ -95,7 +95,7 @@ pub(super) fn read_old_datetime(fsp: u8, r: &mut Reader<'_>) -> Result<DateTime,
     })
 }
 
-/// Seconds, little endian without a fraction and big endian before one.
+/// The seconds are little endian with fsp 0, and big endian if a fraction follows.
 pub(super) fn read_old_timestamp(fsp: u8, r: &mut Reader<'_>) -> Result<Timestamp, ParseError> {
     if fsp == 0 {
         return Ok(Timestamp { seconds: u64::from(r.u32_le("old-format TIMESTAMP")?), micros: 0 });

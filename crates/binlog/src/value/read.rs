@@ -5,11 +5,11 @@ use super::temporal::{read_date, read_datetime, read_time, read_timestamp};
 use super::{ColumnValue, JsonBinary, compressed, decimal};
 use crate::table::{Column, ColumnType};
 
-/// One value as a row image holds it (`Field::pack` of the server). Checks all that can be wrong with it but the inside
-/// of JSON; when the caller drops the value, only the checks remain. Those that cost more than the value are left out unless
-/// it is `NEW`.
+/// Decodes one value of a row image (`Field::pack` in the server), and validates everything except the contents of
+/// JSON. If the caller drops the value, only the checks are compiled. Checks that cost more than decoding run only with
+/// `VALIDATE`.
 #[inline(always)]
-pub(crate) fn read_value<'a, const NEW: bool>(
+pub(crate) fn read_value<'a, const VALIDATE: bool>(
     column: &Column,
     r: &mut Reader<'a>,
 ) -> Result<ColumnValue<'a>, ParseError> {
@@ -42,7 +42,7 @@ pub(crate) fn read_value<'a, const NEW: bool>(
         ColumnType::Double => ColumnValue::Double(f64::from_le_bytes(r.array("DOUBLE")?)),
         ColumnType::Decimal { precision, scale } => {
             let bytes = r.bytes(decimal::packed_len(*precision, *scale), "DECIMAL")?;
-            if NEW && !decimal::is_valid(bytes, *precision, *scale) {
+            if VALIDATE && !decimal::is_valid(bytes, *precision, *scale) {
                 return Err(r.error("DECIMAL", ParseErrorKind::BadLength));
             }
             ColumnValue::Decimal { bytes, precision: *precision, scale: *scale }
@@ -82,14 +82,14 @@ pub(crate) fn read_value<'a, const NEW: bool>(
     })
 }
 
-/// A JSON document, or what stands in its place.
+/// Reads the bytes of a JSON document or of its diffs.
 #[inline(always)]
 pub(crate) fn read_json<'a>(r: &mut Reader<'a>) -> Result<&'a [u8], ParseError> {
     long_string(4, r)
 }
 
-/// The types that MySQL 5.6 and later do not have, out of the common ones' way. The cursor comes and goes by value: with its
-/// address taken, the common types would be read through memory too.
+/// The slow path for types that MySQL 5.6 and later do not have. The reader is passed by value, because taking its
+/// address would force it out of registers on the fast path too.
 #[inline(never)]
 fn read_rare<'a>(column: &Column, mut rest: Reader<'a>) -> Result<(ColumnValue<'a>, Reader<'a>), ParseError> {
     let r = &mut rest;
@@ -109,7 +109,7 @@ fn read_rare<'a>(column: &Column, mut rest: Reader<'a>) -> Result<(ColumnValue<'
     Ok((value, rest))
 }
 
-/// A BINARY(N) with the zero bytes that the log leaves out at its end.
+/// Reads a BINARY(N), and restores the trailing zero bytes that the binlog omits.
 fn padded<const N: usize>(r: &mut Reader<'_>) -> Result<[u8; N], ParseError> {
     let bytes = short_string(u32::try_from(N).unwrap_or(0), r)?;
     let mut out = [0; N];
@@ -117,7 +117,7 @@ fn padded<const N: usize>(r: &mut Reader<'_>) -> Result<[u8; N], ParseError> {
     Ok(out)
 }
 
-/// The length has two bytes when the greatest length does not fit one.
+/// Reads a string whose length prefix has one byte, or two if `max` exceeds 255.
 #[inline(always)]
 fn short_string<'a>(max: u32, r: &mut Reader<'a>) -> Result<&'a [u8], ParseError> {
     let n = if max < 256 { u16::from(r.u8("string length")?) } else { r.u16_le("string length")? };

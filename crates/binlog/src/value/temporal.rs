@@ -56,7 +56,7 @@ pub struct Timestamp {
     pub micros: u32,
 }
 
-/// Digits of `micros` that a column with `fsp` shows, after a point.
+/// Appends the decimal point and the first `fsp` digits of `micros`, if there are any.
 fn write_fraction(micros: u32, fsp: u8, out: &mut Vec<u8>) {
     if fsp == 0 {
         return;
@@ -71,7 +71,7 @@ fn write_fraction(micros: u32, fsp: u8, out: &mut Vec<u8>) {
     out.extend_from_slice(digits.get(..=usize::from(fsp.min(6))).unwrap_or_default());
 }
 
-/// At least `width` digits.
+/// Appends `value`, zero-padded to at least `width` digits.
 fn write_digits(value: u16, width: usize, out: &mut Vec<u8>) {
     let mut text = itoa::Buffer::new();
     let text = text.format(value).as_bytes();
@@ -180,7 +180,7 @@ impl Timestamp {
     }
 }
 
-/// The fraction bytes of a column with `fsp` digits as microseconds, and as they lie there.
+/// Reads the fractional seconds of a column with `fsp` digits, as microseconds.
 #[inline(always)]
 fn read_fraction(fsp: u8, r: &mut Reader<'_>) -> Result<u32, ParseError> {
     let micros = match fsp {
@@ -208,8 +208,8 @@ pub(crate) fn read_date(r: &mut Reader<'_>) -> Result<Date, ParseError> {
     if month > 12 || year > 9999 { Err(bad(r)) } else { Ok(Date { year, month, day }) }
 }
 
-/// Three bytes and the fraction, big endian: one number, offset by half its range; 10 bits hours, 6 minutes, 6 seconds,
-/// fraction. The sign belongs to the whole.
+/// Three bytes and the fraction form one big-endian number, biased by half its range: 10 bits of hours, 6 of minutes, 6
+/// of seconds, then the fraction. The sign applies to the whole number.
 #[inline(always)]
 pub(crate) fn read_time(fsp: u8, r: &mut Reader<'_>) -> Result<Time, ParseError> {
     let [a, b, c] = r.array("TIME")?;

@@ -1,6 +1,7 @@
 //! Fast helpers for the common steps of converting values to text.
 
-/// Whether a byte does not stand for itself in a JSON string, or is not ASCII: as a signed number such a one is below every other.
+/// Whether a byte needs escaping in JSON or is not ASCII. Non-ASCII bytes are negative as `i8`, so one comparison finds
+/// them and control characters.
 #[inline(always)]
 const fn is_special(b: u8) -> bool {
     (b.cast_signed() < 0x20) | (b == b'"') | (b == b'\\')
@@ -10,12 +11,12 @@ const fn is_special(b: u8) -> bool {
 /// character.
 #[must_use]
 pub fn plain_json_len(bytes: &[u8]) -> usize {
-    // Without a branch per byte, which the compiler makes a few instructions for all sixteen of.
+    // Branch-free, so that the compiler vectorizes the check of 16 bytes.
     let has_special =
         |chunk: &[u8; 16]| chunk.iter().fold(false, |any, b| any | (*b < 0x20) | (*b == b'"') | (*b == b'\\'));
     let (chunks, tail) = bytes.as_chunks::<16>();
     let plain = chunks.iter().take_while(|chunk| !has_special(chunk)).count().wrapping_mul(16);
-    // The last sixteen bytes overlap those before, which are plain.
+    // Check the tail with one last chunk, which overlaps bytes that are already checked.
     if plain.wrapping_add(tail.len()) == bytes.len() && bytes.last_chunk().is_some_and(|last| !has_special(last)) {
         return bytes.len();
     }
