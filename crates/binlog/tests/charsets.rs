@@ -33,7 +33,7 @@ fn every_measured_code_decodes_as_the_server_does() {
             let (code, text) = line.split_once('\t').unwrap();
             let mut out = Vec::new();
             let done = charset.decode(&unhex(code), &mut out);
-            // The server prints NULL, nothing or question marks for what is no character.
+            // The server prints NULL, nothing or question marks for an invalid code.
             let is_valid = code == "3F" || !matches!(text, "NULL" | "" | "3F" | "3F3F");
             if is_valid {
                 assert_eq!((done, out), (Ok(()), unhex(text)), "{name} {code}");
@@ -62,7 +62,7 @@ fn every_collation_id_has_its_character_set() {
         }
         assert!(ids >= least, "{server}: {ids}");
     }
-    // Beyond 8 bits, beyond MySQL's, and of nobody.
+    // Ids around the 8-bit limit, ids that only MariaDB has, and unknown ids.
     for (id, charset) in [
         (255, Some(Charset::Utf8mb4)),
         (305, Some(Charset::Utf8mb4)),

@@ -1,4 +1,5 @@
-//! Whole logs decode to their end, with every checksum, to what the vendors' own tools list; damaged ones to their damage.
+//! Compares decoded binlogs, including checksums, with the output of `mysqlbinlog` and `mariadb-binlog`. Corrupt
+//! binlogs must decode up to the corruption.
 
 mod label;
 mod listing;
@@ -11,7 +12,7 @@ use std::path::{Path, PathBuf};
 use crate::common::{corpus, fixtures};
 use listing::Listing;
 
-/// Logs under a folder, with their names from the corpus's root.
+/// The binlogs under `root`, with their relative names.
 fn logs(root: &Path) -> Vec<(String, PathBuf)> {
     let mut out = Vec::new();
     let mut folders = vec![root.to_owned()];
@@ -20,7 +21,7 @@ fn logs(root: &Path) -> Vec<(String, PathBuf)> {
             let path = entry.unwrap().path();
             let name = path.strip_prefix(root).unwrap().to_str().unwrap().to_owned();
             if path.is_dir() {
-                // Text, programs, recordings of sessions, inputs of other projects' fuzz targets.
+                // These directories hold listings, scripts, session recordings and fuzz inputs instead of binlogs.
                 let other = ["text", "generated/sql", "generated/wire", "generated/charsets", "go-mysql"];
                 if !other.contains(&name.as_str()) && !name.ends_with("/types-with-final-state") {
                     folders.push(path);
@@ -34,7 +35,7 @@ fn logs(root: &Path) -> Vec<(String, PathBuf)> {
     out
 }
 
-/// Where the text about a log lies.
+/// The path of a binlog's listing.
 fn text(root: &Path, name: &str, log: &Path) -> PathBuf {
     if name.starts_with("generated/") {
         return format!("{}.mysqlbinlog.txt", log.display()).into();
@@ -43,7 +44,7 @@ fn text(root: &Path, name: &str, log: &Path) -> PathBuf {
     if plain.exists() { plain } else { format!("{}.gz", plain.display()).into() }
 }
 
-/// Reads a log, packed or not.
+/// Reads a binlog, decompressing it if necessary.
 fn bytes(path: &Path) -> Vec<u8> {
     let mut bytes = std::fs::read(path).unwrap();
     if bytes.starts_with(&[0x1f, 0x8b]) {
@@ -53,13 +54,13 @@ fn bytes(path: &Path) -> Vec<u8> {
     bytes
 }
 
-/// Type, offset, size, position, checksum, server id, timestamp and what the tools print of an event's fields; statuses of
-/// statements; GTIDs; numbers of rows and every value of them, by the rules of `corpus/values.rs`.
+/// Compares headers, checksums, the event fields that the tools print, statement status, GTIDs, row counts and all
+/// values. `corpus/values.rs` has the rules for values.
 ///
 /// Conformance: E1, E2, E3, E4, E6, E7, E9, E10, E11, E12, E13, E14, E15, D9
 /// Bug: 63, 67, 68, 70, 71, 72, 75, 78, 88
 #[test]
-fn every_log_decodes_to_what_its_text_lists_or_ends_at_its_damage() {
+fn every_binlog_matches_its_listing_up_to_any_corruption() {
     let Some(root) = corpus("") else { return };
     let logs = logs(&root);
     let (mut events, mut placed, mut values, mut partitioned) = (0, 0, 0, 0);
@@ -70,7 +71,7 @@ fn every_log_decodes_to_what_its_text_lists_or_ends_at_its_damage() {
         assert!(out.differences.is_empty(), "{name}: {:#?}", out.differences);
         let broken = BROKEN.iter().find(|(n, ..)| n == name).map(|(_, at, why)| (*at, (*why).to_owned()));
         assert_eq!(out.error, broken, "{name}");
-        // MariaDB's tool gives its own old TIME and DATETIME up.
+        // `mariadb-binlog` cannot print MariaDB's old TIME and DATETIME formats.
         let gives_up = listing.failed || name.ends_with("/old-temporal-format.bin");
         assert!(out.listed + out.passed_over == out.events || gives_up, "{name}: {out:?}");
         assert!(listing.offsets.len() == out.events || out.error.is_some() || gives_up, "{name}: {out:?}");
@@ -91,11 +92,11 @@ fn every_log_decodes_to_what_its_text_lists_or_ends_at_its_damage() {
     assert!(values > 382_000 && partitioned == 35, "{values} values, {partitioned} with partitions");
 }
 
-/// The same for the logs that live in the repository: their listings are the lines of the tools' texts that are compared.
+/// The listings of the checked-in binlogs contain only the lines that are compared.
 ///
 /// Conformance: E1, E2, E3, E4, E6, E7, E9, E10, E11, E12, E13, D9
 #[test]
-fn fixtures_decode_to_what_their_listings_say() {
+fn fixtures_match_their_listings() {
     let mut listed = 0;
     for (name, log) in fixtures() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/listings").join(format!("{name}.txt"));
@@ -109,13 +110,14 @@ fn fixtures_decode_to_what_their_listings_say() {
     assert!(listed >= 14, "{listed}");
 }
 
-/// Why columns of a table cannot be read from the log alone.
+/// The expected errors for tables that cannot be decoded without the catalog.
 const UNREAD: &[&str] = &[
     "in MariaDB's old format whose precision is not known from the catalog",
     "a table map from a MySQL 5.1 pre-release",
 ];
 
-/// Where logs end before their end, and why: cut off or edited on purpose, encrypted, of before 5.0 or of pre-releases.
+/// The offset and error of each binlog that cannot be read to its end: deliberately truncated or edited, encrypted,
+/// older than 5.0, or from a pre-release.
 #[rustfmt::skip]
 const BROKEN: &[(&str, u64, &str)] = &[
     ("apecloud-binlog-connector-rust/non-binlog", 0, "offset 0: not a binlog file"),

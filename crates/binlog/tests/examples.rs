@@ -1,4 +1,4 @@
-//! The examples over logs of real servers.
+//! Runs the examples on binlogs from real servers.
 
 #[path = "../examples/count_rows.rs"]
 mod count_rows;

@@ -1,4 +1,4 @@
-//! Damaged logs end in an error or in other values: never in a panic, an endless loop or a huge allocation.
+//! Corrupt binlogs may give errors or wrong values, but never a panic, an endless loop or a huge allocation.
 
 mod bounded;
 
@@ -6,7 +6,7 @@ use crate::common::{LIMIT, Seen, event, fixtures, read};
 use millstream_binlog::event::{EventBody, PayloadReader};
 use millstream_binlog::{BinlogFile, DecoderOptions, Error, EventDecoder};
 
-/// The checksum of an event that was edited, so that the edit reaches the parser.
+/// Recomputes the checksum of an edited event, so that the edit reaches the parser.
 fn seal(event: &mut [u8]) {
     if let Some(end) = event.len().checked_sub(4) {
         let crc = crc32fast::hash(&event[..end]);
@@ -14,7 +14,7 @@ fn seal(event: &mut [u8]) {
     }
 }
 
-/// Every event of a log with the decoder and the tables as they are just before it.
+/// Calls `f` for each event, with the decoder state and the tables from just before it.
 fn each_event(log: &[u8], mut f: impl FnMut(&[u8], &EventDecoder, &mut PayloadReader, &Seen)) {
     let mut decoder = EventDecoder::new(DecoderOptions::default());
     let mut payloads = PayloadReader::new(LIMIT, LIMIT as u64);
@@ -27,7 +27,7 @@ fn each_event(log: &[u8], mut f: impl FnMut(&[u8], &EventDecoder, &mut PayloadRe
 }
 
 #[test]
-fn a_log_cut_anywhere_ends_in_an_error_or_between_events() {
+fn truncation_is_an_error_except_between_events() {
     for (name, log) in fixtures() {
         let step = 1 + log.len() / 1000;
         let mut whole = Seen::default();
@@ -95,7 +95,7 @@ fn unknown_types_are_skipped_only_with_the_ignorable_flag() {
 }
 
 #[test]
-fn a_payload_over_its_limit_is_refused_while_it_is_opened() {
+fn an_oversized_payload_is_rejected_during_decompression() {
     let (_, log) = fixtures().into_iter().find(|(name, _)| name == "compression-zstd").unwrap();
     let mut file = BinlogFile::new(log.as_slice(), LIMIT).unwrap();
     let mut decoder = EventDecoder::new(DecoderOptions::default());
@@ -121,9 +121,9 @@ fn a_payload_over_its_limit_is_refused_while_it_is_opened() {
     assert!(refused > 0);
 }
 
-/// A default collation is two bytes and a word on every column: thousands of them would be a thousandfold of work.
+/// A two-byte default collation applies to every column, so repeating it would amplify the work.
 #[test]
-fn metadata_that_comes_twice_is_refused() {
+fn duplicate_metadata_is_rejected() {
     let map = |fields: &[&[u8]]| {
         let mut raw = vec![0; 19];
         raw[4] = 19;
@@ -141,13 +141,13 @@ fn metadata_that_comes_twice_is_refused() {
     assert_eq!(map(&[collation, names]).unwrap(), 2);
     assert!(map(&[collation, names, collation]).unwrap_err().is_malformed());
     assert!(map(&[names, names]).unwrap_err().is_malformed());
-    // What a newer server may add is not looked into and may come as it likes.
+    // Unknown fields are skipped, and may repeat.
     assert_eq!(map(&[&[99, 1, 0], &[99, 1, 0], names]).unwrap(), 2);
 }
 
-/// Payloads out of frames that hold nothing, or a byte each.
+/// Uses zstd frames that are empty or hold one byte.
 #[test]
-fn payloads_of_many_small_frames_open_as_one() {
+fn a_payload_of_many_small_frames_decompresses() {
     let (_, log) = fixtures().into_iter().find(|(name, _)| name == "xa").unwrap();
     let mut file = BinlogFile::new(log.as_slice(), LIMIT).unwrap();
     let mut inner = Vec::new();
@@ -170,7 +170,7 @@ fn payloads_of_many_small_frames_open_as_one() {
     let EventBody::TransactionPayload(mut payload) = decoder.decode(&raw).unwrap().body else { panic!() };
     let mut payloads = PayloadReader::new(LIMIT, LIMIT as u64);
     let size = inner.len() as u64;
-    // One that states its size is opened at once, one that does not, or states a wrong one, by steps.
+    // A payload with a correct declared size is decompressed in one call, and any other is streamed.
     for stated in [None, Some(size), Some(size - 1), Some(size + 1), Some(u64::MAX), Some(0)] {
         payload.uncompressed_size = stated;
         let mut events = payloads.open(&payload).unwrap();

@@ -182,7 +182,7 @@ fn every_difference_from_the_catalog_is_named() {
     }
 }
 
-/// (changes as text, columns visited) of the first row event of a table.
+/// Calls `f` for each change in the table's first row event.
 fn first_rows(log: &[u8], table: &str, mut f: impl FnMut(millstream_binlog::RowChange<'_, '_>)) -> Result<(), Error> {
     let mut decoder = EventDecoder::new(DecoderOptions::default());
     let mut file = BinlogFile::new(log, LIMIT)?;
@@ -207,7 +207,7 @@ fn first_rows(log: &[u8], table: &str, mut f: impl FnMut(millstream_binlog::RowC
 }
 
 #[test]
-fn chosen_columns_are_the_same_as_all_of_them() {
+fn selected_columns_match_a_full_decode() {
     for name in ["metadata-full", "metadata-minimal"] {
         first_rows(&log(name), "every_type", |change| {
             let millstream_binlog::RowChange::Insert(row) = change else { panic!("{change:?}") };

@@ -1,4 +1,4 @@
-//! Events as they came over real connections, from recordings of dumps, and events made by hand.
+//! Tests with recorded dumps and hand-built events.
 
 mod maria;
 mod positions;
@@ -13,13 +13,12 @@ use crate::common::corpus;
 use millstream_binlog::event::{Checksum, EventBody};
 use millstream_binlog::{DecoderOptions, Error, EventDecoder};
 
-/// The event packets of a recording. Anything else of the session does not look like an event: its length field does
-/// not fit.
+/// The events of a recording. Other packets are filtered out, because their length field does not match.
 fn events(recording: &str) -> Option<Vec<Vec<u8>>> {
     events_of("mysql-9.7.4", recording)
 }
 
-/// The same of any server.
+/// Like `events`, for the given server.
 fn events_of(server: &str, recording: &str) -> Option<Vec<Vec<u8>>> {
     let bytes = std::fs::read(corpus("generated/wire")?.join(server).join(recording).with_extension("s2c")).unwrap();
     let mut out = Vec::new();
@@ -73,8 +72,8 @@ fn dumps_decode_with_the_negotiated_checksum() {
 /// Conformance: D4
 /// Bug: 77
 #[test]
-fn the_first_rotate_follows_the_negotiation_and_nothing_else_does() {
-    // The source has no checksum to say yet: what was agreed on holds.
+fn only_the_first_rotate_uses_the_negotiated_checksum() {
+    // Before the first FORMAT_DESCRIPTION, the negotiated checksum applies.
     let Some(packets) = events("dump-checksum-none") else { return };
     assert!(decoder(Checksum::Crc32).decode(&packets[0]).unwrap_err().is_checksum());
     let mut decoder = decoder(Checksum::None);
@@ -133,7 +132,7 @@ fn decode<T>(ty: u8, body: &[u8], look: impl FnOnce(EventBody<'_>) -> T) -> Resu
 /// Conformance: P3
 /// Bug: 79
 #[test]
-fn file_names_that_lead_elsewhere_are_refused() {
+fn file_names_with_path_traversal_are_rejected() {
     let long = "x".repeat(513);
     for (name, ok) in [
         ("binlog.000001", true),
@@ -153,7 +152,7 @@ fn file_names_that_lead_elsewhere_are_refused() {
 /// Conformance: D5, D9
 /// Bug: 81
 #[test]
-fn positions_over_four_gigabytes_come_whole_in_the_second_heartbeat() {
+fn heartbeat_v2_carries_positions_over_4_gib() {
     let body = [&[1, 8][..], b"bin.0001", &[2, 9, 0xfe], &5_000_000_000u64.to_le_bytes(), &[0]].concat();
     let position = decode(41, &body, |body| match body {
         EventBody::Heartbeat(beat) => beat.position,
@@ -165,7 +164,7 @@ fn positions_over_four_gigabytes_come_whole_in_the_second_heartbeat() {
 /// Conformance: E13
 /// Bug: 66
 #[test]
-fn a_long_rows_query_is_whole_whatever_its_length_byte_says() {
+fn a_long_rows_query_ignores_its_length_byte() {
     let body = [&[144][..], "x".repeat(400).as_bytes()].concat();
     let n = decode(29, &body, |body| match body {
         EventBody::RowsQuery(sql) => sql.len(),
@@ -192,7 +191,7 @@ fn a_statement_may_have_bytes_of_any_charset() {
 /// Conformance: E3
 /// Bug: 74
 #[test]
-fn gtids_of_every_length_of_body() {
+fn gtid_events_of_every_version_decode() {
     let uuid = [7; 16];
     let base = [&[1][..], &uuid, &9u64.to_le_bytes(), &[2], &5u64.to_le_bytes(), &6u64.to_le_bytes()].concat();
     // 5.6 ends after the number, 5.7 after the clock, 8.0 goes on with times and the length.
@@ -245,7 +244,7 @@ fn an_xa_id_prints_as_in_the_servers_statements() {
 }
 
 #[test]
-fn an_event_that_was_checked_decodes_again_without_its_checksum_to_the_same() {
+fn decode_again_gives_the_same_event_without_verifying_the_checksum() {
     for (name, crc) in [("compression-zstd.bin", true), ("types-nochecksum.bin", false)] {
         let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name);
         let mut file = millstream_binlog::BinlogFile::new(std::fs::File::open(path).unwrap(), 1 << 30).unwrap();
@@ -259,7 +258,7 @@ fn an_event_that_was_checked_decodes_again_without_its_checksum_to_the_same() {
             seen += 1;
             assert_eq!(format!("{:?}", decoder.decode_again(raw.bytes).unwrap()), first);
             if crc {
-                // What differs is the checksum alone: it is not looked at.
+                // A wrong checksum goes unnoticed, because it is not verified again.
                 let mut broken = raw.bytes.to_vec();
                 *broken.last_mut().unwrap() ^= 1;
                 assert!(decoder.clone().decode(&broken).is_err_and(|e| e.is_checksum()));
@@ -272,12 +271,12 @@ fn an_event_that_was_checked_decodes_again_without_its_checksum_to_the_same() {
 
 /// Bug: 117
 #[test]
-fn an_event_is_as_long_as_its_header_says_or_nothing_is_read_of_it() {
+fn a_wrong_header_length_is_rejected() {
     for (declared, sent) in [(40, 60), (60, 40), (19, 40), (0, 40), (18, 40), (u32::MAX, 40)] {
         let mut raw = event(3, &vec![0; sent - 19]);
         raw[9..13].copy_from_slice(&u32::to_le_bytes(declared));
         let error = decoder(Checksum::None).decode(&raw).unwrap_err().to_string();
-        // Where the length stands.
+        // Byte 9 is the offset of the length field.
         assert!(
             error.contains("STOP (3)") && error.ends_with("at byte 9 of the event"),
             "{declared} of {sent}: {error}"

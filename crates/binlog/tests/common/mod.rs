@@ -1,4 +1,4 @@
-//! Reading whole logs the way an engine would, and touching everything in them.
+//! Helpers that read whole binlogs and decode every value in them.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -11,12 +11,12 @@ use millstream_binlog::{
 
 pub(crate) const LIMIT: usize = 1 << 30;
 
-/// A folder of the corpus beside the repository. Without the corpus, the test is skipped.
+/// A directory of the external corpus. Without the corpus, the test is skipped.
 pub(crate) fn corpus(part: &str) -> Option<PathBuf> {
     Some(millstream_test_runner::recordings("corpus")?.join(part))
 }
 
-/// The logs that live in the repository, with their names.
+/// The names and contents of the checked-in binlogs.
 pub(crate) fn fixtures() -> Vec<(String, Vec<u8>)> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
     let mut all: Vec<_> = std::fs::read_dir(dir)
@@ -30,16 +30,16 @@ pub(crate) fn fixtures() -> Vec<(String, Vec<u8>)> {
     all
 }
 
-/// What was seen in a log.
+/// A summary of a decoded binlog.
 #[derive(Default, Debug)]
 pub(crate) struct Seen {
     /// (type, log position) of the outer events.
     pub(crate) events: Vec<(u8, u32)>,
-    /// Offsets of their ends in the log.
+    /// The end offset of each outer event.
     pub(crate) ends: Vec<usize>,
-    /// GTIDs in their order, `ANONYMOUS` for those without.
+    /// The GTID of each transaction in order, or `ANONYMOUS`.
     pub(crate) gtids: Vec<String>,
-    /// Row changes, inner ones included.
+    /// The number of row changes, including those in compressed transactions.
     pub(crate) rows: usize,
     pub(crate) values: usize,
     pub(crate) ignored: usize,
@@ -47,7 +47,7 @@ pub(crate) struct Seen {
 }
 
 impl Seen {
-    /// Looks at everything in an event.
+    /// Decodes all parts of an event.
     pub(crate) fn body(&mut self, body: &EventBody<'_>) -> Result<(), Error> {
         match body {
             EventBody::TableMap(map) => {
@@ -87,7 +87,7 @@ impl Seen {
     }
 }
 
-/// Turns every value into text and returns how many there were. Text that is malformed is an error of the value alone.
+/// Formats every value, and returns their number. Malformed text fails only its own value.
 pub(crate) fn touch(row: Row<'_, '_>) -> usize {
     let mut out = Vec::new();
     let mut count = 0;
@@ -132,7 +132,7 @@ pub(crate) fn read(log: &[u8], seen: &mut Seen) -> Result<(), Error> {
     Ok(())
 }
 
-/// Decodes one raw event and looks at it and at what it contains.
+/// Decodes an event and everything that it contains.
 pub(crate) fn event(
     raw: &[u8],
     decoder: &mut EventDecoder,

@@ -1,11 +1,11 @@
-//! An event as the tools would print it.
+//! Formats an event's summary line like `mysqlbinlog` and `mariadb-binlog`.
 
 use millstream_binlog::GtidSet;
 use millstream_binlog::event::{
     Compression, Event, EventBody, MariaGtidEvent, Query, RowsEvent, RowsKind, StatusVar, TwoPhaseAlter,
 };
 
-/// Whether the tool's label fits the event; `Err` is what was expected.
+/// Checks the listed label against the event. `Err` contains the expected label.
 pub(crate) fn check(event: &Event<'_>, label: &str) -> Result<(), String> {
     let expected = match &event.body {
         EventBody::FormatDescription(fde) => {
@@ -13,7 +13,7 @@ pub(crate) fn check(event: &Event<'_>, label: &str) -> Result<(), String> {
         }
         EventBody::Rotate(rotate) => format!("Rotate to {}  pos: {}", rotate.file, rotate.position),
         EventBody::Stop => "Stop".into(),
-        // MariaDB's tool knows that it may skip MySQL's.
+        // `mariadb-binlog` lists MySQL's GTID events as ignorable.
         EventBody::Gtid(_) | EventBody::PreviousGtids(_) if label == "Ignorable" => return Ok(()),
         EventBody::Gtid(gtid) => {
             let name = if gtid.gtid.is_some() { "GTID" } else { "Anonymous_GTID" };
@@ -51,12 +51,12 @@ pub(crate) fn check(event: &Event<'_>, label: &str) -> Result<(), String> {
         EventBody::XaPrepare(xa) => format!("XA PREPARE {xa}"),
         EventBody::TableMap(map) => {
             let expected = format!("Table_map: `{}`.`{}` mapped to number {}", map.database, map.table, map.table_id);
-            // MySQL's tool also says which have a generated invisible key, MariaDB's which have triggers.
+            // `mysqlbinlog` adds a note for a generated invisible key, and `mariadb-binlog` for triggers.
             return if map.flags == 1 { same(label, expected) } else { begins(label, expected) };
         }
         EventBody::Rows(rows) => {
             let ty = event.header.event_type.0;
-            // MariaDB's tool knows one flag.
+            // `mariadb-binlog` prints only one of the flags.
             return same(label, rows_label(ty, rows, 1)).or_else(|_| same(label, rows_label(ty, rows, u16::MAX)));
         }
         EventBody::TransactionPayload(payload) => {
@@ -67,7 +67,7 @@ pub(crate) fn check(event: &Event<'_>, label: &str) -> Result<(), String> {
         }
         EventBody::MariaGtid(gtid) => maria_gtid(gtid),
         EventBody::GtidList(list) => {
-            // The tool sorts them.
+            // The listing has the GTIDs in sorted order.
             let mut list: Vec<_> = list.iter().collect();
             list.sort();
             let list: Vec<_> = list.iter().map(ToString::to_string).collect();
@@ -77,7 +77,7 @@ pub(crate) fn check(event: &Event<'_>, label: &str) -> Result<(), String> {
         EventBody::IntVar(_) => "Intvar".into(),
         EventBody::Rand(_) => "Rand".into(),
         EventBody::UserVar(_) => "User_var".into(),
-        // Their lines have no name, the next ones have.
+        // The listing names these events on the next line instead.
         EventBody::Incident { .. } | EventBody::Ignored { rule: "load-data-block" } => String::new(),
         EventBody::Ignored { .. } => "Ignorable".into(),
         other => return Err(format!("no label for {other:?}")),

@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::path::Path;
 
-/// The tool's text, as far as it says what the events are.
+/// The parsed output of either tool.
 #[derive(Default)]
 pub(crate) struct Listing {
     /// `# at OFFSET`, in the order of the text.
@@ -16,10 +16,10 @@ pub(crate) struct Listing {
     pub(crate) partitions: Vec<String>,
     /// Rows in the text.
     pub(crate) rows: Vec<ListedRow>,
-    /// Rows that may be missing in the text: at a GEOMETRY the tool leaves the rest of the event out, and no event here
-    /// has more than one row behind it.
+    /// The number of rows that the listing may lack. The tool omits the rest of an event at a GEOMETRY value, and no
+    /// event in the corpus has more than one row after that.
     pub(crate) given_up: usize,
-    /// MariaDB's tool wrote it, for a log that may be MySQL's.
+    /// Whether `mariadb-binlog` wrote the listing. The binlog may still be from MySQL.
     pub(crate) mariadb: bool,
     /// The tool stopped with an error.
     pub(crate) failed: bool,
@@ -27,19 +27,19 @@ pub(crate) struct Listing {
 
 /// `### INSERT INTO TABLE`, then one or two images: `### WHERE` or `### SET`, then `###   @N=VALUE /* TYPE */` for each value.
 pub(crate) struct ListedRow {
-    /// Quoted names with a point between.
+    /// The quoted database and table names, joined by a dot.
     pub(crate) table: Vec<u8>,
-    /// Numbers of the columns from 1 and their values.
+    /// The 1-based column numbers and values of each image.
     pub(crate) images: Vec<Vec<(usize, Vec<u8>)>>,
 }
 
 impl ListedRow {
-    /// Whether the tool gives up here: the rest of the event is not in the text.
+    /// Whether the tool omits the rest of the event at this value.
     pub(crate) fn is_given_up(value: &[u8]) -> bool {
         value.starts_with(b"!! Don't know how to handle column type=255")
     }
 
-    /// A line behind `### `.
+    /// Parses a line after its `### ` prefix.
     fn line(rows: &mut Vec<Self>, line: &[u8]) {
         let verbs = [&b"INSERT INTO "[..], b"UPDATE ", b"DELETE FROM "];
         if let Some(table) = verbs.iter().find_map(|verb| line.strip_prefix(*verb)) {
@@ -58,7 +58,7 @@ impl ListedRow {
         });
         let (column, part) = match (value, image.last_mut()) {
             (Some((column, value)), _) => (column, value),
-            // A value of several lines goes on; other lines say something of the event.
+            // An indented line continues a multi-line value. Other lines describe the event.
             (None, Some(last)) if line.starts_with(b"     ") => {
                 last.1.extend_from_slice(without_comment(line));
                 return;
@@ -69,7 +69,7 @@ impl ListedRow {
     }
 }
 
-/// A value without the words on its type.
+/// Strips the type comment from a value.
 fn without_comment(value: &[u8]) -> &[u8] {
     value.windows(4).rposition(|w| w == b" /* ").map_or(value, |at| &value[..at])
 }
@@ -82,12 +82,12 @@ pub(crate) struct Head {
     pub(crate) server_id: u32,
     pub(crate) log_pos: u32,
     pub(crate) crc: Option<u32>,
-    /// The rest of the line and, of lists of GTIDs, the lines that go on with it.
+    /// The rest of the line, and the continuation lines of a GTID list.
     pub(crate) label: String,
 }
 
 impl Listing {
-    /// Reads a text, packed or not.
+    /// Reads a listing, decompressing it if necessary.
     pub(crate) fn read(path: &Path) -> Option<Self> {
         let mut text = std::fs::read(path).ok()?;
         if text.starts_with(&[0x1f, 0x8b]) {
@@ -97,14 +97,14 @@ impl Listing {
         Some(Self::parse(&text))
     }
 
-    /// Whether it is a whole text, not only what is said of events.
+    /// Whether the listing includes row values, and not only event summaries.
     pub(crate) fn has_values(&self) -> bool {
         self.rows.iter().any(|row| !row.images.is_empty())
     }
 
     fn parse(text: &[u8]) -> Self {
         let mut this = Self { mariadb: text.starts_with(b"-- mariadb-binlog"), ..Self::default() };
-        // Inside the list of GTIDs of the last head.
+        // Whether the current line continues the last event's GTID list.
         let mut list = false;
         for line in text.split(|b| *b == b'\n') {
             if let Some(offset) = line.strip_prefix(b"# at ").and_then(number) {

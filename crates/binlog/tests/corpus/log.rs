@@ -1,4 +1,4 @@
-//! A log as this crate reads it, compared with its listing event by event.
+//! Compares a decoded binlog with its listing, event by event.
 
 use std::collections::{BTreeSet, HashMap};
 use std::error::Error as _;
@@ -13,34 +13,32 @@ use super::listing::{Head, ListedRow, Listing};
 use super::values::{self, Tool};
 use crate::common::{LIMIT, touch};
 
-/// What came of reading a log.
+/// The result of a comparison.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     /// Events read, those inside payloads too.
     pub(crate) events: usize,
-    /// Of them, those that the listing has.
+    /// Events that were read and are also in the listing.
     pub(crate) listed: usize,
-    /// Events of which the tool prints nothing but their place.
+    /// Events for which the listing has only an offset.
     pub(crate) passed_over: usize,
-    /// Events that the listing has and the log has not.
+    /// Events that are in the listing but not in the binlog.
     pub(crate) missing: usize,
     /// Rows read.
     pub(crate) rows: usize,
     /// Values that are equal in the listing.
     pub(crate) values: usize,
-    /// What row events say beside their rows.
+    /// The partition information of row events.
     pub(crate) partitions: Vec<String>,
-    /// Whether every event says where it lies, if it says anything: not so in relay logs and edited ones.
+    /// Whether all logged positions match the file offsets. False for relay logs and edited binlogs.
     pub(crate) placed: bool,
-    /// What differs.
     pub(crate) differences: Vec<String>,
     /// Tables whose columns cannot be read yet, with the reason; their rows are not counted.
     pub(crate) unread: BTreeSet<String>,
-    /// Where the log ends before its end, and why.
+    /// The offset and message of the error that stopped reading.
     pub(crate) error: Option<(u64, String)>,
 }
 
-/// Reads a log beside its listing.
 pub(crate) fn compare(log: &[u8], listing: &Listing) -> Outcome {
     let mut reader = Reader {
         listing,
@@ -86,7 +84,7 @@ struct Reader<'l> {
     listing: &'l Listing,
     tables: HashMap<u64, Table>,
     gtids: Vec<String>,
-    /// Of the listing's rows.
+    /// The index of the next row in the listing.
     next_row: usize,
     tool: Tool,
     place: PositionTracker,
@@ -111,7 +109,7 @@ impl Reader<'_> {
             };
             let end = offset + raw.bytes.len() as u64;
             let done = decoder.decode(raw.bytes).and_then(|event| {
-                // What a ROTATE names is another file.
+                // The position in a ROTATE event refers to another file.
                 if !matches!(event.body, EventBody::Rotate(_)) && !event.header.is_made_for_stream() {
                     self.follow(&event, end);
                 }
@@ -124,7 +122,8 @@ impl Reader<'_> {
                     }
                     let mut inner = payloads.open(&payload)?;
                     while let Some(raw) = inner.next_event()? {
-                        // The tool gives them the payload's end, and a checksum that is nowhere in the log.
+                        // The listing gives inner events the payload's end position, and a checksum that is not in the
+                        // binlog.
                         self.event(&decoder.decode_inner(&raw)?, end, event.header.log_pos, None)?;
                     }
                 }
@@ -141,7 +140,7 @@ impl Reader<'_> {
         self.out.error = Some((offset, format!("{e}{source}")));
     }
 
-    /// The position that is reckoned from lengths and low halves is the place in the file.
+    /// Compares the tracked position with the actual file offset.
     fn follow(&mut self, event: &Event<'_>, end: u64) {
         let stated = u64::from(event.header.log_pos);
         let silent = stated == 0 && !matches!(event.body, EventBody::FormatDescription(_));
@@ -182,7 +181,7 @@ impl Reader<'_> {
         self.look(&event.body)
     }
 
-    /// Whether the tool prints nothing but the event's place.
+    /// Whether the listing has only this event's offset.
     const fn is_passed_over(&self, body: &EventBody<'_>) -> bool {
         match body {
             EventBody::StartEncryption(_) => true,
@@ -194,7 +193,7 @@ impl Reader<'_> {
 
     fn look(&mut self, body: &EventBody<'_>) -> Result<(), Error> {
         match body {
-            // MariaDB's own logs have texts of its tool that do not say so.
+            // Listings of MariaDB binlogs come from `mariadb-binlog`, even if they do not name the tool.
             EventBody::FormatDescription(fde) if fde.is_mariadb() => self.tool = Tool::MariaDb,
             EventBody::Gtid(event) => self.gtids.push(event.gtid.map_or_else(|| "ANONYMOUS".into(), |g| g.to_string())),
             EventBody::TableMap(map) => match map.schema() {
@@ -232,7 +231,7 @@ impl Reader<'_> {
         let Some(table) = self.tables.get(&rows.table_id) else { return Ok(()) };
         let name = format!("`{}`.`{}`", table.database, table.table);
         let Some(schema) = &table.schema else {
-            // How many rows there are cannot be known.
+            // The row count is unknown, so skip all consecutive rows of this table.
             while self.listing.rows.get(self.next_row).is_some_and(|row| row.table == name.as_bytes()) {
                 self.next_row += 1;
             }

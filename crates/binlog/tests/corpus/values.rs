@@ -2,23 +2,23 @@
 //!
 //! The tools print a value by its type in the log, so they are compared by these rules:
 //!
-//! - Integers: the signed number, and behind it the unsigned one in brackets when it is negative.
+//! - Integers: the signed number, followed by the unsigned one in brackets when it is negative.
 //! - DECIMAL, BIT, ENUM (its number), SET (its bytes in order, each from its highest bit): the text. YEAR 0 prints as 1900.
 //! - FLOAT has six digits in the listing and equals within them; DOUBLE has twenty and reads back as the same number.
 //! - DATE with colons, TIME and DATETIME as text, TIMESTAMP as seconds with the fraction's digits.
-//! - Strings of every character set, BINARY, BLOB and, by MariaDB's tool, GEOMETRY and COMPRESSED columns as they lie: the
+//! - Strings of every character set, BINARY, BLOB and, by MariaDB's tool, GEOMETRY and COMPRESSED columns as stored: the
 //!   bytes, those below 0x20 in hex; MySQL's tool has `\n`, `\r`, `\t`, `\b`, and puts a backslash before quotes and backslashes.
 //! - JSON: the document's text in the same way, without its quotes if it is a string.
-//! - VECTOR: each number with five digits behind the point.
-//! - Not compared: differences of JSON documents but for "no difference" (`@3=@3`), and rows from a GEOMETRY on, where MySQL's
-//!   tool leaves an event.
+//! - VECTOR: each number with five decimal places.
+//! - Not compared: JSON diffs other than empty ones (`@3=@3`), and rows from a GEOMETRY on, where MySQL's
+//!   tool omits the rest of the event.
 
 use millstream_binlog::value::Decimal;
 use millstream_binlog::{Column, ColumnType, ColumnValue, Row};
 
 use super::listing::ListedRow;
 
-/// Who wrote the listing.
+/// The program that wrote the listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tool {
     MySql,
@@ -73,7 +73,7 @@ fn is_listed(tool: Tool, ordinal: usize, column: &Column, value: ColumnValue<'_>
         }
         ColumnValue::Compressed { value, .. } => quoted(tool, value.as_bytes(), &mut out),
         ColumnValue::Text { bytes, .. } | ColumnValue::Bytes(bytes) => {
-            // A COMPRESSED value that is not compressed has a zero byte before it.
+            // An uncompressed value in a COMPRESSED column starts with a zero byte.
             if matches!(column.ty, ColumnType::Compressed { .. }) && listed != b"''" {
                 quoted(tool, &[b"\0", bytes].concat(), &mut out);
             } else {

@@ -1,4 +1,4 @@
-//! Body of the fuzz target `event`: any bytes as a log's events, payloads opened, rows read with the tables they name.
+//! Fuzzes event decoding, including compressed transactions and rows.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,7 @@ use super::touch::{complete, touch};
 const MAX_EVENT: usize = 1 << 20;
 const MAX_PAYLOAD: u64 = 4 << 20;
 
-/// `u16 length, bytes` again and again.
+/// Input: repeated `u16 length, bytes`.
 pub(crate) fn run(data: &[u8]) {
     let mut decoder = EventDecoder::new(DecoderOptions { max_event: MAX_EVENT, stream_checksum: None });
     let mut payloads = PayloadReader::new(MAX_EVENT, MAX_PAYLOAD);
@@ -32,8 +32,8 @@ pub(crate) fn run(data: &[u8]) {
     }
 }
 
-/// The events in an input. The length in each header is set right, so that mutations reach the bodies; the checksum is
-/// off until a FORMAT_DESCRIPTION switches it on.
+/// Splits the input into events, and corrects each header's length so that mutations reach the bodies. Checksums are
+/// off until a FORMAT_DESCRIPTION enables them.
 pub(super) fn events(data: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     let mut rest = data;
     std::iter::from_fn(move || {
@@ -53,7 +53,7 @@ pub(super) fn look(body: &EventBody<'_>, tables: &mut HashMap<u64, TableSchema>)
     match body {
         EventBody::TableMap(map) => {
             if let Ok(schema) = map.schema() {
-                // A schema out of a map always agrees with that map, unless its key is over prefixes.
+                // A schema built from a table map agrees with that map, unless it has a prefix key.
                 if let Err(e) = map.resolve(&schema) {
                     assert!(e.to_string().contains("the primary key"), "{e}");
                 }

@@ -1,4 +1,4 @@
-//! Whole files: the events do not depend on how the bytes come.
+//! Fuzzes file reading. The events must not depend on the read size.
 
 use std::io::Read;
 
@@ -7,7 +7,7 @@ use millstream_binlog::{BinlogFile, DecoderOptions, EventDecoder};
 
 const MAX_EVENT: usize = 1 << 20;
 
-/// `u8 most bytes of a read, the file`.
+/// Input: `u8 maximum read size, file`.
 pub(crate) fn run(data: &[u8]) {
     let Some((&most, file)) = data.split_first() else { return };
     let mut whole = match BinlogFile::new(file, MAX_EVENT) {

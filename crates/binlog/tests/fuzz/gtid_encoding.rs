@@ -9,7 +9,7 @@ pub(crate) fn run(data: &[u8]) {
     if let Ok(set) = GtidSet::decode(body) {
         let bytes = set.encode();
         assert_eq!(GtidSet::decode(&bytes).as_ref(), Ok(&set));
-        // A set has one shortest form, unless tags were announced and none came.
+        // The re-encoded set can be shorter, for example if the input uses the tagged format without tags.
         assert!(bytes.len() <= body.len());
         assert_eq!(set.to_string().parse::<GtidSet>().as_ref(), Ok(&set));
         let (head, tail) = body.split_at(body.len() / 2);
@@ -20,7 +20,7 @@ pub(crate) fn run(data: &[u8]) {
         }
         super::gtid_text::laws(&set, &set);
     }
-    // GTID, ANONYMOUS_GTID, GTID_TAGGED; MariaDB's own are the target `mariadb`'s.
+    // GTID, ANONYMOUS_GTID, GTID_TAGGED and PREVIOUS_GTIDS. The target `mariadb` covers MariaDB's events.
     let raw = super::event_of([33, 34, 42, 35][usize::from(kind) % 4], body);
     let mut decoder = EventDecoder::new(DecoderOptions::default());
     if let Ok(event) = decoder.decode(&raw) {

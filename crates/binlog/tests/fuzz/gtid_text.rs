@@ -1,4 +1,4 @@
-//! Texts of GTIDs and sets of both flavors: what was read is printed and read again, and sets obey their laws.
+//! Fuzzes GTID text of both flavors. Parsed values must round-trip, and sets must obey set algebra.
 
 use std::fmt::{Debug, Display};
 use std::str::FromStr;
@@ -61,7 +61,7 @@ pub(super) fn laws(a: &GtidSet, b: &GtidSet) {
             let gtid = Gtid { tsid, gno };
             assert!(a.contains(&gtid) && b.contains(&gtid));
         }
-        // No interval is longer than it was.
+        // Intervals are maximal: the numbers next to them are not in the set.
         assert!(
             !both.contains(&Gtid { tsid, gno: end }) && (start == 1 || !both.contains(&Gtid { tsid, gno: start - 1 }))
         );

@@ -1,10 +1,10 @@
-//! The binary form of JSON: whatever is in it, text comes out that is JSON, or nothing.
+//! Fuzzes binary JSON. The output must be valid JSON text, or empty.
 
 use millstream_binlog::JsonBinary;
 
 use super::json_text::is_json;
 
-/// A document.
+/// Input: a document.
 pub(crate) fn run(data: &[u8]) {
     let mut out = b"kept".to_vec();
     let done = JsonBinary { bytes: data }.write_to(&mut out);
@@ -20,7 +20,7 @@ pub(crate) fn run(data: &[u8]) {
         assert!(text.is_empty());
         return;
     }
-    // Entries that all point at one child cannot blow it up.
+    // The output is bounded, even if all entries point at the same child.
     assert!(text.len() <= data.len() * 16 + 4096, "{} of {}", text.len(), data.len());
     let text = std::str::from_utf8(text).unwrap();
     assert!(is_json(text, 101), "{text}");

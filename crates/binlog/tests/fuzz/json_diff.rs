@@ -1,11 +1,11 @@
-//! Differences applied to JSON documents.
+//! Applies JSON diffs to documents.
 
 use millstream_binlog::value::JsonOperation;
 use millstream_binlog::{JsonBinary, JsonDiffs};
 
 use super::json_text::is_json;
 
-/// `u16 length of the document, document, differences`.
+/// Input: `u16 document length, document, diffs`.
 pub(crate) fn run(data: &[u8]) {
     let Some(([low, high], rest)) = data.split_first_chunk::<2>() else { return };
     let (document, diffs) = rest.split_at(usize::from(u16::from_le_bytes([*low, *high])).min(rest.len()));
@@ -23,7 +23,7 @@ pub(crate) fn run(data: &[u8]) {
     }
     let whole = printed(&changed);
 
-    // One difference at a time: what it does is undone, or done again without effect.
+    // Apply one diff at a time, and check that it is reversible or idempotent.
     let mut at = document.to_vec();
     let mut left = diffs;
     for diff in (JsonDiffs { bytes: diffs }).iter() {
@@ -34,7 +34,7 @@ pub(crate) fn run(data: &[u8]) {
         let remove = encoded(JsonOperation::Remove, diff.path, &[]);
         match diff.operation {
             JsonOperation::Replace => assert_eq!(apply(&next, one).as_ref(), Some(&next)),
-            // A cell beyond the end is put at the end; one counted from the end is another one afterwards.
+            // An index past the end appends. An index from the end selects a different element after the insertion.
             JsonOperation::Insert if !diff.path.contains("last") => {
                 if let Some(back) = apply(&next, &remove) {
                     assert_eq!(printed(&back), printed(&at));
@@ -70,7 +70,7 @@ fn printed(document: &[u8]) -> Option<Vec<u8>> {
     Some(text)
 }
 
-/// The differences behind the first one.
+/// Skips the first diff.
 fn after(diffs: &[u8]) -> &[u8] {
     let mut r = millstream_wire::codec::Reader::new(diffs);
     let operation = r.u8("operation").unwrap();

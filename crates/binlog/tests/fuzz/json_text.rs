@@ -1,6 +1,6 @@
-//! A plain reading of JSON text.
+//! A simple reference parser for JSON text.
 
-/// Whether the text is exactly one JSON value of at most so many levels.
+/// Whether the text is exactly one JSON value, nested at most `levels` deep.
 pub(super) fn is_json(text: &str, levels: usize) -> bool {
     let mut rest = text.as_bytes();
     value(&mut rest, levels).is_some() && rest.is_empty()

@@ -1,4 +1,4 @@
-//! Events of a MariaDB, compressed ones opened.
+//! MariaDB events, including decompression.
 
 use std::collections::HashMap;
 
@@ -7,13 +7,13 @@ use millstream_binlog::{DecoderOptions, EventDecoder, MariaGtidList};
 
 const MAX_EVENT: usize = 256 << 10;
 
-/// What a MariaDB 11.8 says of itself at the start of a log, without checksums.
+/// Feeds the decoder a FORMAT_DESCRIPTION of MariaDB 11.8 without checksums.
 pub(super) fn prime(decoder: &mut EventDecoder) {
     let mut body = vec![4, 0];
     body.extend_from_slice(b"11.8.9-MariaDB-log");
     body.resize(2 + 50 + 4, 0);
     body.push(19);
-    // Post-header lengths of types 1 to 171; 0 but for those that the decoder looks at.
+    // The post-header lengths of types 1 to 171. Those that the decoder does not use are 0.
     let mut lengths = [0; 171];
     for (ty, length) in [(2, 13), (4, 8), (15, 228), (18, 26), (19, 8), (23, 8), (24, 8), (25, 8), (165, 13)] {
         lengths[ty - 1] = length;
@@ -31,7 +31,7 @@ pub(super) fn prime(decoder: &mut EventDecoder) {
     assert!(fde.is_mariadb());
 }
 
-/// `u16 length, bytes` again and again, as for the target `event`.
+/// Input: repeated `u16 length, bytes`.
 pub(crate) fn run(data: &[u8]) {
     let mut decoder = EventDecoder::new(DecoderOptions { max_event: MAX_EVENT, stream_checksum: None });
     prime(&mut decoder);

@@ -14,7 +14,7 @@ pub(crate) mod table_map;
 mod touch;
 pub(crate) mod value;
 
-/// An event of a type around a body; its length is right and it has no checksum.
+/// Builds an event with a correct length and no checksum.
 pub(crate) fn event_of(ty: u8, body: &[u8]) -> Vec<u8> {
     let mut raw = vec![0; 19];
     raw[4] = ty;

@@ -1,4 +1,4 @@
-//! Compressed transactions: what comes out does not depend on pauses, and has its limit.
+//! Fuzzes compressed transactions. The output must respect the limit, and not depend on pauses.
 
 use bytes::Bytes;
 use millstream_binlog::event::{EventBody, PayloadReader};
@@ -6,7 +6,7 @@ use millstream_binlog::{DecoderOptions, EventDecoder};
 
 const MAX_EVENT: usize = 64 << 10;
 const MAX_PAYLOAD: u64 = 256 << 10;
-/// Opened at a time.
+/// Bytes decompressed per step.
 const STEP: u64 = 128 << 10;
 
 /// Body of a TRANSACTION_PAYLOAD.
@@ -19,14 +19,14 @@ pub(crate) fn run(data: &[u8]) {
 
     let mut readers = [PayloadReader::new(MAX_EVENT, MAX_PAYLOAD), PayloadReader::new(MAX_EVENT, MAX_PAYLOAD)];
     let [whole, parts] = &mut readers;
-    // What an earlier payload left behind does not show.
+    // Unread data of an earlier payload must not affect this one.
     if let Ok(mut other) = parts.open(&payload) {
         drop(other.next_event());
     }
     let (Ok(mut whole), Ok(first)) = (whole.open(&payload), parts.open(&payload)) else { return };
     let mut place = first.pause();
     let (mut size, mut done) = (0, false);
-    // Kept and borrowed in turn.
+    // Alternate between owned and borrowed events.
     let mut kept = false;
     while !done {
         let event = whole.next_event();
@@ -55,13 +55,13 @@ pub(crate) fn run(data: &[u8]) {
     }
     assert!(whole.opened() <= MAX_PAYLOAD + STEP);
 
-    // Events that are passed over end where those that are read do.
+    // Skipping and reading must find the same event boundaries.
     let [reading, skipping] = &mut readers;
     let (mut reading, mut skipping) = (reading.open(&payload).unwrap(), skipping.open(&payload).unwrap());
     loop {
         let head = skipping.peek(19).map(<[u8]>::to_vec);
         let skipped = head.and_then(|head| Ok(skipping.skip_event()?.then_some(head)));
-        // Steps end elsewhere, so one of them may meet a fault some events before the other.
+        // The chunk boundaries differ, so one reader may fail a few events before the other.
         let (Ok(event), Ok(skipped)) = (reading.next_borrowed(), skipped) else { return };
         assert_eq!(event.map(|event| &event[..19]), skipped.as_deref());
         if event.is_none() {

@@ -23,7 +23,7 @@ pub(crate) fn run(data: &[u8]) {
     let Some((&kind, rest)) = rest.split_first() else { return };
     let schema = Arc::new(TableSchema { database: "d".into(), table: "t".into(), columns, key: vec![0] });
 
-    // A row event of version 1 or 2 around the rest.
+    // Wrap the remaining input in a row event of version 1 or 2.
     let v2 = kind & 0x80 != 0;
     let mut raw = vec![0; 19];
     raw[4] = match (kind & 0x20 != 0, v2) {
@@ -36,7 +36,7 @@ pub(crate) fn run(data: &[u8]) {
     if v2 {
         raw.extend_from_slice(&[2, 0]);
     }
-    // A column too many now and then.
+    // Sometimes declare one column too many.
     let wrong = u8::from(kind & 0x40 != 0);
     raw.push(u8::try_from(schema.columns.len()).unwrap() + wrong);
     raw.extend_from_slice(rest);
@@ -61,7 +61,7 @@ pub(crate) fn run(data: &[u8]) {
     }
 }
 
-/// A row that was let through can be read to its end, in every way the same.
+/// Checks that a validated row can be read completely, and that all access methods agree.
 fn check(row: Row<'_, '_>, packet: &Bytes, schema: &Arc<TableSchema>) {
     let text = |row: Row<'_, '_>| format!("{:?}", row.values().collect::<Vec<_>>());
     let values: Vec<_> = row.values().collect();
@@ -72,7 +72,7 @@ fn check(row: Row<'_, '_>, packet: &Bytes, schema: &Arc<TableSchema>) {
     let mut visited = Vec::new();
     row.visit_columns(&all, |i, v| visited.push((i, v)));
     assert_eq!(format!("{visited:?}"), text(row));
-    // All at once, and after a first one.
+    // Iterate from the start, and again after consuming one value.
     for taken in 0..2 {
         let mut rest = row.values();
         let mut folded: Vec<_> = rest.by_ref().take(taken).collect();
@@ -87,7 +87,7 @@ fn check(row: Row<'_, '_>, packet: &Bytes, schema: &Arc<TableSchema>) {
     (0..schema.columns.len()).for_each(|i| find(row, i));
 }
 
-/// The way by lengths leads to the value that the row has for a column.
+/// Checks that skipping by lengths finds the same value as decoding the row.
 fn find(row: Row<'_, '_>, ordinal: usize) {
     let (before, column) = (&row.schema().columns[..ordinal], &row.schema().columns[ordinal]);
     let (Some(values), Some(gap)) = (row.packed(ordinal + 1), Gap::over(before)) else { return };

@@ -1,4 +1,4 @@
-//! A table map: its schema agrees with it, and a catalog that differs in anything the map states does not.
+//! Fuzzes table maps. A map must accept its own schema, and reject a catalog that contradicts it.
 
 use millstream_binlog::event::{EventBody, TableMap};
 use millstream_binlog::{DecoderOptions, EventDecoder, TableSchema};
@@ -20,11 +20,11 @@ pub(crate) fn run(data: &[u8]) {
     assert_eq!((schema.database.as_str(), schema.table.as_str()), (map.database, map.table));
     match map.resolve(&schema) {
         Ok(resolved) => assert_eq!(resolved, schema),
-        // A key over prefixes is a key to the server and none to us.
+        // The binlog reports a prefix key, but the schema omits it.
         Err(e) => assert!(schema.key.is_empty() && e.to_string().contains("the primary key"), "{e}"),
     }
 
-    // No catalog shows the hash columns of MariaDB.
+    // The catalog never lists MariaDB's hidden hash columns.
     if schema.columns.last().is_none_or(|c| !c.name.starts_with("DB_ROW_HASH_")) {
         differs(&map, &schema, |s| drop(s.columns.pop()));
     }

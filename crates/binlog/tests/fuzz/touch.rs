@@ -67,7 +67,7 @@ pub(crate) fn touch(row: Row<'_, '_>) {
     }
 }
 
-/// An after image with differences becomes one without, or an error.
+/// Applying JSON diffs gives an after image without diffs, or an error.
 pub(crate) fn complete(before: Row<'_, '_>, after: Row<'_, '_>) {
     let mut buffer = Vec::new();
     if let Ok(row) = after.complete(&before, &mut buffer) {

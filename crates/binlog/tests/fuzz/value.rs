@@ -1,4 +1,4 @@
-//! Single values and their texts: what was printed is read again.
+//! Fuzzes single values, which must round-trip through their text.
 
 use millstream_binlog::value::{write_double, write_float};
 use millstream_binlog::{Charset, Decimal};
@@ -11,7 +11,7 @@ pub(crate) fn run(data: &[u8]) {
         1 => decimal_text(bytes, a, b),
         2 => charset(bytes, u16::from_le_bytes([a, b])),
         3 => numbers(bytes),
-        // A row of one column, whose values the target `rows` looks at.
+        // Pass a one-column row to the target `rows`.
         _ => super::rows::run(&[&[1, data[1], a, b, 0, 0xff][..], bytes].concat()),
     }
 }
@@ -26,7 +26,7 @@ fn decimal(bytes: &[u8], precision: u8, scale: u8) {
     assert_eq!(fraction, usize::from(scale));
     let mut packed = Vec::new();
     Decimal::pack(&text, precision, scale, &mut packed).unwrap();
-    // Zero has two forms; nothing else has.
+    // Only zero has two encodings.
     let zero = text.iter().all(|b| matches!(b, b'0' | b'.'));
     assert!(packed == bytes || zero, "{text:?}");
 }
@@ -36,7 +36,7 @@ fn decimal_text(text: &[u8], precision: u8, scale: u8) {
     let done = Decimal::pack(text, precision, scale, &mut packed);
     let packed = packed.strip_prefix(b"kept").unwrap();
     if done.is_err() || Decimal::new(packed, precision, scale).is_none() {
-        // Sizes that no column has are the only reason for what cannot be read again.
+        // The round trip may fail only for an invalid precision or scale.
         let size = (1..=65).contains(&precision) && scale <= 30 && scale <= precision;
         assert!(done.is_ok() || packed.is_empty());
         assert!(done.is_err() || !size);
@@ -47,7 +47,7 @@ fn decimal_text(text: &[u8], precision: u8, scale: u8) {
     assert_eq!(plain(text), plain(&again));
 }
 
-/// Sign, digits before the point and digits after it, without zeros that say nothing.
+/// The sign, integer digits and fractional digits, without insignificant zeros.
 fn plain(text: &[u8]) -> (bool, Vec<u8>, Vec<u8>) {
     let negative = text.first() == Some(&b'-');
     let digits = text.strip_prefix(b"-").or_else(|| text.strip_prefix(b"+")).unwrap_or(text);
@@ -68,12 +68,12 @@ fn charset(bytes: &[u8], collation: u16) {
     if charset != Charset::Binary {
         assert!(done.is_err() || std::str::from_utf8(&text).is_ok());
     }
-    // No byte becomes more than one character of at most three bytes, or two bytes one of four.
+    // One byte decodes to at most three bytes of UTF-8, and two bytes to at most four.
     assert!(text.len() <= 4 + 4 * bytes.len());
     if let Err(error) = &done {
         assert!(error.at.is_none_or(|at| at < bytes.len()), "{error}");
     }
-    // Text that was read may be followed by more.
+    // Valid text stays valid when it is repeated.
     if done.is_ok() && charset.is_supported() {
         let mut twice = Vec::new();
         charset.decode(&[bytes, bytes].concat(), &mut twice).unwrap();

@@ -1,6 +1,7 @@
-//! Every prefix and every single-byte edit of the fixtures: no panic, and memory and steps in proportion to the input.
+//! Truncates and edits the fixtures, and checks that nothing panics and that memory and work stay linear.
 //!
-//! A fixture of at most 4 KiB is tried with all 255 other values of every byte; larger ones at 20,000 seeded places.
+//! A fixture of at most 4 KiB gets every value at every byte. Larger ones are edited at 20,000 random offsets with a
+//! fixed seed.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,15 +16,15 @@ use millstream_binlog::{
 use super::seal;
 use crate::common::fixtures;
 
-/// Peak memory of an event that is decoded and read to its last value: this much, and so much for each of its bytes.
+/// Fully decoding an event may use `FIXED` bytes of peak memory, plus `PER_BYTE` for each input byte.
 const FIXED: usize = 2 << 10;
 const PER_BYTE: usize = 128;
-/// What a compressed event may open to here; opened bytes count as the event's.
-const MAX_OPENED: usize = 2 << 20;
-/// Beside them, the steps in which compressed events are opened (128 KiB), twice while a buffer moves, and zlib's own
-/// state. zstd's is not seen from Rust: it is the window that the frame asks for, at most 128 MiB.
-const OPENING: usize = 512 << 10;
-/// What a file is read into, at first.
+/// The limit on an event's uncompressed size. Decompressed bytes count as input.
+const MAX_UNCOMPRESSED: usize = 2 << 20;
+/// Extra memory for decompression: a 128 KiB chunk, held twice during reallocation, and zlib's state. The Rust
+/// allocator does not see zstd's state, which is the frame's window of at most 128 MiB.
+const DECOMPRESSION: usize = 512 << 10;
+/// The initial size of a file's read buffer.
 const FILE_BUFFER: usize = 256 << 10;
 /// Events, rows, values and intervals per byte: a null bitmap has eight values in a byte.
 const STEPS_PER_BYTE: usize = 8;
@@ -35,7 +36,7 @@ fn is_long() -> bool {
     std::env::var_os("MILLSTREAM_LONG").is_some()
 }
 
-/// What is kept from event to event.
+/// State carried between events.
 struct State {
     decoder: EventDecoder,
     tables: HashMap<u64, Arc<TableSchema>>,
@@ -48,22 +49,25 @@ struct Tools {
 
 impl Tools {
     fn new() -> Self {
-        Self { payloads: PayloadReader::new(MAX_OPENED, MAX_OPENED as u64), inflater: Inflater::new(MAX_OPENED) }
+        Self {
+            payloads: PayloadReader::new(MAX_UNCOMPRESSED, MAX_UNCOMPRESSED as u64),
+            inflater: Inflater::new(MAX_UNCOMPRESSED),
+        }
     }
 }
 
-/// What was done for an event.
+/// The work measured for one event.
 #[derive(Default)]
 struct Work {
     steps: usize,
     opened: usize,
     compressed: bool,
-    /// A table map that the event was.
+    /// The table id and schema, if the event is a table map.
     table: Option<(u64, Arc<TableSchema>)>,
 }
 
 impl Work {
-    /// Decodes an event and reads all that is in it.
+    /// Decodes an event and everything that it contains.
     fn event(
         &mut self,
         raw: &[u8],
@@ -142,7 +146,7 @@ impl Work {
                 }
                 ColumnValue::Compressed { value, .. } => {
                     self.compressed = true;
-                    let _ = value.inflate(MAX_OPENED, &mut out);
+                    let _ = value.inflate(MAX_UNCOMPRESSED, &mut out);
                     self.opened += out.len();
                 }
                 _ => {}
@@ -151,26 +155,26 @@ impl Work {
     }
 }
 
-/// The most that was seen, to be told.
+/// The observed maximums, for the test's output.
 #[derive(Default)]
-struct Most {
+struct Peaks {
     tried: usize,
     bytes: usize,
     per_byte: usize,
     steps_per_byte: usize,
 }
 
-/// One event that may be damaged, measured. The result is the decoder after it, and what it was.
-fn try_event(raw: &[u8], state: &State, tools: &mut Tools, most: &mut Most) -> Result<(EventDecoder, Work), Error> {
+/// Decodes a possibly corrupt event and checks its cost. Returns the updated decoder and the work done.
+fn try_event(raw: &[u8], state: &State, tools: &mut Tools, most: &mut Peaks) -> Result<(EventDecoder, Work), Error> {
     let mut decoder = state.decoder.clone();
     let mut work = Work::default();
     let mut done = Ok(());
     let used = measure(|| done = work.event(raw, &mut decoder, &state.tables, tools));
     let peak = usize::try_from(used.bytes_max).unwrap();
     let size = raw.len() + work.opened;
-    let opening = if work.compressed { OPENING + MAX_OPENED } else { 0 };
+    let opening = if work.compressed { DECOMPRESSION + MAX_UNCOMPRESSED } else { 0 };
     assert!(peak <= FIXED + PER_BYTE * size + opening, "{peak} bytes for {size} of type {:?}", raw.get(4));
-    // All that was ever allocated has its bound too: it stands for work that has no steps.
+    // Total allocation is bounded too, as a proxy for work that is not counted in steps.
     let total = usize::try_from(used.bytes_total).unwrap();
     assert!(total <= 16 * (FIXED + PER_BYTE * size + opening), "{total} bytes for {size} of type {:?}", raw.get(4));
     assert!(work.steps <= 64 + STEPS_PER_BYTE * size, "{} steps for {size}", work.steps);
@@ -183,8 +187,9 @@ fn try_event(raw: &[u8], state: &State, tools: &mut Tools, most: &mut Most) -> R
     done.map(|()| (decoder, work))
 }
 
-/// An event in the place of the one at `at`, with what depends on it: rows on a table map, all on a format description.
-fn try_in_place(events: &[Vec<u8>], at: usize, raw: &[u8], states: &[State], tools: &mut Tools, most: &mut Most) {
+/// Decodes `raw` instead of event `at`, then its dependents: row events after a table map, and all events after a
+/// format description.
+fn try_in_place(events: &[Vec<u8>], at: usize, raw: &[u8], states: &[State], tools: &mut Tools, most: &mut Peaks) {
     let state = &states[at];
     let Ok((decoder, work)) = try_event(raw, state, tools, most) else { return };
     let follow = match raw[4] {
@@ -201,14 +206,14 @@ fn try_in_place(events: &[Vec<u8>], at: usize, raw: &[u8], states: &[State], too
     }
 }
 
-fn run(name: &str, log: &[u8]) -> Most {
-    let mut file = BinlogFile::new(log, MAX_OPENED).unwrap();
+fn run(name: &str, log: &[u8]) -> Peaks {
+    let mut file = BinlogFile::new(log, MAX_UNCOMPRESSED).unwrap();
     let mut events = Vec::new();
     while let Some(raw) = file.next().unwrap() {
         events.push(raw.bytes.to_vec());
     }
-    let (mut tools, mut most) = (Tools::new(), Most::default());
-    // What is known before each event, taken once: an edit is then one event's work.
+    let (mut tools, mut most) = (Tools::new(), Peaks::default());
+    // Precompute the state before each event, so that an edit does not replay the whole binlog.
     let mut states = vec![State { decoder: EventDecoder::new(DecoderOptions::default()), tables: HashMap::new() }];
     for raw in &events {
         let state = states.last().unwrap();
@@ -220,7 +225,7 @@ fn run(name: &str, log: &[u8]) -> Most {
     let sealed = name != "types-nochecksum";
     let end = |raw: &[u8]| raw.len() - if sealed { 4 } else { 0 };
 
-    let mut edit = |at: usize, byte: usize, value: u8, most: &mut Most| {
+    let mut edit = |at: usize, byte: usize, value: u8, most: &mut Peaks| {
         let mut raw = events[at].clone();
         raw[byte] = value;
         if sealed {
@@ -229,7 +234,7 @@ fn run(name: &str, log: &[u8]) -> Most {
         try_in_place(&events, at, &raw, &states, &mut tools, most);
     };
     let mut seeded = Rng::with_seed(0x2545_f491_4f6c_dd1d);
-    // Where a byte of all the events is.
+    // Maps an offset in the concatenated events to an event and an offset in it.
     let total: usize = events.iter().map(|raw| end(raw)).sum();
     let place = |mut n: usize| {
         for (at, raw) in events.iter().enumerate() {
@@ -253,7 +258,7 @@ fn run(name: &str, log: &[u8]) -> Most {
         }
     }
 
-    let mut cut = |at: usize, end: usize, most: &mut Most| {
+    let mut cut = |at: usize, end: usize, most: &mut Peaks| {
         let mut raw = events[at][..end].to_vec();
         if let Some(slot) = raw.get_mut(9..13) {
             slot.copy_from_slice(&u32::try_from(end).unwrap().to_le_bytes());
@@ -278,7 +283,7 @@ fn run(name: &str, log: &[u8]) -> Most {
 /// Conformance: P3
 /// Bug: 116, 118, 119
 #[test]
-fn prefixes_and_edits_of_events_take_memory_and_steps_in_proportion() {
+fn corrupt_events_need_linear_memory_and_work() {
     for (name, log) in fixtures() {
         let most = run(&name, &log);
         println!(
@@ -289,21 +294,21 @@ fn prefixes_and_edits_of_events_take_memory_and_steps_in_proportion() {
     }
 }
 
-/// Framing alone; what is in the events is the other test's.
+/// Covers only framing. The previous test covers event contents.
 ///
 /// Conformance: P3
 #[test]
-fn prefixes_and_edits_of_files_take_memory_in_proportion() {
+fn corrupt_files_need_linear_memory() {
     let read = |log: &[u8]| {
         let mut events = 0;
         let used = measure(|| {
-            let Ok(mut file) = BinlogFile::new(log, MAX_OPENED) else { return };
+            let Ok(mut file) = BinlogFile::new(log, MAX_UNCOMPRESSED) else { return };
             while let Ok(Some(raw)) = file.next() {
                 assert!(raw.bytes.len() >= 19);
                 events += 1;
             }
         });
-        // The buffer doubles when an event does not fit, and both are there while it moves.
+        // The buffer doubles when an event does not fit, and both buffers exist during reallocation.
         assert!(used.bytes_max as usize <= 2 * FILE_BUFFER + 4 * log.len(), "{}", used.bytes_max);
         assert!(events <= log.len() / 19);
     };

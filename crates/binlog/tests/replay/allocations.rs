@@ -1,4 +1,4 @@
-//! What reading rows costs in allocations: nothing, once the table is known.
+//! Reading rows allocates nothing once the table's schema is known.
 
 use std::collections::HashMap;
 use std::hint::black_box;
@@ -13,7 +13,7 @@ use crate::common::{LIMIT, fixtures};
 
 const ROWS: usize = 10_000;
 
-/// A row event with the images of another one again and again, at least [`ROWS`] of them.
+/// Builds a row event with at least [`ROWS`] rows by repeating the images of another.
 fn many(raw: &[u8], data: &[u8], rows: usize) -> Vec<u8> {
     let mut out = raw[..raw.len() - data.len()].to_vec();
     for _ in 0..ROWS.div_ceil(rows) {
@@ -24,7 +24,7 @@ fn many(raw: &[u8], data: &[u8], rows: usize) -> Vec<u8> {
     out
 }
 
-/// Every value, those that have a text of their own written into `out`.
+/// Visits every value, and writes those that need formatting to `out`.
 fn visit(row: Row<'_, '_>, out: &mut Vec<u8>) {
     for (_, value) in row.values() {
         out.clear();
@@ -90,7 +90,7 @@ fn rows_are_read_without_any_allocation() {
                 assert!(count >= ROWS);
                 assert_eq!(used.count_total, 0, "{count} rows of {} at {}", schema.table, raw.offset);
 
-                // Rows that are kept count references to the packet; the first one makes the counter.
+                // Owned rows share the packet. Only the first one allocates, for the reference count.
                 let packet = Bytes::from(large);
                 let EventBody::Rows(rows) = decoder.decode(&packet).unwrap().body else { panic!() };
                 let kept = measure(|| {
@@ -107,7 +107,7 @@ fn rows_are_read_without_any_allocation() {
     assert!(events > 100 && all > 200, "{events} events, {all} rows");
 }
 
-/// Events that are not rows borrow their packet too; a table map that is known is known by its bytes.
+/// Other events also borrow their packet, and a repeated table map is recognized by its bytes.
 #[test]
 fn events_are_decoded_without_any_allocation() {
     for (name, log) in fixtures() {

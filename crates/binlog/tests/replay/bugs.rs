@@ -1,4 +1,4 @@
-//! What other clients got wrong, each as the smallest table and row that shows it: numbers are those of the bug catalogue.
+//! Minimal reproductions of bugs in other clients. The numbers refer to `docs/internals/bugs.md`.
 
 use millstream_binlog::event::{EventBody, RowsEvent};
 use millstream_binlog::{ColumnValue, DecoderOptions, Error, EventDecoder, RowChange, TableSchema};
@@ -90,7 +90,7 @@ fn datetime(year: u64, month: u64, day: u64, clock: [u64; 3]) -> [u8; 5] {
 
 /// Bug: 11, 12, 23, 24, 27, 29, 34, 46
 #[test]
-fn values() {
+fn edge_case_values_decode() {
     let label = |list: &[&str]| -> Vec<u8> {
         let texts = list.iter().flat_map(|l| [lenenc(l.len()), l.as_bytes().to_vec()].concat());
         [lenenc(list.len()), texts.collect()].concat()
@@ -120,15 +120,15 @@ fn values() {
     });
 }
 
-/// The index of a collation counts character columns alone, and a bit of signedness numbers alone.
+/// Collation indexes count only character columns, and signedness bits only numeric columns.
 ///
 /// Bug: 18, 32
 #[test]
-fn indexes_of_metadata_count_the_columns_that_they_are_about() {
-    // INT, VARCHAR latin1, TEXT utf8mb4: the default, then column 0 of the texts.
+fn metadata_indexes_count_only_applicable_columns() {
+    // INT, VARCHAR latin1, TEXT utf8mb4: the default collation, then an override for character column 0.
     let table = schema(&[3, 15, 252], &[10, 0, 2], &[(2, &[45, 0, 8])]).unwrap();
     assert_eq!(row(&table, &[0, 1, 0, 0, 0, 1, 0xe9, 2, 0, 0xc3, 0xa9]), ["1", "é", "é"]);
-    // YEAR, VARCHAR, INT UNSIGNED, INT: bits 0, 1, 0 of the numbers.
+    // YEAR, VARCHAR, INT UNSIGNED, INT: the numeric columns have the bits 0, 1, 0.
     let table = schema(&[13, 15, 3, 3], &[10, 0], &[(1, &[0b0100_0000]), (2, &[45])]).unwrap();
     let image = [&[0, 0, 0][..], &[0xff; 8]].concat();
     assert_eq!(row(&table, &image), ["0000", "", "4294967295", "-1"]);
@@ -136,13 +136,13 @@ fn indexes_of_metadata_count_the_columns_that_they_are_about() {
 
 /// Bug: 34, 35
 #[test]
-fn rows_of_only_nulls_are_rows() {
+fn all_null_rows_are_decoded() {
     let table = schema(&[1; 9], &[], &[]).unwrap();
     let nulls = vec![vec!["\\N"; 9]; 3];
     assert_eq!(cells(&table, &[0xff, 1], &[0xff, 1, 0xff, 1, 0xff, 1]), nulls);
 }
 
-/// The null bitmap covers present columns, metadata all of them; absent is not NULL.
+/// The null bitmap covers only present columns, but the metadata covers all columns.
 ///
 /// Conformance: E7
 /// Bug: 25, 36
@@ -162,11 +162,11 @@ fn an_absent_column_is_not_null() {
     });
 }
 
-/// A row is read with the table map before it: with another number of columns it is an error.
+/// A row event must have the same column count as its table map.
 ///
 /// Bug: 33, 37
 #[test]
-fn rows_need_the_table_as_it_was() {
+fn a_column_count_mismatch_is_an_error() {
     let one = schema(&[3], &[], &[]).unwrap();
     let many = schema(&[1; 300], &[], &[]).unwrap();
     let image = vec![0; 38 + 300];
@@ -179,7 +179,7 @@ fn rows_need_the_table_as_it_was() {
 
 /// Bug: 38
 #[test]
-fn types_that_are_not_read_are_named() {
+fn unsupported_types_are_named_in_the_error() {
     for (ty, meta, name) in [
         (20, &[15, 10, 0][..], "TYPED_ARRAY column"),
         (0, &[5, 2], "DECIMAL column in the format from before MySQL 5.0"),
@@ -191,12 +191,12 @@ fn types_that_are_not_read_are_named() {
     }
 }
 
-/// An invisible column lies among the others, and so it is read.
+/// An invisible column is stored at its ordinal position, like any other.
 ///
 /// Conformance: V11
 /// Bug: 39
 #[test]
-fn invisible_columns_keep_their_places() {
+fn invisible_columns_keep_their_ordinals() {
     let names = [1, b'a', 1, b'h', 1, b'z'];
     let table = schema(&[1, 1, 1], &[], &[(4, &names), (12, &[0b1010_0000])]).unwrap();
     assert_eq!(table.columns.iter().map(|c| c.name.as_str()).collect::<Vec<_>>(), ["a", "h", "z"]);
@@ -237,7 +237,7 @@ fn json_texts() {
 
 /// Bug: 56, 58
 #[test]
-fn a_malformed_document_is_an_error_of_its_value_alone() {
+fn malformed_json_fails_only_its_own_value() {
     let table = schema(&[245, 1], &[4], &[]).unwrap();
     let documents: [&[u8]; 5] = [
         &[0x02, 9, 0, 4, 0],

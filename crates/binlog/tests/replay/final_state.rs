@@ -99,7 +99,7 @@ fn fsp(column: &Column) -> u8 {
     }
 }
 
-/// Per column; `None` where the image has nothing.
+/// The text of each column, or `None` if it is absent from the image.
 fn cells(row: Row<'_, '_>) -> Vec<Option<String>> {
     let mut cells = vec![None; row.schema().columns.len()];
     row.values().for_each(|(i, v)| cells[i] = Some(cell(&row.schema().columns[i], v)));
@@ -112,7 +112,7 @@ fn cells(row: Row<'_, '_>) -> Vec<Option<String>> {
 struct Replica(HashMap<String, Vec<Vec<String>>>);
 
 impl Replica {
-    /// Takes out a row that has all that the image has.
+    /// Removes a row that matches all columns present in the image.
     fn remove(&mut self, table: &str, image: &[Option<String>]) -> Vec<String> {
         let rows = self.0.get_mut(table).unwrap();
         let is_it = |row: &Vec<String>| row.iter().zip(image).all(|(r, i)| i.as_ref().is_none_or(|i| i == r));
@@ -159,7 +159,8 @@ fn same(ty: &str, ours: &str, theirs: &str) -> bool {
     ours == theirs
 }
 
-/// What a catalog says of a table, with the types of its file: labels, and what MariaDB's logs call BINARY and VARBINARY.
+/// Simulates the catalog by adding information from the final-state file: labels, and the types that MariaDB logs as
+/// BINARY or VARBINARY.
 fn catalog(mut schema: TableSchema, types: &[String]) -> TableSchema {
     for (column, ty) in schema.columns.iter_mut().zip(types) {
         match &mut column.ty {
@@ -238,7 +239,7 @@ fn replay(dir: &Path) -> Replica {
             }
             EventBody::Query(q) => {
                 let sql = String::from_utf8_lossy(q.sql);
-                // The one DDL of the log that changes rows: a column goes, another comes with a default.
+                // The only DDL in this binlog that changes rows: it drops a column and adds one with a default.
                 if sql.starts_with("ALTER TABLE nullbits ADD COLUMN c10") {
                     for row in replica.0.get_mut("ms.nullbits").unwrap() {
                         row.pop();

@@ -1,4 +1,4 @@
-//! What a catalog adds to a log of MariaDB, and what the log says by itself.
+//! Decoding MariaDB binlogs with and without the catalog.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,7 @@ use millstream_binlog::{
 use super::final_state::{cell, final_state};
 use crate::common::{LIMIT, corpus, fixtures};
 
-/// A value as text, that of the final-state files read back.
+/// Formats a value as readable text, based on its form in the final-state files.
 pub(crate) fn shown(column: &Column, value: millstream_binlog::ColumnValue<'_>) -> String {
     let cell = cell(column, value);
     match cell.strip_prefix('x') {
@@ -27,7 +27,7 @@ fn texts(row: Row<'_, '_>) -> Vec<String> {
     row.values().map(|(i, value)| shown(&row.schema().columns[i], value)).collect()
 }
 
-/// Every inserted row of a log by its table, with the schemas that `schema` makes of its maps.
+/// The inserted rows by table. `schema` builds a schema from each table map.
 fn inserted(
     log: &[u8],
     mut schema: impl FnMut(&TableMap<'_>) -> Result<TableSchema, Error>,
@@ -64,7 +64,7 @@ fn table(name: &str, columns: Vec<Column>, key: Vec<usize>) -> TableSchema {
     TableSchema { database: "mt".into(), table: name.into(), columns, key }
 }
 
-/// As `information_schema` says.
+/// The schema that `information_schema` reports.
 fn catalog(name: &str) -> TableSchema {
     let binary = |name: &str, ty, nullable| column(name, ty, nullable, 63);
     match name {
@@ -126,10 +126,10 @@ fn catalog(name: &str) -> TableSchema {
 /// Conformance: E5, V4, V9, V10
 /// Bug: 14, 40, 41, 42
 #[test]
-fn with_the_catalog_every_value_is_the_servers() {
+fn values_decoded_with_the_catalog_match_the_server() {
     let rows = inserted(TYPES, |map| map.resolve(&catalog(map.table)));
     let row = |cells: &[&str]| cells.iter().map(ToString::to_string).collect::<Vec<_>>();
-    // The server took the texts of the statement for no vectors; the corpus's replay has others.
+    // The server did not parse the statement's strings as vectors. The corpus replay covers other vector values.
     let zeros = "0".repeat(16);
     assert_eq!(
         rows["names"],
@@ -187,11 +187,11 @@ fn with_the_catalog_every_value_is_the_servers() {
     );
 }
 
-/// Signedness with YEAR among the numbers, character sets with spatial columns counted, names, labels, the key over a prefix.
+/// Covers signedness (YEAR is numeric), character sets (spatial columns have one), names, labels and a prefix key.
 ///
 /// Conformance: E5
 #[test]
-fn full_metadata_of_mariadb_is_the_catalogs() {
+fn full_metadata_of_mariadb_matches_the_catalog() {
     let mut seen = 0;
     let mut file = BinlogFile::new(TYPES, LIMIT).unwrap();
     let mut decoder = EventDecoder::new(DecoderOptions::default());
@@ -226,7 +226,7 @@ fn full_metadata_of_mariadb_is_the_catalogs() {
         }
     }
     assert_eq!(seen, 5);
-    // Another type in the catalog is a difference.
+    // A different type in the catalog is a mismatch.
     let mut wrong = catalog("names");
     wrong.columns[1].ty = ColumnType::Inet4;
     let mut file = BinlogFile::new(TYPES, LIMIT).unwrap();
@@ -238,7 +238,7 @@ fn full_metadata_of_mariadb_is_the_catalogs() {
     }
 }
 
-/// The corpus's old formats with all fractions hold the values of the new ones.
+/// The old and new formats decode to the same values at every fractional precision.
 ///
 /// Conformance: V4
 /// Bug: 14
@@ -271,11 +271,12 @@ fn old_temporal_formats_hold_the_same_values() {
     }
 }
 
-/// The hash column of a long unique key is in the images and in no catalog; any other column more is a difference.
+/// The hash column of a long unique key is in the row images but not in the catalog. Any other extra column is a
+/// mismatch.
 ///
 /// Bug: 40
 #[test]
-fn the_hidden_hash_column_does_not_stop_a_table() {
+fn a_hidden_hash_column_is_not_a_schema_mismatch() {
     let log = fixtures().into_iter().find(|(name, _)| name == "mariadb-versioned-columns").unwrap().1;
     let mut checked = 0;
     inserted(&log, |map| {

@@ -1,4 +1,4 @@
-//! What the rows of a log say: replayed they are the server's tables, and value by value what the server's tool lists.
+//! Checks decoded rows against the server's final tables, and against the values that its binlog tool lists.
 
 mod allocations;
 mod bugs;

@@ -43,12 +43,12 @@ fn fixture(name: &str) -> Vec<u8> {
     fixtures().into_iter().find(|(n, _)| n == name).unwrap().1
 }
 
-/// The server logs its own document as the before image of the next change: what the differences led to must be that.
+/// The result of applying the diffs must equal the before image of the row's next change.
 ///
 /// Conformance: E8
 /// Bug: 50, 59
 #[test]
-fn completed_rows_are_what_the_server_has_next() {
+fn applied_diffs_match_the_next_before_image() {
     for (name, least) in [("partial-json-fullimage", 6), ("partial-json-many", 38)] {
         let mut rows: HashMap<String, Vec<String>> = HashMap::new();
         let (mut partial, mut compared) = (0, 0);
@@ -79,7 +79,7 @@ fn completed_rows_are_what_the_server_has_next() {
 }
 
 #[test]
-fn differences_are_those_that_mysqlbinlog_lists() {
+fn diffs_match_mysqlbinlog_output() {
     let mut all = Vec::new();
     changes(&fixture("partial-json-fullimage"), |change| {
         let RowChange::Update { after, .. } = change else { return };
@@ -94,7 +94,7 @@ fn differences_are_those_that_mysqlbinlog_lists() {
     assert_eq!(all, DIFFERENCES);
 }
 
-/// Nothing: the column did not change, or (the last @2) is NULL before and after.
+/// An empty list means that the column did not change, or (the last @2) is NULL before and after.
 const DIFFERENCES: &[&str] = &[
     r#"@2 [{"op": "replace", "path": "$.id", "value": 2}]"#,
     "@3 []",
@@ -109,11 +109,11 @@ const DIFFERENCES: &[&str] = &[
     "@3 []",
 ];
 
-/// Without the document nothing can be applied: MINIMAL and NOBLOB leave it out.
+/// Diffs need the old document, which MINIMAL and NOBLOB images omit.
 ///
 /// Conformance: E7, E8
 #[test]
-fn without_the_document_the_column_is_named() {
+fn a_missing_base_document_is_an_error_that_names_the_column() {
     let Some(dir) = corpus("generated/mysql-9.7.4") else { return };
     let log = std::fs::read(dir.join("partial-json-minimalimage.bin")).unwrap();
     let mut refused = 0;
@@ -147,7 +147,7 @@ fn diff(operation: JsonOperation, path: &str, value: &[u8]) -> Vec<u8> {
     [&[op][..], &lenenc(path.as_bytes()), &value].concat()
 }
 
-/// A document that is taken apart and put together again has the server's own bytes.
+/// Parsing and rewriting a document reproduces the server's bytes.
 ///
 /// Bug: 47, 48, 49
 #[test]
@@ -159,7 +159,7 @@ fn documents_are_written_with_the_servers_bytes() {
             let RowChange::Insert(row) = change else { return };
             for (_, value) in row.values() {
                 let ColumnValue::Json(document) = value else { continue };
-                // In and out again.
+                // Insert a value, then remove it.
                 let path = match document.bytes.first() {
                     Some(0 | 1) => "$.\"not there\"",
                     Some(2 | 3) => "$[0]",
@@ -186,7 +186,7 @@ const DOCUMENT: &[u8] = &[
 ];
 
 #[test]
-fn operations() {
+fn diff_operations_apply_only_at_valid_paths() {
     use JsonOperation::{Insert, Remove, Replace};
     assert_eq!(json_text(JsonBinary { bytes: DOCUMENT }), r#"{"a": [1, 2], "b": {}}"#);
     for (operation, path, expected) in [
@@ -202,7 +202,7 @@ fn operations() {
         (Insert, "$.a[last-9]", Some(r#"{"a": [true, 1, 2], "b": {}}"#)),
         (Remove, "$.a", Some(r#"{"b": {}}"#)),
         (Remove, "$.a[0]", Some(r#"{"a": [2], "b": {}}"#)),
-        // The server changes whole documents otherwise, and never through what is not there.
+        // The server never logs a diff for the root, or for a path through a missing value.
         (Replace, "$", None),
         (Insert, "$", None),
         (Remove, "$", None),
@@ -234,7 +234,7 @@ fn operations() {
 }
 
 #[test]
-fn malformed_differences_are_errors_and_work_is_bounded() {
+fn malformed_diffs_are_errors_and_work_is_bounded() {
     let apply = |document: &[u8], bytes: &[u8]| {
         let mut out = Vec::new();
         JsonDiffs { bytes }.apply(JsonBinary { bytes: document }, &mut out).map(|()| out)
@@ -246,7 +246,7 @@ fn malformed_differences_are_errors_and_work_is_bounded() {
     for bytes in [&[3, 3, b'$', b'.', b'c'][..], &[2, 2, b'$', 0xff], &[2, 3, b'$', b'.', b'*']] {
         assert!(matches!(apply(DOCUMENT, bytes), Err(JsonDiffError::Malformed(_))), "{bytes:?}");
     }
-    // Differences that nest a document deeper than it may be.
+    // Diffs that exceed the maximum nesting depth.
     let deep = |n: usize| {
         let path = format!("${}", "[0]".repeat(n));
         diff(JsonOperation::Insert, &path, &[2, 0, 0, 4, 0])
@@ -255,7 +255,7 @@ fn malformed_differences_are_errors_and_work_is_bounded() {
     assert!(apply(&[2, 0, 0, 4, 0], &levels).is_ok());
     let levels: Vec<u8> = (1..102).flat_map(&deep).collect();
     assert!(matches!(apply(&[2, 0, 0, 4, 0], &levels), Err(JsonDiffError::Malformed(_))));
-    // Many entries that point at one long text, and many keys in one place.
+    // Many entries that share one long string, and many keys that share one offset.
     let mut array = vec![2];
     array.extend_from_slice(&3000u16.to_le_bytes());
     let text_at = 4 + 3 * 3000u16;

@@ -1,4 +1,4 @@
-//! MariaDB's events, made by hand where no log has them.
+//! Hand-built MariaDB events, for cases that no fixture covers.
 
 use std::io::Write as _;
 
@@ -22,7 +22,7 @@ fn gtid(flags: u8, tail: &[u8], look: impl FnOnce(MariaGtidEvent<'_>)) -> Result
 
 /// Conformance: E3, E11
 #[test]
-fn every_part_of_a_gtid_is_there_when_its_flag_is() {
+fn optional_gtid_fields_are_read_when_flagged() {
     let commit = 0x0102_0304_0506_0708u64;
     let xid = [&1u32.to_le_bytes()[..], &[2, 1], b"gtb"].concat();
     let (standalone, group, transactional, ddl, prepared, completed) = (1, 2, 4, 32, 64, 128);
@@ -52,7 +52,7 @@ fn every_part_of_a_gtid_is_there_when_its_flag_is() {
         (vec![16, 9, 0, 0, 0], None, None, Some(9)),
         (vec![17, 2, 9, 0, 0, 0], Some(2), None, Some(9)),
         ([&[16 | 4][..], &start, &[9, 0, 0, 0]].concat(), None, Some(TwoPhaseAlter::Commit { start: 41 }), Some(9)),
-        // A flag of a later server after all that are known.
+        // An unknown flag of a newer server follows the known ones.
         (vec![16 | 32, 9, 0, 0, 0, 1, 2, 3], None, None, Some(9)),
     ] {
         gtid(0, &tail, |e| assert_eq!((e.extra_engines, e.alter, e.thread_id), (engines, alter, thread))).unwrap();
@@ -62,13 +62,13 @@ fn every_part_of_a_gtid_is_there_when_its_flag_is() {
 /// Conformance: P3
 /// Bug: 122
 #[test]
-fn a_gtid_whose_parts_are_not_there_is_an_error() {
+fn a_gtid_with_missing_fields_is_an_error() {
     let long = [&1u32.to_le_bytes()[..], &[65, 1], &[b'x'; 66]].concat();
     let short = [&1u32.to_le_bytes()[..], &[64, 64], &[b'x'; 100]].concat();
     for (flags, tail) in [(64, &long), (128, &long), (64, &short)] {
         assert!(gtid(flags, tail, |_| ()).unwrap_err().is_malformed());
     }
-    // As in the file of MDEV-39404: lengths of 180 bytes and no such id.
+    // As in MDEV-39404: the XA id declares an invalid length of 180 bytes.
     let file = [&1u32.to_le_bytes()[..], &[0xb4, 0x33, 1], &[0xff; 300]].concat();
     assert!(gtid(0x40, &file, |_| ()).unwrap_err().is_malformed());
     for body in [&[][..], &[1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0], &[0; 19], &[1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 2, 0]]
@@ -114,7 +114,7 @@ fn zlib(data: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-/// The form of compressed data, with a size of as many bytes as wanted.
+/// Compresses `data`, with a header that declares `size` in a field of `bytes` bytes.
 fn packed(data: &[u8], size: u64, bytes: usize) -> Vec<u8> {
     let head = 0x80 | u8::try_from(bytes).unwrap();
     [&[head][..], &size.to_be_bytes()[8 - bytes..], &zlib(data)].concat()
@@ -133,7 +133,7 @@ fn query(sql: &[u8]) -> Vec<u8> {
 
 /// Conformance: E10
 #[test]
-fn a_compressed_statement_opens_whatever_the_width_of_its_size() {
+fn compressed_statements_decode_with_any_size_width() {
     let sql = "INSERT INTO t VALUES (1)".repeat(20_000);
     for bytes in 3..=7 {
         open(165, &query(&packed(sql.as_bytes(), sql.len() as u64, bytes)), 1 << 20, |body| {
@@ -149,11 +149,12 @@ fn a_compressed_statement_opens_whatever_the_width_of_its_size() {
 /// Conformance: P3
 /// Bug: 120
 #[test]
-fn a_size_that_is_not_so_and_data_that_is_no_zlib_are_errors() {
+fn wrong_sizes_and_invalid_zlib_are_errors() {
     let sql = [b'x'; 1000];
     let good = packed(&sql, 1000, 2);
     let fails = |sql: &[u8], max: usize| open(165, &query(sql), max, |_| ()).unwrap_err();
-    // Nearly 4 GiB in four bytes: over the limit before anything is made room for, and untrue under a limit of 8 GiB.
+    // A declared size of nearly 4 GiB exceeds the limit before any allocation. With a limit of 8 GiB, it is a size
+    // mismatch.
     let huge = packed(&sql, 0xffff_fff0, 4);
     assert!(fails(&huge, 1 << 30).is_limit());
     assert!(fails(&huge, 1 << 33).is_malformed());
@@ -162,7 +163,7 @@ fn a_size_that_is_not_so_and_data_that_is_no_zlib_are_errors() {
     for size in [0, 1, 999, 1001] {
         assert!(fails(&packed(&sql, size, 2), 1 << 20).is_malformed(), "{size}");
     }
-    // No header, no width, another algorithm, cut data, data behind the end.
+    // A missing header, a zero-width size, an unknown algorithm, truncated data and trailing data.
     assert!(fails(&[], 10).is_malformed());
     assert!(fails(&good[1..], 1 << 20).is_malformed());
     assert!(fails(&[0x80, 1], 10).is_malformed());
@@ -174,7 +175,7 @@ fn a_size_that_is_not_so_and_data_that_is_no_zlib_are_errors() {
     let mut broken = good.clone();
     broken[4] ^= 0x55;
     assert!(fails(&broken, 1 << 20).is_malformed());
-    // An inflater is as new after an error.
+    // An inflater is reusable after an error.
     let mut inflater = Inflater::new(1 << 20);
     let mut decoder = decoder(millstream_binlog::event::Checksum::None);
     for (data, ok) in [(&broken, false), (&good, true), (&good[..20].to_vec(), false), (&good, true)] {
@@ -197,7 +198,7 @@ fn schema() -> TableSchema {
 /// Conformance: E10
 /// Bug: 67
 #[test]
-fn compressed_rows_of_both_versions_open_to_their_images() {
+fn compressed_rows_of_both_versions_decompress() {
     // Two rows of (null bitmap, two INTs); an UPDATE has two images to a row.
     let image = |n: i32| [&[0][..], &n.to_le_bytes(), &(n + 1).to_le_bytes()].concat();
     for (ty, kind) in [
@@ -239,7 +240,7 @@ fn compressed_rows_of_both_versions_open_to_their_images() {
             assert_eq!(values, [0, 1, 2, 3]);
         })
         .unwrap();
-        // What is known without opening.
+        // These fields are available without decompression.
         decode(ty, &body, |body| {
             let EventBody::CompressedRows(rows) = body else { panic!("{body:?}") };
             assert_eq!((rows.kind(), rows.table_id(), rows.is_statement_end()), (kind, 9, true));
@@ -251,7 +252,7 @@ fn compressed_rows_of_both_versions_open_to_their_images() {
 /// Conformance: E15
 /// Bug: 121
 #[test]
-fn the_start_of_encryption_says_nothing_in_a_stream_and_fragments_are_refused_by_name() {
+fn streams_accept_start_encryption_and_reject_row_fragments() {
     let start = [&[1][..], &2u32.to_le_bytes(), &[7; 12]].concat();
     decode(164, &start, |body| match body {
         EventBody::StartEncryption(start) => {
@@ -261,7 +262,7 @@ fn the_start_of_encryption_says_nothing_in_a_stream_and_fragments_are_refused_by
     })
     .unwrap();
     assert!(decode(164, &start[1..], |_| ()).unwrap_err().is_malformed());
-    // A fragment that says it is the first of a row event of 10 bytes, and has more.
+    // A first fragment that is longer than the 10 bytes it declares for the whole row event.
     let fragment = [&2u32.to_le_bytes()[..], &1u32.to_le_bytes(), &[1], &10u64.to_le_bytes(), &[0; 400]].concat();
     let error = decode(172, &fragment, |_| ()).unwrap_err();
     assert!(error.is_unsupported());
@@ -273,7 +274,7 @@ fn the_start_of_encryption_says_nothing_in_a_stream_and_fragments_are_refused_by
 }
 
 #[test]
-fn a_checkpoint_names_a_file_of_this_folder() {
+fn a_checkpoint_must_have_a_plain_file_name() {
     let body = |n: u32, name: &[u8]| [&n.to_le_bytes()[..], name].concat();
     decode(161, &body(11, b"mbin.000007"), |body| {
         assert!(matches!(body, EventBody::BinlogCheckpoint("mbin.000007")), "{body:?}");

@@ -1,11 +1,11 @@
-//! Where a stream stands: positions over 4 GiB, and events that do not say theirs.
+//! Position tracking, beyond 4 GiB and across events without a position.
 
 use millstream_binlog::event::{Checksum, EventBody, Inflater, PayloadReader};
 use millstream_binlog::{EventDecoder, Position, PositionTracker};
 
 use super::{decoder, event};
 
-/// A header's fields that decide a position.
+/// Builds an event with the header fields that affect the position.
 fn at(ty: u8, log_pos: u32, flags: u16, body: &[u8]) -> Vec<u8> {
     let mut raw = event(ty, body);
     raw[13..17].copy_from_slice(&log_pos.to_le_bytes());
@@ -25,7 +25,7 @@ fn fde(version: &str) -> Vec<u8> {
     body.resize(52, 0);
     body.extend_from_slice(&[0, 0, 0, 0, 19]);
     body.resize(body.len() + 42, 0);
-    // No checksums; four bytes that nobody looks at.
+    // The checksum algorithm is none, so the four checksum bytes are ignored.
     body.extend_from_slice(&[0, 0, 0, 0, 0]);
     body
 }
@@ -33,26 +33,27 @@ fn fde(version: &str) -> Vec<u8> {
 /// Conformance: D9, E1
 /// Bug: 70, 81
 #[test]
-fn a_stream_is_followed_across_four_gigabytes_and_events_that_do_not_say_where_they_are() {
+fn tracking_continues_past_4_gib_and_events_without_positions() {
     const G4: u64 = 1 << 32;
     let xid = 9u64.to_le_bytes();
     let gtid = [&42u64.to_le_bytes()[..], &[0; 11]].concat();
     let start = G4 - 200;
-    // (event, place behind it)
+    // (event, expected offset after it)
     let events = [
         (at(4, 0, ARTIFICIAL, &rotate(start, "mbin.000007")), start),
-        // A dump from the middle of a file: the file's own FORMAT_DESCRIPTION without its place.
+        // A dump from the middle of a file sends its FORMAT_DESCRIPTION with position 0.
         (at(15, 0, 0, &fde("11.8.9-MariaDB-log")), start),
         (at(163, 0, ARTIFICIAL, &[0; 4]), start),
         (at(162, u32::MAX - 161, 8, &gtid), G4 - 162),
-        // Inside a transaction from 11.4 on: only lengths.
+        // Since MariaDB 11.4, events inside a transaction have a length but no position.
         (at(160, 0, 0, b"INSERT INTO t VALUES (1)"), G4 - 119),
         (at(29, 0, 0, &[0; 200]), G4 + 100),
         (at(16, 127, 0, &xid), G4 + 127),
         (at(162, 165, 8, &gtid), G4 + 165),
-        // Annotations that were not asked for are left out: the next word of the log counts.
+        // The server omits unrequested annotations, so the next logged position overrides the computed one.
         (at(16, 500, 0, &xid), G4 + 500),
-        // Heartbeats: MariaDB's with the whole position, MySQL's old one with its low half, of this file and of another.
+        // Heartbeats: MariaDB's with a 64-bit position, and MySQL's version 1 with 32 bits, for this file and for
+        // another.
         (at(27, 0, ARTIFICIAL, &[&(G4 + 900).to_le_bytes()[..], b"mbin.000007"].concat()), G4 + 900),
         (at(27, 950, ARTIFICIAL, b"mbin.000007"), G4 + 950),
         (at(27, 10, ARTIFICIAL, b"mbin.000006"), G4 + 950),
@@ -66,7 +67,7 @@ fn a_stream_is_followed_across_four_gigabytes_and_events_that_do_not_say_where_t
             2 * G4,
         ),
         (at(16, 27, 0, &xid), 2 * G4 + 27),
-        // The next file: its own word, then the stream's.
+        // Rotation: the logged ROTATE event, then the artificial one.
         (at(4, 80, 0, &rotate(4, "mbin.000008")), 4),
         (at(4, 0, ARTIFICIAL, &rotate(4, "mbin.000008")), 4),
         (at(15, 122, 0, &fde("11.8.9-MariaDB-log")), 122),
@@ -74,7 +75,7 @@ fn a_stream_is_followed_across_four_gigabytes_and_events_that_do_not_say_where_t
     let mut decoder = decoder(Checksum::None);
     let mut tracker = PositionTracker::new(Position::new("", 0));
     for (i, (raw, place)) in events.iter().enumerate() {
-        // A heartbeat of MariaDB is only told from MySQL's by who wrote the log.
+        // Only the FORMAT_DESCRIPTION distinguishes MariaDB's heartbeats from MySQL's.
         let event = decoder.decode(raw).unwrap_or_else(|e| panic!("{i}: {e}"));
         tracker.follow(&event);
         assert_eq!(tracker.position().offset, *place, "{i}: {event:?}");
@@ -82,7 +83,7 @@ fn a_stream_is_followed_across_four_gigabytes_and_events_that_do_not_say_where_t
     assert_eq!(tracker.position().to_string(), "mbin.000008:122");
 }
 
-/// The events inside a payload carry positions of nowhere; the payload's end is the transaction's.
+/// The positions of inner events are meaningless. The transaction ends where the payload ends.
 ///
 /// Conformance: E9
 /// Bug: 71, 72
@@ -111,14 +112,14 @@ fn a_payload_moves_the_position_once_and_none_of_its_events_is_lost() {
                 let event = decoder.decode_inner(&raw).unwrap().inflate(&mut inflater).unwrap();
                 last = Some(event.header.event_type.0);
             }
-            // Each ends in its XID.
+            // Each payload ends with an XID event.
             commits += usize::from(last == Some(16));
         }
     }
     assert_eq!((payload_count, commits), (27, 27));
 }
 
-/// 2.3 GB when opened, in a few steps and little memory.
+/// The payload decompresses to 2.3 GB, and is streamed with little memory.
 ///
 /// Bug: 73
 #[test]

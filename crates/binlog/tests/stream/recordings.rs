@@ -10,7 +10,7 @@ use crate::common::corpus;
 
 const SERVERS: [&str; 4] = ["mysql-9.7.4", "mariadb-10.5.23", "mariadb-10.11.18", "mariadb-11.8.9"];
 
-/// The recordings of dumps with their numbers of events by type, out of the index.
+/// Reads each recorded dump's event counts by type from the index.
 fn index(server: &str) -> Option<Vec<(String, BTreeMap<u8, usize>)>> {
     let text = std::fs::read_to_string(corpus("generated/wire")?.join(server).join("INDEX.txt")).unwrap();
     let mut out = Vec::new();
@@ -51,7 +51,7 @@ fn every_dump_has_the_events_that_its_index_counts() {
     assert!(dumps >= 36, "{dumps}");
 }
 
-/// Places behind the ends of event groups, as they are followed, and whether the log states them.
+/// The tracked offset after each event group, and whether it was logged rather than computed.
 fn commits(server: &str, recording: &str) -> Vec<(u64, bool)> {
     let mut decoder = decoder(checksum(recording));
     let mut tracker = PositionTracker::new(Position::new("", 0));
@@ -69,18 +69,18 @@ fn commits(server: &str, recording: &str) -> Vec<(u64, bool)> {
             out.push((tracker.position().offset, tracker.is_stated()));
         }
     }
-    // Events inside transactions say nothing on 11.8, and everything before.
+    // Events inside transactions have no position on MariaDB 11.8, but have one on the older servers.
     assert_eq!(silent > 90, server == "mariadb-11.8.9", "{server} {recording}: {silent}");
     out
 }
 
-/// Two ends of groups on 11.8 are a COMMIT that says nothing: without the annotations of its group, which are in the log
-/// all the same, lengths lead to a place before it. All others are the same however much the server leaves out.
+/// On MariaDB 11.8, two groups end with a COMMIT that has no position. If the dump omits their annotations, the
+/// computed position is too low. Omitted events affect no other commit position.
 ///
 /// Conformance: D9, E13
 /// Bug: 70
 #[test]
-fn places_of_commits_are_those_of_the_log_or_known_to_be_reckoned() {
+fn commit_positions_are_exact_or_marked_as_computed() {
     for server in &SERVERS[1..] {
         if corpus("generated/wire").is_none() {
             return;

@@ -1,4 +1,4 @@
-//! Row events of every version, with what stands before their rows.
+//! Row events of every version, and their extra data.
 
 use millstream_binlog::event::{Checksum, EventBody, RowsExtra, RowsKind};
 use millstream_wire::codec::ParseErrorKind;
@@ -8,7 +8,7 @@ use super::{decode, decoder, event};
 /// Conformance: E6
 /// Bug: 44, 45
 #[test]
-fn what_ndb_and_partitions_add_is_read_and_passed_over_by_its_length() {
+fn ndb_and_partition_data_is_parsed_and_skipped_by_length() {
     let ndb = [0, 10, 1, b'n', b'd', b'b', 0, 1, 2, 3, 4];
     let partition = |id, source| Ok(RowsExtra::Partition { id, source });
     let of_ndb = || Ok(RowsExtra::Ndb { format: 1, data: &ndb[3..] });
@@ -16,14 +16,14 @@ fn what_ndb_and_partitions_add_is_read_and_passed_over_by_its_length() {
     for (ty, kind, extra, parts) in [
         (30, RowsKind::Write, &[][..], vec![]),
         (30, RowsKind::Write, &ndb, vec![of_ndb()]),
-        // An UPDATE names the partition that the row leaves, too.
+        // An UPDATE also has the source partition.
         (30, RowsKind::Write, &[1, 7, 0], vec![partition(7, None)]),
         (31, RowsKind::Update, &[1, 7, 0, 6, 0], vec![partition(7, Some(6))]),
         (32, RowsKind::Delete, &[1, 0xff, 0x1f], vec![partition(0x1fff, None)]),
         (32, RowsKind::Delete, &[&ndb[..], &[1, 7, 0]].concat(), vec![of_ndb(), partition(7, None)]),
-        // Of a later server.
+        // An unknown field of a newer server.
         (30, RowsKind::Write, &[1, 7, 0, 9, 1, 2, 3], vec![partition(7, None), unsupported()]),
-        // Not so.
+        // Malformed data.
         (30, RowsKind::Write, &[0, 1, 1], vec![Err(ParseErrorKind::BadLength)]),
         (30, RowsKind::Write, &[0, 9, 1, 0], vec![Err(ParseErrorKind::Short { need: 7 })]),
         (31, RowsKind::Update, &[1, 7, 0], vec![Err(ParseErrorKind::Short { need: 2 })]),
@@ -45,7 +45,7 @@ fn what_ndb_and_partitions_add_is_read_and_passed_over_by_its_length() {
 /// Conformance: P3
 /// Bug: 118
 #[test]
-fn lengths_of_extra_data_that_are_not_so_are_errors() {
+fn wrong_extra_data_lengths_are_errors() {
     for extra in [&[0, 0][..], &[1, 0], &[200, 0, 1, 2], &[0xff, 0xff]] {
         for ty in [30, 31, 32] {
             let body = [&[5, 0, 0, 0, 0, 0, 1, 0][..], extra].concat();
@@ -59,7 +59,7 @@ fn lengths_of_extra_data_that_are_not_so_are_errors() {
     }
 }
 
-/// Version 1 has neither extra data nor, in old logs, table ids of six bytes.
+/// Version 1 has no extra data, and old binlogs have four-byte table ids.
 ///
 /// Conformance: E6
 #[test]
@@ -91,7 +91,7 @@ fn table_ids_of_four_and_six_bytes() {
 
 /// Conformance: E6
 #[test]
-fn rows_of_5_1_pre_releases_are_refused_by_name() {
+fn rows_of_5_1_pre_releases_are_unsupported() {
     for ty in [20, 21, 22] {
         let error = decode(ty, &[5, 0, 0, 0, 0, 0, 1, 0, 1, 1, 0, 1, 2, 3, 4], |_| ()).unwrap_err();
         assert!(error.is_unsupported());

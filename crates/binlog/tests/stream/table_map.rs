@@ -1,4 +1,4 @@
-//! TABLE_MAP with all it can say, and with what is not so.
+//! TABLE_MAP events with all optional metadata, and malformed ones.
 
 use millstream_binlog::event::EventBody;
 use millstream_binlog::{Charset, ColumnHint, ColumnType, Error, TableSchema};
@@ -49,7 +49,7 @@ const META: &[u8] = &[10, 2, 44, 1, 2, 247, 2, 248, 1, 4, 4, 254, 40, 4];
 /// The optional fields of the table above; without the character sets, which come in two forms.
 fn fields() -> Vec<(u8, Vec<u8>)> {
     let names: Vec<u8> = (0..TYPES.len()).flat_map(|i| [2, b'c', b'a' + u8::try_from(i).unwrap()]).collect();
-    // More labels than one byte counts, in a field that is longer than one byte says.
+    // Both the label count and the field length need more than one byte.
     let labels: Vec<u8> = (0..300).flat_map(|i| text(format!("label {i}").as_bytes())).collect();
     vec![
         // INT UNSIGNED, DECIMAL UNSIGNED, YEAR, FLOAT: most significant first.
@@ -61,7 +61,7 @@ fn fields() -> Vec<(u8, Vec<u8>)> {
         (8, vec![0, 3]),
         // ENUM is latin1, SET utf8mb4.
         (11, vec![8, 45]),
-        // All but the second and the last.
+        // All columns are visible except the second and the last.
         (12, vec![0b1011_1111, 0b1100_0000]),
         (13, lenenc(1536)),
     ]
@@ -74,9 +74,9 @@ fn all(fields: &[(u8, Vec<u8>)]) -> Vec<u8> {
 /// Conformance: E5
 /// Bug: 18, 60, 61, 62
 #[test]
-fn all_thirteen_optional_fields_are_read_and_unknown_ones_are_passed_over() {
+fn all_optional_fields_are_parsed_and_unknown_ones_skipped() {
     let column_charsets = (3, [lenenc(45), lenenc(63), lenenc(63), lenenc(8)].concat());
-    // The default, and the other character columns by their number among the character columns.
+    // The default collation, then overrides by index among the character columns.
     let default_charset = (2, [lenenc(63), vec![0, 45], vec![3, 8]].concat());
     let default_of_enums = (10, [lenenc(8), vec![1, 45]].concat());
     let mut variants = Vec::new();
@@ -89,7 +89,7 @@ fn all_thirteen_optional_fields_are_read_and_unknown_ones_are_passed_over() {
                 fields.push(enums.clone());
             }
             variants.push(fields.clone());
-            // Any order, with fields of servers to come in between.
+            // The fields may come in any order, mixed with unknown ones.
             fields.reverse();
             fields.insert(2, (14, vec![7; 300]));
             fields.insert(5, (200, vec![]));
@@ -124,10 +124,10 @@ fn all_thirteen_optional_fields_are_read_and_unknown_ones_are_passed_over() {
         assert_eq!(hints[8].dimensions, Some(1536));
         assert_eq!(hints.iter().filter(|h| h.dimensions.is_some()).count(), 1);
     }
-    // Without any, nothing is known beyond the types.
+    // Without optional metadata, only the types are known.
     let bare = map(TYPES, META, &[]);
     assert_eq!(read(&bare, |map| map.hints()).unwrap(), [ColumnHint::default(); 11]);
-    // A key over a prefix tells no rows apart.
+    // A prefix key is not used as the schema's key.
     let mut prefixed = fields();
     prefixed.retain(|(ty, _)| *ty != 8);
     prefixed.push((9, vec![0, 0, 3, 10]));
@@ -137,7 +137,7 @@ fn all_thirteen_optional_fields_are_read_and_unknown_ones_are_passed_over() {
 /// Conformance: E5
 /// Bug: 33
 #[test]
-fn tables_of_251_columns_and_more_are_whole() {
+fn tables_with_251_or_more_columns_decode() {
     for count in [250, 251, 252, 300, 4096] {
         let types = vec![3; count];
         let mut signs = vec![0; count.div_ceil(8)];
@@ -153,7 +153,7 @@ fn tables_of_251_columns_and_more_are_whole() {
 /// Conformance: P3
 /// Bug: 119
 #[test]
-fn lengths_that_are_not_so_are_errors() {
+fn wrong_table_map_lengths_are_errors() {
     let good = map(&[3, 15], &[44, 1], &tlv(4, &[1, b'a', 1, b'b']));
     assert_eq!(schema(&good).unwrap().columns[1].name, "b");
     for (at, name) in [(8, "database"), (11, "table")] {
@@ -170,12 +170,12 @@ fn lengths_that_are_not_so_are_errors() {
             EventBody::TableMap(map) => map.schema().map(|s| whole = s.columns.len()),
             other => panic!("{other:?}"),
         });
-        // What ends before the optional fields is whole without them.
+        // An event that ends just before the optional fields is valid.
         let before_optional = end == good.len() - 6;
         assert_eq!(done.is_ok_and(|d| d.is_ok()), before_optional, "{end}");
         assert_eq!(whole == 2, before_optional, "{end}");
     }
-    // Sizes of optional fields that reach beyond the event, and contents that are not the columns'.
+    // Optional fields that extend past the event, or do not match the columns.
     for optional in [
         &[4, 200][..],
         &[4, 0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f],

@@ -1,11 +1,11 @@
-//! Every type code: what it becomes, and by which rule it is left out.
+//! Checks how each event type is decoded, ignored or rejected.
 
 use millstream_binlog::event::{EventBody, IntVarKind, UserValueKind};
 use millstream_binlog::{DecoderOptions, EventDecoder, EventType};
 
 use super::{decode, event};
 
-/// A body that the type allows, and the variant that it becomes; `None` for types that are refused by name.
+/// A valid body for the type, and the expected variant. `None` for unsupported types.
 fn sample(ty: u8) -> (Vec<u8>, Option<&'static str>) {
     let rows = |v2: bool, update: bool| {
         let mut body = vec![5, 0, 0, 0, 0, 0, 1, 0];
@@ -19,7 +19,7 @@ fn sample(ty: u8) -> (Vec<u8>, Option<&'static str>) {
     let fde = [&[4, 0][..], b"5.1.73", &[0; 44], &[0, 0, 0, 0, 19], &[0; 27]].concat();
     let tagged = {
         let uuid = [2; 16];
-        // Version 1, size, nothing must be known; flags, uuid, number, tag.
+        // Version 1, size, no mandatory fields; then flags, UUID, number and tag.
         let fields = [&[0, 0, 2][..], &uuid, &[4, 4, 6, 2, b't']].concat();
         let size = u8::try_from(fields.len() + 3).unwrap();
         [&[2, size << 1, 0][..], &fields].concat()
@@ -99,7 +99,7 @@ fn every_type_code_becomes_its_own_event_or_an_error_with_its_name() {
 /// Conformance: E14, E12
 /// Bug: 87, 88
 #[test]
-fn events_that_are_left_out_are_so_by_a_rule_with_a_name() {
+fn ignored_events_name_their_rule() {
     let rule = |ty: u8, flags: u16, body: &[u8]| {
         let mut raw = event(ty, body);
         raw[17..19].copy_from_slice(&flags.to_le_bytes());
@@ -123,7 +123,7 @@ fn events_that_are_left_out_are_so_by_a_rule_with_a_name() {
             assert_eq!(rule(ty, flags, &[0; 8]), Ok("load-data-block"));
         }
     }
-    // Types of servers to come: by their flag alone.
+    // Unknown types are skipped only if they have the ignorable flag.
     for ty in [43, 50, 98, 101, 159, 173, 255] {
         assert_eq!(rule(ty, 0x80, &[1, 2, 3]), Ok("unknown-ignorable"));
         let text =
@@ -134,7 +134,7 @@ fn events_that_are_left_out_are_so_by_a_rule_with_a_name() {
 
 /// Conformance: E12
 #[test]
-fn what_a_statement_depends_on_is_read() {
+fn statement_context_events_decode() {
     let eight = 0x0807_0605_0403_0201u64.to_le_bytes();
     for (ty, kind) in [(1, IntVarKind::LastInsertId), (2, IntVarKind::InsertId)] {
         decode(5, &[&[ty][..], &eight].concat(), |body| match body {
@@ -156,7 +156,7 @@ fn what_a_statement_depends_on_is_read() {
     for (ty, kind) in
         [(0, UserValueKind::String), (1, UserValueKind::Real), (2, UserValueKind::Int), (4, UserValueKind::Decimal)]
     {
-        // Logs before 5.6 end before the flags; MariaDB goes on after them.
+        // Before MySQL 5.6 the event ends before the flags. MariaDB adds data after them.
         for (tail, unsigned) in
             [(&[][..], false), (&[0], false), (&[1], true), (&[1, 0, 4, b'i', b'n', b'e', b't'], true)]
         {
