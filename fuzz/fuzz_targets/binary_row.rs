@@ -1,4 +1,4 @@
-//! Rows of the binary protocol under any columns.
+//! Binary protocol rows with arbitrary column types.
 #![no_main]
 
 #[path = "../../crates/wire/tests/fuzz/mod.rs"]

@@ -1,4 +1,4 @@
-//! Texts of GTIDs and their sets.
+//! The text format of GTIDs and GTID sets.
 #![no_main]
 
 #[path = "../../crates/binlog/tests/fuzz/mod.rs"]

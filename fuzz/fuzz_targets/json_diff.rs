@@ -1,4 +1,4 @@
-//! Differences applied to JSON documents.
+//! Applies JSON diffs to documents.
 #![no_main]
 
 #[path = "../../crates/binlog/tests/fuzz/mod.rs"]

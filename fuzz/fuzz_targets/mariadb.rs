@@ -1,4 +1,4 @@
-//! Events of a MariaDB, compressed ones opened.
+//! MariaDB events, including decompression.
 #![no_main]
 
 #[path = "../../crates/binlog/tests/fuzz/mod.rs"]

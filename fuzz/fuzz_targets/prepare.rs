@@ -1,4 +1,4 @@
-//! Answers to COM_STMT_PREPARE.
+//! Responses to COM_STMT_PREPARE.
 #![no_main]
 
 #[path = "../../crates/wire/tests/fuzz/mod.rs"]

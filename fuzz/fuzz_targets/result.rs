@@ -1,4 +1,4 @@
-//! Answers to statements.
+//! Responses to COM_QUERY and COM_STMT_EXECUTE.
 #![no_main]
 
 #[path = "../../crates/wire/tests/fuzz/mod.rs"]

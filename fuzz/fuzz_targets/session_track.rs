@@ -1,4 +1,4 @@
-//! What an OK packet says has changed in the session.
+//! Session state changes in OK packets.
 #![no_main]
 
 #[path = "../../crates/wire/tests/fuzz/mod.rs"]
