@@ -6,7 +6,7 @@ use super::{ColumnDefinition, ColumnType, Value};
 ///
 /// | Rust type | Accepts |
 /// |---|---|
-/// | integers | integers, BIT, and DECIMAL or text without a decimal point, if the number fits |
+/// | integers | integers, and DECIMAL or text without a decimal point, if the number fits |
 /// | `bool` | the same values; zero is `false` |
 /// | `f64` | FLOAT and DOUBLE; integers, DECIMAL and numeric text, rounded to the nearest `f64` |
 /// | `f32` | FLOAT |
@@ -15,6 +15,9 @@ use super::{ColumnDefinition, ColumnType, Value};
 /// | `&[u8]`, `Vec<u8>` | any [`Value::Bytes`] |
 /// | `Option<T>` | NULL, and the values that `T` accepts |
 /// | [`Value`] | any value |
+///
+/// A BIT value converts only to bytes, because servers send it big-endian for a column but as decimal digits for some
+/// expressions. To read it as a number, select `column + 0`.
 pub trait FromValue<'a>: Sized {
     /// Converts a value of `column`. Returns `None` if this type cannot represent it.
     fn from_value(value: Value<'a>, column: &ColumnDefinition) -> Option<Self>;
@@ -74,9 +77,6 @@ impl FromValue<'_> for i128 {
         match value {
             Value::Int(n) => Some(n.into()),
             Value::UInt(n) => Some(n.into()),
-            Value::Bytes(bytes) if column.column_type == ColumnType::BIT => {
-                bytes.iter().try_fold(0, |n: Self, &byte| n.checked_mul(256)?.checked_add(byte.into()))
-            }
             _ => <&str>::from_value(value, column)?.parse().ok(),
         }
     }
@@ -191,11 +191,11 @@ mod tests {
     }
 
     #[test]
-    fn bit_values_are_big_endian_numbers_and_never_text() {
+    fn bit_values_convert_only_to_bytes() {
         let bit = ColumnDefinition { column_type: ColumnType::BIT, ..ColumnDefinition::text("c") };
-        assert_eq!(u16::from_value(b"12".into(), &bit), Some(0x3132));
+        assert_eq!(u16::from_value(b"12".into(), &bit), None);
         assert_eq!(String::from_value(b"12".into(), &bit), None);
-        assert_eq!(i128::from_value(Value::Bytes(&[0xff; 17]), &bit), None);
+        assert_eq!(Vec::from_value(b"12".into(), &bit), Some(b"12".to_vec()));
     }
 
     #[test]
