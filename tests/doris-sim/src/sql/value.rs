@@ -210,6 +210,8 @@ impl Scope<'_> {
 
     fn compare(&mut self, op: &'static str, a: &Expr, b: &Expr) -> Result<Bound, Fail> {
         let (a, b) = (self.bind(a)?, self.bind(b)?);
+        let a = coerce_literal(a, b.ty);
+        let b = coerce_literal(b, a.ty);
         let Some(ty) = common(&a, &b) else {
             let (a, b) = (a.ty.name(), b.ty.name());
             return self.refused(format!("the simulator does not compare {a} with {b}"));
@@ -261,6 +263,16 @@ impl Scope<'_> {
             None => self.refused(format!("the simulator does not know {name}() of such arguments")),
         }
     }
+}
+
+/// Converts a quoted number that is compared with a wide exact type, as the planner does. A DOUBLE would lose digits.
+fn coerce_literal(literal: Bound, other: ColType) -> Bound {
+    let (Node::Constant(Some(text)), TEXT) = (&literal.node, literal.ty) else { return literal };
+    let mut canonical = Vec::new();
+    let is_exact = matches!(other, ColType::BigInt | ColType::LargeInt | ColType::Decimal { .. })
+        && other.cast(text, &mut canonical).is_ok()
+        && canonical == *text;
+    if is_exact { Bound { ty: other, ..literal } } else { literal }
 }
 
 /// The type that two values are compared as.
