@@ -1,5 +1,6 @@
 //! Flexible partial updates: each JSON row names the columns that it changes.
 
+use crate::Release;
 use crate::alter::{Asked, Clause, Refused};
 use crate::refusal::Refusal;
 use crate::table::{DELETE_SIGN, Schema};
@@ -48,6 +49,9 @@ pub(crate) fn skipped_columns(schema: &Schema, is_missing: impl Fn(usize) -> boo
 impl Db {
     /// `ENABLE FEATURE "UPDATE_FLEXIBLE_COLUMNS"`, which is a light schema change.
     pub(crate) fn enable_flexible_updates(&mut self, asked: Asked<'_>, next_id: &mut i64) -> Result<(), Refused> {
+        if asked.release < Release::V3_1 {
+            return Err("unknown feature name: UPDATE_FLEXIBLE_COLUMNS".into());
+        }
         let name = asked.table.1;
         match self.tables.get(name).map(|table| &table.schema) {
             Some(schema) if !schema.merge_on_write() => {

@@ -119,7 +119,7 @@ fn clause(p: &mut Parser) -> Result<Written, String> {
         let kind = kind.ok_or("the simulator does not have foreign keys")?;
         return Ok(Written::Constraint([name, kind.to_owned(), format!("{kind} ({})", names(p)?.join(", "))]));
     }
-    if p.release >= Release::V3_1 && p.words("ENABLE FEATURE") {
+    if p.words("ENABLE FEATURE") {
         return match p.text()?.to_ascii_uppercase().as_str() {
             "UPDATE_FLEXIBLE_COLUMNS" => Ok(Written::EnableFlexibleUpdates),
             other => Err(format!("the simulator does not have the feature {other}")),
