@@ -10,6 +10,7 @@
 //! POST /sim/advance   {"secs":3600}
 //! POST /sim/restart-fe, /sim/purge
 //! POST /sim/restart-be {"index":0}
+//! GET  /sim/stats     load statistics by `db.table`
 //! GET  /sim/state     transactions per database and state, rows per table, body bytes that reached the front end
 //! ```
 
@@ -96,6 +97,7 @@ fn run(shared: &Arc<Shared>, method: &str, what: &str, body: &[u8]) -> Result<Va
             shared.restart_be(index);
             Ok(done)
         }
+        ("GET", "stats") => Ok(stats(shared)),
         ("GET", "state") => Ok(state(shared)),
         _ => Err(format!("the simulator has no {method} /sim/{what}")),
     }
@@ -122,6 +124,12 @@ pub(crate) fn stand_in(shared: &Shared, what: &str, query: &str) -> String {
     let tables =
         world.dbs.iter().flat_map(|(db, entry)| entry.tables.iter().map(move |(t, table)| (db, t, table.rows)));
     json!(tables.map(|(db, t, rows)| (format!("{db}.{t}"), rows)).collect::<BTreeMap<_, _>>()).to_string()
+}
+
+fn stats(shared: &Shared) -> Value {
+    let world = shared.world();
+    let tables = world.dbs.iter().flat_map(|(db, entry)| entry.tables.iter().map(move |table| (db, table)));
+    tables.map(|(db, (name, table))| (format!("{db}.{name}"), json!(table.usage.stats))).collect()
 }
 
 fn state(shared: &Shared) -> Value {

@@ -9,7 +9,7 @@ impl DorisSim {
     /// published later brings its key back.
     pub fn compact(&self) {
         for table in self.shared.world().dbs.values_mut().flat_map(|db| db.tables.values_mut()) {
-            table.uncompacted.0 = 0;
+            table.usage.compact_fully();
             if let Data::Unique(rows) = &mut table.data {
                 Arc::make_mut(rows).retain(|_, entry| !entry.mark.deleted);
             }

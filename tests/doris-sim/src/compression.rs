@@ -37,28 +37,42 @@ pub(crate) fn codec(head: &Head, format: Format, release: Release) -> Result<Opt
 }
 
 impl Codec {
-    /// The plain body, or the message with which the load fails.
+    /// Returns the uncompressed body, or the load's error message.
     pub(crate) fn decompress(self, body: &[u8]) -> Result<Vec<u8>, String> {
-        const TRUNCATED: &str = "Compressed file has been truncated, which is not allowed";
-        let fail = |text: &str| Err(format!("[INTERNAL_ERROR]{text}"));
         let mut plain = Vec::new();
-        let read = match self {
-            Self::Gzip => flate2::read::MultiGzDecoder::new(body).read_to_end(&mut plain),
-            Self::Lz4Frame if body.len() < 15 => {
-                return fail(&format!(
-                    "Lz4 header size is between 7 and 15 bytes. but input size is only: {}",
-                    body.len()
-                ));
-            }
-            // The decoder accepts a frame that ends between two blocks, so it gets an error instead of the end.
-            Self::Lz4Frame => lz4_flex::frame::FrameDecoder::new(body.chain(Cut)).read_to_end(&mut plain),
-        };
-        match (read, self) {
-            (Ok(_), _) => Ok(plain),
-            (Err(e), _) if [std::io::ErrorKind::UnexpectedEof, CUT].contains(&e.kind()) => fail(TRUNCATED),
-            (Err(_), Self::Gzip) => fail("Failed to do gzip decompress. return code: -3"),
-            (Err(_), Self::Lz4Frame) => fail("Decompression error: ERROR_decompressionFailed"),
+        self.decoder(body)?.read_to_end(&mut plain).map_err(|error| self.message(&error))?;
+        Ok(plain)
+    }
+
+    /// Like [`Self::decompress`], but in chunks, so that a large body neither fills memory nor blocks other requests.
+    pub(crate) async fn decompress_chunks(self, body: &[u8], mut consume: impl FnMut(&[u8])) -> Result<(), String> {
+        let (mut decoder, mut chunk) = (self.decoder(body)?, vec![0; 1 << 20]);
+        while let length @ 1.. = decoder.read(&mut chunk).map_err(|error| self.message(&error))? {
+            consume(&chunk[..length]);
+            tokio::task::yield_now().await;
         }
+        Ok(())
+    }
+
+    fn decoder(self, body: &[u8]) -> Result<Box<dyn std::io::Read + Send + '_>, String> {
+        match self {
+            Self::Gzip => Ok(Box::new(flate2::read::MultiGzDecoder::new(body))),
+            Self::Lz4Frame if body.len() < 15 => Err(format!(
+                "[INTERNAL_ERROR]Lz4 header size is between 7 and 15 bytes. but input size is only: {}",
+                body.len()
+            )),
+            // The decoder accepts a frame that ends between two blocks, so it gets an error instead of the end.
+            Self::Lz4Frame => Ok(Box::new(lz4_flex::frame::FrameDecoder::new(body.chain(Cut)))),
+        }
+    }
+
+    fn message(self, error: &std::io::Error) -> String {
+        let text = match (error.kind(), self) {
+            (std::io::ErrorKind::UnexpectedEof | CUT, _) => "Compressed file has been truncated, which is not allowed",
+            (_, Self::Gzip) => "Failed to do gzip decompress. return code: -3",
+            (_, Self::Lz4Frame) => "Decompression error: ERROR_decompressionFailed",
+        };
+        format!("[INTERNAL_ERROR]{text}")
     }
 }
 

@@ -87,6 +87,25 @@ pub enum Fault {
         /// What the cluster reads.
         to: String,
     },
+    /// A Stream Load stays in PREPARE after its body has arrived, for the sum of these delays.
+    #[serde(rename = "load_cost")]
+    LoadCost {
+        /// Milliseconds per load.
+        #[serde(default)]
+        load_ms: u64,
+        /// Milliseconds per tablet of the partitions that the load writes. Replicas are not counted.
+        #[serde(default)]
+        tablet_ms: u64,
+        /// Milliseconds per MiB of the uncompressed body.
+        #[serde(default)]
+        mib_ms: u64,
+    },
+    /// The rows of Stream Loads are counted but not stored, so keys are not deduplicated. Ignores `times`.
+    #[serde(rename = "discard_rows")]
+    DiscardRows,
+    /// A flexible partial update succeeds, but resets absent columns to their defaults or NULL.
+    #[serde(rename = "flexible_resets_columns")]
+    FlexibleResetsColumns,
     /// A statement is answered with OK and has no effect.
     #[serde(rename = "ignore_statement")]
     IgnoreStatement {

@@ -62,6 +62,7 @@ mod sql;
 mod stream_load;
 mod table;
 mod table_case;
+mod tablets;
 mod txn;
 #[cfg(test)]
 mod txn_table;
@@ -78,6 +79,7 @@ pub use options::{BeHosts, Dialect, Profile, Release, Role, SimOptions};
 pub use scan::{Row, Visible};
 pub use table::{Column, DELETE_SIGN, Model, SEQUENCE_COL, Schema, VERSION_COL};
 pub use table_case::TableCase;
+pub use tablets::{LoadStats, TableStats};
 pub use txn::{Begin, BeginError, Limits, Selector, Step, Txn, TxnError, TxnManager, TxnState};
 pub use types::{ColType, Nested};
 
@@ -399,6 +401,7 @@ impl DorisSim {
         world.backends = backends.clone();
         let clock = opts.start_time.map_or_else(Clock::default, Clock::starting_at);
         world.next_retention_ms = clock.now_ms() + retention::INTERVAL_MS;
+        world.next_report_ms = clock.now_ms() + tablets::REPORT_INTERVAL_MS;
         let shared = Arc::new(Shared {
             clock,
             world: Mutex::new(world),

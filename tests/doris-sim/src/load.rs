@@ -145,6 +145,7 @@ impl Loader {
 
     /// Takes the next bytes of the body.
     pub(crate) fn push(&mut self, chunk: &[u8]) {
+        self.batch.body_bytes += chunk.len() as u64;
         if let Some(count) = &mut self.counting {
             count.push(chunk);
             return;
@@ -373,6 +374,10 @@ impl Loader {
             }
         }
         match made {
+            Ok(_) if self.keep == Keep::Nothing => {
+                self.batch.counted += 1;
+                self.batch.drop_row();
+            }
             Ok(mark) if self.schema.model == Model::Unique => {
                 let schema = &self.schema;
                 self.batch.stored_by_row.extend(skipped);

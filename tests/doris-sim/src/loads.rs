@@ -115,14 +115,6 @@ impl World {
         Ok((id, schema))
     }
 
-    /// Whether a table has as many versions as it may have.
-    pub(crate) fn too_many_versions(&mut self, db: &str, table: &str, now: i64) -> bool {
-        let Some(db) = self.dbs.get_mut(db) else { return false };
-        let limits = db.txns.limits;
-        let found = db.tables.get_mut(table);
-        found.is_some_and(|t| t.versions(now, limits.compaction_per_second) >= limits.max_versions)
-    }
-
     /// A front end that restarts goes on at the next thousand.
     pub(crate) fn renumber(&mut self) {
         self.last_txn = (self.last_txn - 1).div_euclid(1000) * 1000 + 1001;

@@ -1,7 +1,7 @@
 //! Runs a simulated Doris cluster as a process. It prints its addresses as one JSON line and runs until it is killed.
 
 use clap::Parser;
-use millstream_doris_sim::{DorisSim, Profile, Role, SimOptions, TableCase};
+use millstream_doris_sim::{DorisSim, Limits, Profile, Role, SimOptions, TableCase};
 use std::io::{Read as _, Write as _};
 use std::time::Duration;
 
@@ -42,6 +42,12 @@ struct Args {
     /// Milliseconds until committed rows are visible.
     #[arg(long, default_value_t = 0)]
     publish_delay_ms: u64,
+    /// Versions that a tablet may have before loads fail with error -235.
+    #[arg(long, default_value_t = Limits::default().max_versions)]
+    max_versions: u64,
+    /// Versions that compaction merges per tablet and second.
+    #[arg(long, default_value_t = Limits::default().compaction_per_second)]
+    compaction_per_second: u64,
     /// Create this database at startup. Repeat the option for more databases.
     #[arg(long)]
     database: Vec<String>,
@@ -53,6 +59,9 @@ struct Args {
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
+    let mut options = args.like.map_or_else(SimOptions::default, SimOptions::profile);
+    options.limits.max_versions = args.max_versions;
+    options.limits.compaction_per_second = args.compaction_per_second;
     let sim = DorisSim::start(SimOptions {
         user: args.user,
         password: args.password.or_else(|| std::env::var("DORIS_PASSWORD").ok()).unwrap_or_default(),
@@ -64,7 +73,7 @@ async fn main() -> anyhow::Result<()> {
         table_case: args.lower_case_table_names,
         counting: args.counting,
         publish_delay: Duration::from_millis(args.publish_delay_ms),
-        ..args.like.map_or_else(SimOptions::default, SimOptions::profile)
+        ..options
     })
     .await?;
     for db in &args.database {

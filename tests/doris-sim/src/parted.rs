@@ -173,6 +173,11 @@ impl Schema {
         found.or_else(|| p.parts.iter().find(|part| Partitioning::holds(&columns, &part.rows, &values)))
     }
 
+    /// The name of the partition that holds a row, or that a load would create for it.
+    pub(crate) fn partition_name_for(&self, row: &[u8]) -> Option<String> {
+        self.partition_of(row).map(|part| part.name.clone()).or_else(|| Some(self.wanted(&[], row)?.name))
+    }
+
     fn wanted(&self, parts: &[Partition], row: &[u8]) -> Option<Partition> {
         let (p, columns, values) = self.place(row)?;
         let made = p.made(&columns, &values)?;

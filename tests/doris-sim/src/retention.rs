@@ -48,10 +48,10 @@ impl Table {
         if !self.has_expired_partitions {
             return;
         }
-        let (schema, versions) = (self.schema.clone(), (self.version, self.uncompacted));
+        let (schema, version) = (self.schema.clone(), self.version);
         self.delete(|row| schema.partition_of(row).is_none());
         // Unlike a DELETE, this leaves neither a version nor delete markers.
-        (self.version, self.uncompacted) = versions;
+        self.version = version;
         if let Data::Unique(rows) = &mut self.data {
             Arc::make_mut(rows).retain(|_, entry| schema.partition_of(&entry.row).is_some());
         }

@@ -64,6 +64,8 @@ pub(crate) struct Batch {
     pub(crate) planned_for: Option<std::sync::Arc<super::table::Schema>>,
     /// Rows counted without being kept (counting mode).
     pub(crate) counted: u64,
+    /// The uncompressed size of the Stream Load body.
+    pub(crate) body_bytes: u64,
 }
 
 /// What decides about a row of a UNIQUE table beside its key.
@@ -111,6 +113,11 @@ impl Batch {
     /// Rows held.
     pub(crate) fn len(&self) -> usize {
         self.ends.len()
+    }
+
+    /// The size of the encoded rows.
+    pub(crate) fn row_bytes(&self) -> u64 {
+        self.data.len() as u64
     }
 
     /// Gives unused memory back.

@@ -180,8 +180,9 @@ impl Stream<'_> {
         }
         let filter = self.knob(|f| if let Fault::FilterRows { rows } = f { Some(*rows) } else { None });
         let now_text = clock::format_ms(self.shared.clock.now_ms()).split('.').next().unwrap_or("").to_owned();
+        let discards = self.shared.standing(&self.name, |f| (*f == Fault::DiscardRows).then_some(())).is_some();
         let keep = match &self.shared.opts {
-            opts if opts.counting => Keep::Nothing,
+            opts if opts.counting || discards => Keep::Nothing,
             opts if opts.sums => Keep::Sums,
             _ => Keep::Rows,
         };
@@ -195,12 +196,27 @@ impl Stream<'_> {
         if let Some(after) = self.receive(conn, parked, take, begun.id, &mut reply).await? {
             return Ok(after);
         }
-        match begun.codec.map(|codec| codec.decompress(&compressed)) {
-            Some(Ok(plain)) => loader.push(&self.shared.misread_body(&self.name, plain)),
-            Some(Err(message)) => loader.failure = Some(message),
-            None => {}
+        let decompressed = match begun.codec {
+            Some(codec) if keep == Keep::Nothing => {
+                codec.decompress_chunks(&compressed, |part| loader.push(part)).await
+            }
+            Some(codec) => {
+                codec.decompress(&compressed).map(|plain| loader.push(&self.shared.misread_body(&self.name, plain)))
+            }
+            None => Ok(()),
+        };
+        drop(compressed);
+        if let Err(message) = decompressed {
+            loader.failure = Some(message);
         }
         loader.finish();
+        let is_flexible = !loader.batch.stored_by_row.is_empty();
+        if is_flexible && self.knob(|f| (*f == Fault::FlexibleResetsColumns).then_some(())).is_some() {
+            (loader.batch.stored, loader.batch.stored_by_row) = (None, Vec::new());
+        }
+        if let Some(ms) = self.cost_ms(&begun.schema, &loader.batch) {
+            self.shared.clock.sleep(ms).await;
+        }
         if let Some((ms, cut)) = self.knob(|f| match f {
             Fault::HoldRunning { ms, cut } => Some((*ms, *cut)),
             _ => None,
@@ -211,6 +227,16 @@ impl Stream<'_> {
             self.shared.clock.sleep(ms).await;
         }
         self.finish(conn, loader, begun.id, group, reply).await
+    }
+
+    /// The delay that [`Fault::LoadCost`] adds to this load.
+    fn cost_ms(&self, schema: &Schema, batch: &Batch) -> Option<u64> {
+        let (load_ms, tablet_ms, mib_ms) = self.knob(|f| match *f {
+            Fault::LoadCost { load_ms, tablet_ms, mib_ms } => Some((load_ms, tablet_ms, mib_ms)),
+            _ => None,
+        })?;
+        let for_tablets = tablet_ms.saturating_mul(schema.touched_tablets(batch));
+        Some(load_ms.saturating_add(for_tablets).saturating_add(mib_ms.saturating_mul(batch.body_bytes) >> 20))
     }
 
     /// Reads the body. Some: the request is over.
@@ -297,7 +323,7 @@ impl Stream<'_> {
             self.abort(id, &reply.message);
             return self.refused(conn, reply).await;
         }
-        if let Some(err) = self.tablet_error(loader.total) {
+        if let Some(err) = self.tablet_error(loader.total, &loader.batch) {
             reply.message =
                 self.tablet_message(&write_failed(shared.release(), id, err, shared.opts.limits.max_versions));
             self.abort(id, &reply.message);
@@ -381,13 +407,13 @@ impl Stream<'_> {
     }
 
     /// F13, or a table that really has too many versions.
-    fn tablet_error(&self, rows: u64) -> Option<i32> {
+    fn tablet_error(&self, rows: u64, batch: &Batch) -> Option<i32> {
         let set = self.knob(|f| match f {
             Fault::TabletError { err, above_rows } if rows > *above_rows => Some(*err),
             _ => None,
         });
         let now = self.shared.clock.now_ms();
-        set.or_else(|| self.shared.world().too_many_versions(self.db, self.table, now).then_some(-235))
+        set.or_else(|| self.shared.world().too_many_versions(self.db, self.table, batch, now).then_some(-235))
     }
 
     /// F25: two phases on a merge-on-write table where storage and compute are separated.

@@ -1,10 +1,11 @@
 //! A table's schema and its visible rows: UNIQUE (merge-on-write) and DUPLICATE semantics of doris.md 6.1 and 6.2.
 
-use super::alter::{History, Origin, current};
+use super::alter::{History, Origin};
 use super::damage::drop_copy;
 use super::partial::completed as completed_row;
 use super::replicas::Tablets;
 use super::row::{Batch, Mark, Values, put_value};
+use super::tablets::Usage;
 use super::types::ColType;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -256,8 +257,7 @@ pub(crate) struct Table {
     pub(crate) rows: u64,
     /// Loads made visible so far; also the version of the next one minus one.
     pub(crate) version: u32,
-    /// Versions that compaction has not merged yet, and the time that is of.
-    pub(crate) uncompacted: (u64, i64),
+    pub(crate) usage: Usage,
     /// Whether retention has ever dropped a partition.
     pub(crate) has_expired_partitions: bool,
     /// Rows that came with the sequence of a live row of other content (conformance check T22).
@@ -282,7 +282,7 @@ impl Table {
             data,
             rows: 0,
             version: 1,
-            uncompacted: (0, 0),
+            usage: Usage::default(),
             has_expired_partitions: false,
             sequence_conflicts: 0,
             history,
@@ -300,22 +300,12 @@ impl Table {
         }
     }
 
-    /// Versions that are not merged yet, `per_second` of which compaction merges (doris.md 6.3).
-    pub(crate) fn versions(&mut self, now: i64, per_second: u64) -> u64 {
-        let (count, at) = self.uncompacted;
-        let merged = u64::try_from((now - at).max(0)).unwrap_or(0).saturating_mul(per_second) / 1000;
-        // The clock is taken only when it made a difference, so that parts of a version are not lost.
-        if merged > 0 || count == 0 {
-            self.uncompacted = (count.saturating_sub(merged), now);
-        }
-        self.uncompacted.0
-    }
-
     /// Gives it new partitions.
     pub(crate) fn truncate(&mut self) {
         self.data = Self::empty(self.schema.model);
         self.variant_paths.clear();
-        (self.rows, self.version, self.uncompacted.0) = (0, 1, 0);
+        (self.rows, self.version) = (0, 1);
+        self.usage.truncate();
         Arc::make_mut(&mut self.schema).truncated += 1;
     }
 
@@ -355,7 +345,6 @@ impl Table {
             }
         }
         self.version += 1;
-        self.uncompacted.0 += 1;
         self.rows -= deleted;
         deleted
     }
@@ -372,11 +361,9 @@ impl Table {
         }
     }
 
-    /// Makes a committed load's rows visible. Called in commit-version order.
+    /// Makes a committed load's rows visible. Called in commit order, with rows in the current schema.
     pub(crate) fn apply(&mut self, batch: &Arc<Batch>) {
-        let Some(batch) = &current(batch, &self.schema) else { return };
         self.version += 1;
-        self.uncompacted.0 += 1;
         let version = self.version;
         self.rows += batch.counted;
         match &mut self.data {

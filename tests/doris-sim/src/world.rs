@@ -2,7 +2,7 @@
 //! change several of them together.
 
 use super::accounts::{Accounts, COMPUTE_GROUP, Identity, Place, Privilege, Rights};
-use super::alter::Job;
+use super::alter::{Job, current};
 use super::backends::Backends;
 use super::group_commit::Group;
 use super::options::SimOptions;
@@ -52,11 +52,14 @@ impl Db {
         while let Some(data) = self.txns.take_due(now, blocked.clone()) {
             for (table_id, data) in data {
                 // A dropped table's load has nowhere to go.
-                let forgets = self.txns.limits.forgets_deletes;
+                let limits = self.txns.limits;
                 if let Some(table) = self.table_by_id(table_id) {
-                    table.apply(&data);
+                    if let Some(batch) = current(&data, &table.schema) {
+                        table.apply(&batch);
+                        table.record_load(&batch, now, &limits);
+                    }
                     table.remove_expired_rows();
-                    if forgets {
+                    if limits.forgets_deletes {
                         table.forget_deletes(&data);
                     }
                 }
@@ -82,6 +85,7 @@ pub(crate) struct World {
     /// How often scans of `information_schema.columns` have described each `db.table`.
     pub(crate) described: BTreeMap<String, u64>,
     pub(crate) next_retention_ms: i64,
+    pub(crate) next_report_ms: i64,
     next_id: i64,
     /// The newest transaction's number. They are counted by themselves.
     pub(crate) last_txn: i64,
@@ -100,6 +104,7 @@ impl World {
             cached: BTreeMap::new(),
             described: BTreeMap::new(),
             next_retention_ms: 0,
+            next_report_ms: 0,
             next_id: 10_000,
             last_txn: limits.txns_before,
             limits,
@@ -169,6 +174,7 @@ impl World {
     pub(crate) fn clean(&mut self, now: i64) {
         self.tick(now);
         self.apply_retention(now);
+        self.report_sizes(now);
         for db in self.dbs.values_mut() {
             db.txns.clean(now);
             for be in self.backends.all().iter().filter(|be| be.is_lost(now)) {

@@ -99,6 +99,7 @@ impl<'a> Translation<'a> {
     fn batch(&self, batch: &Batch) -> Option<Batch> {
         let mut new = Batch::default();
         new.counted = batch.counted;
+        new.body_bytes = batch.body_bytes;
         for i in 0..batch.len() {
             new.row_buffer().extend(self.row(batch.row(i))?);
             if batch.is_keyed() {

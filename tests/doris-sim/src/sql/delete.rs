@@ -67,7 +67,10 @@ pub(super) fn run(shared: &Shared, session: &Session, name: &Name, filter: Vec<E
     let hits = |row: &[u8]| {
         session.deleted_keys.as_ref().map_or_else(|| scan.hits(row), |keys| keys.contains(&key(&schema, row)))
     };
-    let deleted = with_table(shared, session, name, |_, table| table.delete(hits))?;
+    let deleted = with_table(shared, session, name, |_, table| {
+        table.record_delete(shared.clock.now_ms(), &shared.opts.limits);
+        table.delete(hits)
+    })?;
     if schema.merge_on_write() && release >= Release::V3_0 {
         return Ok(Outcome::Remark(deleted, format!("{{'label':'{LABEL}', 'status':'VISIBLE', 'txnId':'{id}'}}")));
     }

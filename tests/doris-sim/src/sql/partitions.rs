@@ -8,7 +8,12 @@ use crate::types::Form;
 use crate::{Release, Shared};
 use std::collections::BTreeSet;
 
-const SIZE: &str = "0.000 ";
+/// Formats a size as Doris does. Zero has no unit, and exactly 1 GiB is `1024.000 MB`.
+fn format_size(bytes: u64) -> String {
+    let units = [(1 << 40, "TB"), (1 << 30, "GB"), (1 << 20, "MB"), (1 << 10, "KB"), (0, "B")];
+    let (scale, unit) = units.into_iter().find(|(scale, _)| bytes > *scale).unwrap_or((0, ""));
+    format!("{:.3} {unit}", bytes as f64 / scale.max(1) as f64)
+}
 
 /// SHOW PARTITIONS.
 pub(super) fn list(shared: &Shared, t: &Table) -> Outcome {
@@ -54,6 +59,7 @@ pub(super) fn list(shared: &Shared, t: &Table) -> Outcome {
         Some(_) => 1 + loads.range((name, 0)..=(name, u32::MAX)).count(),
         None => t.version as usize,
     };
+    let sizes = t.partition_sizes();
     let rows = parts.into_iter().enumerate().map(|(i, (name, range))| {
         let mut row = vec![
             Some((t.id + i64::try_from(i).unwrap_or(0) + 1).to_string()),
@@ -70,7 +76,7 @@ pub(super) fn list(shared: &Shared, t: &Table) -> Outcome {
             some("9999-12-31 15:59:59"),
             some(""),
             None,
-            some(SIZE),
+            Some(format_size(sizes[i])),
             some("false"),
             Some(s.allocation()),
             some("true"),
@@ -110,14 +116,15 @@ fn range(s: &Schema, columns: &[String], rows: &PartitionRows) -> String {
     }
 }
 
-/// SHOW DATA of one table. Sizes are what the back ends have reported, and they have not.
-pub(super) fn sizes(s: &Schema) -> Outcome {
+/// SHOW DATA of one table. The row count is always 0, as before the first tablet report.
+pub(super) fn sizes(t: &Table) -> Outcome {
+    let s = &t.schema;
     let replicas: usize = s.property("replication_num").and_then(|n| n.parse().ok()).unwrap_or(3);
     let parts = s.partitioning.as_ref().map_or(1, |p| p.parts.len());
     let buckets = s.bucket_count() as usize;
     let copies = (replicas * parts * buckets).to_string();
     let row = |name: &str, index: &str, rows: &str| {
-        vec![some(name), some(index), some(SIZE), some(&copies), some(rows), some(SIZE)]
+        vec![some(name), some(index), Some(format_size(t.size())), some(&copies), some(rows), Some(format_size(0))]
     };
     let names = ["TableName", "IndexName", "Size", "ReplicaCount", "RowCount", "RemoteSize"];
     table(&names, vec![row(&s.name, &s.name, "0"), row("", "Total", "")])

@@ -185,6 +185,7 @@ pub(super) fn table(
                     ("TABLE_TYPE", Some("BASE TABLE")),
                     ("ENGINE", Some("Doris")),
                     ("TABLE_ROWS", Some(&*t.rows.to_string())),
+                    ("DATA_LENGTH", Some(&*t.size().to_string())),
                     ("TABLE_COLLATION", Some("utf-8")),
                     ("TABLE_COMMENT", Some(table_comment(shared.release(), &t.schema))),
                 ];

@@ -128,8 +128,9 @@ fn read(shared: &Shared, session: &Session, s: &Select) -> Result<Selected, Fail
             if shared.release() < Release::V3_0 {
                 needs_select(shared, session, table, &[])?;
             }
-            let selected =
-                select(shared, session, s, found, shared.opts.counting && name.table != crate::knob::CLAIMS)?;
+            let counting = shared.opts.counting && name.table != crate::knob::CLAIMS
+                || shared.world().table(&db, &name.table).is_some_and(|t| t.usage.has_discarded_rows);
+            let selected = select(shared, session, s, found, counting)?;
             needs_select(shared, session, table, &s.columns())?;
             planner::check_scan(shared, session, table, &s.filter)?;
             return Ok(selected);
@@ -265,6 +266,14 @@ pub(super) fn select(
         limit: s.limit.unwrap_or(usize::MAX),
         deleted_too: hidden,
     };
+    // An existence check needs only the row count.
+    let is_first_row = (scan.offset, scan.limit) == (0, 1) && scan.filters.is_empty();
+    if counting
+        && is_first_row
+        && let [(_, Bound { node: Node::Constant(value), .. })] = &columns[..]
+    {
+        return Ok(Selected::Rows(types, Vec::from_iter((rows > 0).then(|| vec![value.clone()]))));
+    }
     let only_count = group.is_empty() && aggregates.iter().all(|a| a.name == "count" && a.of.is_empty());
     if counting && !(only_count && !aggregates.is_empty() && scan.filters.is_empty()) {
         return Err(detail("the simulator is in counting mode: it does not keep rows, only COUNT(*) is known"));

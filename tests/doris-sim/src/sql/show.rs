@@ -179,7 +179,7 @@ pub(super) fn run(shared: &Shared, session: &Session, show: &Show) -> Result<Out
         Show::Constraints(name) => with(shared, session, "SHOW CONSTRAINTS", name, |t| {
             table(&["Name", "Type", "Definition"], t.constraints.iter().map(|c| c.clone().map(Some).into()).collect())
         }),
-        Show::Data(name) => with(shared, session, "SHOW DATA", name, |t| partitions::sizes(&t.schema)),
+        Show::Data(name) => with(shared, session, "SHOW DATA", name, |t| partitions::sizes(t)),
         Show::Variables { like, global } => Ok(variables::list(shared, session, *global, like.as_deref())),
         Show::Configuration(like) => {
             needs(shared, session, Planner::Tables, (Rights::ADMIN, "ADMIN"), On::Cluster)?;

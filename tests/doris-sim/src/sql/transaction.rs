@@ -135,7 +135,8 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
         Fault::TabletError { err, above_rows } if loader.total > *above_rows => Some(*err),
         _ => None,
     });
-    if let Some(err) = err.or_else(|| shared.world().too_many_versions(&db, table, now).then_some(-235)) {
+    if let Some(err) = err.or_else(|| shared.world().too_many_versions(&db, table, &loader.batch, now).then_some(-235))
+    {
         return fail(write_failed(shared.release(), id, err, shared.opts.limits.max_versions));
     }
     let flushed = loader.subcolumns.flush(&mut shared.world(), (&db, table), shared.release());
