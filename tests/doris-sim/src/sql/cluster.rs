@@ -1,4 +1,4 @@
-//! What the front end tells of itself and of the back ends: SHOW FRONTENDS, SHOW BACKENDS, its configuration.
+//! SHOW FRONTENDS, SHOW BACKENDS and the FE's configuration.
 
 use super::errors::{Planner, told};
 use super::settings::{Setting, configuration as settings};
@@ -112,8 +112,7 @@ pub(super) fn frontends(shared: &Shared) -> Outcome {
     rows(release, vec![row], &names)
 }
 
-/// SHOW LOAD, and SHOW STREAM LOAD. Neither knows the loads of HTTP: they are no jobs, and the back ends keep no record of
-/// them unless they are told to.
+/// SHOW LOAD and SHOW STREAM LOAD. Both are empty: Stream Loads are not jobs, and BEs do not record them by default.
 pub(super) fn loads(shared: &Shared, stream: bool) -> Outcome {
     let mut names = if stream {
         vec![
@@ -177,7 +176,7 @@ pub(super) fn configuration(shared: &Shared, like: Option<&String>) -> Result<Ou
         let flag = |c| some(if setting.is(c) { "true" } else { "false" });
         rows.push(vec![Some(name), Some(value), some(setting.ty), flag('m'), flag('o'), some("")]);
     }
-    // A limit of tests, which no released version has as a setting.
+    // This setting exists only for tests; no release has it.
     let (name, most) = ("max_sub_transactions_in_transaction_load", shared.opts.limits.sub_transactions);
     if most != Limits::default().sub_transactions && fits_any_case(like, name) {
         rows.push(vec![some(name), Some(most.to_string()), some("int"), some("true"), some("true"), some("")]);
@@ -186,7 +185,7 @@ pub(super) fn configuration(shared: &Shared, like: Option<&String>) -> Result<Ou
     Ok(texts(&names, if release < Release::V3_0 { 254 } else { 252 }, rows))
 }
 
-/// A setting as this cluster has it.
+/// A setting's value in this cluster.
 fn configured(shared: &Shared, setting: &Setting) -> String {
     let limits = &shared.opts.limits;
     match setting.name {

@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
-/// Nothing here can be looked up by such an id.
+/// A placeholder, since query IDs are not simulated.
 const QUERY_ID: &str = "the simulator does not number statements";
 
-/// A connection as SHOW PROCESSLIST tells it.
+/// An entry of SHOW PROCESSLIST.
 #[derive(Debug)]
 pub(crate) struct Connection {
     user: String,
@@ -31,10 +31,10 @@ pub(crate) struct Connection {
     killed: Arc<Notify>,
 }
 
-/// The connections by their numbers.
+/// Connections by ID.
 pub(crate) type Connections = BTreeMap<u32, Connection>;
 
-/// What is asked about connections.
+/// SHOW PROCESSLIST or KILL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
     List,
@@ -86,7 +86,7 @@ fn list(shared: &Shared, session: &Session) -> Outcome {
     let now = shared.clock.now_ms();
     let all = world.accounts.may(&session.who, Rights::ADMIN, On::Cluster);
     let mut seen: Vec<_> = world.connections.iter().filter(|(_, c)| all || c.user == session.who.name).collect();
-    // The front end has them in a map by their numbers.
+    // Imitates the iteration order of the FE's hash map.
     let places = (world.connections.len() * 4 / 3 + 1).next_power_of_two().max(16);
     seen.sort_by_key(|(id, _)| **id as usize % places);
     let rows = seen.into_iter().map(|(id, c)| {
@@ -128,7 +128,7 @@ fn list(shared: &Shared, session: &Session) -> Outcome {
     Outcome::Rows(names.into_iter().map(|name| ColumnDef { name: name.to_owned(), kind: kind(name) }).collect(), rows)
 }
 
-/// A connection is there. What tells that it is killed.
+/// Registers a connection, and returns its KILL signal.
 pub(super) fn opened(shared: &Shared, session: &Session, id: u32, address: String) -> Arc<Notify> {
     let (now, killed) = (shared.clock.now_ms(), Arc::new(Notify::new()));
     let connection = Connection {
@@ -146,12 +146,12 @@ pub(super) fn opened(shared: &Shared, session: &Session, id: u32, address: Strin
     killed
 }
 
-/// It is gone, or was never there for others.
+/// Unregisters a connection, if it was registered.
 pub(super) fn closed(shared: &Shared, id: u32) {
     shared.world().connections.remove(&id);
 }
 
-/// A statement came.
+/// Records the start of a statement.
 pub(super) fn asked(shared: &Shared, session: &Session, sql: &str) {
     let now = shared.clock.now_ms();
     with(shared, session, |c| {
@@ -160,7 +160,7 @@ pub(super) fn asked(shared: &Shared, session: &Session, sql: &str) {
     });
 }
 
-/// It was carried out.
+/// Records the end of a statement.
 pub(super) fn answered(shared: &Shared, session: &Session, outcome: &Result<Outcome, Fail>) {
     let db = session.db.clone().unwrap_or_default();
     let release = shared.release();

@@ -1,5 +1,5 @@
-//! DELETE by conditions. Rows of merge-on-write tables get a delete sign each, as a load of such rows gives it; of other tables
-//! the front end keeps the conditions. 2.1 does so for all.
+//! DELETE. In merge-on-write tables, Doris writes a delete sign for each row, as a load would. For other tables, and
+//! always in 2.1, it stores the predicate.
 
 use super::exec::{db_of, detail, with_table};
 use super::expr::Expr;
@@ -104,7 +104,7 @@ fn is_key(schema: &crate::table::Schema, name: &str) -> bool {
 /// A DELETE leaves no transaction that could be looked up by its label.
 const LABEL: &str = "the simulator does not label a DELETE";
 
-/// The remark of a DELETE that is kept as its conditions.
+/// The info string of a DELETE that is stored as a predicate.
 fn by_conditions(id: &str) -> String {
     format!("{{'label':'{LABEL}', 'txnId':'{id}', 'status':'VISIBLE'}}")
 }

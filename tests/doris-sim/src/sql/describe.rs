@@ -1,4 +1,4 @@
-//! Tables as they are described: DESC, SHOW COLUMNS, SHOW CREATE TABLE.
+//! DESC, SHOW COLUMNS and SHOW CREATE TABLE.
 
 use super::show::{some, table};
 use super::variables::is_on;
@@ -7,7 +7,7 @@ use crate::table::{Column, Model, Partition, PartitionRows, Partitioning, SEQUEN
 use crate::types::{ColType, Form};
 use crate::{Release, Shared};
 
-/// The columns that a reader is told of. What the front end adds for itself is in nobody's rows.
+/// The columns to list. With `hidden`, this includes internal columns that the simulator does not store.
 fn columns(schema: &Schema, hidden: bool) -> Vec<Column> {
     let mut columns: Vec<Column> = schema.visible().cloned().collect();
     if !hidden {
@@ -34,7 +34,7 @@ fn columns(schema: &Schema, hidden: bool) -> Vec<Column> {
     columns
 }
 
-/// What a statement tells of a column beside its type.
+/// The details that a statement shows in `Extra`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Told {
     Aggregation,
@@ -42,7 +42,7 @@ enum Told {
     All,
 }
 
-/// How a column's values come together, and what else there is to say of it.
+/// The `Extra` field: the column's aggregation type and other attributes.
 fn extra(schema: &Schema, c: &Column, told: Told) -> String {
     let mut extra = Vec::new();
     if !c.key {
@@ -73,7 +73,7 @@ pub(super) fn describe(shared: &Shared, session: &Session, schema: &Schema) -> O
             c.default.clone().flatten(),
             Some(extra(schema, &c, Told::All)),
         ];
-        // From 3.0.7 on there is a value more than there are columns.
+        // Since 3.0.7, each row has one more value than the result has columns.
         row.extend((release >= Release::V3_1).then(|| some(&c.comment)));
         row.extend(commented.then(|| some(&c.comment)));
         row
@@ -206,7 +206,7 @@ pub(super) fn create_table(shared: &Shared, session: &Session, s: &Schema) -> St
     out
 }
 
-/// A table's comment; 2.1 has one for all.
+/// A table's comment. 2.1 defaults to `OLAP`.
 pub(super) fn table_comment(release: Release, s: &Schema) -> &str {
     if s.comment.is_empty() && release < Release::V3_0 { "OLAP" } else { &s.comment }
 }
@@ -362,7 +362,7 @@ pub(super) fn index_format(release: Release, s: &Schema) -> &str {
     s.property("inverted_index_storage_format").unwrap_or(usual)
 }
 
-/// What makes partitions as time goes by.
+/// The `dynamic_partition.*` properties.
 fn dynamic(s: &Schema) -> Vec<(&str, String)> {
     let given = |name: &str| s.property(&format!("dynamic_partition.{name}"));
     if given("time_unit").is_none() {

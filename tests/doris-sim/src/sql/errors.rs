@@ -1,21 +1,20 @@
-//! Refusals as front ends word them.
+//! The FE's SQL error codes and message formats.
 
 use super::exec::db_of;
 use super::schemata::is_system;
 use super::{Fail, Session, fail};
 use crate::{Release, Shared};
 
-/// Who answers a statement. What the new planner refuses has the code 1105 whatever it is, and it took the statements over
-/// one by one.
+/// Groups statements by the release in which the new planner took them over. It reports every error with code 1105.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Planner {
-    /// CREATE TABLE, SELECT, SET, ADMIN SHOW FRONTEND CONFIG: the new one from 3.0 on.
+    /// CREATE TABLE, SELECT, SET and ADMIN SHOW FRONTEND CONFIG: since 3.0.
     Tables,
-    /// All others: from 4.0 on.
+    /// All other statements: since 4.0.
     Commands,
 }
 
-/// A refusal that has this code of MySQL's where the old planner tells it.
+/// Builds an error. Only the old planner reports `code`.
 pub(super) fn told(release: Release, planner: Planner, code: u16, text: impl Into<String>) -> Fail {
     let taken_over = match planner {
         Planner::Tables => Release::V3_0,
@@ -25,22 +24,22 @@ pub(super) fn told(release: Release, planner: Planner, code: u16, text: impl Int
     fail(code, state(code), format!("errCode = 2, detailMessage = {}", text.into()))
 }
 
-/// What was thrown while a statement was read, before anything was looked at.
+/// An exception thrown during parsing.
 pub(super) fn thrown(exception: &str, text: &str) -> Fail {
     fail(1105, "HY000", format!("{exception}, msg: {text}"))
 }
 
-/// Something that does not go by any statement's planner.
+/// A "not supported" error, which does not depend on the planner.
 pub(super) fn not_supported(text: &str) -> Fail {
     fail(1235, "42000", format!("Not Supported: {text}"))
 }
 
-/// The database that a name is of: its own, or the session's.
+/// The given database, or else the session's.
 pub(super) fn database(shared: &Shared, session: &Session, planner: Planner, db: Option<&str>) -> Result<String, Fail> {
     db_of(session, db).map_err(|_| told(shared.release(), planner, 1046, "No database selected"))
 }
 
-/// The same, if there is such a database.
+/// Like [`database`], but also checks that it exists.
 pub(super) fn known_database(shared: &Shared, session: &Session, db: Option<&str>) -> Result<String, Fail> {
     let db = database(shared, session, Planner::Commands, db)?;
     if is_system(&db) || shared.world().dbs.contains_key(&db) {

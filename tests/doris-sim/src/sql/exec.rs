@@ -23,7 +23,7 @@ pub(super) fn unknown_table(db: &str, table: &str) -> Fail {
     fail(1051, "42S02", text)
 }
 
-/// The database a name is of.
+/// The given database, or else the session's.
 pub(super) fn db_of(session: &Session, db: Option<&str>) -> Result<String, Fail> {
     db.map(str::to_owned)
         .or_else(|| session.db.clone())

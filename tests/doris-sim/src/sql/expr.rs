@@ -1,10 +1,9 @@
-//! Expressions as they are written, and how old versions write them again over a column.
+//! Parses SQL expressions.
 
 use super::ddl::{WrittenType, written_type};
 use super::lex::Token;
 use super::parse::Parser;
 
-/// An expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Expr {
     Null,
@@ -14,7 +13,7 @@ pub(crate) enum Expr {
     Number(String),
     /// `@@name`
     Variable(String),
-    /// Its name, what stands before it, and the place of the name among the tokens.
+    /// A column reference: its name, qualifiers and token index.
     Column {
         name: String,
         of: Vec<String>,
@@ -22,10 +21,10 @@ pub(crate) enum Expr {
     },
     /// `*`
     Star,
-    /// The function in lower case.
+    /// A function call, with the name in lower case.
     Call(String, Vec<Self>),
     Cast(Box<Self>, WrittenType),
-    /// Comparisons, AND, OR, and what is calculated.
+    /// A comparison, AND, OR or arithmetic.
     Binary(&'static str, Box<Self>, Box<Self>),
     Not(Box<Self>),
     Negative(Box<Self>),
@@ -39,7 +38,7 @@ const OPERATORS: [&[&str]; 5] =
     [&["OR"], &["AND"], &["<=", ">=", "<>", "!=", "=", "<", ">"], &["+", "-"], &["*", "/", "%"]];
 
 impl Expr {
-    /// Adds the columns in it that are not there yet.
+    /// Appends the referenced columns to `out`, without duplicates.
     pub(super) fn columns<'a>(&'a self, out: &mut Vec<&'a str>) {
         match self {
             Self::Null | Self::Bool(_) | Self::Text(_) | Self::Number(_) | Self::Variable(_) | Self::Star => {}
@@ -66,7 +65,7 @@ impl Expr {
     }
 }
 
-/// An expression.
+/// Parses an expression.
 pub(super) fn expression(p: &mut Parser) -> Result<Expr, String> {
     level(p, 0)
 }

@@ -1,22 +1,22 @@
-//! How numbers with a point are written as texts: a front end and the back ends differ, and so do versions.
+//! Formats floating-point numbers. The format differs between FE and BE, and between releases.
 
 use crate::Release;
 
-/// Who writes a number.
+/// A component's floating-point format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Hand {
-    /// A front end before 4.0, as Java does: `1.0E15`.
+    /// An FE before 4.0, as Java does: `1.0E15`.
     Java,
-    /// A back end before 4.0: the shortest text that reads back.
+    /// A BE before 4.0: the shortest text that round-trips.
     Short,
-    /// A back end of 4.0: so many digits as always read back.
+    /// A BE of 4.0: a fixed number of significant digits.
     Digits,
-    /// A front end of 4.0: the same, but of the shortest text where there is an exponent.
+    /// An FE of 4.0: like the BE, but in exponent notation it rounds the shortest text.
     Rounded,
 }
 
 impl Hand {
-    /// Constants are folded by the front end, unless it is told not to.
+    /// `folded` means that the FE computes the value by constant folding.
     pub(super) fn of(release: Release, folded: bool) -> Self {
         match release {
             Release::V4_0 if folded => Self::Rounded,
@@ -26,7 +26,7 @@ impl Hand {
         }
     }
 
-    /// The text of a DOUBLE, or of a FLOAT. None: it is no number.
+    /// Formats a DOUBLE, or with `single` a FLOAT. Returns `None` if `text` is not a number.
     pub(super) fn write(self, text: &str, single: bool) -> Option<String> {
         let (double, float) = (text.parse::<f64>().ok()?, text.parse::<f32>().ok()?);
         if !double.is_finite() {
@@ -72,7 +72,7 @@ impl Hand {
     }
 }
 
-/// The shortest text that reads back; of two that are equally near, the one with an even last digit.
+/// The shortest text that round-trips. Ties go to the even last digit.
 fn shortest_even<F: std::fmt::LowerExp + std::str::FromStr + PartialEq + Copy>(n: F) -> String {
     let shortest = format!("{n:e}");
     let digits = shortest.bytes().take_while(|b| *b != b'e').filter(u8::is_ascii_digit).count();
@@ -80,7 +80,7 @@ fn shortest_even<F: std::fmt::LowerExp + std::str::FromStr + PartialEq + Copy>(n
     if even.parse().ok() == Some(n) { even } else { shortest }
 }
 
-/// A number with an exponent, cut to so many digits; a half is rounded away from zero.
+/// Rounds a number in exponent notation to `digits` digits, half away from zero.
 fn rounded(scientific: &str, digits: usize) -> Option<String> {
     let (mantissa, exponent) = scientific.split_once('e')?;
     let (sign, mantissa) = mantissa.strip_prefix('-').map_or(("", mantissa), |m| ("-", m));

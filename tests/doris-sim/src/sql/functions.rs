@@ -1,15 +1,15 @@
-//! The functions that the simulator computes, as the back ends do.
+//! The functions that the simulator computes, as the BEs do.
 
 use super::value::{Bound, Value};
 use crate::types::{ColType, VARCHAR_MAX};
 use md5::{Digest, Md5};
 
-/// A function of values of one row.
+/// A scalar function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Function {
     Md5,
     Concat,
-    /// With a separator, and without the NULLs.
+    /// Joins with a separator, skipping NULLs.
     ConcatWs,
     Repeat,
     /// In bytes.
@@ -41,7 +41,7 @@ pub(super) fn aggregate(name: &str) -> Option<&'static str> {
     ["count", "sum", "min", "max", "max_by", "min_by"].into_iter().find(|known| *known == name)
 }
 
-/// The function of that name for such arguments, and the type of its value.
+/// Resolves a function and its result type.
 pub(super) fn function(name: &str, arguments: &[Bound]) -> Option<(Function, ColType)> {
     let whole = |ty: ColType| {
         matches!(ty, ColType::TinyInt | ColType::SmallInt | ColType::Int | ColType::BigInt | ColType::LargeInt)
@@ -82,12 +82,12 @@ fn number(value: &Value<'_>) -> Option<i128> {
 }
 
 impl Function {
-    /// Whether a number that it is given is written as text first.
+    /// Whether numeric arguments are converted to text.
     pub(super) fn takes_text(self) -> bool {
         !matches!(self, Self::Coalesce | Self::Whole(_) | Self::Double(_) | Self::Negative)
     }
 
-    /// The value; NULL if an argument is, but for the first that is not.
+    /// Evaluates the function. For most functions, a NULL argument gives NULL.
     pub(super) fn value(self, of: &[Value<'_>], ty: ColType) -> Option<Vec<u8>> {
         if self == Self::Coalesce {
             return of.iter().flatten().next().map(|v| v.clone().into_owned());
@@ -151,7 +151,7 @@ impl Function {
     }
 }
 
-/// Characters are counted from one, or from the end.
+/// `from` counts characters from 1, or from the end if negative.
 fn substr(text: &str, from: i128, length: Option<Option<i128>>) -> Option<String> {
     let chars: Vec<char> = text.chars().collect();
     let count = i128::try_from(chars.len()).ok()?;
@@ -168,7 +168,7 @@ fn substr(text: &str, from: i128, length: Option<Option<i128>>) -> Option<String
     Some(chars[start..].iter().take(length).collect())
 }
 
-/// A whole number in another base, as 64 bits.
+/// Converts a 64-bit integer between bases.
 fn conv(text: &str, from: i128, to: i128) -> Option<String> {
     let (from, to) = (u32::try_from(from).ok()?, u64::try_from(to).ok()?);
     if !(2..=36).contains(&from) || !(2..=36).contains(&to) {

@@ -10,7 +10,7 @@ use crate::Shared;
 use crate::accounts::{Account, CATALOG, Identity, On, Password, Place, Privilege, Rights};
 use crate::options::Release;
 
-/// What is asked about accounts.
+/// An account management statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Grant {
     Create {
@@ -23,7 +23,7 @@ pub(crate) enum Grant {
         who: Identity,
         if_exists: bool,
     },
-    /// Without an account: the own one.
+    /// SET PASSWORD, by default for the current account.
     Password {
         who: Option<Identity>,
         password: Option<Password>,
@@ -117,7 +117,7 @@ fn hashed(text: &str) -> Result<Option<Password>, String> {
     Password::hashed(text).map(Some).ok_or_else(wrong)
 }
 
-/// Privileges, and on what.
+/// Parses a privilege list and its ON clause.
 fn what(p: &mut Parser) -> Result<(Rights, Place), String> {
     let mut rights = Rights::default();
     loop {
@@ -187,12 +187,12 @@ fn check_name(shared: &Shared, who: &Identity) -> Result<(), Fail> {
     if who.name.is_empty() {
         return Err(detail("Does not support anonymous user"));
     }
-    // Until 4.0 the rule has `.-_`, which is a range.
+    // Before 4.0, the regular expression has `.-_`, which is a character range.
     let old = shared.opts.release < Release::V4_0;
     let inside = |c: char| match c {
         '.'..='_' if old => true,
         '.' | '-' | '_' => !old,
-        // Letters beyond ASCII are names from 4.0 on.
+        // Non-ASCII letters are allowed since 4.0.
         c => c.is_ascii_alphanumeric() || !old && c.is_alphabetic(),
     };
     if who.name.starts_with(|c: char| c.is_ascii_alphabetic() || !old && c.is_alphabetic())
@@ -281,7 +281,7 @@ pub(super) fn run(shared: &Shared, session: &Session, grant: Grant) -> Result<Ou
     Ok(Outcome::Ok(0))
 }
 
-/// Whether these rights may be given or taken there, and by this account.
+/// Checks that this account may grant or revoke these privileges on the object.
 fn check(shared: &Shared, session: &Session, rights: Rights, on: &Place) -> Result<(), Fail> {
     let (old, usage) = (shared.release() < Release::V3_0, rights.has_any(Rights::of(&[Privilege::Usage])));
     if matches!(on, Place::ComputeGroup(_)) {
@@ -299,7 +299,7 @@ fn check(shared: &Shared, session: &Session, rights: Rights, on: &Place) -> Resu
         return Err(detail("Only user with NODE_PRIV can grant/revoke NODE_PRIV to other user"));
     }
     if old {
-        // Who may grant may grant what he does not have.
+        // A grantor need not have the privileges that it grants.
         needs(shared, session, Planner::Commands, (Rights::GRANT, "GRANT/ROVOKE"), on.asked())?;
         let text = "Can not grant/revoke USAGE_PRIV to/from database or table";
         return if usage { Err(detail(text)) } else { Ok(()) };
@@ -314,7 +314,7 @@ fn check(shared: &Shared, session: &Session, rights: Rights, on: &Place) -> Resu
     Err(told(shared.release(), Planner::Commands, 1223, text))
 }
 
-/// What rights are granted on must be there, unless they are to create it.
+/// The object of a GRANT must exist, unless CREATE is granted.
 fn exists(shared: &Shared, rights: Rights, on: &Place) -> Result<(), Fail> {
     if rights.has_any(Rights::of(&[Privilege::Create])) {
         return Ok(());

@@ -1,5 +1,5 @@
-//! Statements that come over HTTP: `POST /api/query/{catalog}/{db}`. The front end asks its own SQL port with a driver, and
-//! tells what that makes of the answer.
+//! SQL over HTTP: `POST /api/query/{catalog}/{db}`. The FE queries its own SQL port through JDBC, so types and errors
+//! are the driver's.
 
 use super::lex::{Token, tokens};
 use super::proto::ColumnDef;
@@ -12,17 +12,17 @@ use crate::reply::{envelope, list, object, quoted};
 use serde_json::Value;
 use std::sync::atomic::Ordering;
 
-/// Rows of an answer that is not streamed, if nothing else is asked for.
+/// The default row limit of a result that is not streamed.
 const LIMIT: usize = 1000;
 
-/// Columns and rows of an answer. None: it has neither.
+/// A result set; `None` if the statement has none.
 type Table = Option<(Vec<ColumnDef>, Vec<Vec<Option<Vec<u8>>>>)>;
 
 /// Answers a request.
 pub(crate) fn query(shared: &Shared, head: &Head, host: &str, at: (&str, &str), body: &[u8]) -> Answer {
     let error = |text: &str| Answer::Json(envelope("Error", 1, quoted(text)));
     if head.header("authorization").is_none() {
-        // There might have been a cookie.
+        // Without the header, the FE falls back to cookie authentication.
         return unauthorized("Cookie is invalid");
     }
     let who = match shared.login(head, host) {
@@ -65,7 +65,7 @@ pub(crate) fn query(shared: &Shared, head: &Head, host: &str, at: (&str, &str), 
     }
 }
 
-/// Runs a statement; or the exception that comes of it.
+/// Runs a statement. The error is the text of the JDBC exception.
 fn run(shared: &Shared, mut session: Session, db: &str, statement: &str) -> Result<Table, String> {
     let thread = NEXT_THREAD.fetch_add(1, Ordering::Relaxed);
     let thrown = |e: Fail| format!("{}: (conn={thread}) {}", exception(e.state), e.text);
@@ -89,7 +89,7 @@ fn run(shared: &Shared, mut session: Session, db: &str, statement: &str) -> Resu
     })
 }
 
-/// Until 3.1 only queries, SHOW and definitions are sent on.
+/// Whether older releases accept the statement over HTTP: only queries, SHOW and DDL.
 fn is_taken(statement: &str) -> bool {
     const NOT: [&str; 7] = ["SET", "USE", "KILL", "BEGIN", "START", "COMMIT", "ROLLBACK"];
     match tokens(statement).ok().as_deref() {
@@ -139,7 +139,7 @@ fn meta(columns: &[ColumnDef]) -> String {
     list(columns.iter().map(|c| object([("name", quoted(&c.name)), ("type", quoted(type_name(c.kind)))])))
 }
 
-/// Numbers are numbers, whatever else there is are texts.
+/// Formats a row as JSON. All non-numeric values become strings.
 fn row(columns: &[ColumnDef], values: &[Option<Vec<u8>>]) -> String {
     list(columns.iter().zip(values).map(|(column, value)| {
         let Some(value) = value else { return "null".to_owned() };

@@ -1,6 +1,5 @@
 //! Tokens of the SQL the simulator knows.
 
-/// A token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Token {
     /// A bare word, as written.
@@ -22,14 +21,14 @@ const SYMBOLS: &[&str] = &[
     "]",
 ];
 
-/// Where a token stands.
+/// A token's position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Place {
-    /// From 1 on.
+    /// Starts at 1.
     pub(super) line: u32,
     /// Characters before it in its line.
     pub(super) column: u32,
-    /// Bytes of the statement.
+    /// The byte offset in the statement.
     pub(super) start: usize,
     pub(super) end: usize,
 }
@@ -39,7 +38,7 @@ pub(crate) fn tokens(sql: &str) -> Result<Vec<Token>, String> {
     placed(sql).map(|(tokens, _)| tokens)
 }
 
-/// The same, with the place of each token.
+/// Like [`tokens`], but also returns their positions.
 pub(super) fn placed(sql: &str) -> Result<(Vec<Token>, Vec<Place>), String> {
     let (mut out, mut places) = (Vec::new(), Vec::new());
     let (mut line, mut column, mut counted) = (1, 0, 0);

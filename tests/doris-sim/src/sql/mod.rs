@@ -1,4 +1,4 @@
-//! The front end's SQL port (doris.md 8.1, E13): the statements and commands the notes list, nothing else.
+//! The FE's SQL port. It supports only the statements and commands that tests need.
 
 mod alter;
 mod cluster;
@@ -64,19 +64,19 @@ fn fail(code: u16, state: &'static str, text: impl Into<String>) -> Fail {
     Fail { code, state, text: text.into() }
 }
 
-/// What belongs to one connection.
+/// The state of one connection.
 #[derive(Debug)]
 pub(crate) struct Session {
-    /// Its number, if others can see it.
+    /// The connection ID, if the session is in the process list.
     connection: Option<u32>,
-    /// Whose it is.
+    /// The authenticated account.
     who: Identity,
     db: Option<String>,
     show_hidden: bool,
     /// The test itself is reading, through `DorisSim::sql`: queues, caches and dead BEs do not affect it.
     is_direct: bool,
     variables: HashMap<String, String>,
-    /// BEGIN was said.
+    /// Set after BEGIN.
     txn: Option<transaction::Open>,
     /// What a slow DELETE has read.
     deleted_keys: Option<Vec<Vec<u8>>>,
@@ -100,13 +100,13 @@ impl Session {
 /// A statement's answer.
 enum Outcome {
     Ok(u64),
-    /// With the remark of a transaction.
+    /// OK with affected rows and a transaction's info string.
     Remark(u64, String),
     /// A transaction is committed: the answer comes when it is visible.
     Committed(u64, transaction::Committed),
     /// The answer is lost with the connection.
     Lost,
-    /// It is carried out after so many milliseconds, and answered then.
+    /// A TRUNCATE that runs and replies after this many milliseconds.
     Later(u64, tables::Truncate),
     Rows(Vec<ColumnDef>, Vec<Vec<Option<Vec<u8>>>>),
     Scan(Vec<ColumnDef>, Scan),
@@ -116,7 +116,7 @@ static NEXT_THREAD: AtomicU32 = AtomicU32::new(1);
 
 /// Serves one connection.
 pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>) {
-    // A client that is gone is nobody's problem here.
+    // Errors from a disconnected client are ignored.
     drop(session(stream, &shared).await);
 }
 
@@ -142,7 +142,7 @@ async fn session(stream: Socket, shared: &Arc<Shared>) -> io::Result<()> {
     wire.ok(0).await?;
     let ended = tokio::select! {
         biased;
-        // No statement is read after a KILL. What is under way is carried out all the same.
+        // No statement is read after a KILL, but work that has started still completes.
         () = killed.notified() => Ok(()),
         ended = commands(&mut wire, shared, &mut session) => ended,
     };
@@ -150,7 +150,7 @@ async fn session(stream: Socket, shared: &Arc<Shared>) -> io::Result<()> {
     ended
 }
 
-/// A connection, for as long as it is served.
+/// Unregisters the connection when dropped.
 struct Open<'a>(&'a Shared, u32);
 
 impl Drop for Open<'_> {
@@ -240,7 +240,7 @@ async fn received(shared: &Shared, session: &mut Session, text: &str) -> Result<
     Err(exec::detail(message))
 }
 
-/// Runs a statement, which others can see meanwhile.
+/// Runs a statement, and shows it in the process list meanwhile.
 async fn answered(shared: &Shared, session: &mut Session, text: &str) -> Result<Outcome, Fail> {
     let fails =
         |f: &crate::Fault| if let crate::Fault::StatementFails { message } = f { Some(message.clone()) } else { None };
@@ -414,7 +414,7 @@ pub(crate) fn run_local(shared: &Shared, statement: &str) -> Result<Vec<Vec<Opti
     })
 }
 
-/// The encoded rows of a table that the SQL behind a WHERE selects.
+/// The encoded rows that match `condition`, which is the SQL after WHERE.
 pub(crate) fn stored_rows(
     shared: &Shared,
     table: select::Source,

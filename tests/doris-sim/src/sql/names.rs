@@ -1,26 +1,26 @@
-//! Which names of databases, tables and columns each version takes.
+//! Each release's rules for database, table and column names.
 
 use super::Fail;
 use super::errors::{Planner, told};
 use crate::Release;
 
-/// Characters that a table's name may have (`table_name_length_limit`).
+/// `table_name_length_limit`, in characters.
 const TABLE_NAME_LIMIT: usize = 64;
 
-/// What decides about names: the version, and `enable_unicode_name_support` of the session.
+/// Validates names according to the release and the session's `enable_unicode_name_support`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Names {
     pub(super) release: Release,
     pub(super) unicode: bool,
 }
 
-/// Some characters of any number, one first and others after it, as the expressions in the errors say.
+/// Whether `name` is one `first` character followed by at most `rest` `others`.
 fn fits(name: &str, rest: usize, first: impl Fn(char) -> bool, others: impl Fn(char) -> bool) -> bool {
     let mut chars = name.chars();
     chars.next().is_some_and(first) && name.chars().count() <= rest + 1 && chars.all(others)
 }
 
-/// `\s` of Java's expressions.
+/// `\s` in Java's regular expressions.
 fn is_space(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\n' | '\u{b}' | '\u{c}' | '\r')
 }
@@ -34,7 +34,7 @@ impl Names {
         self.letter(c) || c.is_ascii_digit() || matches!(c, '-' | '_')
     }
 
-    /// CREATE DATABASE.
+    /// Validates a database name.
     pub(super) fn database(self, name: &str) -> Result<(), Fail> {
         if fits(name, 63, |c| self.letter(c), |c| self.common(c)) {
             return Ok(());
@@ -42,7 +42,7 @@ impl Names {
         Err(told(self.release, Planner::Commands, 1102, format!("Incorrect database name '{name}'")))
     }
 
-    /// CREATE TABLE, and a new name for one.
+    /// Validates the name of a new or renamed table.
     pub(super) fn table(self, name: &str) -> Result<(), Fail> {
         let all_are = |f: &dyn Fn(char) -> bool| !name.is_empty() && name.chars().all(f);
         let (regex, ok) = match (self.release < Release::V4_0, self.unicode) {
@@ -74,7 +74,7 @@ impl Names {
         Ok(())
     }
 
-    /// A column of CREATE TABLE or ALTER TABLE.
+    /// Validates a column name.
     pub(super) fn column(self, name: &str) -> Result<(), Fail> {
         let (regex, ok) = self.column_rule(name);
         let wrong = || {

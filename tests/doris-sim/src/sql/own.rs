@@ -1,10 +1,10 @@
-//! Statements about accounts, whole tables, views and connections: each kind reads its own.
+//! Dispatches statements about accounts, tables, views and connections to the modules that parse and run them.
 
 use super::parse::Parser;
 use super::{Fail, Outcome, Session, connections, database_properties, grant, tables, view};
 use crate::Shared;
 
-/// One of them.
+/// A statement that another module handles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Own {
     Accounts(grant::Grant),
@@ -14,7 +14,7 @@ pub(crate) enum Own {
     Connections(connections::Asked),
 }
 
-/// The statement, if it is one of them.
+/// Tries each module's parser.
 pub(super) fn statement(p: &mut Parser) -> Result<Option<Own>, String> {
     if let Some(statement) = grant::statement(p)? {
         return Ok(Some(Own::Accounts(statement)));

@@ -1,4 +1,4 @@
-//! Statements the SQL port knows. What it does not know is an error that names it.
+//! The SQL parser. An unsupported statement fails with an error that quotes it.
 
 use super::alter::{self, Alter};
 use super::ddl::{Definition, definition};
@@ -15,7 +15,6 @@ use crate::Release;
 use crate::reserved::is_reserved;
 use crate::table_case::StoredNames;
 
-/// A statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Statement {
     CreateDatabase {
@@ -41,9 +40,8 @@ pub(crate) enum Statement {
     },
     Use(String),
     Set(Vec<Assignment>),
-    /// SYNC.
     Sync,
-    /// What changes nothing here.
+    /// A statement that has no effect in the simulator.
     Nothing,
     Select(Box<Select>),
     Explain(Box<Select>),
@@ -56,7 +54,7 @@ pub(crate) enum Statement {
     Own(Own),
 }
 
-/// A table's name; without a database it is of the session's.
+/// A table name. The database defaults to the session's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Name {
     pub(crate) db: Option<String>,
@@ -87,22 +85,22 @@ pub(crate) type Condition = Expr;
 pub(crate) struct Parser {
     pub(crate) tokens: Vec<Token>,
     pub(crate) at: usize,
-    /// The version whose grammar it is.
+    /// Selects the grammar.
     pub(crate) release: Release,
-    /// Where the tokens stand; nothing for a prepared statement, which is put together anew.
+    /// Token positions. Empty for a prepared statement, whose tokens are reassembled.
     pub(super) places: Vec<Place>,
     source: String,
     pub(super) stored: StoredNames,
 }
 
 impl Parser {
-    /// Over a statement.
+    /// Tokenizes a statement.
     pub(super) fn new(release: Release, sql: &str) -> Result<Self, Fail> {
         let (tokens, places) = placed(sql).map_err(|e| exec::detail(format!("{e}, in: {}", shown(sql))))?;
         Ok(Self { tokens, at: 0, release, places, source: sql.to_owned(), stored: StoredNames::default() })
     }
 
-    /// Over the tokens of a prepared statement; `shown` stands for it in errors.
+    /// A parser for a prepared statement's tokens. Errors quote `shown`.
     pub(super) fn prepared(release: Release, tokens: Vec<Token>, shown: &str) -> Self {
         Self { tokens, at: 0, release, places: Vec::new(), source: shown.to_owned(), stored: StoredNames::default() }
     }
@@ -125,13 +123,13 @@ impl Parser {
         }
     }
 
-    /// Where a token stands, as errors say it.
+    /// A token's position, formatted for error messages.
     pub(super) fn place(&self, at: usize) -> String {
         let place = self.places.get(at).map(|place| format!("(line {}, pos {})", place.line, place.column));
         place.unwrap_or_default()
     }
 
-    /// What was written from a token on to the last one that was taken.
+    /// The source text from token `start` to the last consumed token.
     pub(super) fn written(&self, start: usize) -> String {
         let end = self.at.checked_sub(1).and_then(|last| self.places.get(last));
         let text = self.places.get(start).zip(end).and_then(|(from, to)| self.source.get(from.start..to.end));
@@ -197,7 +195,7 @@ impl Parser {
         }
     }
 
-    /// Whether a word is no name without quotes. 2.1 asks its new planner, and then the old one.
+    /// Whether a word is reserved. 2.1 tries both planners, so both must reserve it.
     fn reserves(&self, word: &str) -> bool {
         is_reserved(word, true) && (self.release >= Release::V3_0 || is_reserved(word, false))
     }
@@ -213,8 +211,8 @@ impl Parser {
         }
     }
 
-    /// A string in a table definition. The new planner does not unescape these like other strings: `read` gets what
-    /// is between the quotes. The old one has CREATE TABLE in 2.1, and ALTER TABLE up to 3.1.
+    /// Parses a string in a table definition. The new planner does not unescape these like other strings: `read` gets
+    /// the raw content. The old planner handles CREATE TABLE in 2.1, and ALTER TABLE up to 3.1.
     pub(crate) fn definition_text(&mut self, read: fn(&str) -> String) -> Result<String, String> {
         let is_alter = matches!(self.tokens.first(), Some(Token::Word(word)) if word.eq_ignore_ascii_case("ALTER"));
         let is_new = self.release >= if is_alter { Release::V4_0 } else { Release::V3_0 };
@@ -324,7 +322,7 @@ impl Parser {
             return Ok(Statement::Delete { table, filter: vec![expression(self)?] });
         }
         if self.word("USE") {
-            // A compute group.
+            // `@name` selects a compute group.
             if self.symbol("@") {
                 return self.name().map(|_| Statement::Nothing);
             }

@@ -92,7 +92,7 @@ pub(super) fn list(shared: &Shared, t: &Table) -> Outcome {
     table(&names, rows)
 }
 
-/// What a partition holds, as it is written there.
+/// Formats the `Range` column.
 fn range(s: &Schema, columns: &[String], rows: &PartitionRows) -> String {
     let types: Vec<String> = columns
         .iter()
@@ -109,7 +109,7 @@ fn range(s: &Schema, columns: &[String], rows: &PartitionRows) -> String {
     match rows {
         PartitionRows::Range(from, to) => format!("[{}..{})", key(from), key(to)),
         PartitionRows::List(lists) => {
-            // Here no value is the greatest, but one may be NULL.
+            // In a list partition, `None` means NULL instead of MAXVALUE.
             let lists: Vec<_> = lists.iter().map(|values| key(values).replace("MAXVALUE", "NULL")).collect();
             format!("[{}]", lists.join(", "))
         }

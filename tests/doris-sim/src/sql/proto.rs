@@ -1,4 +1,4 @@
-//! The server side of the MySQL protocol as the front end speaks it (doris.md 8.1): packets, handshake, replies.
+//! The server side of the MySQL protocol as the FE speaks it: packets, handshake, replies.
 
 use crate::socket::Socket;
 use millstream_wire::codec::{Reader, Writer};
@@ -11,9 +11,9 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
-/// Length and number of a packet.
+/// The size of a packet header: length and sequence ID.
 const HEAD: usize = 4;
-/// Length of the login packet's beginning that asks for TLS.
+/// The size of an `SSLRequest` payload.
 const SSL_REQUEST: usize = 32;
 /// Payload bytes of a full packet; a longer message goes on in the next one.
 const FULL: usize = 0xff_ffff;
@@ -31,7 +31,7 @@ const CONNECT_ATTRS: u32 = 0x10_0000;
 const PLUGIN_AUTH_LENENC: u32 = 0x20_0000;
 const DEPRECATE_EOF: u32 = 0x100_0000;
 
-/// What the newest front ends advertise (8.1), without TLS.
+/// The capabilities of the newest FEs, without TLS.
 const CAPABILITIES: u32 = LONG_FLAG
     | CONNECT_WITH_DB
     | LOCAL_FILES
@@ -62,7 +62,7 @@ pub(super) struct Wire {
     out: Vec<u8>,
 }
 
-/// Who wants in.
+/// A client's login request.
 pub(super) struct Login {
     pub(super) user: String,
     pub(super) db: Option<String>,
@@ -76,7 +76,7 @@ fn bad(what: &str) -> io::Error {
 
 impl Wire {
     pub(super) fn new(stream: Socket) -> Self {
-        // What follows a request for TLS is not ours to read.
+        // Keep the buffer small, so that it cannot consume the TLS handshake.
         let stream = BufReader::with_capacity(HEAD + SSL_REQUEST, stream);
         Self { stream, seq: 0, deprecate_eof: false, out: Vec::new() }
     }
@@ -141,13 +141,12 @@ impl Wire {
         Ok(())
     }
 
-    /// Sends what has gathered once it is worth a write.
+    /// Flushes once enough output is buffered.
     pub(super) async fn flush_if_large(&mut self) -> io::Result<()> {
         if self.out.len() >= 128 * 1024 { self.flush().await } else { Ok(()) }
     }
 
-    /// Greets, and reads who answers, switching to native password where the client begins otherwise, and to TLS where it
-    /// is offered and the client wants it.
+    /// Performs the handshake. Switches to `mysql_native_password` if necessary, and to TLS if both sides support it.
     pub(super) async fn login(
         mut self,
         thread: u32,
@@ -172,7 +171,7 @@ impl Wire {
                 None => return Ok(None),
             }
         } else {
-            // A client says nothing more before it is answered.
+            // No buffered input is lost: the client is waiting for the reply.
             self.stream = BufReader::new(self.stream.into_inner());
         }
         let (mut login, flags, plugin) = parse_login(&message, salt).map_err(|e| bad(&e.to_string()))?;
@@ -192,7 +191,7 @@ impl Wire {
         self.ok_with(affected, "").await
     }
 
-    /// OK with a remark, which the front end writes with its length before it.
+    /// Sends OK with an info string, which the FE prefixes with its length.
     pub(super) async fn ok_with(&mut self, affected: u64, remark: &str) -> io::Result<()> {
         let mut w = Writer::new();
         w.u8(0).lenenc(affected).lenenc(0).u16_le(0).u16_le(0);

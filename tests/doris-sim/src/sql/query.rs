@@ -1,4 +1,4 @@
-//! SELECT as it is written.
+//! Parses SELECT.
 
 use super::expr::{Expr, expression};
 use super::lex::Token;
@@ -9,35 +9,35 @@ use super::parse::{Name, Parser};
 pub(crate) struct Select {
     pub(super) items: Vec<SelectItem>,
     pub(super) from: From,
-    /// What the table is called in it.
+    /// The table's alias or name.
     pub(super) called: String,
-    /// All must hold.
+    /// Conditions joined by AND.
     pub(super) filter: Vec<Expr>,
     pub(super) group: Vec<Expr>,
-    /// By what, and whether it descends.
+    /// Sort expressions, each with true for DESC.
     pub(super) order: Vec<(Expr, bool)>,
     pub(super) offset: usize,
     pub(super) limit: Option<usize>,
-    /// Lines and columns of the statement's words.
+    /// The line and column of each token.
     pub(super) places: Vec<(u32, u32)>,
 }
 
-/// A column of the answer.
+/// An item of the select list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SelectItem {
     pub(super) expr: Expr,
-    /// The name it was given.
+    /// The alias.
     pub(super) name: Option<String>,
-    /// As it was written.
+    /// The source text.
     pub(super) text: String,
 }
 
-/// What is read.
+/// The FROM clause.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum From {
     #[default]
     Nothing,
-    /// With the place of its name, and whether it is asked as of another time.
+    /// A table, with its name's token index and whether the query uses time travel.
     Table {
         name: Name,
         at: usize,
@@ -49,7 +49,7 @@ pub(crate) enum From {
 }
 
 impl Select {
-    /// The whole rows of a table that fulfil a filter.
+    /// Builds `SELECT * FROM name WHERE filter`.
     pub(crate) fn rows(name: Name, filter: Vec<Expr>) -> Self {
         let items = vec![SelectItem { expr: Expr::Star, name: None, text: String::new() }];
         Self { items, from: From::Table { name, at: 0, version: false }, filter, ..Self::default() }
@@ -69,7 +69,7 @@ impl Select {
     }
 }
 
-/// After SELECT.
+/// Parses the rest of a SELECT.
 pub(super) fn select(p: &mut Parser) -> Result<Select, String> {
     let mut s =
         Select { places: p.places.iter().map(|place| (place.line, place.column)).collect(), ..Select::default() };

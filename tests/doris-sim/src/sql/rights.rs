@@ -1,11 +1,11 @@
-//! What an account may not read or define, in the words of front ends.
+//! Privilege checks of SQL statements, with the FE's error messages.
 
 use super::errors::{Planner, told};
 use super::{Fail, Session};
 use crate::accounts::{On, Rights};
 use crate::{Release, Shared};
 
-/// Where sessions come from, as texts tell it.
+/// The client address in messages.
 pub(super) const ADDRESS: &str = "127.0.0.1";
 
 impl Shared {
@@ -15,7 +15,7 @@ impl Shared {
     }
 }
 
-/// Refuses who has none of the rights, which have this name.
+/// Requires one of the privileges. The error uses the given name for them.
 pub(super) fn needs(
     shared: &Shared,
     session: &Session,
@@ -32,7 +32,7 @@ pub(super) fn needs(
     Err(told(release, planner, 1227, text))
 }
 
-/// Refuses who has none of the rights on a database.
+/// Requires one of the privileges on a database.
 pub(super) fn needs_database(shared: &Shared, session: &Session, rights: Rights, db: &str) -> Result<(), Fail> {
     if shared.may(&session.who, rights, On::Database(db)) {
         return Ok(());
@@ -41,7 +41,7 @@ pub(super) fn needs_database(shared: &Shared, session: &Session, rights: Rights,
     Err(told(shared.release(), Planner::Commands, 1044, text))
 }
 
-/// Refuses a command to who may not see a table.
+/// Requires that the account may see a table.
 pub(super) fn needs_table(
     shared: &Shared,
     session: &Session,
@@ -53,7 +53,7 @@ pub(super) fn needs_table(
     }
     let release = shared.release();
     let text = match command {
-        // 2.1 lets everybody look.
+        // 2.1 has no check here.
         "SHOW COLUMNS" if release < Release::V3_0 => return Ok(()),
         "SHOW COLUMNS" => {
             let rights = names(Rights::SHOW);
@@ -72,7 +72,7 @@ pub(super) fn needs_table(
     Err(told(release, Planner::Commands, 1142, text))
 }
 
-/// Refuses a command to who has none of the rights on a table.
+/// Requires one of the privileges on a table.
 pub(super) fn needs_on(
     shared: &Shared,
     session: &Session,
@@ -92,7 +92,7 @@ pub(super) fn names(rights: Rights) -> String {
     rights.list().map(|right| right.name()).collect::<Vec<_>>().join(",")
 }
 
-/// Refuses a SELECT of these columns.
+/// Requires the privilege to select these columns.
 pub(super) fn needs_select(
     shared: &Shared,
     session: &Session,

@@ -1,4 +1,4 @@
-//! information_schema: of its tables the simulator has schemata, tables and columns.
+//! The tables `schemata`, `tables` and `columns` of `information_schema`.
 
 use super::describe::table_comment;
 use super::errors::{Planner, told};
@@ -31,7 +31,7 @@ pub(super) fn is_system(db: &str) -> bool {
     db.eq_ignore_ascii_case("information_schema") || DATABASES.contains(&db)
 }
 
-/// Whether a front end has this table of information_schema.
+/// Whether an FE has this table of information_schema.
 pub(super) fn exists(release: Release, name: &str) -> bool {
     let lists = [(TABLES, Release::V2_1), (SINCE_3_0, Release::V3_0), (SINCE_4_0, Release::V3_1)];
     lists.iter().any(|(list, since)| release >= *since && list.split(' ').any(|t| t.eq_ignore_ascii_case(name)))
@@ -100,7 +100,7 @@ const OF_COLUMNS: &[(&str, ColType)] = &[
     ("SRS_ID", NUMBER),
 ];
 
-/// The conditions that the FE passes to a scan. It passes only equations, and the scan reads them as LIKE patterns.
+/// Predicates pushed down to the scan. The FE pushes only equalities, and the scan treats them as LIKE patterns.
 #[derive(Debug, Default)]
 pub(super) struct Pushed {
     db: Option<String>,
@@ -141,7 +141,7 @@ fn passes(pattern: Option<&str>, name: &str, case: TableCase) -> bool {
     }
 }
 
-/// A snapshot of a table of information_schema, as of one of a user's table.
+/// Builds an `information_schema` table in the form of an ordinary table snapshot.
 pub(super) fn table(
     shared: &Shared,
     session: &Session,
@@ -231,7 +231,7 @@ fn key(schema: &Schema, c: &Column) -> &'static str {
     }
 }
 
-/// What information_schema.columns tells of a type.
+/// A type's attributes in `information_schema.columns`.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Facts {
     data: String,
@@ -239,7 +239,7 @@ struct Facts {
     /// In characters.
     length: Option<u64>,
     precision: Option<u64>,
-    /// Of times as well: there it is the digits of the seconds.
+    /// For time types, the number of fractional digits.
     scale: Option<u64>,
 }
 

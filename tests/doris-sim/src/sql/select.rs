@@ -1,4 +1,4 @@
-//! SELECT over one table, or over another SELECT: filters, order, what is computed, aggregates.
+//! Executes SELECT over one table or subquery: filters, sorting, expressions and aggregates.
 
 use super::errors::{Planner, told};
 use super::exec::{db_of, detail};
@@ -43,14 +43,14 @@ enum Output {
     Constant(Option<Vec<u8>>),
 }
 
-/// A condition with its literals as key bytes of the column's type, where it is as plain as that.
+/// A WHERE condition. Comparisons of a column with a literal use a precomputed sort key.
 #[derive(Debug)]
 enum Filter {
     Compare(usize, &'static str, Vec<u8>),
     Other(Bound),
 }
 
-/// A table's rows as a reader asked for them, fixed at the moment of the statement.
+/// A lazy scan of a table snapshot.
 #[derive(Debug)]
 pub(super) struct Scan {
     schema: Arc<Schema>,
@@ -69,7 +69,7 @@ pub(super) enum Selected {
     Scan(Vec<(String, ColType)>, Scan),
 }
 
-/// What is read: a table as it is now, and how many live rows it has.
+/// A table snapshot: schema, data and live row count.
 pub(super) type Source = (Arc<Schema>, Data, u64);
 
 /// SELECT.
@@ -83,7 +83,7 @@ pub(super) fn run(shared: &Shared, session: &Session, s: &Select) -> Result<Outc
     })
 }
 
-/// EXPLAIN: why the SELECT is refused, or that its plan is not known.
+/// EXPLAIN always fails: with the query's own error, or because plans are not simulated.
 pub(super) fn explain(shared: &Shared, session: &Session, s: &Select) -> Fail {
     match read(shared, session, s) {
         Err(refused) => refused,
@@ -139,7 +139,7 @@ fn read(shared: &Shared, session: &Session, s: &Select) -> Result<Selected, Fail
     select(shared, session, s, source, false)
 }
 
-/// A table as this front end shows it, which may be a follower that is behind.
+/// A table snapshot, which is stale under [`Fault::FollowerBehind`].
 fn shown(shared: &Shared, db: &str, table: &str) -> Option<Source> {
     let name = format!("{db}.{table}");
     let behind = shared.standing(&name, |fault| (*fault == Fault::FollowerBehind).then_some(())).is_some();
@@ -187,7 +187,7 @@ fn numbers(count: u64) -> Source {
     made(Selected::Rows(vec![("number".into(), ColType::BigInt)], rows))
 }
 
-/// An answer as a table that is read again.
+/// Materializes a result as the source of an outer query.
 fn made(selected: Selected) -> Source {
     let mut batch = Batch::default();
     let mut push = |values: &mut dyn Iterator<Item = Option<&[u8]>>| {
@@ -215,7 +215,7 @@ fn made(selected: Selected) -> Source {
     (Arc::new(Schema::plain("", columns)), Data::Duplicate(Arc::new(vec![(1, Arc::new(batch))])), rows)
 }
 
-/// Plans a SELECT over a table's snapshot. What is computed is computed at once.
+/// Plans a SELECT over a snapshot. Results with expressions or aggregates are computed eagerly.
 pub(super) fn select(
     shared: &Shared,
     session: &Session,
@@ -319,7 +319,7 @@ fn all(schema: &Schema, hidden: bool) -> Vec<(String, Bound)> {
     columns
 }
 
-/// The column that an ORDER BY names, by itself, by its number or by the name it was given.
+/// Resolves an ORDER BY item by column name, position or alias.
 fn ordered_by(scope: &mut Scope<'_>, by: &Expr, columns: &[(String, Bound)]) -> Result<usize, Fail> {
     let given = match by {
         Expr::Number(n) => n.parse::<usize>().ok().and_then(|n| columns.get(n.checked_sub(1)?)),
@@ -336,7 +336,7 @@ fn ordered_by(scope: &mut Scope<'_>, by: &Expr, columns: &[(String, Bound)]) -> 
     }
 }
 
-/// Splits a condition into those that must all hold.
+/// Splits a condition at its top-level ANDs.
 fn split(scope: &mut Scope<'_>, e: &Expr, out: &mut Vec<Filter>) -> Result<(), Fail> {
     if let Expr::Binary("AND", a, b) = e {
         split(scope, a, out)?;
@@ -362,7 +362,7 @@ fn split(scope: &mut Scope<'_>, e: &Expr, out: &mut Vec<Filter>) -> Result<(), F
     Ok(())
 }
 
-/// A row of a group, and what its aggregates have come to.
+/// A group's first row and accumulators.
 type Group = (Vec<u8>, Vec<Sum>);
 
 /// One row for each group.
@@ -404,14 +404,14 @@ fn aggregated(
     groups.into_values().map(finished).collect()
 }
 
-/// What an aggregate has come to so far.
+/// An aggregate's accumulator.
 #[derive(Clone, Debug, Default)]
 struct Sum {
     count: u64,
-    /// Of whole numbers, and of decimals without their points.
+    /// The sum of integers, or of unscaled decimals.
     whole: i128,
     double: f64,
-    /// The greatest or least so far, in order bytes, and the value that goes with it.
+    /// The sort key of the minimum or maximum so far, and its value.
     best: Option<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
@@ -465,7 +465,7 @@ impl Sum {
     }
 }
 
-/// Orders rows that are computed by their own columns.
+/// Sorts aggregated rows by output columns.
 fn sort_output(
     shared: &Shared,
     s: &Select,

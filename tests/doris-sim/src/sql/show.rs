@@ -1,4 +1,4 @@
-//! SHOW and DESC: what there is, and what it is like.
+//! Parses and dispatches SHOW and DESC.
 
 use super::describe::{self, index_format, table_comment};
 use super::errors::{Planner, database, known_database, told};
@@ -13,7 +13,7 @@ use crate::clock::format_ms;
 use crate::table::{Schema, Table};
 use crate::{Release, Shared};
 
-/// What is asked.
+/// A SHOW or DESC statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Show {
     Databases(Option<String>),
@@ -50,11 +50,11 @@ pub(crate) enum Show {
         db: Option<String>,
         stream: bool,
     },
-    /// What the simulator does not show, to who may see it.
+    /// SHOW PROC. Only its privilege check is simulated.
     Proc,
 }
 
-/// After SHOW.
+/// Parses the rest of a SHOW statement.
 pub(super) fn statement(p: &mut Parser) -> Result<Show, String> {
     if p.word("DATABASES") || p.word("SCHEMAS") {
         return pattern(p).map(Show::Databases);
@@ -118,17 +118,17 @@ pub(super) fn statement(p: &mut Parser) -> Result<Show, String> {
     }
 }
 
-/// LIKE with its pattern, if it is there.
+/// Parses an optional LIKE clause.
 pub(super) fn pattern(p: &mut Parser) -> Result<Option<String>, String> {
     if p.word("LIKE") { p.text().map(Some) } else { Ok(None) }
 }
 
-/// An answer whose columns are all texts.
+/// A result set of string columns.
 pub(super) fn table(names: &[&str], rows: Vec<Vec<Option<String>>>) -> Outcome {
     texts(names, 254, rows)
 }
 
-/// The same, with another type of the protocol.
+/// A result set whose columns all have the protocol type `kind`.
 pub(super) fn texts(names: &[&str], kind: u8, rows: Vec<Vec<Option<String>>>) -> Outcome {
     let columns = names.iter().map(|n| ColumnDef { name: (*n).to_owned(), kind }).collect();
     let rows = rows.into_iter().map(|r| r.into_iter().map(|v| v.map(String::into_bytes)).collect()).collect();
@@ -139,12 +139,12 @@ pub(super) fn some(text: &str) -> Option<String> {
     Some(text.to_owned())
 }
 
-/// Whether a name is like a pattern, if there is one.
+/// Whether a name matches an optional LIKE pattern.
 fn fits(pattern: Option<&String>, name: &str) -> bool {
     pattern.is_none_or(|p| like(p, name))
 }
 
-/// The same in any case.
+/// Like [`fits`], but case-insensitive.
 pub(super) fn fits_any_case(pattern: Option<&String>, name: &str) -> bool {
     pattern.is_none_or(|p| like(&p.to_lowercase(), &name.to_lowercase()))
 }
@@ -203,7 +203,7 @@ pub(super) fn run(shared: &Shared, session: &Session, show: &Show) -> Result<Out
     }
 }
 
-/// Runs `f` on a table. Some commands look for the table first, and some at whose they are.
+/// Runs `f` on a table. The order of the existence and privilege checks depends on the command.
 fn with<T>(
     shared: &Shared,
     session: &Session,
@@ -231,7 +231,7 @@ fn with<T>(
     table.map(f).ok_or_else(|| refused(1051, format!("Unknown table '{}'", name.table)))
 }
 
-/// The same for a table's definition, which those of information_schema have as well.
+/// Like [`with`], but passes only the schema, so it also works for `information_schema`.
 fn of_table(
     shared: &Shared,
     session: &Session,
@@ -281,7 +281,7 @@ fn tables(
     Ok(table(&names, rows))
 }
 
-/// SHOW TABLE STATUS. Numbers are as the back ends report them, which takes its time.
+/// SHOW TABLE STATUS. In Doris, its numbers lag until the BEs report them.
 fn status(shared: &Shared, session: &Session, db: Option<&str>, like: Option<&String>) -> Result<Outcome, Fail> {
     const TEXT: u8 = 254;
     const NUMBER: u8 = 8;
@@ -308,7 +308,7 @@ fn status(shared: &Shared, session: &Session, db: Option<&str>, like: Option<&St
     ];
     let db = database(shared, session, Planner::Commands, db)?;
     needs_database(shared, session, Rights::SHOW, &db)?;
-    // From 4.0 on it is a SELECT, which finds nothing there.
+    // Since 4.0, this runs as a SELECT, so an unknown database gives an empty result.
     if shared.release() < Release::V4_0 {
         known_database(shared, session, Some(&db))?;
     }

@@ -33,9 +33,9 @@ const COLUMNS: [&str; 15] = [
 /// What the WHERE of SHOW TRANSACTION asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Which {
-    /// There is none.
+    /// No WHERE clause.
     Missing,
-    /// Something that nobody can be asked for.
+    /// An unsupported condition.
     Wrong,
     Id(i64),
     Label(String),
@@ -43,7 +43,7 @@ pub(crate) enum Which {
     Status(String),
 }
 
-/// After SHOW TRANSACTION.
+/// Parses the rest of SHOW TRANSACTION.
 pub(super) fn statement(p: &mut Parser) -> Result<Statement, String> {
     let db = p.optional_db()?;
     if !p.word("WHERE") {
@@ -76,7 +76,7 @@ pub(super) fn run(shared: &Shared, session: &Session, db: Option<&str>, which: &
         let text = format!("Access denied; you need (at least one of) the ({privileges}) privilege(s) {of}operation");
         told(release, Planner::Commands, code, text)
     };
-    // 2.1.0 to 2.1.2 want nothing.
+    // 2.1.0 to 2.1.2 require no privilege.
     if release == Release::V3_0 && !shared.may(&session.who, Rights::ADMIN, On::Cluster) {
         return Err(denied(1227, "Admin_priv", "for this "));
     }
@@ -112,7 +112,7 @@ pub(super) fn run(shared: &Shared, session: &Session, db: Option<&str>, which: &
     Ok(Outcome::Rows(columns, found.into_iter().map(row).collect()))
 }
 
-/// What is looked for.
+/// A validated search condition.
 enum Wanted {
     Id(i64),
     Label(String),
@@ -131,13 +131,13 @@ fn wanted(release: Release, which: &Which) -> Result<Wanted, Fail> {
         Which::Missing => return Err(detail("Missing transaction id")),
         Which::Wrong => return Err(wrong()),
         Which::Id(id) => Wanted::Id(*id),
-        // Nothing is nobody's label: it is looked for by the id that was not given.
+        // With an empty label, Doris searches for the unset ID, -1.
         Which::Label(label) | Which::LabelLike(label) if label.is_empty() => Wanted::Id(-1),
         Which::Label(label) => Wanted::Label(label.clone()),
         Which::LabelLike(pattern) => Wanted::LabelLike(Pattern::new(pattern).ok_or_else(|| {
             detail(format!("the simulator does not know what LABEL LIKE '{pattern}' finds: it is a regular expression"))
         })?),
-        // Its parser makes a kind of text that the statement does not take for one.
+        // The parser of 4.0 produces a literal type that the command does not accept as a string.
         Which::Status(_) if release >= Release::V4_0 => return Err(wrong()),
         Which::Status(_) if release == Release::V3_1 => {
             return Err(detail("the simulator does not know whether 3.1 takes STATUS"));
@@ -155,7 +155,8 @@ fn newest_first(txns: &TxnManager, fits: impl Fn(&Txn) -> bool) -> Vec<&Txn> {
     found
 }
 
-/// The pattern of LABEL LIKE: a regular expression whose `%` were made `.*`. So `_` is no wildcard, and `.` is one.
+/// The pattern of LABEL LIKE. Doris replaces `%` with `.*` and uses it as a regular expression, so `.` is a wildcard
+/// and `_` is not.
 #[derive(Debug)]
 struct Pattern(Vec<Piece>);
 
@@ -167,7 +168,7 @@ enum Piece {
 }
 
 impl Pattern {
-    /// None if it has more of a regular expression than that.
+    /// Returns `None` for unsupported regular expression syntax.
     fn new(text: &str) -> Option<Self> {
         let mut pieces = Vec::new();
         let mut chars = text.chars();

@@ -1,5 +1,4 @@
-//! What the parser of each version says of a statement that it cannot read. Only where a statement begins and where a type
-//! stands is known what it would have taken.
+//! Each release's syntax errors. The expected tokens are known only for the start of a statement and for types.
 
 use super::Fail;
 use super::errors::thrown;
@@ -12,7 +11,7 @@ const BEGINNINGS: &str = "ADMIN ALTER ANALYZE BACKUP BEGIN BUILD CALL CANCEL CLE
                           DROP EXPLAIN EXPORT GRANT HELP INSERT INSTALL KILL LOAD LOCK MERGE PAUSE PLAN RECOVER REFRESH \
                           REPLACE RESTORE RESUME REVOKE ROLLBACK SELECT SET SHOW START STOP SWITCH SYNC TRUNCATE UNINSTALL \
                           UNLOCK UNSET UPDATE USE VALUES WARM WITH";
-/// Those of the new parser in 2.1, which names no others.
+/// The keywords that the new parser of 2.1 lists as expected.
 const OLD_BEGINNINGS: &str = "ALTER CALL CANCEL CREATE DELETE DESC DESCRIBE DROP EXPLAIN EXPORT INSERT LOAD PAUSE REFRESH \
                               REPLACE RESUME SELECT SHOW UPDATE VALUES WITH";
 const TYPES: &str = "AGG_STATE ALL ARRAY BIGINT BITMAP BOOLEAN CHAR DATE DATETIME DATETIMEV2 DATEV2 DATETIMEV1 DATEV1 DECIMAL \
@@ -40,7 +39,7 @@ pub(super) fn beginning(p: &Parser, word: &str) -> Option<String> {
     Some(mismatched(p, word, &expected))
 }
 
-/// The error for a word in the place of a type.
+/// The error for an unknown type name.
 pub(super) fn no_type(p: &Parser, at: usize, word: &str) -> Option<String> {
     let known = |name: &&str| p.release >= Release::V4_0 || *name != "VARBINARY";
     if TYPES.split(' ').filter(known).any(|name| name.eq_ignore_ascii_case(word))
@@ -51,7 +50,7 @@ pub(super) fn no_type(p: &Parser, at: usize, word: &str) -> Option<String> {
     if p.release < Release::V3_0 {
         return Some(format!("\nno viable alternative at input '{word}'{}\n", p.place(at)));
     }
-    // One of them has two names, and no quotes therefore.
+    // The CHAR token has two spellings, so the parser lists it without quotes.
     let name = |name: &str| if name == "CHAR" { name.to_owned() } else { format!("'{name}'") };
     let expected: Vec<_> = TYPES.split(' ').filter(known).map(name).collect();
     let shown = format!("\nmismatched input '{word}' expecting {{{}}}{}\n", expected.join(", "), p.place(at));
@@ -62,7 +61,7 @@ fn mismatched(p: &Parser, word: &str, expected: &[String]) -> String {
     format!("\nmismatched input '{word}' expecting {{{}}}{}\n", expected.join(", "), p.place(p.at))
 }
 
-/// A statement that could not be read: its parser's own words begin with a new line.
+/// Builds a syntax error. Messages from Doris' parser begin with a newline.
 pub(super) fn unread(release: Release, text: &str) -> Fail {
     if release < Release::V3_0 && text.starts_with('\n') { thrown("ParseException", text) } else { detail(text) }
 }

@@ -12,7 +12,7 @@ use crate::knob::Fault;
 use crate::{Release, Shared};
 use std::sync::Arc;
 
-/// What is done with a whole table.
+/// A statement that acts on a whole table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Tables {
     Drop {
@@ -56,7 +56,7 @@ pub(super) fn statement(p: &mut Parser) -> Result<Option<Tables>, String> {
     }))
 }
 
-/// CREATE TABLE … LIKE …; any other CREATE TABLE is read by others.
+/// Parses CREATE TABLE … LIKE. Returns `None` for any other statement.
 fn copy(p: &mut Parser) -> Result<Option<Tables>, String> {
     let start = p.at;
     if p.words("CREATE TABLE") {
@@ -80,7 +80,7 @@ pub(super) fn run(shared: &Shared, session: &Session, statement: &Tables) -> Res
             needs(shared, session, Planner::Commands, (Rights::LOAD, "LOAD"), on)?;
             let truncate = Truncate { db, table: table.table.clone(), force: *force };
             let late = |f: &Fault| if let Fault::TruncateLate { ms } = f { Some(*ms) } else { None };
-            // Without a connection nobody could wait for it, or go away.
+            // The delay applies only to statements that arrive over a connection.
             let name = format!("{}.{}", truncate.db, truncate.table);
             match session.connection.and_then(|_| shared.knob(&name, "", late)) {
                 Some(ms) => return Ok(Outcome::Later(ms, truncate)),
@@ -128,7 +128,7 @@ fn drop(shared: &Shared, session: &Session, table: &Name, if_exists: bool, force
         }
     });
     dropped.map_err(|e| match shared.world().dbs.contains_key(&db) {
-        // 2.1 dresses it twice.
+        // 2.1 adds the prefix twice.
         true if release < Release::V3_0 => Fail { text: format!("errCode = 2, detailMessage = {}", e.text), ..e },
         _ => e,
     })
@@ -140,7 +140,7 @@ pub(super) fn wrong_object(release: Release, (db, name): (&str, &str), wanted: &
     Refused::Coded(1347, format!("'{db}.{name}' is not {wanted}{advice}"))
 }
 
-/// A TRUNCATE that is decided.
+/// A validated TRUNCATE.
 #[derive(Debug)]
 pub(super) struct Truncate {
     db: String,
@@ -153,7 +153,7 @@ impl Truncate {
         in_db(shared, &self.db, |db, _| db.truncate(shared.release(), &self.table, self.force))
     }
 
-    /// Empties the table after that time, whatever becomes of the connection: a statement under way is carried out.
+    /// Truncates after `ms` milliseconds, even if the connection closes meanwhile.
     pub(super) async fn late(self, shared: Arc<Shared>, ms: u64) -> Result<(), Fail> {
         let work = tokio::spawn(async move {
             shared.clock.sleep(ms).await;

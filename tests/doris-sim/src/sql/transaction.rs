@@ -1,7 +1,7 @@
-//! Transactions of several statements (doris.md 4.4), and the INSERT and DELETE of one.
+//! Multi-statement transactions, and INSERT.
 //!
-//! BEGIN remembers a label. The first INSERT begins the transaction, and its database is that of all others; each INSERT
-//! keeps its rows until COMMIT, which makes all of them visible at one moment. The end of the session rolls back.
+//! BEGIN only stores a label. The first INSERT begins the transaction and fixes its database. COMMIT makes the rows of
+//! all INSERTs visible atomically. Closing the session rolls back.
 
 use super::exec::{detail, known_db, unknown_table};
 use super::parse::{Insert, Inserted, Name, Statement};
@@ -30,7 +30,7 @@ pub(super) struct Open {
     begun: Option<Begun>,
 }
 
-/// What its first INSERT made of it.
+/// A transaction's state after its first INSERT.
 #[derive(Debug)]
 struct Begun {
     db: String,
@@ -54,7 +54,7 @@ fn remark(label: &str, status: &str, id: &str) -> String {
     format!("{{'label':'{label}', 'status':'{status}', 'txnId':'{id}'}}")
 }
 
-/// Whether a statement may stand in a transaction.
+/// Whether a statement is allowed in a transaction.
 pub(super) fn is_acceptable(statement: &Statement) -> bool {
     matches!(
         statement,
@@ -73,7 +73,7 @@ pub(super) fn begin(session: &mut Session, label: Option<String>) -> Outcome {
     Outcome::Remark(0, remark(&open.label, "PREPARE", ""))
 }
 
-/// The rows of INSERT … VALUES, which is known only outside of transactions.
+/// The rows of INSERT … VALUES, which is supported only outside transactions.
 fn values(session: &Session, name: &Name, rows: &[Vec<Option<String>>]) -> Result<Outcome, Fail> {
     if let Some(open) = &session.txn {
         return Err(detail(match open.begun {
@@ -120,7 +120,7 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
     let fail = |text: String| {
         if alone.is_some() {
             let now = shared.clock.now_ms();
-            // Whoever aborted it before did the same.
+            // It may be aborted already.
             drop(shared.world().abort(&db, &Selector::Id(id), &text, now));
         }
         Err(detail(text))
@@ -226,7 +226,7 @@ fn take_rows(loader: &mut Loader, rows: &Outcome) {
     }
 }
 
-/// Begins the transaction of an INSERT alone (and gives its id), or of the session, or joins the session's.
+/// Begins or joins the INSERT's transaction. Returns the ID only for an autocommit INSERT.
 fn begin_insert(
     shared: &Shared,
     session: &mut Session,
@@ -281,7 +281,7 @@ pub(super) fn commit(shared: &Shared, session: &mut Session) -> Result<Outcome, 
     let Begun { db, id, parts, .. } = begun;
     let names = parts.iter().map(|(table, ..)| format!("{db}.{table}")).collect::<Vec<_>>().join(" ");
     let now = shared.clock.now_ms();
-    // Like every request that is lost, it leaves a session that ends.
+    // The COMMIT is lost, so the transaction stays open until the session ends.
     if shared.lost(&names, &label, Op::Commit, LostAt::PreCommitted) {
         session.txn = Some(Open { label, begun: Some(Begun { db, id, parts, deadline: now }) });
         return Ok(Outcome::Lost);
@@ -302,7 +302,7 @@ pub(super) fn commit(shared: &Shared, session: &mut Session) -> Result<Outcome, 
     Ok(Outcome::Committed(0, Committed { db, names, label, id }))
 }
 
-/// The answer to a commit. None: it is lost.
+/// Waits for the publish and returns the reply, or `None` if that is lost.
 pub(super) async fn visible(shared: &Shared, txn: &Committed) -> Option<Result<String, Fail>> {
     if !wait_visible(shared, &txn.db, txn.id).await {
         return Some(Err(detail("transaction commit successfully, BUT data will be visible later.")));
@@ -317,19 +317,19 @@ pub(super) async fn visible(shared: &Shared, txn: &Committed) -> Option<Result<S
 pub(super) fn rollback(shared: &Shared, session: &mut Session, reason: &str) -> Outcome {
     let Some(Open { label, begun: Some(begun) }) = session.txn.take() else { return Outcome::Ok(0) };
     let now = shared.clock.now_ms();
-    // A front end that restarted, or another session's abort, has done it.
+    // An FE restart or another session may have ended it already.
     drop(shared.world().abort(&begun.db, &Selector::Id(begun.id), reason, now));
     Outcome::Remark(0, remark(&label, "ABORTED", &begun.id.to_string()))
 }
 
-/// The connection is gone, with or without a word.
+/// Handles a closed or broken connection.
 pub(super) fn session_ends(shared: &Shared, session: &mut Session) {
     if shared.opts.rollback_on_client_gone {
         rollback(shared, session, "connection is closed");
     }
 }
 
-/// Whether a DELETE may come now: not in a transaction.
+/// Rejects DELETE inside a transaction.
 pub(super) fn may_delete(session: &Session, name: &Name) -> Result<(), Fail> {
     let Some(open) = &session.txn else { return Ok(()) };
     let inserted = |begun: &Begun| begun.parts.iter().any(|(table, ..)| *table == name.table);

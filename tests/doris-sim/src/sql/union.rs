@@ -1,11 +1,11 @@
-//! SELECT … UNION ALL SELECT …: the rows of each, under the names of the first.
+//! UNION ALL. The first SELECT provides the column names.
 
 use super::exec::{detail, run_tokens};
 use super::lex::Token;
 use super::{Fail, Outcome, Session};
 use crate::Shared;
 
-/// The statements that UNION ALL joins; `None` if there is one alone.
+/// Splits a statement at UNION ALL. Returns `None` if it has none.
 pub(super) fn parts(tokens: &[Token]) -> Option<Vec<Vec<Token>>> {
     let is = |at: usize, word: &str| matches!(tokens.get(at), Some(Token::Word(w)) if w.eq_ignore_ascii_case(word));
     let joints: Vec<usize> = (0..tokens.len()).filter(|at| is(*at, "UNION") && is(at + 1, "ALL")).collect();

@@ -1,6 +1,6 @@
 //! Expressions over the columns of a table: what type they have, and their value for a row.
 //!
-//! A value is the text that a reader gets; its type says what it means.
+//! Values are represented as the text that a client receives.
 
 use super::ddl::Types;
 use super::errors::{Planner, told};
@@ -17,7 +17,7 @@ use std::borrow::Cow;
 
 pub(super) type Value<'a> = Option<Cow<'a, [u8]>>;
 
-/// An expression whose columns are found.
+/// A typed expression with resolved columns.
 #[derive(Clone, Debug)]
 pub(super) struct Bound {
     pub(super) node: Node,
@@ -30,13 +30,13 @@ pub(super) enum Node {
     Column(usize),
     /// The version that a row was made visible with.
     Version,
-    /// What an aggregate came to.
+    /// The result of the aggregate with this index.
     Aggregate(usize),
     Cast(Box<Bound>),
     /// A FLOAT or DOUBLE as text.
     Written(Hand, Box<Bound>),
     Call(Function, Vec<Bound>),
-    /// Both sides as this type.
+    /// A comparison that casts both sides to this type.
     Compare(&'static str, ColType, Box<Bound>, Box<Bound>),
     And(Box<Bound>, Box<Bound>),
     /// OR, and IN.
@@ -46,7 +46,7 @@ pub(super) enum Node {
     Like(Box<Bound>, Box<Bound>),
 }
 
-/// An aggregate function, and what it is of.
+/// An aggregate function and its arguments.
 #[derive(Clone, Debug)]
 pub(super) struct Aggregate {
     pub(super) name: &'static str,
@@ -61,18 +61,18 @@ pub(super) struct Row<'a> {
     pub(super) aggregates: &'a [Option<Vec<u8>>],
 }
 
-/// What names mean.
+/// The context for name resolution.
 pub(super) struct Scope<'a> {
     pub(super) shared: &'a Shared,
     pub(super) session: &'a Session,
     pub(super) schema: &'a Schema,
-    /// What may stand before a column: the table's name, or another that it was given.
+    /// The table's name or alias, which may qualify a column.
     pub(super) called: &'a str,
-    /// Where the statement's words stand.
+    /// The line and column of each token.
     pub(super) places: &'a [(u32, u32)],
-    /// The part of the statement, as errors call it.
+    /// The current clause, for error messages.
     pub(super) clause: &'static str,
-    /// Aggregates that were found; None where there may be none.
+    /// The aggregates found so far; `None` where they are not allowed.
     pub(super) aggregates: Option<Vec<Aggregate>>,
 }
 
@@ -107,7 +107,7 @@ impl Scope<'_> {
         Err(told(self.release(), Planner::Tables, 1105, text))
     }
 
-    /// The place of a word, where the version tells it.
+    /// A token's position for error messages. Empty before 4.0.
     pub(super) fn place(&self, at: usize) -> String {
         match self.places.get(at) {
             Some((line, column)) if self.release() >= Release::V4_0 => format!("(line {line}, pos {column})"),
@@ -192,14 +192,14 @@ impl Scope<'_> {
         if !(inner.ty.is_floating() && text) {
             return Bound { node: Node::Cast(Box::new(inner)), ty };
         }
-        // The front end of 4.0 answers a statement without FROM itself, whatever the session says.
+        // The FE of 4.0 answers a statement without FROM itself, whatever the session says.
         let skips = (self.release() < Release::V4_0 || !self.schema.columns.is_empty())
             && variables::is_on(self.release(), self.session, "debug_skip_fold_constant");
         let hand = Hand::of(self.release(), inner.is_constant() && !skips);
         Bound { node: Node::Written(hand, Box::new(inner)), ty }
     }
 
-    /// An argument as the function takes it.
+    /// Applies the implicit cast of a function argument.
     fn argument(&self, function: Function, given: Bound) -> Bound {
         match (function, given.ty) {
             (Function::Double(_), ColType::Float) => self.converted(given, ColType::Double),
@@ -244,7 +244,7 @@ impl Scope<'_> {
             "version" => Some(variables::variable(self.shared, self.session, "version")?.1),
             "database" | "schema" => Some(self.session.db.clone().unwrap_or_default()),
             "current_user" => Some(self.session.who.to_string()),
-            // With where it comes from, not with where it may come from.
+            // These use the client's address, not the account's host pattern.
             "user" | "session_user" => Some(format!("'{}'@'{ADDRESS}'", self.session.who.name)),
             _ => None,
         };
@@ -309,7 +309,7 @@ fn common(a: &Bound, b: &Bound) -> Option<ColType> {
     })
 }
 
-/// A value's bytes in the order of a type; nothing if it is no such value.
+/// A value's sort key, or `None` if it is invalid for the type.
 fn ordered(ty: &ColType, value: &[u8]) -> Option<Vec<u8>> {
     let (mut canonical, mut key) = (Vec::new(), Vec::new());
     ty.cast(value, &mut canonical).ok()?;
@@ -391,7 +391,7 @@ impl Bound {
     }
 }
 
-/// CAST. What is no value of the type is NULL.
+/// CAST. Invalid values become NULL.
 fn cast(from: ColType, to: ColType, value: Cow<'_, [u8]>) -> Value<'_> {
     let bytes = match (from, to) {
         (_, ColType::Varchar(n) | ColType::Char(n)) if value.len() > n as usize => {
@@ -419,11 +419,11 @@ fn shortened(value: &[u8], most: usize) -> Value<'static> {
     Some(Cow::Owned(value[..end].to_vec()))
 }
 
-/// How versions before 4.0 call a column that was given no name: the expression as their planner writes it.
+/// The name of an unaliased column before 4.0: the expression as the planner prints it.
 pub(super) fn heading(scope: &Scope<'_>, e: &Expr, bound: &Bound) -> String {
     let many = |list: &[Expr]| list.iter().map(|e| plain(scope, e)).collect::<Vec<_>>().join(", ");
     match (e, &bound.node) {
-        // A function of texts has what is none cast.
+        // The name shows the implicit casts of non-string arguments.
         (Expr::Call(name, list), Node::Call(_, arguments)) if name == "concat" => {
             let text = |ty: &ColType| matches!(ty, ColType::Varchar(_) | ColType::Char(_) | ColType::String);
             let arguments = list.iter().zip(arguments).map(|(e, bound)| {

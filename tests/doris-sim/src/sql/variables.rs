@@ -1,4 +1,4 @@
-//! System variables: SET, SHOW VARIABLES, and what `@@name` tells.
+//! System variables: SET, SHOW VARIABLES and `@@name`.
 
 use super::errors::{Planner, told};
 use super::lex::{Token, like};
@@ -11,7 +11,7 @@ use crate::types::ColType;
 use crate::{Release, Shared};
 use std::collections::HashMap;
 
-/// Values that SET GLOBAL gave, for sessions that begin.
+/// The values of SET GLOBAL, which new sessions inherit.
 pub(crate) type Globals = HashMap<String, String>;
 
 /// One `name = value` of a SET.
@@ -23,7 +23,7 @@ pub(crate) struct Assignment {
     pub(super) value: Option<String>,
 }
 
-/// After SET.
+/// Parses the rest of a SET statement.
 pub(super) fn assignments(p: &mut Parser) -> Result<Vec<Assignment>, String> {
     if p.word("NAMES") || p.word("CHARSET") || p.words("CHARACTER SET") {
         let text = matches!(p.peek(), Some(Token::Text(_)));
@@ -38,7 +38,7 @@ pub(super) fn assignments(p: &mut Parser) -> Result<Vec<Assignment>, String> {
         let global = p.word("GLOBAL");
         let _ = !global && (p.word("SESSION") || p.word("LOCAL"));
         if p.word("TRANSACTION") {
-            // What a transaction is like cannot be chosen, and nobody says so.
+            // Doris silently ignores transaction characteristics.
             p.at = p.tokens.len();
             return Ok(assignments);
         }
@@ -79,7 +79,7 @@ fn find(release: Release, name: &str) -> Option<&'static Setting> {
         .find(|v| v.name.eq_ignore_ascii_case(bare) && (bare == lower || v.is('e') || v.is('d') || v.is('o')))
 }
 
-/// A variable that there is not. From 3.0 on the three most like it are named.
+/// The error for an unknown variable. Since 3.0, it suggests the three most similar names.
 fn unknown(release: Release, name: &str) -> Fail {
     let text = format!("Unknown system variable '{name}'");
     if release == Release::V3_1 && find(Release::V4_0, name).is_some() {
@@ -95,7 +95,7 @@ fn unknown(release: Release, name: &str) -> Fail {
     told(release, Planner::Tables, 1193, format!("{text},the similar variables are {{{}}}", names.join(", ")))
 }
 
-/// How alike two names are, as Jaro and Winkler measure it.
+/// The Jaro-Winkler similarity.
 fn likeness(a: &str, b: &str) -> f64 {
     let (a, b) = (a.to_ascii_uppercase(), b.to_ascii_uppercase());
     let (longer, shorter) = if a.len() > b.len() { (a.as_bytes(), b.as_bytes()) } else { (b.as_bytes(), a.as_bytes()) };
@@ -121,7 +121,7 @@ fn likeness(a: &str, b: &str) -> f64 {
     if jaro < 0.7 { jaro } else { jaro + 0.1 * number(same) * (1.0 - jaro) }
 }
 
-/// What a variable is now.
+/// A variable's current value.
 fn value(shared: &Shared, values: &HashMap<String, String>, v: &Setting) -> String {
     if v.name == "version_comment" {
         return version_comment(shared);
@@ -163,7 +163,7 @@ pub(super) fn variable(shared: &Shared, session: &Session, name: &str) -> Result
     Ok((ty, text))
 }
 
-/// A session begins, with what was set for all.
+/// Initializes a session from the global variables.
 pub(super) fn begin(shared: &Shared, session: &mut Session) {
     session.variables = shared.world().globals.clone();
     if shared.standing("", |fault| (*fault == crate::Fault::StaleVersionCache).then_some(())).is_some() {
@@ -211,7 +211,7 @@ pub(super) fn set(shared: &Shared, session: &mut Session, assignments: &[Assignm
     Ok(Outcome::Ok(0))
 }
 
-/// A value as the variable keeps it.
+/// Validates and normalizes a value.
 fn taken(release: Release, v: &Setting, value: &str) -> Result<String, Fail> {
     let wrong = |code, text: String| Err(told(release, Planner::Tables, code, text));
     let lower = value.to_ascii_lowercase();
@@ -244,7 +244,7 @@ fn taken(release: Release, v: &Setting, value: &str) -> Result<String, Fail> {
             "off" | "false" | "0" => Ok("false".into()),
             _ => wrong(1231, format!("Variable '{}' can't be set to the value of '{value}'", v.name)),
         },
-        // Sets of names, which are numbers inside.
+        // These have numeric types, but accept names.
         ("sql_mode" | "runtime_filter_type" | "validate_password_policy", _) => Ok(value.to_owned()),
         (_, "byte" | "short" | "int" | "long") if value.parse::<i64>().is_err() => {
             wrong(1232, format!("Incorrect argument type to variable '{}'", v.name))

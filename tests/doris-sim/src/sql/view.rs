@@ -1,4 +1,4 @@
-//! Views: a SELECT under a name. Who may read the view needs no rights on what it reads.
+//! Views. Reading a view needs no privileges on its tables.
 
 use super::alter::in_db;
 use super::errors::{Planner, told};
@@ -13,14 +13,13 @@ use crate::Shared;
 use crate::accounts::{Identity, On, Rights};
 use crate::alter::Refused;
 
-/// A view.
 #[derive(Clone, Debug)]
 pub(crate) struct View {
-    /// Its SELECT, in which `*` has become the columns of the time.
+    /// The query, with `*` expanded at creation time.
     sql: String,
 }
 
-/// What is done with views.
+/// A statement about views.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Views {
     Create { name: Name, if_not_exists: bool, sql: String, select: Box<Select> },
@@ -52,7 +51,7 @@ pub(super) fn run(shared: &Shared, session: &Session, statement: Views) -> Resul
             let db = db_of(session, db.as_deref())?;
             needs(shared, session, Planner::Tables, (Rights::CREATE, "CREATE"), On::Table(&db, &table))?;
             let view = View { sql: expanded(shared, session, sql, &select)? };
-            // Whoever makes it must be able to read it.
+            // The creator must be allowed to run the query.
             let read = view.select(shared)?;
             super::select::run(shared, session, &read)?;
             let mut world = shared.world();
@@ -79,7 +78,7 @@ pub(super) fn run(shared: &Shared, session: &Session, statement: Views) -> Resul
     Ok(Outcome::Ok(0))
 }
 
-/// `SELECT *` with the columns that there are now.
+/// Expands `SELECT *` to the table's current columns.
 fn expanded(shared: &Shared, session: &Session, sql: String, select: &Select) -> Result<String, Fail> {
     let (From::Table { name, .. }, [item]) = (&select.from, select.items.as_slice()) else { return Ok(sql) };
     if item.expr != Expr::Star {
@@ -94,14 +93,14 @@ fn expanded(shared: &Shared, session: &Session, sql: String, select: &Select) ->
 }
 
 impl View {
-    /// What it reads.
+    /// Parses the view's query.
     pub(super) fn select(&self, shared: &Shared) -> Result<Select, Fail> {
         let mut p = Parser::new(shared.release(), &self.sql)?;
         let read = p.expect_word("SELECT").and_then(|()| select(&mut p));
         read.map_err(|text| told(shared.release(), Planner::Tables, 1105, text))
     }
 
-    /// The session that reads for everybody.
+    /// The privileged session in which the view's query runs.
     pub(super) fn reader(&self, of: &Session) -> Session {
         Session { is_direct: of.is_direct, variables: of.variables.clone(), ..Session::new(Identity::anywhere("root")) }
     }

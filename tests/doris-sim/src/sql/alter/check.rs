@@ -1,4 +1,5 @@
-//! What a front end looks at before it changes anything. 4.0 knows most here; before, the change itself found it out.
+//! Validates ALTER TABLE before anything changes. Before 4.0, most of these errors arise only while the change is
+//! applied.
 
 use super::Written;
 use crate::alter::{Clause, Position, may_become};
@@ -14,7 +15,7 @@ struct Check<'a> {
     rules: Rules,
     db: &'a str,
     table: &'a str,
-    /// The table as it is, if it is there.
+    /// The current schema, if the table exists.
     schema: Option<Arc<Schema>>,
 }
 
@@ -57,7 +58,7 @@ impl Check<'_> {
         self.release >= Release::V4_0
     }
 
-    /// The table, for clauses that look at it.
+    /// The schema, or the error for a missing table.
     fn schema(&self, shared: &Shared) -> Result<&Schema, Fail> {
         match &self.schema {
             Some(schema) => Ok(schema),
@@ -140,7 +141,7 @@ impl Check<'_> {
         Ok(column)
     }
 
-    /// Whether values stay behind keys.
+    /// Checks that value columns stay after key columns.
     fn place(&self, schema: &Schema, new: &Column, position: &Position) -> Result<(), Fail> {
         let name = &new.name;
         let last = match position {

@@ -27,19 +27,19 @@ const COLUMNS: [&str; 13] = [
     "Timeout",
 ];
 
-/// Which jobs are asked for.
+/// The statement's filter, order and limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Wanted {
     db: Option<String>,
-    /// Column, operator and what it is compared to, if that is a text.
+    /// Column, operator and operand. The operand is `None` unless it is a string.
     filter: Vec<(String, &'static str, Option<String>)>,
-    /// By which columns, and whether they descend.
+    /// Sort columns, each with true for DESC.
     order: Vec<(String, bool)>,
     offset: usize,
     limit: Option<usize>,
 }
 
-/// After SHOW ALTER TABLE COLUMN.
+/// Parses the rest of SHOW ALTER TABLE COLUMN.
 pub(super) fn wanted(p: &mut Parser) -> Result<Wanted, String> {
     let db = p.optional_db()?;
     let mut wanted = Wanted { db, filter: Vec::new(), order: Vec::new(), offset: 0, limit: None };
@@ -114,7 +114,7 @@ impl Wanted {
         }
     }
 
-    /// Times are compared as they are written: all have the same form.
+    /// Whether a row matches the filter. Times all have one format, so they are compared as text.
     fn fits(&self, row: &[Option<String>]) -> bool {
         self.filter.iter().all(|(name, operator, text)| {
             let value = column(name).and_then(|i| row[i].as_deref());
@@ -144,7 +144,7 @@ pub(super) fn list(shared: &Shared, session: &Session, wanted: &Wanted) -> Resul
     let mut rows: Vec<_> = found.jobs.iter().filter(may).map(row).filter(|row| wanted.fits(row)).collect();
     for (name, descending) in wanted.order.iter().rev() {
         let Some(i) = column(name) else { continue };
-        // What is not there yet is `\N` to the front end.
+        // The FE sorts a missing value as `\N`.
         let value = |row: &Vec<Option<String>>| row[i].clone().unwrap_or_else(|| "\\N".into());
         rows.sort_by_key(value);
         if *descending {

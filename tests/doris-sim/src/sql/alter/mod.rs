@@ -19,7 +19,7 @@ use crate::world::Db;
 use crate::{Release, Shared};
 use std::time::Duration;
 
-/// What is asked about changes of tables.
+/// A statement that starts, cancels or lists table changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Alter {
     Change(Name, Vec<Written>),
@@ -27,11 +27,11 @@ pub(crate) enum Alter {
     Show(jobs::Wanted),
 }
 
-/// A clause of ALTER TABLE as it is written.
+/// A parsed clause of ALTER TABLE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Written {
     Add(WrittenColumn, Position),
-    /// In brackets.
+    /// ADD COLUMN with a parenthesized list.
     AddAll(Vec<WrittenColumn>),
     Drop(String),
     Modify(WrittenColumn, Position),
@@ -53,7 +53,7 @@ pub(crate) enum Written {
 }
 
 impl Written {
-    /// What conflicts go by.
+    /// The operation type, which decides whether clauses conflict.
     fn kind(&self) -> &'static str {
         match self {
             Self::Add(..) | Self::AddAll(_) | Self::Drop(_) | Self::Modify(..) | Self::Order(_) => "SCHEMA_CHANGE",
@@ -69,7 +69,7 @@ impl Written {
     }
 }
 
-/// After ALTER TABLE.
+/// Parses the rest of ALTER TABLE.
 pub(super) fn change(p: &mut Parser) -> Result<Alter, String> {
     let start = p.at - 2;
     let table = p.table_name()?;
@@ -83,7 +83,7 @@ pub(super) fn change(p: &mut Parser) -> Result<Alter, String> {
     }
 }
 
-/// 2.1 reads ALTER TABLE by an old parser, and then tells what the new one missed.
+/// 2.1 parses ALTER TABLE with the old parser, but reports the new parser's syntax error.
 fn unread(p: &mut Parser, start: usize, at: usize, e: String) -> String {
     if !e.starts_with('\n') {
         return e;
@@ -186,7 +186,7 @@ fn position(p: &mut Parser) -> Result<Position, String> {
     if p.word("AFTER") { p.name().map(Position::After) } else { Ok(Position::Usual) }
 }
 
-/// A table's new name, which has no database before it.
+/// Parses a table's new name, which must be unqualified.
 fn bare_name(p: &mut Parser) -> Result<String, String> {
     let name = p.name()?;
     match p.peek() {
@@ -195,13 +195,13 @@ fn bare_name(p: &mut Parser) -> Result<String, String> {
     }
 }
 
-/// After CANCEL ALTER TABLE.
+/// Parses the rest of CANCEL ALTER TABLE.
 pub(super) fn cancel(p: &mut Parser) -> Result<Alter, String> {
     p.expect_word("COLUMN")?;
     p.expect_word("FROM")?;
     let table = p.table_name()?;
     if p.symbol("(") {
-        // Jobs of indexes, which are not asked for by it.
+        // The list of job IDs is ignored.
         while !p.symbol(")") {
             let _: u64 = p.uint()?;
             let _ = p.symbol(",");
@@ -210,12 +210,12 @@ pub(super) fn cancel(p: &mut Parser) -> Result<Alter, String> {
     Ok(Alter::Cancel(table))
 }
 
-/// After SHOW ALTER TABLE COLUMN.
+/// Parses the rest of SHOW ALTER TABLE COLUMN.
 pub(super) fn show(p: &mut Parser) -> Result<Alter, String> {
     jobs::wanted(p).map(Alter::Show)
 }
 
-/// What was refused, in the words of a release.
+/// Converts a rejection to the release's SQL error.
 pub(super) fn refused(shared: &Shared, refused: Refused) -> Fail {
     match refused {
         Refused::Said(text) => told(shared.release(), Planner::Commands, 1105, text),
@@ -224,7 +224,7 @@ pub(super) fn refused(shared: &Shared, refused: Refused) -> Fail {
     }
 }
 
-/// Runs `f` on a database that is there.
+/// Runs `f` on a database, or fails if it does not exist.
 pub(super) fn in_db<T>(
     shared: &Shared,
     db: &str,
@@ -285,7 +285,7 @@ fn change_table(shared: &Shared, session: &Session, name: &Name, clauses: Vec<Wr
     })
 }
 
-/// Only clauses about columns go together, or comments of columns.
+/// A statement may combine only column changes, or only column comments.
 fn conflicts(clauses: &[Written]) -> Result<(), String> {
     let mut before: Vec<&str> = Vec::new();
     for kind in clauses.iter().map(Written::kind) {

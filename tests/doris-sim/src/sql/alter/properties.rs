@@ -5,10 +5,10 @@ use crate::alter::{Asked, Refused};
 use crate::world::Db;
 use std::sync::Arc;
 
-/// `true` or `false`.
+/// Boolean properties.
 const FLAGS: [&str; 4] =
     ["disable_auto_compaction", "enable_single_replica_compaction", "enable_mow_light_delete", "is_being_synced"];
-/// Numbers with their least values.
+/// Numeric properties with their minimums.
 const NUMBERS: [(&str, i64); 8] = [
     ("group_commit_interval_ms", 0),
     ("group_commit_data_bytes", 0),
@@ -19,7 +19,7 @@ const NUMBERS: [(&str, i64); 8] = [
     ("time_series_compaction_level_threshold", 1),
     ("file_cache_ttl_seconds", 0),
 ];
-/// What is refused whatever the value is.
+/// Properties that cannot be changed.
 const FIXED: [(&str, &str); 6] = [
     ("enable_unique_key_merge_on_write", "Can not change UNIQUE KEY to Merge-On-Write mode"),
     ("enable_duplicate_without_keys_by_default", "Can not change enable_duplicate_without_keys_by_default"),
@@ -28,7 +28,7 @@ const FIXED: [(&str, &str); 6] = [
     ("storage_vault_name", "You can not modify storage vault name"),
     ("estimate_partition_size", "You can not modify estimate partition size"),
 ];
-/// What only a job can do, or what goes by more than the table.
+/// Properties that are not simulated: they need a job, or depend on more than the table.
 const UNKNOWN: [&str; 12] = [
     "bloom_filter_columns",
     "bloom_filter_fpp",
@@ -86,7 +86,7 @@ pub(super) fn check(release: Release, properties: &[(String, String)]) -> Result
     Err(format!("Unknown table property: [{key}]"))
 }
 
-/// Sets it.
+/// Sets a validated property.
 pub(super) fn set(db: &mut Db, asked: Asked<'_>, properties: &[(String, String)]) -> Result<(), Refused> {
     let name = asked.table.1;
     db.check_normal(name)?;

@@ -1,5 +1,5 @@
-//! What a CREATE TABLE means, and which ones are refused: by the old planner in 2.1, by the new one from 3.0 on. They look
-//! at the same things in another order, and some texts differ.
+//! Validates CREATE TABLE and builds the schema. The old planner (2.1) and the new one (since 3.0) run the same checks
+//! in a different order, and some messages differ.
 
 use super::grammar::{Default, Definition, Distribution, WrittenColumn};
 use super::partition;
@@ -12,7 +12,7 @@ use crate::sql::{Fail, Session, variables};
 use crate::table::{Column, Index, Model, Schema};
 use crate::types::{ColType, Form, Nested};
 
-/// What decides about definitions: the version, and some variables of the session.
+/// The release and session variables that affect validation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rules {
     pub(super) release: Release,
@@ -27,13 +27,13 @@ impl Rules {
         Self { release, names, types: Types { release, decimal256: on("enable_decimal256") } }
     }
 
-    /// Those of ALTER TABLE, which the old planner had up to 3.1.
+    /// The rules for ALTER TABLE, which uses the old planner up to 3.1.
     pub(in crate::sql) fn of_alter(release: Release, session: &Session) -> Self {
         let rules = Self::new(release, session);
         if release < Release::V4_0 { Self { release: Release::V2_1, ..rules } } else { rules }
     }
 
-    /// A column that is added to a table, or put in another's place. It may be known already whether it is of the key.
+    /// Validates an added or modified column. `key` overrides whether it is a key column.
     pub(in crate::sql) fn added(self, written: &WrittenColumn, key: Option<bool>) -> Result<Column, Fail> {
         let ty = self.types.read(&written.ty)?;
         let column = self.column_of(written, ty, key.unwrap_or(written.key))?;
@@ -63,7 +63,7 @@ impl Rules {
         self.release < Release::V3_0
     }
 
-    /// What is looked at before anybody asks whose statement it is.
+    /// The checks that precede the privilege check. Returns the column types.
     pub(super) fn named(self, d: &Definition) -> Result<Vec<ColType>, Fail> {
         let types = d.columns.iter().map(|c| self.types.read(&c.ty)).collect::<Result<_, _>>()?;
         if d.engine != "olap" {
@@ -151,7 +151,7 @@ impl Rules {
         Ok(schema)
     }
 
-    /// Names and types that a table may not have at all.
+    /// Rejects reserved column names and forbidden types.
     fn reserved(self, d: &Definition, types: &[ColType]) -> Result<(), Fail> {
         for (column, ty) in d.columns.iter().zip(types) {
             let name = column.name.to_uppercase();
@@ -246,10 +246,10 @@ impl Rules {
         }
     }
 
-    /// A column of this type, as it is kept.
+    /// Builds a column from its definition.
     fn column_of(self, c: &WrittenColumn, ty: ColType, key: bool) -> Result<Column, Fail> {
         let default = match &c.default {
-            // 2.1 makes an empty one, and shows it.
+            // 2.1 defaults to an empty bitmap, and shows that default.
             None if ty == ColType::Bitmap => Some(Some("\0".into())),
             None => None,
             Some(Default::Null) => Some(None),
@@ -264,7 +264,7 @@ impl Rules {
                 None => "CURRENT_TIMESTAMP".into(),
             })),
         };
-        // 2.1 makes an opaque one NOT NULL whatever is said.
+        // 2.1 always makes BITMAP, HLL and QUANTILE_STATE columns NOT NULL.
         let nullable =
             if ty.is_opaque() { !self.is_old() && c.nullable == Some(true) } else { c.nullable != Some(false) };
         let mut column = Column::plain(&c.name, ty);
@@ -287,7 +287,7 @@ impl Rules {
         Ok(())
     }
 
-    /// What a single column may not be.
+    /// Validates one column.
     pub(super) fn column(self, c: &Column, written: &WrittenColumn, key: bool) -> Result<(), Fail> {
         let name = &c.name;
         if c.ty.is_opaque() && key {
@@ -446,7 +446,7 @@ impl Rules {
         }
     }
 
-    /// Types whose values decide about no bucket.
+    /// Rejects types that cannot be distribution columns.
     fn distributed_types(self, d: &Distribution, columns: &[Column]) -> Result<(), Fail> {
         for name in d.hash.iter().flatten() {
             let Some(column) = columns.iter().find(|c| c.name.eq_ignore_ascii_case(name)) else { continue };
@@ -518,7 +518,7 @@ impl Rules {
     }
 }
 
-/// How many leading columns are the key of a table that names none: three at most, of 36 bytes at most.
+/// The number of key columns if none are declared: at most three, of at most 36 bytes.
 fn short_key(types: &[ColType]) -> usize {
     let (mut keys, mut bytes) = (0, 0);
     for ty in types {
@@ -549,7 +549,7 @@ fn short_key(types: &[ColType]) -> usize {
     keys
 }
 
-/// Digits of a number, and those of them behind its point.
+/// A numeric literal's precision and scale.
 fn digits_of(text: &str) -> Option<(usize, usize)> {
     let digits = text.trim_start_matches(['+', '-']);
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));

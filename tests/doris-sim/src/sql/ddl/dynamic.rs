@@ -1,5 +1,5 @@
-//! Partitions of days to come, which a front end makes by itself: `dynamic_partition.*`. The simulator makes those of the day
-//! on which a table is created.
+//! Dynamic partitioning (`dynamic_partition.*`). The simulator creates only the partitions that are due when the table
+//! is created.
 
 use super::check::Rules;
 use crate::clock::format_seconds;
@@ -8,7 +8,7 @@ use crate::sql::Fail;
 use crate::table::{Partition, PartitionRows, Schema};
 use crate::types::ColType;
 
-/// Checks what was asked for, and gives the table its first partitions.
+/// Validates the properties and creates the initial partitions.
 pub(super) fn begin(rules: Rules, s: &mut Schema, now_ms: i64) -> Result<(), Fail> {
     let given =
         |name: &str| s.property(&format!("dynamic_partition.{name}")).filter(|v| !v.is_empty()).map(str::to_owned);
@@ -72,7 +72,7 @@ pub(super) fn begin(rules: Rules, s: &mut Schema, now_ms: i64) -> Result<(), Fai
     } else {
         0
     };
-    // As many as the front end makes at once.
+    // The FE's limit on partitions created at once.
     if enabled && end - first > 500 {
         return Err(rules.refused(format!("Too many dynamic partitions: {}. Limit: 500", end - first)));
     }
@@ -95,7 +95,7 @@ pub(super) fn begin(rules: Rules, s: &mut Schema, now_ms: i64) -> Result<(), Fai
     Ok(())
 }
 
-/// The first digits of a moment, from the year on.
+/// The first `length` digits of a time in the format `yyyyMMddHHmmss`.
 fn digits(seconds: i64, length: usize) -> String {
     format_seconds(seconds * 1000).chars().filter(char::is_ascii_digit).take(length).collect()
 }

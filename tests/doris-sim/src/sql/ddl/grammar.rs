@@ -1,4 +1,4 @@
-//! CREATE TABLE as it is written, before anybody looks at what it means.
+//! Parses CREATE TABLE, without validating it.
 
 use super::types::{WrittenType, written_type};
 use crate::Release;
@@ -23,17 +23,17 @@ pub(crate) struct Definition {
     pub(super) properties: Vec<(String, String)>,
 }
 
-/// A column.
+/// A parsed column definition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WrittenColumn {
     pub(super) name: String,
     pub(super) ty: WrittenType,
     pub(super) key: bool,
-    /// Whether it said NULL or NOT NULL.
+    /// `None` if neither NULL nor NOT NULL was given.
     pub(super) nullable: Option<bool>,
     pub(super) auto_increment: Option<i64>,
     pub(super) default: Option<Default>,
-    /// ON UPDATE, with its digits.
+    /// ON UPDATE CURRENT_TIMESTAMP, with its optional precision.
     pub(super) on_update: Option<Option<u32>>,
     pub(super) comment: String,
 }
@@ -44,14 +44,14 @@ impl WrittenColumn {
     }
 }
 
-/// What a column has when nothing is said.
+/// A column's DEFAULT clause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Default {
     Null,
     Text(String),
-    /// Without quotes: 2.1 takes no fractions and no signs.
+    /// An unquoted number. 2.1 accepts neither fractions nor signs.
     Number(String),
-    /// CURRENT_TIMESTAMP, with its digits.
+    /// CURRENT_TIMESTAMP, with its optional precision.
     Now(Option<u32>),
     /// CURRENT_DATE, PI, E or BITMAP_EMPTY.
     Named(&'static str),
@@ -72,12 +72,12 @@ pub(crate) struct WrittenPartitioning {
     pub(super) auto: bool,
     pub(super) list: bool,
     pub(super) by: Vec<PartitionBy>,
-    /// Whether the expression had brackets around it, which 2.1 has none for.
+    /// Whether the expression was in parentheses, which 2.1 does not support.
     pub(super) brackets: bool,
     pub(super) parts: Vec<WrittenPartition>,
 }
 
-/// What decides about a row's partition.
+/// The partition expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PartitionBy {
     Column(String),
@@ -93,14 +93,14 @@ pub(crate) enum WrittenRows {
     In(Vec<Vec<Option<String>>>),
 }
 
-/// A partition.
+/// A parsed partition definition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WrittenPartition {
     pub(super) name: String,
     pub(super) rows: WrittenRows,
 }
 
-/// After CREATE TABLE.
+/// Parses the rest of CREATE TABLE.
 pub(crate) fn definition(p: &mut Parser) -> Result<Definition, String> {
     let if_not_exists = p.words("IF NOT EXISTS");
     let table = p.table_name()?;
@@ -166,7 +166,7 @@ fn comment(p: &mut Parser, read: fn(&str) -> String) -> Result<String, String> {
     if p.word("COMMENT") { p.definition_text(read) } else { Ok(String::new()) }
 }
 
-/// A column, as CREATE TABLE and ALTER TABLE have it.
+/// Parses a column definition of CREATE TABLE or ALTER TABLE.
 pub(crate) fn column(p: &mut Parser) -> Result<WrittenColumn, String> {
     let name = p.name()?;
     let ty = written_type(p)?;
@@ -222,7 +222,7 @@ fn default(p: &mut Parser) -> Result<Default, String> {
     Ok(Default::Number(format!("{sign}{}", p.number()?)))
 }
 
-/// `(3)`, if it is there.
+/// Parses an optional precision, such as `(3)`.
 fn digits(p: &mut Parser) -> Result<Option<u32>, String> {
     if !p.symbol("(") {
         return Ok(None);
@@ -248,7 +248,7 @@ fn index(p: &mut Parser) -> Result<Index, String> {
     Ok(Index { name, columns, kind, properties, comment: comment(p, unescaped)? })
 }
 
-/// Names in brackets.
+/// Parses a parenthesized list of names.
 pub(crate) fn names(p: &mut Parser) -> Result<Vec<String>, String> {
     p.expect_symbol("(")?;
     let mut names = Vec::new();
@@ -262,7 +262,7 @@ pub(crate) fn names(p: &mut Parser) -> Result<Vec<String>, String> {
     Ok(names)
 }
 
-/// After PROPERTIES. A property that is there twice has the later value.
+/// Parses the list after PROPERTIES. The last duplicate wins.
 pub(crate) fn properties(p: &mut Parser) -> Result<Vec<(String, String)>, String> {
     let mut properties: Vec<(String, String)> = Vec::new();
     p.expect_symbol("(")?;

@@ -65,7 +65,7 @@ pub(super) fn create_table(shared: &Shared, session: &Session, d: &Definition) -
     let checked = rules.table(&d);
     let mut world = shared.world();
     let id = world.next_id();
-    // A table that is there already is known before its properties are looked at, and after all else.
+    // Doris checks for an existing table before the properties, but after everything else.
     let known = world.dbs.get(&db).map(|db| db.has(&d.table.table));
     let mut schema = match (checked, known) {
         (Err(e), _) => return Err(e),

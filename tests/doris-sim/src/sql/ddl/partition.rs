@@ -91,7 +91,7 @@ fn column_fits(
 
 type Bounds = Vec<Option<String>>;
 
-/// Values as their columns have them, one for each.
+/// Converts partition bounds to one canonical value per column.
 fn bounds(rules: Rules, values: &[Option<String>], columns: &[&Column]) -> Result<Bounds, Fail> {
     if values.len() > columns.len() {
         return Err(rules.refused("the simulator does not know partitions of more values than columns"));

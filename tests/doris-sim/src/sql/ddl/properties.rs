@@ -1,4 +1,4 @@
-//! The properties of CREATE TABLE: each is taken by whoever knows it, and what is left is unknown.
+//! The properties of CREATE TABLE. Each check consumes those that it knows; the rest are rejected as unknown.
 
 use super::check::Rules;
 use super::types::{Types, of_property};
@@ -8,17 +8,17 @@ use crate::sql::Fail;
 use crate::table::{Column, DELETE_SIGN, Model, SEQUENCE_COL};
 use crate::types::ColType;
 
-/// Those that have not been taken yet, and those that are the table's.
+/// The unprocessed and the accepted properties.
 pub(super) struct Properties {
     rules: Rules,
     left: Vec<(String, String)>,
     pub(super) taken: Vec<(String, String)>,
 }
 
-/// A value that may be `true` or `false`, and since when it is known.
+/// A boolean property, and the first release that has it.
 struct Flag(&'static str, Release);
 
-/// In the order in which they are looked at.
+/// In the order in which Doris checks them.
 const FLAGS: [Flag; 4] = [
     Flag("light_schema_change", Release::V2_1),
     Flag("disable_auto_compaction", Release::V2_1),
@@ -26,7 +26,7 @@ const FLAGS: [Flag; 4] = [
     Flag("enable_single_replica_compaction", Release::V2_1),
 ];
 
-/// Numbers with their least and largest value.
+/// Numeric properties: name, first release, minimum and maximum.
 const NUMBERS: [(&str, Release, i64, i64); 6] = [
     ("partition.retention_count", Release::V4_0, 1, i32::MAX as i64),
     ("row_store_page_size", Release::V3_0, 1, i64::MAX),
@@ -36,7 +36,7 @@ const NUMBERS: [(&str, Release, i64, i64); 6] = [
     ("group_commit_data_bytes", Release::V2_1, i64::MIN, i64::MAX),
 ];
 
-/// Texts that are taken as they are.
+/// Properties that are accepted without validation.
 const TEXTS: [&str; 6] = [
     "estimate_partition_size",
     "colocate_with",
@@ -55,7 +55,7 @@ impl Properties {
         self.left.iter().any(|(k, _)| k == key)
     }
 
-    /// Takes a property away.
+    /// Consumes a property.
     fn take(&mut self, key: &str) -> Option<String> {
         let at = self.left.iter().position(|(k, _)| k == key)?;
         Some(self.left.remove(at).1)
@@ -69,7 +69,7 @@ impl Properties {
         Err(self.rules.refused(text))
     }
 
-    /// `true` or `false`; some take no capitals.
+    /// Consumes a boolean property. With `exact`, its value must be in lower case.
     pub(super) fn flag(&mut self, key: &str, exact: bool) -> Result<Option<bool>, Fail> {
         let Some(value) = self.take(key) else { return Ok(None) };
         let lower = if exact { value } else { value.to_ascii_lowercase() };
@@ -128,7 +128,7 @@ impl Properties {
         Ok(())
     }
 
-    /// All the others but those of sequence columns, in the order in which their errors come.
+    /// Validates the remaining properties in Doris' order, except those of sequence columns.
     pub(super) fn analyze(&mut self, model: Model, merge_on_write: bool, columns: &[Column]) -> Result<(), Fail> {
         let release = self.rules.release;
         if let Some(text) = self.take("min_load_replica_num") {
@@ -278,7 +278,7 @@ impl Properties {
         Ok(())
     }
 
-    /// `store_row_column` and `row_store_columns`: whether rows are kept whole beside the columns.
+    /// Reads `store_row_column` and `row_store_columns`. Returns whether the row store is enabled.
     pub(super) fn row_store(&mut self, columns: &[Column]) -> Result<bool, Fail> {
         let mut stored = false;
         if let Some(value) = self.take("store_row_column") {
@@ -303,7 +303,7 @@ impl Properties {
         Ok(stored)
     }
 
-    /// The column that orders the versions of a row: one of the table's, or a hidden one that is made for it.
+    /// Finds the sequence column among the table's columns, or adds a hidden one.
     pub(super) fn sequence(
         &mut self,
         model: Model,
@@ -344,7 +344,7 @@ impl Properties {
         Ok(index)
     }
 
-    /// What nobody has taken is refused.
+    /// Rejects the properties that no check has consumed.
     pub(super) fn end(&mut self, partitioned: bool) -> Result<(), Fail> {
         if partitioned {
             let dynamic: Vec<_> = self.left.iter().filter(|(k, _)| k.contains("dynamic_partition")).cloned().collect();
@@ -361,7 +361,7 @@ impl Properties {
     }
 }
 
-/// Where Java's map of a few texts has one: it lists them in this order.
+/// The key's bucket in a small Java `HashMap`, which determines the iteration order.
 fn bucket(key: &str) -> u32 {
     let hash = key.encode_utf16().fold(0u32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
     (hash ^ hash >> 16) & 15

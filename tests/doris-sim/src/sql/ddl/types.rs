@@ -7,10 +7,10 @@ use crate::sql::parse::Parser;
 use crate::sql::{Fail, syntax};
 use crate::types::{CHAR_MAX, ColType, Form, Nested, VARCHAR_MAX};
 
-/// A type as it is written.
+/// A parsed type, before validation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum WrittenType {
-    /// In capitals, with its numbers and where it stands in the statement.
+    /// A scalar type: its upper-case name, parameters and position in the statement.
     Plain {
         name: String,
         numbers: Vec<i64>,
@@ -62,7 +62,7 @@ pub(in crate::sql) fn written_type(p: &mut Parser) -> Result<WrittenType, String
     let mut numbers = Vec::new();
     if p.symbol("(") {
         loop {
-            // `*` stands for the longest.
+            // `*` means the maximum length.
             numbers.push(if p.symbol("*") { -1 } else { p.uint()? });
             if !p.symbol(",") {
                 break;
@@ -73,7 +73,7 @@ pub(in crate::sql) fn written_type(p: &mut Parser) -> Result<WrittenType, String
     Ok(WrittenType::Plain { name, numbers, at })
 }
 
-/// What a session and its version make of a type.
+/// Resolves types according to the release and session.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::sql) struct Types {
     pub(in crate::sql) release: Release,
@@ -82,7 +82,7 @@ pub(in crate::sql) struct Types {
 }
 
 impl Types {
-    /// The type, as far as that is known while the statement is read.
+    /// Resolves a type, with the checks that Doris makes while parsing.
     pub(in crate::sql) fn read(self, written: &WrittenType) -> Result<ColType, Fail> {
         let (name, numbers) = match written {
             WrittenType::Array(of) => return Ok(Nested::Array(self.read(of)?).column()),
@@ -105,7 +105,7 @@ impl Types {
             ("CHAR" | "CHARACTER", []) => ColType::Char(1),
             ("CHAR" | "CHARACTER", [n]) => ColType::Char(length(*n)),
             ("VARBINARY", _) if self.release >= Release::V4_0 => ColType::Varbinary,
-            // Other types take no notice of numbers.
+            // Other types ignore their parameters.
             (name, _) => plain(name).ok_or_else(|| self.unknown(name))?,
         })
     }
@@ -146,7 +146,7 @@ impl Types {
         }
     }
 
-    /// What is looked at when a column is checked. Nobody looks into what is nested twice.
+    /// The checks made during column validation. Doris does not check doubly nested types.
     pub(in crate::sql) fn check(self, ty: &ColType) -> Result<(), Fail> {
         let refused = |text| Err(told(self.release, Planner::Tables, 1105, text));
         let (name, length, most) = match *ty {
@@ -189,7 +189,7 @@ fn length(written: i64) -> u32 {
     u32::try_from(written).unwrap_or(u32::MAX)
 }
 
-/// Types without numbers.
+/// Types without parameters.
 fn plain(name: &str) -> Option<ColType> {
     Some(match name {
         "BOOLEAN" => ColType::Boolean,

@@ -1,11 +1,12 @@
-//! The settings that each version has: system variables, and the configuration of its front ends.
+//! The settings that each version has: system variables, and the configuration of its FEs.
 //!
-//! A line of `variables.tsv` and `config.tsv` is a setting: its name, its type and its flags (those of the versions apart by
-//! `/` where they differ), and its default in 2.1, 3.0 and 4.0. `-`: the version has no such setting; `=`: that of the version
-//! before; `~`: a path of the machine.
+//! Each line of `variables.tsv` and `config.tsv` has a setting's name, type, flags (separated by `/` if releases
+//! differ), and defaults in 2.1, 3.0 and 4.0. A default of `-` means absent, `=` unchanged from the previous release,
+//! and `~` a local path.
 //!
-//! Flags of variables: `r`ead only, `g`lobal, `s`ession only, `i`nvisible, `e`xperimental, `d`eprecated, `o`nce
-//! experimental, e`x`tinct. Of the configuration: `m`ay change, known to the master `o`nly, `e`xperimental, `D`eprecated.
+//! Variable flags: `r` read-only, `g` global, `s` session only, `i` invisible, `e` experimental, `d` deprecated, `o`
+//! formerly experimental, `x` removed. Configuration flags: `m` mutable, `o` master only, `e` experimental, `D`
+//! deprecated.
 
 use crate::Release;
 use std::sync::OnceLock;
@@ -14,7 +15,7 @@ use std::sync::OnceLock;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Setting {
     pub(super) name: &'static str,
-    /// As Java calls it.
+    /// The Java type.
     pub(super) ty: &'static str,
     flags: &'static str,
     pub(super) default: &'static str,
@@ -57,7 +58,7 @@ fn read(text: &'static str) -> Versions {
     versions
 }
 
-/// What was not read for 3.1 is taken to be as in 3.0.
+/// The settings of 3.1 are assumed to be those of 3.0.
 fn of(versions: &'static Versions, release: Release) -> &'static [Setting] {
     &versions[match release {
         Release::V2_1 => 0,
@@ -72,7 +73,7 @@ pub(super) fn variables(release: Release) -> &'static [Setting] {
     of(ALL.get_or_init(|| read(include_str!("variables.tsv"))), release)
 }
 
-/// The configuration of a version's front ends, by name.
+/// The configuration of a version's FEs, by name.
 pub(super) fn configuration(release: Release) -> &'static [Setting] {
     static ALL: OnceLock<Versions> = OnceLock::new();
     of(ALL.get_or_init(|| read(include_str!("config.tsv"))), release)
