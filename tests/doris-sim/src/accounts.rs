@@ -1,7 +1,7 @@
-//! Accounts: who may log in, and what each may do where, by the rules of Doris' own access control.
+//! Accounts, authentication and privileges, by the rules of Doris' built-in access control.
 //!
-//! A right that is held on `*.*.*`, on the catalog or on the database holds for every table in it. Whoever holds
-//! anything on a table sees that its database exists.
+//! A privilege on `*.*.*`, a catalog or a database applies to every table in it. Any privilege on a table makes its
+//! database visible.
 
 use super::Shared;
 use super::http1::Head;
@@ -14,7 +14,7 @@ use std::fmt;
 /// The only catalog there is.
 pub(crate) const CATALOG: &str = "internal";
 
-/// The only compute group there is where storage and compute are apart.
+/// The only compute group in decoupled mode.
 pub(crate) const COMPUTE_GROUP: &str = "default_compute_group";
 
 /// A privilege, in the order in which Doris lists them.
@@ -63,7 +63,7 @@ impl Privilege {
     }
 }
 
-/// Some privileges: what somebody holds, or of what any one is needed.
+/// A set of privileges. When it is a requirement, any one of them is enough.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rights(u16);
 
@@ -76,10 +76,10 @@ impl Rights {
     pub(crate) const GRANT: Self = Self::of(&[Privilege::Admin, Privilege::Grant]);
     pub(crate) const ADMIN: Self = Self::of(&[Privilege::Admin]);
     pub(crate) const ADMIN_OR_NODE: Self = Self::of(&[Privilege::Admin, Privilege::Node]);
-    /// What an account needs that makes tables and loads them.
+    /// The privileges needed to create and load tables.
     pub(crate) const OF_A_LOADER: Self =
         Self::of(&[Privilege::Select, Privilege::Load, Privilege::Alter, Privilege::Create, Privilege::Drop]);
-    /// What lets a database or a table be seen.
+    /// Any of these makes a database or table visible.
     pub(crate) const SHOW: Self = Self::of(&[
         Privilege::Admin,
         Privilege::Select,
@@ -124,7 +124,7 @@ impl Rights {
     }
 }
 
-/// What rights are asked about.
+/// The object of a privilege check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum On<'a> {
     Cluster,
@@ -133,7 +133,7 @@ pub(crate) enum On<'a> {
     ComputeGroup(&'a str),
 }
 
-/// What rights are granted on. They are ordered as SHOW GRANTS lists them.
+/// The object of a GRANT. Variants are in the order of SHOW GRANTS.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Place {
     Global,
@@ -144,7 +144,7 @@ pub(crate) enum Place {
 }
 
 impl Place {
-    /// What must be asked about, to be allowed to grant there.
+    /// The object on which the grantor needs the GRANT privilege.
     pub(crate) fn asked(&self) -> On<'_> {
         match self {
             Self::Global | Self::Catalog(_) | Self::ComputeGroup(_) => On::Cluster,
@@ -158,12 +158,12 @@ impl Place {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) name: String,
-    /// A pattern of the addresses it may come from.
+    /// The pattern of allowed client addresses.
     pub(crate) host: String,
 }
 
 impl Identity {
-    /// An account that may come from everywhere.
+    /// An account with the host `%`.
     pub(crate) fn anywhere(name: &str) -> Self {
         Self { name: name.to_owned(), host: "%".to_owned() }
     }
@@ -175,12 +175,12 @@ impl fmt::Display for Identity {
     }
 }
 
-/// A password as it is kept: hashed twice.
+/// A stored password: its double SHA-1 hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Password([u8; 20]);
 
 impl Password {
-    /// None: no password is needed.
+    /// Returns `None` for an empty password.
     pub(crate) fn of(plain: &str) -> Option<Self> {
         (!plain.is_empty()).then(|| Self(Sha1::digest(Sha1::digest(plain.as_bytes())).into()))
     }
@@ -196,7 +196,7 @@ impl Password {
     }
 }
 
-/// What somebody shows to be let in.
+/// The credential that a client presents.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Proof<'a> {
     Plain(&'a str),
@@ -218,7 +218,6 @@ impl Proof<'_> {
     }
 }
 
-/// An account.
 #[derive(Clone, Debug)]
 pub(crate) struct Account {
     pub(crate) who: Identity,
@@ -230,14 +229,14 @@ pub(crate) struct Account {
 }
 
 impl Account {
-    /// A new account may read what describes the cluster.
+    /// A new account may read the system databases.
     fn new(who: Identity, password: Option<Password>, comment: String) -> Self {
         let own = |db: &str| (Place::Database(CATALOG.into(), db.into()), Rights::of(&[Privilege::Select]));
         let rights = [own("information_schema"), own("mysql")].into();
         Self { who, password, comment, role: "", rights }
     }
 
-    /// Everything that is held on a thing, with what is held on all that it is in.
+    /// The privileges on an object, including those inherited from enclosing objects.
     fn held(&self, on: On<'_>) -> Rights {
         self.rights.iter().fold(Rights::default(), |held, (place, rights)| {
             let counts = match (place, on) {
@@ -265,7 +264,7 @@ impl Account {
 pub(crate) struct Accounts(Vec<Account>);
 
 impl Default for Accounts {
-    /// Those of a new cluster, without passwords.
+    /// The built-in accounts, without passwords.
     fn default() -> Self {
         let account = |name: &str, role, rights| {
             let mut account = Account::new(Identity::anywhere(name), None, name.to_ascii_uppercase());
@@ -278,8 +277,8 @@ impl Default for Accounts {
 }
 
 impl Accounts {
-    /// The account that tests log in with: with the rights that loads and tables need, in these databases or in all; or `root`
-    /// with a password.
+    /// Adds the test account, which may manage and load tables in `databases` (all, if empty). For `root`, sets the
+    /// password.
     pub(crate) fn add(&mut self, user: &str, password: &str, databases: &[String]) {
         let who = Identity::anywhere(user);
         if !self.create(who.clone(), Password::of(password), String::new()) {
@@ -307,18 +306,18 @@ impl Accounts {
         self.0.iter_mut().find(|a| a.who == *who)
     }
 
-    /// False if it exists.
+    /// Returns false if the account exists.
     pub(crate) fn create(&mut self, who: Identity, password: Option<Password>, comment: String) -> bool {
         if self.get(&who).is_some() {
             return false;
         }
         self.0.push(Account::new(who, password, comment));
-        // Of several hosts that fit, the first decides: `%` comes last.
+        // The first matching host wins, so `%` is sorted last.
         self.0.sort_by(|a, b| a.who.name.cmp(&b.who.name).then_with(|| b.who.host.cmp(&a.who.host)));
         true
     }
 
-    /// False if there is none.
+    /// Returns false if there is no such account.
     pub(crate) fn drop(&mut self, who: &Identity) -> bool {
         let before = self.0.len();
         self.0.retain(|a| a.who != *who);
@@ -338,7 +337,7 @@ impl Accounts {
         true
     }
 
-    /// False if none of them was granted there.
+    /// Returns false if none of the privileges was granted on the object.
     pub(crate) fn revoke(&mut self, who: &Identity, on: &Place, rights: Rights) -> bool {
         let Some(account) = self.get_mut(who) else { return false };
         let Some(held) = account.rights.get_mut(on).filter(|held| held.has_any(rights)) else { return false };
@@ -349,7 +348,7 @@ impl Accounts {
         true
     }
 
-    /// Who somebody is that comes from an address; or the text that refuses him.
+    /// Authenticates a client. Returns its account, or the error message.
     pub(crate) fn login(&self, name: &str, host: &str, proof: Proof<'_>) -> Result<Identity, String> {
         let of_name: Vec<&Account> = self.0.iter().filter(|a| a.who.name == name).collect();
         let found = of_name.iter().find(|a| like(&a.who.host, host));
@@ -363,20 +362,20 @@ impl Accounts {
         }
     }
 
-    /// Whether an account holds one of these rights on a thing.
+    /// Whether an account has any of these privileges on an object.
     pub(crate) fn may(&self, who: &Identity, need: Rights, on: On<'_>) -> bool {
         self.get(who).is_some_and(|account| account.may(need, on))
     }
 
-    /// Whether an account holds all of these rights on a thing.
+    /// Whether an account has all of these privileges on an object.
     pub(crate) fn may_all(&self, who: &Identity, need: Rights, on: On<'_>) -> bool {
         self.get(who).is_some_and(|account| account.held(on).has_all(need))
     }
 }
 
 impl Shared {
-    /// Whose the Basic credentials of a request are, which came from an address; or the text that refuses them. None: the
-    /// request has none that can be read. Doris strips `#group` from the name.
+    /// Authenticates a request's Basic credentials. Returns `None` if they are missing or malformed. Doris strips
+    /// `#group` from the user name.
     pub(crate) fn account(&self, head: &Head, host: &str) -> Option<Result<Identity, String>> {
         let encoded = head.header("authorization")?.strip_prefix("Basic ")?;
         let plain = base64::engine::general_purpose::STANDARD.decode(encoded.trim()).ok()?;
@@ -385,7 +384,7 @@ impl Shared {
         Some(self.world().accounts.login(name, host, Proof::Plain(password)))
     }
 
-    /// Whether an account holds one of these rights on a thing.
+    /// Whether an account has any of these privileges on an object.
     pub(crate) fn may(&self, who: &Identity, need: Rights, on: On<'_>) -> bool {
         self.world().accounts.may(who, need, on)
     }

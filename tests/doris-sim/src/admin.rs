@@ -1,17 +1,17 @@
-//! The simulator's own HTTP path, on the front end's port, for other processes:
+//! HTTP endpoints on the FE's port, through which other processes control the simulator:
 //!
 //! ```text
 //! POST /sim/knob      {"knob":"F8","op":"load","state":"PRECOMMITTED","table":"db.t","label":"x","times":1}
 //! POST /sim/knob      {"knob":"alter","table":"db.t","where":"id = 7","set":{"v":"x"}}; also lose, double, age, add
 //! GET  /sim/knob      the knobs that are set
-//! POST /sim/clear     takes every knob back, publishes what was held
-//! POST /sim/hold      committed loads stay COMMITTED … until
-//! POST /sim/release   … here
+//! POST /sim/clear     removes all knobs, and publishes delayed loads
+//! POST /sim/hold      committed loads stay COMMITTED
+//! POST /sim/release   publishes them
 //! POST /sim/advance   {"secs":3600}
 //! POST /sim/restart-fe, /sim/purge
 //! POST /sim/restart-be {"index":0}
 //! GET  /sim/stats     load statistics by `db.table`
-//! GET  /sim/state     transactions per database and state, rows per table, body bytes that reached the front end
+//! GET  /sim/state     transactions per database and state, rows per table, body bytes that reached the FE
 //! ```
 
 use super::damage::{Damage, Request};
@@ -80,7 +80,7 @@ fn run(shared: &Arc<Shared>, method: &str, what: &str, body: &[u8]) -> Result<Va
         }
         ("POST", "restart-fe") => {
             shared.forget_prepare();
-            // This answer still goes out over a connection that the restart resets.
+            // Delay the restart, or it would reset the connection before this reply is sent.
             let later = shared.clone();
             tokio::spawn(async move {
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -103,9 +103,9 @@ fn run(shared: &Arc<Shared>, method: &str, what: &str, body: &[u8]) -> Result<Va
     }
 }
 
-/// What the stand-in understands that takes a back end's place beside real front ends: the same questions can then be put to
-/// the simulator. `GET /standin/rows` on a back end's port, `/standin/publish_delay?MILLISECONDS`, and
-/// `/standin/create_delay?MILLISECONDS` for the new tablets of a TRUNCATE.
+/// The endpoints of the stub BE that was used to record real FEs, so that recordings can be replayed: `GET
+/// /standin/rows`, `/standin/publish_delay?MILLISECONDS`, and `/standin/create_delay?MILLISECONDS` for the new tablets
+/// of a TRUNCATE.
 pub(crate) fn stand_in(shared: &Shared, what: &str, query: &str) -> String {
     let ms = query.parse().unwrap_or(0);
     let delay = match what {

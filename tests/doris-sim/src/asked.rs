@@ -1,14 +1,13 @@
-//! What the headers of a Stream Load ask for, as a back end reads them: first those that are looked at before its transaction
-//! begins, then the others, each group in the back end's order.
+//! Parses Stream Load headers in the BE's order. Some are checked before the transaction begins, the rest after.
 
 use super::http1::Head;
 use super::options::Release;
 use super::refusal::{Refusal, refuse};
 
-/// What a body is.
+/// The format of the body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
-    /// With so many lines of names and types before the rows.
+    /// CSV with `head` header lines.
     Csv {
         head: u64,
     },
@@ -16,41 +15,41 @@ pub(crate) enum Format {
     Arrow,
 }
 
-/// How a load is gathered with others (doris.md 6.5).
+/// The `group_commit` header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GroupCommit {
     Off,
     /// The reply comes when the group is visible.
     Sync,
-    /// The reply comes before the group is.
+    /// The reply comes before the group is visible.
     Async,
 }
 
-/// What becomes of a row of a UNIQUE table.
+/// The `merge_type` header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Merge {
     Append,
     Delete,
-    /// The expression of `delete` says it.
+    /// The expression in the `delete` header decides for each row.
     Computed,
 }
 
-/// Which columns rows have.
+/// Whether a load has full rows or is a partial update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Update {
     Whole,
-    /// Those of `columns`.
+    /// Updates the columns in the `columns` header.
     Fixed,
-    /// Those of each row.
+    /// Each row names the columns that it updates.
     Flexible,
 }
 
-/// What becomes of a row of some columns whose key is not in the table.
+/// What a partial update does with a key that is not in the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NewKeys {
     Append,
     Error,
-    /// Filtered, as versions do that do not know `partial_update_new_key_behavior` and are strict.
+    /// Filters the row, as strict mode does in releases without `partial_update_new_key_behavior`.
     Filter,
 }
 
@@ -68,7 +67,7 @@ pub(crate) struct Asked<'a> {
     pub(crate) skip_lines: u64,
 }
 
-/// A header with a value.
+/// A header's value, unless it is empty.
 pub(crate) fn given<'a>(head: &'a Head, name: &str) -> Option<&'a str> {
     head.header(name).filter(|value| !value.is_empty())
 }
@@ -91,7 +90,7 @@ pub(crate) fn by_line(head: &Head) -> bool {
     }
 }
 
-/// A number as C++ reads it: what follows the digits does not matter.
+/// Parses a number as C++ does, ignoring trailing characters.
 pub(crate) fn number(text: &str) -> Option<i64> {
     let text = text.trim_start();
     let signed = usize::from(text.starts_with(['+', '-']));
@@ -105,7 +104,7 @@ fn int(head: &Head, name: &str) -> Result<Option<i64>, Refusal> {
     number(text).filter(|n| i32::try_from(*n).is_ok()).map(Some).ok_or_else(wrong)
 }
 
-/// Group commit is looked at before everything else.
+/// Parses `group_commit`, which the BE checks first.
 pub(crate) fn group_commit(head: &Head, release: Release) -> Result<GroupCommit, Refusal> {
     let mode = given(head, "group_commit").unwrap_or("off_mode").to_ascii_lowercase();
     let has_body = head.chunked() || matches!(head.content_length(), Some(Ok(n)) if n > 0);
@@ -172,7 +171,7 @@ pub(crate) fn before_begin(head: &Head) -> Result<(Format, Option<i64>), Refusal
 }
 
 impl<'a> Asked<'a> {
-    /// Reads what is looked at once the transaction has begun.
+    /// Parses the headers that are checked after the transaction has begun.
     pub(crate) fn read(head: &'a Head, format: Format, release: Release) -> Result<Self, Refusal> {
         let single = |name: &str| match given(head, name).map(str::as_bytes) {
             None => Ok(None),
@@ -211,7 +210,7 @@ impl<'a> Asked<'a> {
         Ok(Self { head, format, enclose, escape, strict, merge, update, new_keys, skip_lines })
     }
 
-    /// The source field that orders the rows of a key.
+    /// The source field that holds the sequence number.
     pub(crate) fn sequence(&self) -> Option<&'a str> {
         given(self.head, "function_column.sequence_col")
     }

@@ -1,4 +1,4 @@
-//! A back end's HTTP port: Stream Load (E2), the second phase (E3), error pages (E10), health (E11).
+//! A BE's HTTP port: Stream Load, two-phase commit, error pages and health.
 
 use super::http1::{Conn, Head};
 use super::knob::{Fault, Op, Side};
@@ -31,7 +31,7 @@ pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>, index: usize) {
         shared.seen(Port::Be(index), &head, conn.body_bytes);
         match after {
             Ok(After::Keep) => {
-                // A reply may have gone out before the body came (2.3): what is still in flight is read and dropped.
+                // The reply may have been sent before the body arrived. Discard the rest of the body.
                 if !conn.drain(u64::MAX, Duration::from_secs(10)).await {
                     return;
                 }
@@ -42,7 +42,7 @@ pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>, index: usize) {
     }
 }
 
-/// What a request names, for the scope of knobs.
+/// The table and label of a request, for matching knobs.
 pub(crate) fn scope(head: &Head) -> (String, String) {
     let segments = head.segments();
     let table = match segments.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
@@ -63,7 +63,7 @@ pub(crate) fn operation(head: &Head) -> Option<Op> {
     }
 }
 
-/// F22: the status line of a proxy that answers for the server, and its page.
+/// The status line and page for [`Fault::Proxy`].
 pub(crate) fn proxy_page(status: u16) -> (&'static str, &'static [u8]) {
     let line = match status {
         401 => "401 Unauthorized",
@@ -75,7 +75,7 @@ pub(crate) fn proxy_page(status: u16) -> (&'static str, &'static [u8]) {
     (line, b"<html><body>said the proxy</body></html>")
 }
 
-/// F22 at a server: a proxy answers; `after` it had passed the request on.
+/// The status of a matching [`Fault::Proxy`]. `passed` says whether the server has already handled the request.
 pub(crate) fn proxy(shared: &Shared, head: &Head, side: Side, passed: bool) -> Option<u16> {
     let op = operation(head)?;
     let (table, label) = scope(head);
@@ -85,7 +85,7 @@ pub(crate) fn proxy(shared: &Shared, head: &Head, side: Side, passed: bool) -> O
     })
 }
 
-/// F23.
+/// Applies [`Fault::Framing`].
 pub(crate) fn frame(shared: &Shared, head: &Head, conn: &mut Conn) {
     let (table, label) = scope(head);
     if operation(head).is_some() {

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 /// Milliseconds since 1970, movable forwards by tests.
 #[derive(Debug)]
 pub(crate) struct Clock {
-    /// When it was made, and what tokio's clock said then.
+    /// The start time, since 1970 and on tokio's clock.
     began: (Duration, Instant),
     offset_ms: AtomicI64,
 }
@@ -29,7 +29,7 @@ impl Clock {
         millis(real + began.elapsed()) + self.offset_ms.load(Ordering::SeqCst)
     }
 
-    /// Returns when so many milliseconds of this clock have passed.
+    /// Sleeps for `ms` milliseconds of this clock.
     pub(crate) async fn sleep(&self, ms: u64) {
         let until = self.now_ms().saturating_add(i64::try_from(ms).unwrap_or(i64::MAX));
         while self.now_ms() < until {
@@ -43,7 +43,7 @@ impl Clock {
     }
 }
 
-/// A span in milliseconds, as the clock counts them.
+/// A duration in milliseconds, saturating.
 pub(crate) fn millis(span: Duration) -> i64 {
     i64::try_from(span.as_millis()).unwrap_or(i64::MAX)
 }

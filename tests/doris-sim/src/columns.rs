@@ -5,7 +5,7 @@ use super::options::Release;
 use super::refusal::Refusal;
 use super::reserved::is_reserved;
 
-/// A part of `columns`.
+/// An entry of the `columns` header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Described {
     /// A source field, or the column that the expression is for.
@@ -24,14 +24,14 @@ pub(crate) fn columns(release: Release, header: &str) -> Result<Vec<Described>, 
         return of_new_planner(header);
     }
     let read = of_old_planner(header)?;
-    // 3.1 has one planner or the other: with the new one a name that has a dot within its quotes is none of the table's.
+    // 3.1 may use either planner. In the new one, a quoted name with a dot matches no column.
     match read.iter().find(|d| release == Release::V3_1 && d.name.contains('.')) {
         Some(described) => Err(Refusal::open(format!("know what 3.1 makes of `{}` in columns", described.name))),
         None => Ok(read),
     }
 }
 
-/// The new planner reads it as what a SELECT selects.
+/// The new planner parses the header as a select list.
 fn of_new_planner(header: &str) -> Result<Vec<Described>, Refusal> {
     let mut parser = Parser::new(header, true);
     let mut read = Vec::new();
@@ -43,7 +43,7 @@ fn of_new_planner(header: &str) -> Result<Vec<Described>, Refusal> {
                 at + "SELECT ".len()
             ))
         })?;
-        // An alias is read and forgotten.
+        // Aliases are ignored.
         parser.eat_word("AS");
         parser.name();
         read.push(described(expr)?);
@@ -70,9 +70,9 @@ fn of_new_planner(header: &str) -> Result<Vec<Described>, Refusal> {
     )))
 }
 
-/// A name is a source field, and what has an operator is a column with its expression, whatever the operator.
+/// A bare name is a source field. Any binary operator, not only `=`, makes a column mapping.
 fn described(expr: Expr) -> Result<Described, Refusal> {
-    // The front end means to say "is unsupported" and fails at that.
+    // The FE's format string for "is unsupported" is broken, and throws.
     let unsupported = Refusal::thrown("UnknownFormatConversionException: Conversion = 'i'");
     match expr {
         Expr::Slot(name) => Ok(Described { name, expr: None }),
@@ -132,7 +132,8 @@ fn of_old_planner(header: &str) -> Result<Vec<Described>, Refusal> {
     }
 }
 
-/// The old planner's error at a character of the header: what it met, and what it expected; None: a text without an end.
+/// Formats the old planner's syntax error at character `at`. `met` has the found and expected tokens; `None` means an
+/// unterminated string.
 fn shown(header: &str, at: usize, met: Option<(&str, &str)>) -> String {
     let line: Vec<char> = format!("COLUMNS ({header})").chars().collect();
     let text = |chars: &[char]| chars.iter().collect::<String>();
@@ -140,7 +141,7 @@ fn shown(header: &str, at: usize, met: Option<(&str, &str)>) -> String {
     let (excerpt, caret) = if line.len() <= 60 {
         (text(&line), at)
     } else {
-        // 27 characters to each side.
+        // The excerpt has 27 characters on each side.
         let left = if at > 30 { format!("...{}", text(&line[at - 27..at])) } else { text(&line[..at]) };
         let right = if line.len() - at > 30 { format!("{}...", text(&line[at..at + 27])) } else { text(&line[at..]) };
         let caret = left.chars().count();
@@ -165,7 +166,7 @@ mod tests {
         read.map(|all| all.into_iter().map(part).collect::<Vec<_>>().join(" ")).map_err(|r| r.text)
     }
 
-    /// The header, then what 3.0 and what 4.0 make of it.
+    /// Each case has a header, and its results in 3.0 and 4.0.
     #[test]
     fn both_planners_read_names() {
         let syntax = |excerpt: &str, spaces: usize, met: &str, expected: &str| {

@@ -1,11 +1,11 @@
-//! Lines and fields of CSV, as a back end's reader cuts them.
+//! Splits CSV into lines and fields as the BE does.
 
 use super::asked::{Asked, Format, flag, given};
 use super::refusal::Refusal;
 use std::borrow::Cow;
 use std::ops::Range;
 
-/// How a body is cut.
+/// The CSV options of a load.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Csv {
     pub(crate) separator: Vec<u8>,
@@ -14,12 +14,12 @@ pub(crate) struct Csv {
     escape: Option<u8>,
     trim_double_quotes: bool,
     empty_as_null: bool,
-    /// Lines before the rows.
+    /// Header lines to skip.
     pub(crate) head: u64,
 }
 
 impl Csv {
-    /// What the headers say.
+    /// Reads the options from the load's headers.
     pub(crate) fn asked(asked: &Asked<'_>) -> Result<Self, Refusal> {
         let cut = |name: &str, default: &str| {
             separator(given(asked.head, name).unwrap_or(default)).map_err(Refusal::front_end)
@@ -35,13 +35,13 @@ impl Csv {
         })
     }
 
-    /// Whether a line ends wherever the delimiter is.
+    /// Whether fields cannot be quoted, so that every delimiter ends a line.
     pub(crate) fn is_plain(&self) -> bool {
         self.enclose.is_none()
     }
 
-    /// The next line of `text`: its fields, its length, and where the one after it begins. None: its end is not there yet;
-    /// `whole` says that no more will come.
+    /// Returns the next line's fields, its length and the offset of the following line, or `None` if it is incomplete.
+    /// `whole` means that no more input follows.
     pub(crate) fn line(&self, text: &[u8], whole: bool) -> Option<(Vec<Range<usize>>, usize, usize)> {
         let mut fields = Vec::new();
         let mut start = 0;
@@ -90,7 +90,7 @@ impl Csv {
                 if *byte != enclose {
                     return Some(i);
                 }
-                // Doubled: it is one of the text.
+                // A doubled quote is part of the value.
                 closed = false;
             } else {
                 closed = *byte == enclose;
@@ -125,7 +125,7 @@ impl Csv {
         Some(Cow::Owned(value))
     }
 
-    /// What an error page says of a line with another number of fields.
+    /// The error for a line with the wrong number of fields.
     pub(crate) fn mismatch(&self, expected: usize, found: usize) -> String {
         let shown = |text: &[u8], of: &str, by: &str| String::from_utf8_lossy(text).replace(of, by);
         let mut more = String::new();

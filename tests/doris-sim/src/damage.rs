@@ -1,4 +1,4 @@
-//! Faults of stored rows, which no transaction records: what a verification has to find.
+//! Corrupts stored rows outside any transaction, to test verification.
 
 use super::row::{Batch, Mark, Values, put_value};
 use super::table::{Data, Entry, Schema, Table};
@@ -15,9 +15,9 @@ type Keyed = BTreeMap<Box<[u8]>, Entry>;
 pub enum Damage {
     /// The row is gone, and so is its sequence number.
     Lose,
-    /// The row is there once more. In a UNIQUE table it takes one load of the key for each copy until one is left.
+    /// The row is duplicated. In a UNIQUE table, each copy takes one load of the key to remove.
     Double,
-    /// The row of a UNIQUE table is what it was before its last change, which may have been its deletion.
+    /// A row of a UNIQUE table reverts to its previous version, which may be a deleted one.
     Age,
     /// The row has other values.
     Alter {
@@ -64,8 +64,8 @@ impl Request {
 }
 
 impl DorisSim {
-    /// Damages the visible rows that `condition` selects, at once, and says how many. It is the SQL behind WHERE, such as
-    /// `id = 7` or `TRUE LIMIT 1 OFFSET 40`. Fails if no row was damaged, so that no test passes for want of a fault.
+    /// Damages the visible rows that match `condition`, and returns their number. `condition` is the SQL after WHERE,
+    /// such as `id = 7` or `TRUE LIMIT 1 OFFSET 40`. Fails if no row was damaged, so that no test passes by accident.
     pub fn damage(&self, db: &str, table: &str, condition: &str, damage: &Damage) -> Result<usize, String> {
         run(&self.shared, db, table, condition, damage)
     }
@@ -180,14 +180,15 @@ fn mark_of(schema: &Schema, row: &[u8]) -> Mark {
     Mark { sequence: schema.sequence.map_or(0, sequence), deleted: schema.delete_sign().and_then(value) == Some(b"1") }
 }
 
-/// The last further copy of a key. Copies lie under the key and some zeros, as no key is the beginning of another.
+/// The last duplicate of a key. Duplicates are stored under the key plus zero bytes, which is safe because no key is a
+/// prefix of another.
 fn last_copy<'a>(rows: &'a Keyed, key: &[u8]) -> Option<(&'a [u8], &'a Entry)> {
     let behind = rows.range::<[u8], _>((std::ops::Bound::Excluded(key), std::ops::Bound::Unbounded));
     behind.map(|(copy, entry)| (&**copy, entry)).take_while(|(copy, _)| copy.starts_with(key)).last()
 }
 
-/// A load replaces one copy of a key. The first load took the original, so each later one, here that of `version`, takes a
-/// further copy away. Whether it did.
+/// Each load replaces one copy of a duplicated key: first the original, then one duplicate per load. Returns whether
+/// the load of `version` removed a duplicate.
 pub(super) fn drop_copy(rows: &mut Keyed, key: &[u8], sequence: i64, version: u32) -> bool {
     let Some((copy, entry)) = last_copy(rows, key) else { return false };
     let replaced = rows.get(key).is_none_or(|first| first.version != entry.version && first.version != version);

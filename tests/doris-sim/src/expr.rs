@@ -1,5 +1,5 @@
-//! Expressions in a load's headers (`columns`, `where`, `delete`): read as the front end's planners read them, evaluated as far
-//! as comparisons and constants go.
+//! Expressions in the load headers `columns`, `where` and `delete`. They are parsed as the FE does, but only conditions
+//! and constants are evaluated.
 
 use super::refusal::Refusal;
 use super::reserved::is_reserved;
@@ -18,7 +18,7 @@ pub(crate) enum Expr<S = String> {
     Not(Box<Self>),
     /// `IS NULL`, or `IS NOT NULL`.
     IsNull(Box<Self>, bool),
-    /// What Doris evaluates and the simulator only recognizes.
+    /// An expression that the simulator parses but cannot evaluate.
     Other(String),
 }
 
@@ -28,13 +28,13 @@ pub(crate) enum Op {
     And,
     /// `<=>`
     Same,
-    /// Equal, less or greater, in which order true.
+    /// A comparison, defined by the orderings for which it is true.
     Compare {
         less: bool,
         equal: bool,
         greater: bool,
     },
-    /// `+` and the like.
+    /// An arithmetic operator.
     Calculate(&'static str),
 }
 
@@ -74,7 +74,7 @@ pub(crate) enum Token {
     Text(String),
     Number(String),
     Symbol(&'static str),
-    /// No token begins like this.
+    /// A character that starts no token.
     Stray(char),
 }
 
@@ -83,7 +83,7 @@ const SYMBOLS: &[&str] = &[
     "^", "~", "!", "@", ";",
 ];
 
-/// The tokens of a text, each with the character it begins at.
+/// Splits a text into tokens, each with its character offset.
 pub(crate) fn tokens(text: &str) -> Vec<(usize, Token)> {
     let chars: Vec<char> = text.chars().collect();
     let mut out = Vec::new();
@@ -128,7 +128,7 @@ fn token(chars: &[char], at: usize) -> (Token, usize) {
     }
 }
 
-/// What is between two quotes, and where it ends. A quote within is doubled; in texts a backslash escapes too.
+/// Returns a quoted token's content and end. Quotes are escaped by doubling, and in strings also by a backslash.
 fn quoted(chars: &[char], start: usize) -> Option<(String, usize)> {
     let quote = chars[start];
     let mut text = String::new();
@@ -159,7 +159,7 @@ fn quoted(chars: &[char], start: usize) -> Option<(String, usize)> {
     }
 }
 
-/// An operand should be here, and is not.
+/// The parse error for a missing operand.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct NoOperand;
 
@@ -167,7 +167,7 @@ pub(crate) struct NoOperand;
 pub(crate) struct Parser {
     pub(crate) tokens: Vec<(usize, Token)>,
     pub(crate) at: usize,
-    /// Whose reserved words and names count.
+    /// Selects the reserved words and naming rules.
     pub(crate) new_planner: bool,
 }
 
@@ -227,7 +227,7 @@ impl Parser {
         }
     }
 
-    /// IS NULL, LIKE and the like behind an operand; whether there was one.
+    /// Parses a postfix predicate such as IS NULL or LIKE. Returns whether there was one.
     fn predicate(&mut self, left: &mut Expr) -> Result<bool, NoOperand> {
         if self.eat_word("IS") {
             let not = self.eat_word("NOT");
@@ -337,7 +337,7 @@ impl Parser {
 }
 
 impl Expr {
-    /// The same over what `slot` says the names are; refused if it cannot be evaluated here.
+    /// Resolves names with `slot`. Fails if the simulator cannot evaluate the expression.
     pub(crate) fn bind<S: Clone>(&self, slot: &impl Fn(&str) -> Result<Expr<S>, Refusal>) -> Result<Expr<S>, Refusal> {
         let boxed = |expr: &Self| expr.bind(slot).map(Box::new);
         Ok(match self {
@@ -354,7 +354,7 @@ impl Expr {
         })
     }
 
-    /// Whether no source field is in it.
+    /// Whether the expression uses no source field.
     pub(crate) fn is_constant(&self) -> bool {
         match self {
             Self::Slot(_) => false,

@@ -1,4 +1,4 @@
-//! The front end's HTTP port: who asks, what for, and how the answer is sent. The simulator's own admin path is here too.
+//! The FE's HTTP port: authentication, routing and responses. It also serves the simulator's admin endpoints.
 
 use super::accounts::Identity;
 use super::be::{frame, operation, proxy, proxy_page, scope};
@@ -12,19 +12,19 @@ use super::{Port, Shared, admin, forward, redirect, rest};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Body bytes the front end reads after its 307 before it gives the connection up.
+/// Body bytes the FE reads after its 307 before it gives the connection up.
 const DRAIN: u64 = 16 << 20;
 
 /// The size of a request head that 4.0.1 accepts, whatever its settings say.
 const HEAD_LIMIT: usize = 8192;
 
-/// What a request is answered.
+/// An HTTP response.
 pub(crate) enum Answer {
-    /// With status 200, whatever it says.
+    /// Sent with status 200, even for errors.
     Json(String),
-    /// Where to go.
+    /// The `Location` of a redirect.
     Redirect(String),
-    /// With another status: a page.
+    /// A status line and an error page.
     Page(&'static str, String),
 }
 
@@ -47,7 +47,7 @@ async fn request(conn: &mut Conn, head: &Head, shared: &Arc<Shared>, role: Role)
     let json = [("Content-Type", "application/json")];
     if let ["sim", what] = segments.as_slice() {
         let body = conn.whole_body().await?;
-        // The admin path is no part of Doris: its bodies do not count as bytes that reached the front end.
+        // The admin path is no part of Doris: its bodies do not count as bytes that reached the FE.
         conn.body_bytes = 0;
         let (status, text) = admin::handle(shared, &head.method, what, &body);
         return conn.respond(status, &json, text.as_bytes()).await;
@@ -99,11 +99,11 @@ async fn send(conn: &mut Conn, answer: Answer) -> std::io::Result<()> {
     }
 }
 
-/// What the HTTP server itself refuses.
+/// Errors of the HTTP server itself, before routing.
 fn refused_unread(head: &Head, release: Release) -> Option<Answer> {
     let page = |status, code: &str, reason: &str| {
         let text = format!("<h1>Bad Message {code}</h1><pre>reason: {reason}</pre>");
-        // A newer server says nothing.
+        // Since 4.0, the body is empty.
         Answer::Page(status, if release < Release::V4_0 { text } else { String::new() })
     };
     if head.header("expect").is_some_and(|v| !v.eq_ignore_ascii_case("100-continue")) {
@@ -120,13 +120,13 @@ fn refused_unread(head: &Head, release: Release) -> Option<Answer> {
     None
 }
 
-/// A wrong login, or none.
+/// The response to missing or wrong credentials.
 pub(crate) fn unauthorized(text: &str) -> Answer {
     Answer::Json(envelope("Unauthorized", 401, quoted(text)))
 }
 
 impl Shared {
-    /// Who sends a request; or what he is answered who is nobody.
+    /// Authenticates a request, or returns the error response.
     pub(crate) fn login(&self, head: &Head, host: &str) -> Result<Identity, Answer> {
         match self.account(head, host) {
             None => Err(unauthorized("Need auth information.")),

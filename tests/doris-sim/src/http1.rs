@@ -1,6 +1,5 @@
-//! A small HTTP/1.1 server side, written here because the checks of doris.md 2.3 need what a finished HTTP library
-//! hides: whether both framing headers were sent, when the body is read, when `100 Continue` goes out, and how many
-//! body bytes ever reached the front end.
+//! A minimal HTTP/1.1 server. Tests need details that HTTP libraries hide: whether both framing headers were sent, when
+//! the body is read, when `100 Continue` is sent, and how many body bytes reached the FE.
 
 use super::journal::Exchange;
 use super::socket::Socket;
@@ -8,7 +7,7 @@ use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// Bytes a request head may take.
+/// The maximum size of a request head.
 const HEAD_LIMIT: usize = 256 * 1024;
 /// Bytes read from the socket at a time.
 const READ: usize = 256 * 1024;
@@ -39,7 +38,7 @@ impl Head {
         })
     }
 
-    /// Path segments, percent-decoded. A slash at the end is none.
+    /// Path segments, percent-decoded. A trailing slash is ignored.
     pub(crate) fn segments(&self) -> Vec<String> {
         let path = self.path.strip_suffix('/').unwrap_or(&self.path);
         path.split('/')
@@ -72,7 +71,7 @@ enum Body {
     Length(u64),
     /// Inside a chunk with this many bytes left.
     Chunk(u64),
-    /// The end of a chunk's last line comes next.
+    /// The CRLF after a chunk comes next.
     ChunkEnd,
     /// A chunk's size line comes next.
     ChunkSize,
@@ -86,7 +85,7 @@ pub(crate) struct Conn {
     at: usize,
     body: Body,
     close: bool,
-    /// F23: how the reply of the current request is framed: in chunks, and the connection ended after it without a word.
+    /// Set by `Fault::Framing`: whether the reply is chunked, and whether the connection then closes without notice.
     pub(crate) framing: (bool, bool),
     /// Body bytes of the current request that arrived.
     pub(crate) body_bytes: u64,
@@ -178,7 +177,7 @@ impl Conn {
         }
     }
 
-    /// Some body bytes; none at the body's end. An end of the connection before that is an error.
+    /// Returns the next bytes of the body; empty at its end. Fails if the connection closes early.
     pub(crate) async fn read_body(&mut self) -> io::Result<&[u8]> {
         loop {
             match self.body {
@@ -303,7 +302,7 @@ impl Conn {
         self.stream.flush().await
     }
 
-    /// The client sees the connection's end; what it still sends is read.
+    /// Closes the write side. Reading still works.
     pub(crate) async fn hang_up(&mut self) {
         self.stream.shutdown().await.ok();
     }

@@ -1,6 +1,5 @@
-//! JSON objects of a load body by the rules of doris.md 7.1: names match in their exact case, unknown names are
-//! ignored, of a repeated name the first counts, numbers keep their text, invalid UTF-8 and unescaped control
-//! characters are errors.
+//! Parses a load's JSON objects as the BE does. Names are case-sensitive, unknown names are ignored, and the first
+//! duplicate wins. Numbers keep their text. Invalid UTF-8 and unescaped control characters are errors.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -63,7 +62,7 @@ impl ObjectReader {
         }
     }
 
-    /// Reads the object that starts at `at`; the offset after it. The text must be valid UTF-8.
+    /// Reads the object at `at`, and returns the offset after it. The text must be valid UTF-8.
     pub(crate) fn read_object(&mut self, line: &[u8], at: usize) -> Result<usize, String> {
         self.slots.fill(Slot::Missing);
         self.scratch.clear();
@@ -141,7 +140,7 @@ impl ObjectReader {
         }
     }
 
-    /// Checks a nested value; the offset after it.
+    /// Validates a nested value, and returns the offset after it.
     fn nested(&mut self, line: &[u8], at: usize, depth: usize) -> Result<usize, String> {
         if depth > 200 {
             return Err(parse_error("DEPTH_ERROR: The JSON document was too deep"));

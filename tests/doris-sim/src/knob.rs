@@ -1,5 +1,5 @@
-//! Faults the simulator can be told to show (doris.md 12.3). Each is set for a number of uses or until cleared, and
-//! for all loads or only those whose table or label contains a text.
+//! Fault injection. A [`Knob`] enables a fault a number of times or until cleared, optionally only for matching tables
+//! or labels.
 
 use super::options::Dialect;
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use std::time::Duration;
 /// table only if its knob names it.
 pub(crate) const CLAIMS: &str = "ms_claims";
 
-/// Which operation a knob speaks of.
+/// The operation that a fault applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Op {
@@ -43,13 +43,13 @@ pub enum Side {
     Be,
 }
 
-/// A body with status 200 that is no reply of Doris (F21).
+/// A malformed response body, for [`Fault::Garbage`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Garbage {
     /// A page of a proxy.
     Html,
-    /// Nothing.
+    /// An empty body.
     Empty,
     /// The first half of the reply.
     Truncated,
@@ -73,14 +73,14 @@ const fn load() -> Op {
     Op::Load
 }
 
-/// A fault. The names of the JSON form are the numbers of doris.md 12.3.
+/// A fault. Numbers such as `F8` are the `knob` tags of the JSON form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "knob")]
 pub enum Fault {
-    /// The cluster reads one text of a request as another.
+    /// The cluster silently replaces a substring of a request.
     #[serde(rename = "misread")]
     Misread {
-        /// Where.
+        /// The part of the request to search.
         part: Part,
         /// What the client sends.
         from: String,
@@ -112,7 +112,7 @@ pub enum Fault {
         /// A part of its text.
         containing: String,
     },
-    /// F1: the front end waits before its 307.
+    /// F1: the FE waits before its 307.
     #[serde(rename = "F1")]
     SlowRedirect {
         /// Milliseconds of the simulator's clock.
@@ -121,42 +121,42 @@ pub enum Fault {
     /// F2: the form of `Location`.
     #[serde(rename = "F2")]
     RedirectForm {
-        /// Put instead of `user:password`, already as it shall appear in the URL. Empty: no userinfo.
+        /// Replaces `user:password`; must be URL-encoded. If empty, the URL has no userinfo.
         #[serde(default)]
         userinfo: Option<String>,
         /// Whether a `?` ends the URL.
         #[serde(default)]
         trailing_question: bool,
-        /// Put instead of the back end's `host:port`.
+        /// Replaces the BE's `host:port`.
         #[serde(default)]
         host: Option<String>,
     },
-    /// F3: the server answers a load with a 307 that names itself. That many times it is a chain, for ever a loop.
+    /// F3: the server redirects a load to itself. Without `times`, this is a redirect loop.
     #[serde(rename = "F3")]
     RedirectAgain {
         /// Which server.
         at: Side,
     },
-    /// F4: the 307 names a back end that refuses connections; while the knob is set, it is listed as alive too.
+    /// F4: the 307 names a BE that refuses connections; while the knob is set, it is listed as alive too.
     #[serde(rename = "F4")]
     DeadBackend,
-    /// F5: the front end refuses a load in a `RestBaseResult`, with status 200.
+    /// F5: the FE rejects a load in a `RestBaseResult`, with status 200.
     #[serde(rename = "F5")]
     FrontendRefuses {
         /// Its text.
         text: String,
     },
-    /// F6: the front end answers a load `Unauthorized`, code 401, with status 200.
+    /// F6: the FE answers a load `Unauthorized`, code 401, with status 200.
     #[serde(rename = "F6")]
     FrontendUnauthorized,
-    /// F7: the back end drops the connection once this many bytes of a load's body have arrived.
+    /// F7: the BE drops the connection once this many bytes of a load's body have arrived.
     #[serde(rename = "F7")]
     Cut {
         /// Bytes; 0 is after the header phase, before any body.
         at: u64,
     },
-    /// F8: the reply is lost after the transaction reached a state. A load lost at PREPARE is cut there: its body is
-    /// not read. A commit lost at PRECOMMITTED is lost before it is done.
+    /// F8: the reply is lost after the transaction reaches a state. At PREPARE, a load's body is not read. At
+    /// PRECOMMITTED, a commit is not executed.
     #[serde(rename = "F8")]
     ReplyLost {
         /// The operation.
@@ -199,36 +199,36 @@ pub enum Fault {
     /// F13: the tablet writer gives up: -235 is too many versions, -238 too many segments.
     #[serde(rename = "F13")]
     TabletError {
-        /// The number.
+        /// The error code.
         err: i32,
         /// Only loads with more rows than this.
         #[serde(default)]
         above_rows: u64,
     },
-    /// F14: a quota is used up: of running transactions, or of data.
+    /// F14: the quota of running transactions or of data is exhausted.
     #[serde(rename = "F14")]
     Quota {
-        /// Of data.
+        /// Whether it is the data quota.
         #[serde(default)]
         data: bool,
     },
-    /// F15: the front end that was asked is not the master.
+    /// F15: the FE that was asked is not the master.
     #[serde(rename = "F15")]
     NotMaster {
         /// What the operation was.
         #[serde(default = "load")]
         op: Op,
-        /// Another refusal of the moment instead: a busy lock, a quorum that is not there.
+        /// A different transient error to report, such as a lock timeout or a missing quorum.
         #[serde(default)]
         text: Option<String>,
     },
-    /// F16: the front end restarts when a transaction reached a state, before the reply.
+    /// F16: the FE restarts when a transaction reached a state, before the reply.
     #[serde(rename = "F16")]
     RestartFrontend {
         /// The state.
         after: LostAt,
     },
-    /// F17: the back end restarts when a transaction reached a state, before the reply.
+    /// F17: the BE restarts when a transaction reached a state, before the reply.
     #[serde(rename = "F17")]
     RestartBackend {
         /// The state.
@@ -240,21 +240,21 @@ pub enum Fault {
         /// The state.
         after: LostAt,
     },
-    /// F19: the reply is the load's record: more members, one line, and `Comment` twice.
+    /// F19: the reply has the format of a stream load record: one line, extra fields, and `Comment` twice.
     #[serde(rename = "F19")]
     RecordReply,
-    /// F20: the form of texts in replies.
+    /// F20: changes the prefix of FE error messages.
     #[serde(rename = "F20")]
     Dialect {
-        /// The form.
+        /// The prefix style.
         dialect: Dialect,
     },
-    /// F21: the operation is done; what comes back with status 200 is no reply. At the front end nothing is done.
+    /// F21: the reply has status 200 and a malformed body. A BE executes the operation first; an FE does not.
     #[serde(rename = "F21")]
     Garbage {
         /// What comes back.
         body: Garbage,
-        /// Which server answers so.
+        /// The server that replies.
         #[serde(default)]
         at: Side,
         /// The operation.
@@ -266,7 +266,7 @@ pub enum Fault {
     Proxy {
         /// 500, 503, 429, 401 or 403.
         status: u16,
-        /// The server it stands before.
+        /// The server behind the proxy.
         #[serde(default)]
         at: Side,
         /// Whether it had passed the request on, so that only the reply is replaced.
@@ -282,7 +282,7 @@ pub enum Fault {
         /// In chunks, without a length.
         #[serde(default)]
         chunked: bool,
-        /// The connection ends after the reply, without a word of it in the reply.
+        /// The connection closes after the reply, without a `Connection: close` header.
         #[serde(default)]
         close: bool,
     },
@@ -292,58 +292,59 @@ pub enum Fault {
         /// Rows.
         rows: u64,
     },
-    /// F25: storage and compute are separated: no two phases on merge-on-write tables. It is never spent.
+    /// F25: decoupled mode, in which merge-on-write tables reject two-phase commit. Ignores `times`.
     #[serde(rename = "F25")]
     Cloud,
-    /// F26: a heavy schema change takes this long once it no longer waits for transactions. It is never spent.
+    /// F26: a heavy schema change takes this long once it no longer waits for transactions. Ignores `times`.
     #[serde(rename = "F26")]
     HeavyJob {
         /// Milliseconds.
         ms: u64,
     },
-    /// F28: the back end reads a load's body slowly.
+    /// F28: the BE reads a load's body slowly.
     #[serde(rename = "F28")]
     SlowReader {
-        /// So many bytes …
+        /// Bytes read between pauses.
         bytes: u64,
-        /// … in so many milliseconds.
+        /// The length of each pause.
         ms: u64,
     },
-    /// F29: `get_load_state` is redirected to the master front end.
+    /// F29: `get_load_state` is redirected to the master FE.
     #[serde(rename = "F29")]
     StateRedirect,
-    /// F30: the request waits in the back end, body and all, and begins its transaction late.
+    /// F30: the BE buffers the whole request, and begins its transaction late.
     #[serde(rename = "F30")]
     LateBegin {
         /// Milliseconds of the simulator's clock.
         ms: u64,
     },
-    /// F31: the front end does the operation, the back end answers `Fail`.
+    /// F31: the FE does the operation, the BE answers `Fail`.
     #[serde(rename = "F31")]
     FalseFail {
         /// The operation.
         op: Op,
     },
-    /// F32: a TRUNCATE is carried out so much later, even if its connection is gone by then.
+    /// F32: a TRUNCATE runs after a delay, even if its connection has closed.
     #[serde(rename = "F32")]
     TruncateLate {
         /// Milliseconds of the simulator's clock.
         ms: u64,
     },
-    /// F33: the SQL port is that of a follower: a table stays as it was first read, until somebody says SYNC. It is never spent.
+    /// F33: the SQL port acts as a lagging follower: a table stays as it was first read, until SYNC. Ignores `times`.
     #[serde(rename = "F33")]
     FollowerBehind,
     /// F34: a SELECT is slow. The knob's `table` and `label` are both looked for in the statement's text.
     #[serde(rename = "F34")]
     SlowSelect {
-        /// Milliseconds of the simulator's clock before it takes its version of the table.
+        /// Milliseconds before the query takes its snapshot.
         #[serde(default)]
         before_ms: u64,
-        /// Milliseconds between that and its answer.
+        /// Milliseconds between the snapshot and the reply.
         #[serde(default)]
         after_ms: u64,
     },
-    /// A DELETE is published so much later than it has read its rows. The knob's `table` is looked for in its text.
+    /// Delays a DELETE between reading its rows and publishing. The knob's `table` is matched with the statement's
+    /// text.
     #[serde(rename = "slow_delete")]
     SlowDelete {
         /// Milliseconds of the simulator's clock.
@@ -352,7 +353,7 @@ pub enum Fault {
     /// A follower or observer cannot reach the master, and quotes the URL that it tried, credentials included.
     #[serde(rename = "master_down")]
     MasterDown,
-    /// The back end reads a load's body, then fails it with this message.
+    /// The BE reads a load's body, then fails it with this message.
     #[serde(rename = "load_fails")]
     LoadFails {
         /// `Message` of the reply.
@@ -363,7 +364,7 @@ pub enum Fault {
     #[serde(rename = "query_queue_full")]
     QueryQueueFull,
     /// The FE caches versions: a table stays as it was first read, even after SYNC. Only sessions that have set
-    /// `cloud_partition_version_cache_ttl_ms = 0` read fresh rows. It is never spent.
+    /// `cloud_partition_version_cache_ttl_ms = 0` read fresh rows. Ignores `times`.
     #[serde(rename = "stale_version_cache")]
     StaleVersionCache,
     /// A statement on the SQL port fails with error 1105. All statements whose text contains the knob's `table` count.
@@ -400,7 +401,7 @@ pub struct Knob {
     /// How often; None is until cleared.
     #[serde(default)]
     pub times: Option<u32>,
-    /// For how long, in milliseconds of the simulator's clock; None is for ever.
+    /// For how long, in milliseconds of the simulator's clock; None is forever.
     #[serde(default)]
     pub for_ms: Option<u64>,
 }
@@ -430,14 +431,14 @@ impl Knob {
         self
     }
 
-    /// For so long on the simulator's clock.
+    /// Limits the fault to a duration on the simulator's clock.
     #[must_use]
     pub fn lasting(mut self, time: Duration) -> Self {
         self.for_ms = u64::try_from(time.as_millis()).ok();
         self
     }
 
-    /// That many times.
+    /// Limits the fault to `n` uses.
     #[must_use]
     pub fn times(mut self, n: u32) -> Self {
         self.times = Some(n);
@@ -448,7 +449,7 @@ impl Knob {
 /// The knobs that are set.
 #[derive(Debug, Default)]
 pub(crate) struct Knobs {
-    /// Each with the time it ends at.
+    /// Each knob with its expiry time.
     set: Vec<(Knob, Option<i64>)>,
     /// How often a knob acted.
     pub(crate) fired: u64,
@@ -504,7 +505,7 @@ impl Knobs {
         })
     }
 
-    /// The first knob that fits; a use of it is spent.
+    /// Finds the first matching knob and consumes one use.
     pub(crate) fn take<T>(
         &mut self,
         table: &str,
@@ -539,7 +540,7 @@ impl Knobs {
         failure
     }
 
-    /// The first knob that fits, which stays as it is: it says how the cluster is.
+    /// Finds the first matching knob without consuming a use.
     pub(crate) fn standing<T>(&mut self, table: &str, now: i64, pick: impl Fn(&Fault) -> Option<T>) -> Option<T> {
         self.find(table, "", now, pick).map(|(_, found)| found)
     }

@@ -1,8 +1,8 @@
-//! A simulated Apache Doris cluster: a master front end, optionally a follower or observer, some back ends, the SQL port.
+//! A simulated Apache Doris cluster: a master FE, optionally a follower or observer, some BEs, the SQL port.
 //!
-//! It answers as real front ends of 2.1, 3.0 and 4.0 do (`tests/integration/recorded` compares), follows Doris' sources where no
-//! answer was recorded, and takes nothing from the client that it is meant to judge. What it does not know it refuses with the
-//! words "the simulator does not".
+//! It answers as real FEs of 2.1, 3.0 and 4.0 do (see `tests/integration/recorded`), and follows Doris' source where
+//! nothing was recorded. It shares no code with the sink under test. Unsupported requests fail with a message that
+//! contains "the simulator does not".
 //!
 //! ```text
 //!  client ──PUT──▶ FE (fe.rs, redirect.rs) ──307──▶ client ──PUT body──▶ BE (be.rs ▶ stream_load.rs ▶ plan.rs ▶ load.rs)
@@ -11,9 +11,8 @@
 //!                      └────────▶ World (world.rs): databases ▶ TxnManager (txn.rs), Table (table.rs, alter/)
 //! ```
 //!
-//! Which version does what: options.rs ([`Profile`]); who may do what: accounts.rs.
-//! Time is [`DorisSim::advance`]d by tests; faults are [`Knob`]s, also settable by other processes over HTTP
-//! (admin.rs).
+//! A [`Profile`] selects the Doris release. Tests move the clock with [`DorisSim::advance`], inject faults with
+//! [`Knob`]s, and read load statistics with [`DorisSim::table_stats`]. Other processes do so over HTTP (admin.rs).
 
 #![allow(clippy::exhaustive_enums, reason = "never published, and tests match on its enums to the last variant")]
 
@@ -103,9 +102,9 @@ use world::World;
 /// Which port a request came in on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Port {
-    /// The front end.
+    /// The FE.
     Fe,
-    /// The back end of that index.
+    /// The BE of that index.
     Be(usize),
 }
 
@@ -166,7 +165,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Shared {
-    /// The world, with everything due published.
+    /// Locks the cluster state, and publishes the transactions that are due.
     fn world(&self) -> MutexGuard<'_, World> {
         let mut world = lock(&self.world);
         world.tick(self.clock.now_ms());
@@ -177,12 +176,12 @@ impl Shared {
         lock(&self.knobs).take(table, label, self.clock.now_ms(), pick)
     }
 
-    /// A knob that says how the cluster is, and is never spent.
+    /// Finds a matching knob without consuming a use.
     fn standing<T>(&self, table: &str, pick: impl Fn(&Fault) -> Option<T>) -> Option<T> {
         lock(&self.knobs).standing(table, self.clock.now_ms(), pick)
     }
 
-    /// The release line whose answers are given.
+    /// The simulated release.
     fn release(&self) -> Release {
         self.opts.release
     }
@@ -191,24 +190,23 @@ impl Shared {
         self.opts.cloud || self.standing(table, |f| (*f == Fault::Cloud).then_some(())).is_some()
     }
 
-    /// Whose words refusals of a table's transactions have.
+    /// Selects the wording of a table's transaction errors.
     fn speaker(&self, table: &str) -> words::Speaker {
         words::Speaker { release: self.release(), cloud: self.is_cloud(table) }
     }
 
-    /// F20: how the front end's texts are dressed.
+    /// The prefix style of FE error messages.
     fn dialect(&self, table: &str, label: &str) -> Dialect {
         let set = self.knob(table, label, |f| if let Fault::Dialect { dialect } = f { Some(*dialect) } else { None });
         set.unwrap_or(Dialect::TStatus)
     }
 
-    /// F8 alone.
+    /// Whether [`Fault::ReplyLost`] fires.
     fn lost(&self, table: &str, label: &str, op: Op, state: LostAt) -> bool {
         self.knob(table, label, |f| (*f == Fault::ReplyLost { op, state }).then_some(())).is_some()
     }
 
-    /// A transaction reached a state: what is set to happen then happens (F16, F17, F18). Whether the reply is lost
-    /// (F8), or goes with its back end.
+    /// Fires the restart and purge faults that wait for this transaction state. Returns whether the reply is lost.
     fn reached(&self, table: &str, label: &str, op: Op, state: LostAt, index: usize) -> bool {
         let set = |fault: Fault| self.knob(table, label, |f| (*f == fault).then_some(())).is_some();
         if set(Fault::RestartFrontend { after: state }) {
@@ -224,7 +222,7 @@ impl Shared {
         self.lost(table, label, op, state) || restarts
     }
 
-    /// F15: another text, or the usual one.
+    /// If [`Fault::NotMaster`] fires, returns its optional custom message.
     fn not_master(&self, table: &str, label: &str, of: Op) -> Option<Option<String>> {
         self.knob(table, label, |f| match f {
             Fault::NotMaster { op, text } if *op == of => Some(text.clone()),
@@ -232,7 +230,7 @@ impl Shared {
         })
     }
 
-    /// F31.
+    /// Whether [`Fault::FalseFail`] fires.
     fn false_fail(&self, table: &str, label: &str, op: Op) -> bool {
         self.knob(table, label, |f| (*f == Fault::FalseFail { op }).then_some(())).is_some()
     }
@@ -267,7 +265,7 @@ impl Shared {
         }
     }
 
-    /// A committed transaction becomes visible after so many milliseconds, or as a knob says.
+    /// Schedules the publish in `after` milliseconds, unless a fault delays it.
     fn schedule_publish(&self, db: &str, table: &str, label: &str, id: i64, after: i64) {
         let now = self.clock.now_ms();
         let at = now.saturating_add(self.publish_delay(db, table, label, after));
@@ -278,7 +276,7 @@ impl Shared {
         }
     }
 
-    /// A restarted front end knows no PREPARE.
+    /// Drops transactions in PREPARE, as an FE restart does.
     fn forget_prepare(&self) {
         let mut world = lock(&self.world);
         world.renumber();
@@ -287,13 +285,13 @@ impl Shared {
         }
     }
 
-    /// The front end is gone for a moment: PREPARE is forgotten, its connections are reset.
+    /// Restarts the FE: drops transactions in PREPARE and resets its connections.
     fn restart_fe(&self) {
         self.forget_prepare();
         self.fe_restart.notify_one();
     }
 
-    /// A back end is gone for a moment: its PREPARE transactions are aborted, its connections are reset.
+    /// Restarts a BE: aborts its transactions in PREPARE and resets its connections.
     fn restart_be(&self, index: usize) {
         let now = self.clock.now_ms();
         let coordinator = self.be_addrs[index].to_string();
@@ -315,7 +313,7 @@ impl Shared {
 pub struct DorisSim {
     shared: Arc<Shared>,
     tasks: Vec<JoinHandle<()>>,
-    /// Without ports: the way in.
+    /// Connectors to the listeners of an in-memory cluster.
     bells: Vec<Bell>,
 }
 
@@ -361,7 +359,8 @@ impl DorisSim {
         Ok(Self::serve(opts, (fe, master), sql, bes, (dead_addr, Some(dead))))
     }
 
-    /// The same without ports: [`Self::connect`] is the only way in. Needs no I/O of its runtime, whose time may be paused.
+    /// Starts a cluster without TCP ports; use [`Self::connect`]. The runtime needs no I/O driver, and its time may be
+    /// paused.
     pub fn in_memory(opts: SimOptions) -> Self {
         let mut bells = Vec::new();
         let mut door = |host: u8, port: u16| {
@@ -388,7 +387,7 @@ impl DorisSim {
         bell.ok_or(std::io::ErrorKind::ConnectionRefused)?.ring()
     }
 
-    /// Serves what comes in at the doors, each with its address.
+    /// Spawns the tasks that serve the listeners.
     fn serve(
         opts: SimOptions,
         ((fe_addr, mut fe), master): ((SocketAddr, Door), Option<(SocketAddr, Door)>),
@@ -442,7 +441,8 @@ impl DorisSim {
         let front = shared.clone();
         tasks.push(tokio::spawn(async move {
             loop {
-                // A restart drops the futures that own the FE's connections. It comes first, so that it spares later ones.
+                // A restart drops the futures that own the FE's connections. It is polled first, so that newer
+                // connections survive.
                 tokio::select! {
                     biased;
                     () = front.fe_restart.notified() => {}
@@ -474,12 +474,12 @@ impl DorisSim {
         Self { shared, tasks, bells: Vec::new() }
     }
 
-    /// `http://host:port` of the front end.
+    /// `http://host:port` of the FE.
     pub fn fe_url(&self) -> String {
         format!("http://{}", self.shared.fe_addr)
     }
 
-    /// `http://host:port` of the master front end.
+    /// `http://host:port` of the master FE.
     pub fn master_url(&self) -> String {
         format!("http://{}", self.shared.master_addr.unwrap_or(self.shared.fe_addr))
     }
@@ -489,12 +489,12 @@ impl DorisSim {
         self.shared.sql_addr
     }
 
-    /// The back ends' HTTP ports.
+    /// The BEs' HTTP ports.
     pub fn be_addrs(&self) -> &[SocketAddr] {
         &self.shared.be_addrs
     }
 
-    /// The account to log in with, which has the rights that loads and tables need. [`Self::sql`] has all.
+    /// The test account, which may manage and load tables. [`Self::sql`] has all privileges.
     pub fn user(&self) -> &str {
         &self.shared.opts.user
     }
@@ -509,13 +509,13 @@ impl DorisSim {
         lock(&self.shared.knobs).add(knob, self.shared.clock.now_ms());
     }
 
-    /// Takes back every fault, and publishes what one of them held.
+    /// Removes all faults, and publishes the loads that they delayed.
     pub fn clear_knobs(&self) {
         self.clear_faults();
         self.release_publish();
     }
 
-    /// Removes all knobs; loads that are held from being published stay so.
+    /// Removes all faults, but does not publish delayed loads.
     pub fn clear_faults(&self) {
         lock(&self.shared.knobs).clear();
         lock(&self.shared.world).cached.clear();
@@ -526,12 +526,12 @@ impl DorisSim {
         lock(&self.shared.knobs).fired
     }
 
-    /// F12 for everything: committed loads stay COMMITTED until [`Self::release_publish`].
+    /// Keeps all committed loads in COMMITTED until [`Self::release_publish`].
     pub fn hold_publish(&self) {
         self.shared.publish_held.store(true, Ordering::SeqCst);
     }
 
-    /// What is committed becomes visible now.
+    /// Publishes all committed loads now.
     pub fn release_publish(&self) {
         self.shared.publish_held.store(false, Ordering::SeqCst);
         for db in lock(&self.shared.world).dbs.values_mut() {
@@ -548,12 +548,12 @@ impl DorisSim {
         lock(&self.shared.world).clean(now);
     }
 
-    /// F16: the front end restarts. PREPARE is forgotten, later states stay; connections to it are reset.
+    /// F16: the FE restarts. PREPARE is forgotten, later states stay; connections to it are reset.
     pub fn restart_fe(&self) {
         self.shared.restart_fe();
     }
 
-    /// F17: a back end restarts. The PREPARE transactions it coordinates are aborted; connections to it are reset.
+    /// F17: a BE restarts. The PREPARE transactions it coordinates are aborted; connections to it are reset.
     pub fn restart_be(&self, index: usize) {
         self.shared.restart_be(index);
     }
@@ -563,7 +563,7 @@ impl DorisSim {
         self.shared.purge();
     }
 
-    /// So many transactions of others come and finish in a database.
+    /// Runs `count` transactions of other clients to completion in a database.
     pub fn others_finish(&self, db: &str, count: usize) {
         let now = self.shared.clock.now_ms();
         let mut world = lock(&self.shared.world);
@@ -580,7 +580,7 @@ impl DorisSim {
         }
     }
 
-    /// The next transaction gets this number: a cluster goes on where another one was.
+    /// Sets the next transaction ID, to continue from another cluster's state.
     pub fn next_transaction(&self, id: i64) {
         lock(&self.shared.world).last_txn = id - 1;
     }
@@ -590,7 +590,7 @@ impl DorisSim {
         lock(&self.shared.world).create_db(name);
     }
 
-    /// Runs one statement as the SQL port would, without a connection. The rows, as text.
+    /// Runs one statement without a connection, and returns its rows as text.
     pub fn sql(&self, statement: &str) -> Result<Vec<Vec<Option<String>>>, String> {
         sql::run_local(&self.shared, statement)
     }
@@ -624,12 +624,13 @@ impl DorisSim {
         self.shared.world().table(db, table).map_or(0, |t| t.rows)
     }
 
-    /// Rows that came with the sequence of a live row of other content: a client with correct sequences causes none.
+    /// Counts rows that had the same sequence number as the stored row, but different values. A correct client causes
+    /// none.
     pub fn sequence_conflicts(&self, db: &str, table: &str) -> u64 {
         self.shared.world().table(db, table).map_or(0, |t| t.sequence_conflicts)
     }
 
-    /// The visible rows of a table, visible columns in order: by key, or in the order they became visible.
+    /// A table's visible rows without hidden columns, in key order (UNIQUE) or publish order (DUPLICATE).
     pub fn rows(&self, db: &str, table: &str) -> Vec<Vec<Option<String>>> {
         let Some((schema, data, _)) = self.shared.world().snapshot(db, table) else { return Vec::new() };
         let width = schema.visible().count();
@@ -652,7 +653,7 @@ impl DorisSim {
         lock(&self.shared.log).clear();
     }
 
-    /// Body bytes that ever reached the front end: a two-step client sends none.
+    /// Body bytes that reached the FE. A client that waits for the redirect sends none.
     pub fn fe_body_bytes(&self) -> u64 {
         self.shared.fe_body_bytes.load(Ordering::SeqCst)
     }

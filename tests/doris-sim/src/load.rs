@@ -1,4 +1,4 @@
-//! The body of a Stream Load: lines in, checked rows out (doris.md 6.6, 7.1, 7.2).
+//! Parses and validates the body of a Stream Load.
 
 use super::flexible::skipped_columns;
 use super::json::{ObjectReader, Slot, parse_error, skip_ws};
@@ -20,7 +20,7 @@ const ERROR_LINES: usize = 200;
 struct LineCount {
     delimiter: u8,
     lines: u64,
-    /// The last line has begun and not ended.
+    /// Whether the last line has no delimiter yet.
     unfinished: bool,
 }
 
@@ -30,7 +30,7 @@ impl LineCount {
     }
 
     fn push(&mut self, chunk: &[u8]) {
-        // Empty lines are no rows.
+        // Empty lines are not rows.
         let mut start = 0;
         for end in memchr::memchr_iter(self.delimiter, chunk) {
             self.lines += u64::from(end > start || self.unfinished);
@@ -47,14 +47,14 @@ pub(crate) enum Keep {
     Rows,
     /// Rows with [`sum`]s for long texts.
     Sums,
-    /// Their number.
+    /// Only the row count.
     Nothing,
 }
 
 /// Texts up to this length are kept as they are.
 const SHORT: usize = 64;
 
-/// What [`SimOptions::sums`](super::SimOptions::sums) leaves of a text: as `CONCAT(LENGTH(t), ':', CRC32(t))` says it.
+/// The digest that [`SimOptions::sums`](super::SimOptions::sums) stores for a text: `CONCAT(LENGTH(t), ':', CRC32(t))`.
 pub fn sum(text: &[u8]) -> String {
     format!("{}:{}", text.len(), crc32fast::hash(text))
 }
@@ -67,7 +67,7 @@ pub(crate) struct Loader {
     fallbacks: Vec<Option<Source>>,
     now_text: String,
     keep: Keep,
-    /// Lines are counted and not looked at.
+    /// Set if lines are only counted, not parsed.
     counting: Option<LineCount>,
     /// Bytes of an unfinished line.
     rest: Vec<u8>,
@@ -87,13 +87,13 @@ pub(crate) struct Loader {
     pub(crate) tablet_error: Option<String>,
     /// `FirstErrorMsg` of the reply.
     pub(crate) first_error: Option<String>,
-    /// The load has some columns only.
+    /// Set for a partial update.
     found: Option<Found>,
     pub(crate) subcolumns: Subcolumns,
 }
 
 impl Loader {
-    /// `force_filter` leading rows are filtered whatever they hold (F24).
+    /// The first `force_filter` rows are always filtered, for `Fault::FilterRows`.
     pub(crate) fn new(schema: Arc<Schema>, plan: Plan, keep: Keep, force_filter: u64, now_text: String) -> Self {
         let fallbacks = schema.columns.iter().map(|c| default_of(c.nullable, c.default.as_ref())).collect();
         let skip = plan.csv.as_ref().map_or(0, |csv| csv.head);
@@ -130,7 +130,7 @@ impl Loader {
         }
     }
 
-    /// A load of some columns finds these rows of the table.
+    /// Sets the rows in which a partial update looks up its keys.
     pub(crate) fn find(&mut self, rows: &Data) {
         if let (Some(partial), Data::Unique(rows)) = (self.plan.partial.clone(), rows) {
             self.batch.stored = Some(partial.stored.clone());
@@ -161,7 +161,7 @@ impl Loader {
         }
         let delimiter = self.plan.csv.as_ref().map_or_else(|| b"\n".to_vec(), |csv| csv.delimiter.clone());
         let mut work = std::mem::take(&mut self.rest);
-        // What was there before has no delimiter, but may have the beginning of one.
+        // The buffered bytes contain no delimiter, but may end with the start of one.
         let looked_at = work.len().saturating_sub(delimiter.len());
         work.extend_from_slice(chunk);
         let mut start = 0;
@@ -175,7 +175,7 @@ impl Loader {
         self.rest = work;
     }
 
-    /// The body ended.
+    /// Processes the rest of the input at the end of the body.
     pub(crate) fn finish(&mut self) {
         if let Some(count) = &self.counting {
             self.total = count.lines + u64::from(count.unfinished);
@@ -205,7 +205,7 @@ impl Loader {
         }
     }
 
-    /// Lines whose fields may be enclosed, with delimiters in them.
+    /// Parses CSV lines whose quoted fields may contain delimiters.
     fn enclosed_lines(&mut self, whole: bool) {
         let Some(csv) = self.plan.csv.clone() else { return };
         let text = std::mem::take(&mut self.rest);
@@ -310,7 +310,7 @@ impl Loader {
         }
     }
 
-    /// Makes a row of what the reader holds.
+    /// Adds the JSON object that was just parsed as a row.
     fn json_row(&mut self, line: &[u8]) -> Result<(), String> {
         let reader = std::mem::replace(&mut self.reader, ObjectReader::new([]));
         let made = self.row(|i| match reader.slots[i] {

@@ -1,4 +1,4 @@
-//! Texts of a BE for rows that it cannot write.
+//! The BE's error messages for rows that it cannot write.
 
 use crate::Release;
 use crate::reply::{object, quoted};

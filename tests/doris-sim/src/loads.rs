@@ -1,4 +1,4 @@
-//! The steps of a load or of a SQL transaction that change a table's database and its transactions together.
+//! The steps of loads and SQL transactions that involve both tables and the transaction manager.
 
 use super::accounts::{Identity, On, Rights};
 use super::alter::not_normal;
@@ -9,16 +9,16 @@ use super::words::{LoadRefused, Speaker, TIMEOUTS};
 use super::world::{Db, World};
 use std::sync::Arc;
 
-/// What a load says of itself when it begins.
+/// The parameters of a new load.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NewLoad<'a> {
     pub(crate) label: &'a str,
     pub(crate) two_phase: bool,
     pub(crate) coordinator: &'a str,
     pub(crate) timeout_ms: i64,
-    /// Whose rules for labels and times count.
+    /// Selects the release's validation rules.
     pub(crate) speaker: Speaker,
-    /// F14: a quota that counts as used up.
+    /// A quota that `Fault::Quota` reports as exhausted.
     pub(crate) full: Option<Quota>,
 }
 
@@ -36,14 +36,14 @@ impl NewLoad<'_> {
     }
 }
 
-/// What a database has only so much of.
+/// A per-database quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Quota {
     Data,
     Running,
 }
 
-/// A database that every cluster has.
+/// Whether `db` is a system database.
 pub(crate) fn is_of_the_system(db: &str) -> bool {
     matches!(db, "information_schema" | "mysql" | "__internal_schema")
 }
@@ -77,7 +77,7 @@ impl World {
         tablet.map_or(Ok(()), |tablet| Err(tablet.at_plan()))
     }
 
-    /// Begins a load: database, table, timeout, data quota, label rule, duplicate label, limits.
+    /// Begins a load. Checks, in order: database, table, timeout, data quota, label format, duplicate label, limits.
     pub(crate) fn begin(
         &mut self,
         db: &str,
@@ -115,7 +115,7 @@ impl World {
         Ok((id, schema))
     }
 
-    /// A front end that restarts goes on at the next thousand.
+    /// After an FE restart, transaction IDs continue at the next thousand.
     pub(crate) fn renumber(&mut self) {
         self.last_txn = (self.last_txn - 1).div_euclid(1000) * 1000 + 1001;
     }
@@ -124,7 +124,7 @@ impl World {
         self.dbs.get_mut(db).ok_or_else(|| TxnError::UnknownDb(db.to_owned()))
     }
 
-    /// A load of somebody else, into a table that does not matter here, comes and is visible.
+    /// Runs another client's load into an unrelated table to completion.
     pub(crate) fn finish_foreign(&mut self, db: &str, label: &str, now: i64) {
         let id = self.last_txn + 1;
         self.last_txn = id;
@@ -144,7 +144,7 @@ impl World {
         }
     }
 
-    /// The body of a load arrived. Its table is looked up by name once more.
+    /// Pre-commits or commits a load whose body has arrived. The table is looked up by name again.
     pub(crate) fn finish_body(
         &mut self,
         db: &str,
@@ -178,8 +178,8 @@ impl World {
         db.txns.finish_sql(id, data, now)
     }
 
-    /// The second phase. A commit needs its table (4.3), whatever the transaction's state is. Who asks is looked at where
-    /// there is a table: he must be allowed to load it.
+    /// Commits or aborts a two-phase load. A commit needs the table to exist, in any transaction state. If it exists,
+    /// the caller needs the LOAD privilege on it.
     pub(crate) fn second_phase(
         &mut self,
         db: &str,
@@ -190,7 +190,7 @@ impl World {
     ) -> Result<i64, TxnError> {
         let Self { dbs, accounts, .. } = self;
         let entry = dbs.get_mut(db).ok_or_else(|| match selector {
-            // Nothing is loaded there, but it is there.
+            // System databases exist, but have no transactions.
             Selector::Id(id) if is_of_the_system(db) => TxnError::NotFound(*id, step),
             Selector::Label(label) if is_of_the_system(db) => TxnError::UnknownLabel(label.clone()),
             _ => TxnError::UnknownDb(db.to_owned()),

@@ -1,4 +1,4 @@
-//! How a cluster is set up, and what its version makes of it.
+//! Cluster options, and their defaults for each release.
 
 use super::table_case::TableCase;
 use super::txn::Limits;
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// How texts of the front end look (doris.md 5, F20).
+/// The prefix style of FE error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Dialect {
@@ -18,7 +18,7 @@ pub enum Dialect {
     TStatus,
 }
 
-/// A release line. What front ends of them answer differently is told apart by this alone.
+/// A Doris release line. It alone selects version-specific behaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Release {
     /// 2.1.
@@ -34,7 +34,7 @@ pub enum Release {
 /// The role of an FE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Role {
-    /// It has the transactions.
+    /// It manages the transactions.
     Master,
     /// It asks the master for the state of a label.
     Follower,
@@ -54,7 +54,7 @@ pub enum BeHosts {
     Distinct,
 }
 
-/// What a cluster can be like.
+/// A release and deployment mode to simulate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Profile {
     /// 2.1.
@@ -65,12 +65,12 @@ pub enum Profile {
     V3_1,
     /// 4.0.
     V4_0,
-    /// 4.0 with storage and compute separated: merge-on-write tables take no two phases.
+    /// 4.0 in decoupled mode, where merge-on-write tables reject two-phase commit.
     Cloud,
 }
 
 impl Profile {
-    /// All of them.
+    /// All profiles.
     pub const ALL: [Self; 5] = [Self::V2_1, Self::V3_0, Self::V3_1, Self::V4_0, Self::Cloud];
 
     /// The names [`parse`](Self::parse) knows, as a message lists them.
@@ -88,7 +88,7 @@ impl Profile {
         })
     }
 
-    /// The one that `MILLSTREAM_DORIS_LIKE` names, for all tests that choose none; without it 4.0.
+    /// The default profile: the one in `MILLSTREAM_DORIS_LIKE`, or 4.0.
     pub fn from_env() -> Self {
         match std::env::var("MILLSTREAM_DORIS_LIKE") {
             Ok(name) if !name.is_empty() => match Self::parse(&name) {
@@ -113,38 +113,38 @@ impl Profile {
 /// How a cluster is set up.
 #[derive(Clone, Debug)]
 pub struct SimOptions {
-    /// The account that tests log in with: an ordinary one, unless it is `root`, which else has no password.
+    /// The test account. If it is not `root`, it is an ordinary user, and `root` has no password.
     pub user: String,
     /// Its password.
     pub password: String,
-    /// Databases in which it may read, load, create, alter and drop, and no more; empty: in all.
+    /// The databases in which the account may read, load, create, alter and drop. Empty means all.
     pub databases: Vec<String>,
     /// The address ports are opened on.
     pub host: String,
-    /// The front end's HTTP port; 0 takes a free one, as for the others.
+    /// The FE's HTTP port. For all ports, 0 picks a free one.
     pub fe_port: u16,
-    /// The role of that front end. If it is not the master, the master gets a port of its own.
+    /// The role of that FE. If it is not the master, the master gets a port of its own.
     pub fe_role: Role,
     /// The SQL port.
     pub sql_port: u16,
-    /// The back ends' HTTP ports, one per back end.
+    /// The BEs' HTTP ports, one per BE.
     pub be_ports: Vec<u16>,
     /// Whether the BEs share a host.
     pub be_hosts: BeHosts,
     /// The SQL port offers TLS (`enable_ssl`), with a certificate and its key in these PEM files.
     pub sql_tls: Option<(PathBuf, PathBuf)>,
-    /// The release line whose front end and back ends these are.
+    /// The simulated release.
     pub release: Release,
     /// Whether storage and compute are separated.
     pub cloud: bool,
     /// `lower_case_table_names`.
     pub table_case: TableCase,
-    /// The version that `@@version_comment` and SHOW BACKENDS tell.
+    /// The version that `@@version_comment` and SHOW BACKENDS report.
     pub version: String,
-    /// Loads are counted by line and not kept.
+    /// Counts the rows of Stream Loads instead of storing them.
     pub counting: bool,
-    /// Texts over 64 bytes outside of keys are kept as their length and CRC-32 alone ([`sum`](super::sum)), for tests of
-    /// more bytes than a test can hold.
+    /// Stores non-key values over 64 bytes as their length and CRC-32 ([`sum`](super::sum)), to save memory in large
+    /// tests.
     pub sums: bool,
     /// Transaction limits.
     pub limits: Limits,
@@ -156,7 +156,7 @@ pub struct SimOptions {
     pub publish_delay: Duration,
     /// The `group_commit_interval_ms` of tables that do not set it.
     pub group_commit_interval_ms: u64,
-    /// Whether the back end rolls a load back at once when its client is gone, or leaves it PREPARE.
+    /// Whether the BE rolls a load back at once when its client is gone, or leaves it PREPARE.
     pub rollback_on_client_gone: bool,
 }
 
@@ -181,7 +181,7 @@ impl SimOptions {
         let mut limits = Limits { txns_before, running, publishing, ..Limits::default() };
         limits.counts_partitions_first = release <= Release::V3_0;
         if cloud {
-            // The meta-service keeps labels by time alone, and counts the aborts of each.
+            // The meta-service expires labels only by age, and limits the aborts per label.
             limits = Limits {
                 keep_ms: 3 * 86_400_000,
                 keep_count: usize::MAX,
@@ -215,7 +215,7 @@ impl SimOptions {
             sums: false,
             start_time: None,
             limits,
-            // Half of what a back end gives a commit.
+            // Half of the BE's commit timeout.
             publish_wait: Duration::from_secs(if release < Release::V4_0 { 30 } else { 90 }),
             publish_delay: Duration::ZERO,
             group_commit_interval_ms: 10_000,

@@ -1,5 +1,4 @@
-//! Which partition a row belongs to, and partitions that nobody defined: those that loads make as they want them, and those
-//! of days to come.
+//! Maps rows to partitions, and computes the bounds of automatic and dynamic partitions.
 
 use super::clock::{civil_from_days, days_from_civil, format_seconds};
 use super::row::{Batch, Values};
@@ -9,7 +8,7 @@ use std::sync::Arc;
 
 const DAY: i64 = 86_400;
 
-/// The least value of a column. The first partition begins there, and has what is NULL.
+/// A column's minimum value. The first partition begins there, and also holds NULL.
 pub(crate) fn least(column: &Column) -> String {
     match column.ty {
         ColType::TinyInt => i8::MIN.to_string(),
@@ -23,7 +22,7 @@ pub(crate) fn least(column: &Column) -> String {
     }
 }
 
-/// The second in which a unit of time begins: that of a moment, or so many later. None: there is no such unit.
+/// Truncates the Unix time `at` to `unit`, then adds `later` units. Returns `None` for an unknown unit.
 pub(crate) fn begins(unit: &str, at: i64, later: i64) -> Option<i64> {
     let days = at.div_euclid(DAY);
     let months = |n: i64| {
@@ -36,7 +35,7 @@ pub(crate) fn begins(unit: &str, at: i64, later: i64) -> Option<i64> {
         "year" => months(12),
         "quarter" => months(3),
         "month" => months(1),
-        // They begin on Mondays.
+        // Weeks begin on Monday.
         "week" => (days - (days + 3).rem_euclid(7) + 7 * later) * DAY,
         "day" => seconds(DAY),
         "hour" => seconds(3600),
@@ -53,7 +52,7 @@ fn seconds(text: &str) -> Option<i64> {
     Some(days * DAY + number(11)? * 3600 + number(14)? * 60 + number(17)?)
 }
 
-/// A moment as a column has it.
+/// Formats a Unix time for the column's type.
 pub(crate) fn moment(column: &Column, seconds: i64) -> String {
     let text = format_seconds(seconds * 1000);
     let mut out = Vec::new();
@@ -63,7 +62,7 @@ pub(crate) fn moment(column: &Column, seconds: i64) -> String {
     }
 }
 
-/// Bytes in the order of the values of some columns; None is greater than all.
+/// Encodes values as a sort key. `None` is MAXVALUE.
 fn order<'a>(columns: &[&Column], values: impl Iterator<Item = Option<&'a [u8]>>) -> Vec<u8> {
     let mut out = Vec::new();
     for (column, value) in columns.iter().zip(values) {
@@ -95,7 +94,7 @@ impl Partitioning {
         }
     }
 
-    /// The partition that a load makes for a row.
+    /// The automatic partition for a row's values.
     fn made(&self, columns: &[&Column], values: &[Option<&[u8]>]) -> Option<Partition> {
         let text = |v: &Option<&[u8]>| v.map(|v| String::from_utf8_lossy(v).into_owned());
         let Some(unit) = self.expression.rsplit('\'').nth(1) else {
@@ -109,11 +108,11 @@ impl Partitioning {
         Some(Partition { name: format!("p{name}"), rows: PartitionRows::Range(bound(from), bound(to)) })
     }
 
-    /// Adds a partition where its rows belong.
+    /// Inserts a partition in range order.
     pub(crate) fn add(&mut self, columns: &[&Column], part: Partition) {
         let from = |part: &Partition| match &part.rows {
             PartitionRows::Range(from, _) => bound(columns, from),
-            // These stay in the order in which they were made.
+            // List partitions stay in creation order.
             PartitionRows::List(_) => Vec::new(),
         };
         let new = from(&part);
@@ -122,7 +121,7 @@ impl Partitioning {
     }
 }
 
-/// The name of a partition of a list: its values with their lengths, without what names do not have.
+/// The name of an automatic list partition: its values and their lengths, with special characters in hex.
 fn list_name(columns: &[&Column], values: &[Option<String>]) -> String {
     let text =
         values.iter().map(|v| v.as_ref().map_or_else(|| "X".into(), |v| format!("{v}{}", v.encode_utf16().count())));
@@ -140,7 +139,7 @@ fn list_name(columns: &[&Column], values: &[Option<String>]) -> String {
     name
 }
 
-/// A partitioning, its columns, and what a row has there.
+/// A partitioning, its columns, and a row's values in them.
 type Place<'a, 'r> = (&'a Partitioning, Vec<&'a Column>, Vec<Option<&'r [u8]>>);
 
 impl Schema {
@@ -149,7 +148,7 @@ impl Schema {
         self.partitioning.as_ref().is_none_or(|p| !p.parts.is_empty())
     }
 
-    /// Where a row belongs.
+    /// Extracts a row's partition key.
     fn place<'a, 'r>(&'a self, row: &'r [u8]) -> Option<Place<'a, 'r>> {
         let p = self.partitioning.as_ref()?;
         let at: Vec<usize> = p.columns.iter().filter_map(|name| self.column(name)).collect();
@@ -181,7 +180,7 @@ impl Schema {
     fn wanted(&self, parts: &[Partition], row: &[u8]) -> Option<Partition> {
         let (p, columns, values) = self.place(row)?;
         let made = p.made(&columns, &values)?;
-        // Moments compare as their texts do, which is much faster.
+        // Timestamps can be compared as text, which is much faster.
         let is_other = |part: &&Partition| match (&part.rows, &made.rows) {
             (PartitionRows::Range(_, end), PartitionRows::Range(start, _)) => end.contains(&None) || end > start,
             _ => true,
@@ -193,7 +192,7 @@ impl Schema {
 }
 
 impl Table {
-    /// Makes the partitions that a load wants, where that is left to loads. If it made any, returns how many there are now.
+    /// Creates the automatic partitions that a load needs. If it created any, returns the new total.
     pub(crate) fn make_partitions(&mut self, batch: &Batch) -> Option<usize> {
         let before = self.schema.partitioning.as_ref().filter(|p| p.auto)?.parts.len();
         let planned = batch.planned_for.clone().unwrap_or_else(|| self.schema.clone());

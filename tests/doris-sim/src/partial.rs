@@ -1,8 +1,8 @@
-//! Loads of some columns of a UNIQUE merge-on-write table (`partial_columns: true`): the others keep what the key's row has.
+//! Partial updates of merge-on-write tables (`partial_columns: true`). Omitted columns keep their stored values.
 //!
-//! As in Doris (`VerticalSegmentWriter::_append_block_with_partial_content`, `BaseTablet::calc_segment_delete_bitmap`): a key is
-//! looked up among the rows that are visible when the load comes, which decides whether it is new; what another load made
-//! visible since then is looked at again at the publish, so a load never loses the columns of one that was committed before it.
+//! As in Doris (`VerticalSegmentWriter::_append_block_with_partial_content`, `BaseTablet::calc_segment_delete_bitmap`),
+//! the rows visible when the load arrives decide whether a key is new. Omitted columns are read again at publish time,
+//! so a load never undoes an earlier commit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,21 +11,21 @@ use super::asked::NewKeys;
 use super::row::{Values, put_value};
 use super::table::{Column, DELETE_SIGN, Entry, Schema};
 
-/// What a load of some columns does with the others, and with keys that have no row.
+/// How a partial update treats omitted columns and new keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Partial {
-    /// Per column of the schema: its value is the stored row's.
+    /// For each column, whether it keeps its stored value.
     pub(crate) stored: Arc<[bool]>,
     new_keys: NewKeys,
 }
 
-/// The load has the columns that `named` says, and the delete sign.
+/// A partial update of the delete sign and the columns for which `named` is true.
 pub(crate) fn some_columns(schema: &Schema, new_keys: NewKeys, named: impl Fn(&Column) -> bool) -> Partial {
     let stored = schema.columns.iter().map(|c| c.name != DELETE_SIGN && !named(c)).collect();
     Partial { stored, new_keys }
 }
 
-/// The rows a load of some columns finds when it comes.
+/// A partial update with the rows that were visible when it arrived.
 #[derive(Debug)]
 pub(crate) struct Found {
     pub(crate) partial: Partial,
@@ -75,7 +75,7 @@ impl Found {
     }
 }
 
-/// `row` with the stored columns of `old`.
+/// Fills the omitted columns of `row` from `old`.
 pub(crate) fn completed(stored: &[bool], row: &[u8], old: &[u8]) -> Box<[u8]> {
     let mut out = Vec::with_capacity(row.len().max(old.len()));
     for ((new, old), stored) in Values(row).zip(Values(old)).zip(stored) {

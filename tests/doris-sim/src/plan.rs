@@ -1,4 +1,4 @@
-//! The front end's plan of a load: what it refuses, in its order, and where each column's value comes from.
+//! Plans a load as the FE does: validates it in the same order, and maps source fields to columns.
 
 use super::asked::{Asked, Format, Merge, Update, by_line, flag, given};
 use super::columns::{Described, columns, new_planner};
@@ -24,7 +24,7 @@ pub(crate) enum Source {
     Now,
 }
 
-/// How to make rows of a body.
+/// How to convert a body to rows.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     /// Names of the source fields, in order.
@@ -34,21 +34,21 @@ pub(crate) struct Plan {
     /// None: the body is JSON.
     pub(crate) csv: Option<Arc<Csv>>,
     pub(crate) by_line: bool,
-    /// The default of the back end's `string_type_length_soft_limit_bytes`.
+    /// The default of the BE's `string_type_length_soft_limit_bytes`.
     pub(crate) string_limit: usize,
     pub(crate) strip_outer_array: bool,
     pub(crate) strict: bool,
     pub(crate) max_filter_ratio: f64,
-    /// Rows that are taken at all.
+    /// The filter in the `where` header.
     pub(crate) selected: Option<Expr<usize>>,
-    /// The load has some columns only.
+    /// Set for a partial update.
     pub(crate) partial: Option<Partial>,
     /// Each row has its own columns. The source fields are then the columns of the schema.
     pub(crate) is_flexible: bool,
 }
 
 impl Plan {
-    /// For rows that come as values, without a body.
+    /// The plan of an INSERT, which has values instead of a body.
     pub(crate) fn of_values(fields: Vec<String>, sources: Vec<Source>, strict: bool) -> Self {
         Self {
             fields,
@@ -66,7 +66,7 @@ impl Plan {
     }
 }
 
-/// The column that a table takes for its sequence, if it has one of its own for that.
+/// The user column that serves as the sequence column, if any.
 fn mapped_sequence(schema: &Schema) -> Option<&str> {
     schema.property("function_column.sequence_col").filter(|_| schema.sequence.is_some())
 }
@@ -89,7 +89,7 @@ pub(crate) fn plan(asked: &Asked<'_>, schema: &Schema, release: Release) -> Resu
         names.fields = schema.columns.iter().map(|column| column.name.clone()).collect();
     }
     if let Some(name) = mapped_sequence(schema) {
-        // Columns that are not named are all there; the delete sign alone does not count as one that is.
+        // An empty column list means all columns. So does one with only the delete sign.
         let all = match described.as_slice() {
             [] => true,
             [d] => d.name.eq_ignore_ascii_case(DELETE_SIGN) && asked.merge == Merge::Append,
@@ -135,7 +135,7 @@ pub(crate) fn plan(asked: &Asked<'_>, schema: &Schema, release: Release) -> Resu
     if asked.format == Format::Arrow {
         // Types are looked up by the names of visible columns.
         if names.fields.iter().any(|field| schema.visible().all(|c| c.name != *field)) {
-            // A Java machine that has thrown it often leaves the words out, as the one of 4.0.1 did that was asked.
+            // The JVM omits the message of a frequently thrown exception, as the recorded 4.0.1 did.
             let words = "Cannot invoke \"org.apache.doris.catalog.Type.isAggStateType()\" because \"type\" is null";
             let words = if new_planner(release) { "" } else { words };
             return Err(Refusal::thrown(format!("NullPointerException: {words}")));
@@ -178,7 +178,7 @@ fn without_default(column: &str, release: Release) -> String {
     }
 }
 
-/// What is refused whatever `columns` says.
+/// Checks that do not depend on the `columns` header.
 fn refused_at_once(asked: &Asked<'_>, schema: &Schema) -> Result<(), Refusal> {
     if asked.merge != Merge::Append && schema.model != Model::Unique {
         return Err(Refusal::front_end("load by MERGE or DELETE is only supported in unique tables."));
@@ -200,7 +200,7 @@ fn refused_at_once(asked: &Asked<'_>, schema: &Schema) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Which columns the rows have: a load that names all of them has whole rows.
+/// The effective update mode. A partial update that names all columns is a full one.
 fn update(asked: &Asked<'_>, described: &[Described], schema: &Schema, release: Release) -> Result<Update, Refusal> {
     match asked.update {
         Update::Whole => return Ok(Update::Whole),
@@ -233,7 +233,7 @@ fn update(asked: &Asked<'_>, described: &[Described], schema: &Schema, release: 
     Ok(if missing || release < Release::V3_0 { Update::Fixed } else { Update::Whole })
 }
 
-/// A name that `columns` has twice: as a source field, or with an expression.
+/// The error for a duplicate field or mapping in `columns`, if any.
 fn twice(described: &[Described]) -> Option<String> {
     for (computed, text) in [(false, "Duplicate column: "), (true, "Duplicate column mapping: ")] {
         let names: Vec<&str> =
@@ -246,7 +246,7 @@ fn twice(described: &[Described]) -> Option<String> {
     None
 }
 
-/// The field that `function_column.sequence_col` names must be one of `columns`, or of the table where there are none.
+/// Checks that `function_column.sequence_col` names an entry of `columns`, or a table column if that header is absent.
 fn sequence_is_there(asked: &Asked<'_>, described: &[Described], schema: &Schema) -> Result<(), Refusal> {
     let Some(name) = asked.sequence().filter(|_| mapped_sequence(schema).is_none()) else { return Ok(()) };
     let there = match described {
@@ -260,7 +260,7 @@ fn sequence_is_there(asked: &Asked<'_>, described: &[Described], schema: &Schema
     Err(Refusal::front_end(text))
 }
 
-/// Partitions that a load names must be there. A table that is not cut has one, of its own name.
+/// Checks that the named partitions exist. An unpartitioned table has one, named after the table.
 fn partitions(asked: &Asked<'_>, schema: &Schema) -> Result<(), Refusal> {
     let header = given(asked.head, "partitions").or_else(|| given(asked.head, "temporary_partitions"));
     let Some(header) = header else { return Ok(()) };
@@ -300,11 +300,11 @@ impl Names {
         for d in described {
             let Some(expr) = &d.expr else { continue };
             if new_planner(release) && d.name.contains('.') {
-                // It is computed for a name that no column is found by.
+                // The mapping's name matches no column.
                 continue;
             }
             match names.compute(&d.name, expr) {
-                // What is computed for no column of the table is only there for others to be computed from.
+                // A mapping that is not a table column only serves as input to other mappings.
                 Err(refused) if schema.column(&d.name).is_some() => return Err(refused),
                 _ => {}
             }
@@ -333,7 +333,7 @@ impl Names {
     }
 }
 
-/// What stands for a column that the load does not give.
+/// The value of a column that the load omits.
 pub(crate) fn default_of(nullable: bool, default: Option<&Option<String>>) -> Option<Source> {
     match default {
         Some(Some(v)) if v.to_ascii_uppercase().starts_with("CURRENT_TIMESTAMP") => Some(Source::Now),
@@ -343,7 +343,7 @@ pub(crate) fn default_of(nullable: bool, default: Option<&Option<String>>) -> Op
     }
 }
 
-/// The reason a value is filtered for, as an error page says it.
+/// The error page's message for a value that is too long.
 pub(crate) fn too_long(column: &str, value: &[u8], max: usize) -> String {
     let shown = super::reply::escaped(&value[..value.len().min(32)]);
     format!(

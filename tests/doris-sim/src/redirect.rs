@@ -1,4 +1,4 @@
-//! What a front end says to a load and to a second phase (E1, E3): a refusal, with status 200, or which back end to go to.
+//! The FE's response to a load, commit or abort: a redirect to a BE, or an error with status 200.
 
 use super::accounts::{COMPUTE_GROUP, Identity, On, Privilege, Rights};
 use super::fe::Answer;
@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering;
 const NO_BACKEND: &str = "errCode = 2, detailMessage = No backend available for load, please check the status of your \
     backends., policy: computeNode=false | query=false | load=true | schedule=false | tags= | medium=null";
 
-/// What stays as it is in the user and password of a URL.
+/// The percent-encoding set for a URL's user and password.
 const USERINFO: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
@@ -34,10 +34,10 @@ const USERINFO: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'$')
     .remove(b',');
 
-/// What stays as it is in its path.
+/// The percent-encoding set for a URL's path.
 const PATH: &AsciiSet = &USERINFO.remove(b'@').remove(b'/');
 
-/// What a load is told that gives a wrong `group_commit`, or a table that cannot have one. That comes before the login.
+/// Validates `group_commit` and the table's support for it. The FE does this before authentication.
 fn group_commit(shared: &Shared, head: &Head, db: &str, table: &str) -> Result<bool, String> {
     let Some(mode) = head.header("group_commit").map(str::to_ascii_lowercase) else { return Ok(false) };
     let asynchronous = mode == "async_mode";
@@ -89,7 +89,7 @@ pub(crate) async fn load(shared: &Shared, head: &Head, host: &str, db: &str, tab
     redirect(shared, head, &format!("{db}.{table}"), grouped && shared.release() >= Release::V3_0).await
 }
 
-/// `PUT /api/{db}/_stream_load_2pc`, with a table or without. Nobody looks for the database.
+/// `PUT /api/{db}/_stream_load_2pc`, with or without a table. The FE does not check that the database exists.
 pub(crate) async fn second_phase(shared: &Shared, head: &Head, host: &str) -> Answer {
     let who = match shared.login(head, host) {
         Ok(who) => who,
@@ -110,7 +110,7 @@ pub(crate) async fn second_phase(shared: &Shared, head: &Head, host: &str) -> An
     }
 }
 
-/// Where storage and compute are apart, a load names a compute group, or its account may use one. What is wrong with that.
+/// In decoupled mode, returns an error unless the load names a usable compute group or its account has one.
 fn compute_group(shared: &Shared, head: &Head, who: &Identity) -> Option<Refusal> {
     if !shared.opts.cloud {
         return None;
@@ -126,7 +126,7 @@ fn compute_group(shared: &Shared, head: &Head, who: &Identity) -> Option<Refusal
     Some(Refusal::front_end(wrong))
 }
 
-/// What the plan of a load says to the compute group that its request to a back end names.
+/// The planner's error, if any, for the compute group named in a request to a BE.
 pub(crate) fn refused_group(shared: &Shared, head: &Head, who: &Identity, host: &str) -> Option<Refusal> {
     let named = |header: &str| head.header(header).filter(|name| !name.is_empty());
     let name = named("compute_group").or_else(|| named("cloud_cluster")).filter(|_| shared.is_cloud(""))?;
@@ -141,7 +141,7 @@ fn may_compute(shared: &Shared, who: &Identity) -> bool {
     shared.may(who, Rights::of(&[Privilege::Admin, Privilege::Usage]), On::ComputeGroup(COMPUTE_GROUP))
 }
 
-/// Back ends have no addresses but their own: what a wish for others is told.
+/// Rejects a `redirect-policy` that needs public or private endpoints, which simulated BEs lack.
 fn policy(shared: &Shared, head: &Head) -> Option<Refusal> {
     let policy = head.header("redirect-policy")?.to_ascii_lowercase();
     if shared.release() < Release::V3_0 || !matches!(policy.as_str(), "public" | "private" | "public-private") {
@@ -153,7 +153,7 @@ fn policy(shared: &Shared, head: &Head) -> Option<Refusal> {
     Some(Refusal::front_end(format!("{policy} endpoint is null, please check be {policy} endpoint config")))
 }
 
-/// The user and password of a request, as URLs have them.
+/// The request's credentials, encoded for a URL.
 pub(crate) fn userinfo(head: &Head) -> Option<String> {
     let encoded = head.header("authorization")?.split_whitespace().nth(1)?;
     let plain = base64::engine::general_purpose::STANDARD.decode(encoded).ok()?;
@@ -194,12 +194,12 @@ async fn redirect(shared: &Shared, head: &Head, table: &str, is_sticky: bool) ->
     let at = if userinfo.is_empty() { "" } else { "@" };
     let path = percent_decode_str(&head.path).decode_utf8_lossy();
     let path = utf8_percent_encode(&path, PATH);
-    // The question mark is always there.
+    // Doris appends `?` even without a query.
     let question = if question || !head.query.is_empty() { "?" } else { "" };
     Answer::Redirect(format!("http://{userinfo}{at}{be}{path}{question}{}", head.query))
 }
 
-/// F5 and F6: the text of a refusal.
+/// The injected error response, if a fault sets one.
 pub(crate) fn fault(shared: &Shared, head: &Head) -> Option<Answer> {
     let (table, label) = be::scope(head);
     shared.knob(&table, &label, |f| match f {

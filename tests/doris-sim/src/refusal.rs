@@ -1,34 +1,34 @@
-//! Refusals as a back end tells them: its own, and what the front end said to it.
+//! Errors that a BE reports: its own, and those that it relays from the FE.
 
 use super::options::Dialect;
 
-/// Who words a refusal.
+/// The origin of an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum By {
     BackEnd,
-    /// An exception that the front end knows, with its number.
+    /// An expected FE exception, with its `errCode`.
     FrontEnd(u8),
-    /// Any other exception of the front end: its class and its text.
+    /// Any other exception of the FE: its class and its text.
     Thrown,
 }
 
-/// A refusal.
+/// The error of a rejected request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
     /// The status' name.
     pub(crate) code: &'static str,
     by: By,
-    /// Without what it is dressed in.
+    /// The message without prefixes.
     pub(crate) text: String,
 }
 
-/// A back end's own.
+/// Fails with a BE error.
 pub(crate) fn refuse<T>(code: &'static str, text: impl Into<String>) -> Result<T, Refusal> {
     Err(Refusal { code, by: By::BackEnd, text: text.into() })
 }
 
 impl Refusal {
-    /// What a back end's header check says most.
+    /// The BE's error for an invalid header.
     pub(crate) fn invalid(text: impl Into<String>) -> Self {
         Self { code: "INVALID_ARGUMENT", by: By::BackEnd, text: text.into() }
     }
@@ -38,12 +38,12 @@ impl Refusal {
         Self { code: "NOT_AUTHORIZED", by: By::BackEnd, text: "no valid Basic authorization".into() }
     }
 
-    /// What else goes wrong at a back end.
+    /// An internal BE error.
     pub(crate) fn internal(text: impl Into<String>) -> Self {
         Self { code: "INTERNAL_ERROR", by: By::BackEnd, text: text.into() }
     }
 
-    /// What a back end does not do.
+    /// The BE's error for an unsupported feature.
     pub(crate) fn not_supported(text: impl Into<String>) -> Self {
         Self { code: "NOT_IMPLEMENTED_ERROR", by: By::BackEnd, text: text.into() }
     }
@@ -53,17 +53,17 @@ impl Refusal {
         Self { code: "NOT_IMPLEMENTED_ERROR", by: By::BackEnd, text: format!("the simulator does not {}", text.into()) }
     }
 
-    /// The front end's usual one.
+    /// The FE's generic analysis error.
     pub(crate) fn front_end(text: impl Into<String>) -> Self {
         Self { code: "ANALYSIS_ERROR", by: By::FrontEnd(2), text: text.into() }
     }
 
-    /// The front end's for what is not there.
+    /// The FE's error for a missing object.
     pub(crate) fn missing(text: impl Into<String>) -> Self {
         Self { code: "NOT_FOUND", by: By::FrontEnd(7), text: text.into() }
     }
 
-    /// An exception that the front end did not expect.
+    /// An exception that the FE did not expect.
     pub(crate) fn thrown(text: impl Into<String>) -> Self {
         Self { code: "INTERNAL_ERROR", by: By::Thrown, text: text.into() }
     }
@@ -73,12 +73,12 @@ impl Refusal {
         Self::thrown(text).with_code("RUNTIME_ERROR")
     }
 
-    /// The same under another status.
+    /// Replaces the status code.
     pub(crate) fn with_code(self, code: &'static str) -> Self {
         Self { code, ..self }
     }
 
-    /// The text, dressed as the front end's are.
+    /// The message, with the dialect's prefix if it comes from the FE.
     pub(crate) fn words(&self, dialect: Dialect) -> String {
         let text = &self.text;
         match (self.by, dialect) {

@@ -1,6 +1,6 @@
-//! The texts of doris.md 4 and 5: load replies, two-phase replies, and how the front end's texts are dressed.
+//! The JSON replies to loads, two-phase operations and REST calls.
 
-/// A load's answer (E2).
+/// A load's answer.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LoadReply {
     pub(crate) txn_id: i64,
@@ -20,15 +20,15 @@ pub(crate) struct LoadReply {
     pub(crate) plan_ms: u64,
     pub(crate) read_ms: u64,
     pub(crate) commit_ms: u64,
-    /// A group commit: its reply says so, and says less.
+    /// Replies to group commits have a `GroupCommit` field, and omit some others.
     pub(crate) group_commit: bool,
-    /// Whether the version tells `ReceiveDataTimeMs`.
+    /// Whether the release reports `ReceiveDataTimeMs`.
     pub(crate) receive_time: bool,
     pub(crate) error_url: Option<String>,
     pub(crate) first_error: Option<String>,
 }
 
-/// What a load's record says beside the reply (trap 1 of section 5).
+/// The extra fields of a stream load record.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Record<'a> {
     pub(crate) db: &'a str,
@@ -79,13 +79,13 @@ impl LoadReply {
         out
     }
 
-    /// The JSON text: this field order, four spaces, a newline at the end.
+    /// Formats the reply with Doris' field order and indentation.
     pub(crate) fn to_json(&self) -> String {
         let lines: Vec<String> = self.fields().into_iter().map(|(n, v)| format!("    \"{n}\": {v}")).collect();
         format!("{{\n{}\n}}\n", lines.join(",\n"))
     }
 
-    /// F19: the record instead of the reply: one line, and `Comment` a second time.
+    /// Formats the reply for `Fault::RecordReply`: on one line, with `Comment` twice.
     pub(crate) fn to_record(&self, record: Record<'_>) -> String {
         let text = |s: &str| serde_json::Value::from(s).to_string();
         let mut fields = vec![("cluster", text("default_cluster"))];
@@ -99,7 +99,7 @@ impl LoadReply {
     }
 }
 
-/// A two-phase answer (E3).
+/// A two-phase answer.
 pub(crate) fn two_phase_json(status: &str, msg: &str) -> String {
     format!("{{\"status\":{},\"msg\":{}}}", serde_json::Value::from(status), serde_json::Value::from(msg))
 }
@@ -109,23 +109,23 @@ pub(crate) fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-/// An object of members that are JSON already, in this order.
+/// Builds a JSON object from serialized values, keeping their order.
 pub(crate) fn object<'a>(members: impl IntoIterator<Item = (&'a str, String)>) -> String {
     let members: Vec<String> = members.into_iter().map(|(name, value)| format!("{}:{value}", quoted(name))).collect();
     format!("{{{}}}", members.join(","))
 }
 
-/// A list of what is JSON already.
+/// Builds a JSON array from serialized values.
 pub(crate) fn list(items: impl IntoIterator<Item = String>) -> String {
     format!("[{}]", items.into_iter().collect::<Vec<_>>().join(","))
 }
 
-/// The front end's envelope (E4, E5, E6) of data that is JSON already.
+/// Wraps serialized JSON in the FE's REST envelope.
 pub(crate) fn envelope(msg: &str, code: i32, data: String) -> String {
     object([("msg", quoted(msg)), ("code", code.to_string()), ("data", data), ("count", "0".to_owned())])
 }
 
-/// The front end's refusal of a load (E1): HTTP 200.
+/// The FE's refusal of a load: HTTP 200.
 pub(crate) fn rest_base_failure(msg: &str) -> String {
     two_phase_json("FAILED", msg)
 }
@@ -133,7 +133,7 @@ pub(crate) fn rest_base_failure(msg: &str) -> String {
 /// Bytes that are not UTF-8 are kept in a `String` as private-use characters from here on.
 const RAW: u32 = 0x10_fe00;
 
-/// Any bytes as a text from which [`unescaped`] restores them. A back end cuts quoted values without regard to characters.
+/// Any bytes as a text from which [`unescaped`] restores them. A BE cuts quoted values without regard to characters.
 pub(crate) fn escaped(bytes: &[u8]) -> String {
     let raw = |byte: &u8| char::from_u32(RAW + u32::from(*byte));
     bytes.utf8_chunks().flat_map(|chunk| chunk.valid().chars().chain(chunk.invalid().iter().filter_map(raw))).collect()

@@ -1,4 +1,4 @@
-//! Words that are no names without back quotes.
+//! Reserved words, which need backticks to be used as names.
 
 /// Reserved in every version.
 const ALWAYS: &str = "ACCOUNT_LOCK ACCOUNT_UNLOCK ADD ADMIN ALL ALTER ANALYZE AND ANTI APPEND AS ASC AUTO BACKEND BETWEEN BIGINT BINLOG \
@@ -10,13 +10,12 @@ MAXVALUE MINUS NATURAL NOT NULL OBSERVER ON OR ORDER OUTER OUTFILE OVER OVERWRIT
 REBALANCE REGEXP RELEASE RENAME REPAIR REPLICA REVOKE RIGHT ROLE ROLES ROW ROWS SCHEMAS SELECT SEMI SET SETS SHOW SIGNED SMALLINT \
 SQL_BLOCK_RULE SUPERUSER SWITCH SYNC SYSTEM TABLE TABLESAMPLE TABLET TABLETS TERMINATED THEN TINYINT TO TRASH TRIM TRUE TYPE_CAST \
 UNBOUNDED UNINSTALL UNION UNIQUE UNSIGNED UPDATE USE USING VALUES WHEN WHERE WHITELIST WITH WORKLOAD WRITE";
-/// By the old planner alone.
+/// Reserved only by the old planner.
 const OLD: &str = "CURRENT_USER DAY DUAL EXPIRED HOUR INSERT MINUTE MONTH RLIKE SECOND WEEK YEAR";
-/// By the new planner alone.
+/// Reserved only by the new planner.
 const NEW: &str = "ANALYZER BINARY BOTH CHAR_FILTER CONSTRAINT DAY_SECOND DUMP FOREIGN LAYOUT LEADING NO_USE_MV PLAY PRIMARY REFERENCES \
 TOKENIZER TOKEN_FILTER TRAILING TRY_CAST USE_MV XOR";
 
-/// Whether a word without quotes is no name, by the new planner or the old one.
 pub(crate) fn is_reserved(word: &str, new_planner: bool) -> bool {
     let more = if new_planner { NEW } else { OLD };
     ALWAYS.split(' ').chain(more.split(' ')).any(|reserved| reserved.eq_ignore_ascii_case(word))

@@ -1,4 +1,4 @@
-//! What a front end tells over HTTP beside loads: of the cluster, of tables, of labels, and the answers to SQL.
+//! The FE's REST API: cluster, table and label information, and SQL over HTTP.
 
 use super::accounts::{On, Rights};
 use super::fe::{Answer, unauthorized};
@@ -20,7 +20,7 @@ fn success(data: String) -> Answer {
     Answer::Json(envelope("success", 0, data))
 }
 
-/// A refusal that the front end expected.
+/// The response for an expected error.
 fn error(text: &str) -> Answer {
     Answer::Json(envelope("Error", 1, quoted(text)))
 }
@@ -29,12 +29,12 @@ fn bad_request(text: &str) -> Answer {
     Answer::Json(envelope("Bad Request", 403, quoted(text)))
 }
 
-/// One that it did not.
+/// The response for an unexpected exception.
 fn internal_error(text: &str) -> Answer {
     Answer::Json(envelope("Internal Error", 500, quoted(text)))
 }
 
-/// How many rows tables had when back ends last told so. They do every minute.
+/// Row counts as of the BEs' last report, which they send every minute.
 #[derive(Debug, Default)]
 pub(crate) struct RowCounts {
     told_ms: i64,
@@ -54,7 +54,7 @@ impl RowCounts {
     }
 }
 
-/// The answer to what is no load and no second phase.
+/// Handles every request other than loads and two-phase operations.
 pub(crate) async fn answer(
     conn: &mut Conn,
     shared: &Arc<Shared>,
@@ -109,7 +109,7 @@ pub(crate) async fn answer(
     })
 }
 
-/// What is asked with GET and answered by this file, to those who log in.
+/// Whether the path is a GET endpoint of this module that needs authentication.
 fn needs_login(segments: &[&str]) -> bool {
     matches!(
         segments,
@@ -120,7 +120,7 @@ fn needs_login(segments: &[&str]) -> bool {
     )
 }
 
-/// Paths that know other methods alone.
+/// Whether the path exists, but does not accept GET.
 fn is_for_loads(segments: &[&str]) -> bool {
     matches!(
         segments,
@@ -132,7 +132,7 @@ fn is_for_loads(segments: &[&str]) -> bool {
     )
 }
 
-/// Paths that a front end has and the simulator does not.
+/// Paths that an FE has and the simulator does not.
 fn is_left_out(segments: &[&str]) -> bool {
     match segments {
         ["rest" | "copy" | "metrics" | "image" | "info" | "version" | "put" | "journal_id" | "role" | "check"] => true,
@@ -151,7 +151,7 @@ fn is_left_out(segments: &[&str]) -> bool {
     }
 }
 
-/// Where there is nothing: older servers have a page for that, newer ones look for a file.
+/// The response for an unknown path. Since 4.0, the FE looks for a static file; before, it has an error page.
 fn nothing(release: Release, head: &Head, segments: &[&str]) -> Answer {
     if release >= Release::V4_0 {
         let file = match segments.last() {
@@ -180,7 +180,7 @@ fn nothing(release: Release, head: &Head, segments: &[&str]) -> Answer {
     Answer::Page("404 Not Found", lines.join("\n"))
 }
 
-/// What is told to everybody.
+/// Endpoints that need no authentication.
 fn public(shared: &Shared, head: &Head, what: &str) -> Answer {
     let given = |name: &str| head.param(name).is_some_and(|v| !v.is_empty());
     if what == "health" {
@@ -200,7 +200,7 @@ fn backends(shared: &Shared, head: &Head) -> Answer {
         let ip = quoted(&a.ip().to_string());
         object([("ip", ip), ("http_port", a.port().to_string()), ("is_alive", alive.to_string())])
     };
-    // F4: one that is dead is taken for alive. Without the fault there is none.
+    // `Fault::DeadBackend` adds an unreachable BE that is listed as alive.
     let dead = shared.standing("", |f| (*f == Fault::DeadBackend).then_some(())).map(|()| one(&shared.dead_addr, true));
     let only_alive = head.param("is_alive").is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let listed = shared.backends.all().into_iter().filter(|be| be.is_alive() || !only_alive);
@@ -225,7 +225,7 @@ fn unknown_db(db: &str) -> String {
     Refusal::missing(format!("unknown databases, dbName={db}")).words(Dialect::ErrCode)
 }
 
-/// Tells something of a table, if there is one.
+/// Calls `tell` with the table, or responds with an error if it does not exist.
 fn with_table(shared: &Shared, db: &str, table: &str, tell: impl FnOnce(&Table) -> Answer) -> Answer {
     let table = &shared.stored_name(db, table);
     let world = shared.world();
@@ -236,7 +236,7 @@ fn with_table(shared: &Shared, db: &str, table: &str, tell: impl FnOnce(&Table) 
     }
 }
 
-/// Whether a column can come or go without a job.
+/// Reports whether adding or dropping a column is a light schema change.
 fn light_schema_change(t: &Table, table: &str, body: &[u8]) -> Answer {
     if t.schema.property("light_schema_change").is_some_and(|v| v.eq_ignore_ascii_case("false")) {
         return error(&format!("table {table} disable light schema change"));
@@ -254,10 +254,10 @@ fn light_schema_change(t: &Table, table: &str, body: &[u8]) -> Answer {
     }
 }
 
-/// A table's columns. From 4.0 on there is more to tell.
+/// A table's schema as JSON. 4.0 has more fields.
 fn schema(t: &Table, release: Release) -> String {
     let keys = quoted(if t.schema.model == Model::Unique { "UNIQUE_KEYS" } else { "DUP_KEYS" });
-    // Columns are numbered from 0, the version's column among them, which no row has.
+    // Doris' column IDs start at 0 and include the version column, which the simulator does not store.
     let sign = t.schema.delete_sign().map(|i| t.schema.columns[i].origin.id);
     let number = |c: &Column| c.origin.id.saturating_sub(u32::from(sign.is_none_or(|sign| c.origin.id <= sign)));
     let visible = list(t.schema.visible().map(|c| column(number(c), c, release)));
@@ -288,7 +288,7 @@ fn schema(t: &Table, release: Release) -> String {
     ])
 }
 
-/// What is told of a column, in the order in which a Java map has it.
+/// A column as JSON, with fields in the order of a Java `HashMap`.
 fn column(number: u32, c: &Column, release: Release) -> String {
     let yes = |is: bool| quoted(if is { "Yes" } else { "No" });
     let comment = match c.name.as_str() {
@@ -323,7 +323,7 @@ fn column(number: u32, c: &Column, release: Release) -> String {
     object(members.into_iter().flatten())
 }
 
-/// The name of a type without its parameters, as the front end has it for itself, and a decimal's digits.
+/// The FE's internal name of a type, and a decimal's precision and scale.
 fn primitive(ty: &ColType) -> (String, Option<(u8, u8)>) {
     let name = match ty {
         ColType::Decimal { precision, scale } => {

@@ -1,5 +1,5 @@
-//! Rows as the simulator keeps them: per value a varint (length + 1, or 0 for NULL) and its canonical text, the rows
-//! of a load behind each other in one allocation.
+//! The row encoding. Each value is a varint (length + 1, or 0 for NULL) and its canonical text. The rows of a load
+//! share one allocation.
 
 /// Appends one value.
 pub(crate) fn put_value(out: &mut Vec<u8>, value: Option<&[u8]>) {
@@ -56,7 +56,7 @@ pub(crate) struct Batch {
     keys: Vec<u8>,
     key_ends: Vec<usize>,
     marks: Vec<Mark>,
-    /// A load of some columns: which columns are the stored row's.
+    /// For a partial update, which columns keep their stored values.
     pub(crate) stored: Option<std::sync::Arc<[bool]>>,
     /// The same for each row of a flexible partial update.
     pub(crate) stored_by_row: Vec<std::sync::Arc<[bool]>>,
@@ -68,7 +68,7 @@ pub(crate) struct Batch {
     pub(crate) body_bytes: u64,
 }
 
-/// What decides about a row of a UNIQUE table beside its key.
+/// The sequence number and delete sign of a row in a UNIQUE table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) sequence: i64,
@@ -76,7 +76,7 @@ pub(crate) struct Mark {
 }
 
 impl Batch {
-    /// The rows of a load into such a table.
+    /// An empty batch for this schema.
     pub(crate) fn planned_for(schema: std::sync::Arc<super::table::Schema>) -> Self {
         Self { planned_for: Some(schema), ..Self::default() }
     }
@@ -86,12 +86,12 @@ impl Batch {
         &mut self.data
     }
 
-    /// Takes what was written as a row of a DUPLICATE table.
+    /// Finishes the current row of a DUPLICATE table.
     pub(crate) fn end_row(&mut self) {
         self.ends.push(self.data.len());
     }
 
-    /// Takes what was written as a row of a UNIQUE table.
+    /// Finishes the current row of a UNIQUE table.
     pub(crate) fn end_keyed_row(&mut self, mark: Mark, key: impl FnOnce(&[u8], &mut Vec<u8>)) {
         let start = self.ends.last().copied().unwrap_or(0);
         key(&self.data[start..], &mut self.keys);

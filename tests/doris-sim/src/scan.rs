@@ -16,12 +16,12 @@ pub struct Visible {
 pub struct Row<'a>(pub(crate) &'a [u8]);
 
 impl DorisSim {
-    /// A table's visible rows now. Do not keep it while loads go on: they would copy the table.
+    /// A snapshot of a table's visible rows. While it is held, the next load has to copy the table.
     pub fn visible(&self, db: &str, table: &str) -> Option<Visible> {
         self.visible_together(db, &[table]).remove(0)
     }
 
-    /// The same of several tables of a database, as one statement over all of them would see them.
+    /// A consistent snapshot of several tables of a database.
     pub fn visible_together(&self, db: &str, tables: &[&str]) -> Vec<Option<Visible>> {
         let world = self.shared.world();
         let one = |table: &&str| world.snapshot(db, table).map(|(schema, data, _)| Visible { schema, data });
@@ -42,7 +42,7 @@ impl Visible {
 }
 
 impl<'a> Row<'a> {
-    /// The values; nothing for NULL.
+    /// The values; `None` is NULL.
     pub fn values(self) -> impl Iterator<Item = Option<&'a [u8]>> + Clone {
         row::Values(self.0)
     }

@@ -1,4 +1,4 @@
-//! Commit and abort at a back end (E3, doris.md 4.3).
+//! The BE's endpoint for committing and aborting two-phase loads.
 
 use super::asked::{given, number};
 use super::be::{After, proxy, proxy_page};
@@ -12,7 +12,7 @@ use super::{Shared, clock};
 use std::io;
 use std::sync::Arc;
 
-/// A reply, and the table and label it speaks of, as far as they are known.
+/// A reply, with the transaction's table and label if known.
 struct Said {
     text: String,
     table: String,
@@ -45,7 +45,7 @@ pub(crate) async fn serve(
     Ok(After::Keep)
 }
 
-/// F8 of a commit at PRECOMMITTED: it never reached the front end.
+/// Whether a fault loses the commit request before it reaches the FE.
 fn request_lost(shared: &Shared, db: &str, selector: &Selector) -> bool {
     let target = {
         let world = shared.world();
@@ -55,11 +55,11 @@ fn request_lost(shared: &Shared, db: &str, selector: &Selector) -> bool {
     target.is_ok_and(|(table, label)| shared.lost(&table, &label, Op::Commit, LostAt::PreCommitted))
 }
 
-/// What a request asks for, read in the back end's order.
+/// A commit or abort request, parsed in the BE's order.
 struct Asked {
     selector: Selector,
     op: Op,
-    /// What of it a success repeats.
+    /// How a successful reply names the transaction.
     names: String,
 }
 
@@ -84,7 +84,7 @@ fn asked(head: &Head) -> Result<Asked, Refusal> {
     Ok(Asked { selector, op, names })
 }
 
-/// None: the reply is lost.
+/// Executes the request. Returns `None` if the reply is lost.
 fn operate(head: &Head, shared: &Arc<Shared>, index: usize, db: &str, host: &str) -> Option<Said> {
     let unnamed = |text: String| Said { text, table: format!("{db}."), label: String::new() };
     let dialect = shared.dialect(db, "");
@@ -108,7 +108,7 @@ fn operate(head: &Head, shared: &Arc<Shared>, index: usize, db: &str, host: &str
     if op == Op::Commit && request_lost(shared, db, &selector) {
         return None;
     }
-    // Without credentials it is nobody from nowhere who asks.
+    // Without credentials, user and host are empty.
     let nobody = || Err("Access denied for user '@' (using password: YES)".to_owned());
     let who = shared.account(head, host).unwrap_or_else(nobody);
     let step = if op == Op::Commit { Step::SecondPhase } else { Step::Abort };

@@ -1,4 +1,4 @@
-//! What the simulator listens at and speaks over: TCP ports, or pipes within a process.
+//! Transports: TCP, or in-process pipes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio_rustls::server::TlsStream;
 
-/// Bytes on their way in one direction of a pipe.
+/// A pipe's buffer size in each direction.
 const PIPE: usize = 1 << 20;
 
 /// A client's connection.
@@ -83,7 +83,7 @@ impl AsyncWrite for Socket {
     }
 }
 
-/// Where connections come in.
+/// Accepts TCP or in-process connections.
 #[derive(Debug)]
 pub(crate) enum Door {
     Port(TcpListener),
@@ -105,7 +105,7 @@ impl Door {
     }
 }
 
-/// The outer side of a door for pipes.
+/// Connects to an in-process listener.
 #[derive(Debug)]
 pub(crate) struct Bell {
     pub(crate) address: SocketAddr,
@@ -113,7 +113,7 @@ pub(crate) struct Bell {
 }
 
 impl Bell {
-    /// A door of that address, which only this process can find.
+    /// Creates an in-process listener and its connector.
     pub(crate) fn new(address: SocketAddr) -> (Self, Door) {
         let (pipes, door) = mpsc::unbounded_channel();
         (Self { address, pipes }, Door::Pipes(door))

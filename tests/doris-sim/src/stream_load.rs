@@ -1,4 +1,4 @@
-//! One Stream Load at a back end (E2), in the order of doris.md 12.2.
+//! Handles a Stream Load at a BE: begin, plan, read the body, commit and reply.
 
 mod grouped;
 
@@ -25,7 +25,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A load on its way.
+/// A load in progress.
 struct Stream<'a> {
     shared: &'a Arc<Shared>,
     head: &'a Head,
@@ -39,7 +39,7 @@ struct Stream<'a> {
     began_ms: i64,
 }
 
-/// A load that began.
+/// A load whose transaction has begun.
 struct Begun {
     id: i64,
     schema: Arc<Schema>,
@@ -239,7 +239,7 @@ impl Stream<'_> {
         Some(load_ms.saturating_add(for_tablets).saturating_add(mib_ms.saturating_mul(batch.body_bytes) >> 20))
     }
 
-    /// Reads the body. Some: the request is over.
+    /// Reads the body. Returns `Some` if a fault ended the request.
     async fn receive(
         &self,
         conn: &mut Conn,
@@ -287,7 +287,7 @@ impl Stream<'_> {
         }
     }
 
-    /// The body is there: judge it, precommit or commit it, answer.
+    /// Checks the parsed body, pre-commits or commits the load, and replies.
     async fn finish(
         &self,
         conn: &mut Conn,
@@ -406,7 +406,7 @@ impl Stream<'_> {
         format!("[INTERNAL_ERROR]tablet error: {error}, host: {}", self.shared.be_addrs[self.index].ip())
     }
 
-    /// F13, or a table that really has too many versions.
+    /// The code of an injected tablet error, or -235 at the version limit.
     fn tablet_error(&self, rows: u64, batch: &Batch) -> Option<i32> {
         let set = self.knob(|f| match f {
             Fault::TabletError { err, above_rows } if rows > *above_rows => Some(*err),
@@ -416,12 +416,12 @@ impl Stream<'_> {
         set.or_else(|| self.shared.world().too_many_versions(self.db, self.table, batch, now).then_some(-235))
     }
 
-    /// F25: two phases on a merge-on-write table where storage and compute are separated.
+    /// Decoupled mode rejects two-phase commit on merge-on-write tables.
     fn refused_in_cloud(&self, schema: &Schema) -> bool {
         two_phase(self.head) && schema.merge_on_write() && self.shared.is_cloud(&self.name)
     }
 
-    /// The header phase up to the begin, in the order of 12.2. On an error the reply is complete.
+    /// Checks the headers and begins the transaction. On failure, fills in `reply`.
     fn begin(&self, conn: &Conn, reply: &mut LoadReply) -> Result<Begun, ()> {
         let refused = match self.try_begin(conn, reply) {
             Ok(begun) => return Ok(begun),
@@ -435,7 +435,7 @@ impl Stream<'_> {
         Err(())
     }
 
-    /// The state is that of the transaction that has the label.
+    /// If the label is in use, the error includes the state of its transaction.
     fn try_begin(&self, conn: &Conn, reply: &LoadReply) -> Result<Begun, (Refusal, Option<TxnState>)> {
         let (shared, head) = (self.shared, self.head);
         let no = |refusal| (refusal, None);
@@ -487,7 +487,7 @@ impl Stream<'_> {
         if self.reached(LostAt::Aborted) { Ok(After::Reset) } else { self.answer(conn, reply).await }
     }
 
-    /// Answers, as late as F9 says.
+    /// Replies, after any delay from [`Fault::SlowReply`].
     async fn answer(&self, conn: &mut Conn, mut reply: LoadReply) -> io::Result<After> {
         let late = self.knob(|f| match f {
             Fault::SlowReply { op: Op::Load, ms } => Some(*ms),
@@ -528,7 +528,7 @@ fn cloud_refusal() -> Refusal {
     Refusal::not_supported("stream load 2pc is unsupported for mow table")
 }
 
-/// F21: what comes back instead of `text`.
+/// The body that [`Fault::Garbage`] sends instead of `text`.
 pub(crate) fn garbage(shared: &Shared, table: &str, label: &str, side: Side, of: Op, text: &str) -> Option<String> {
     let body = shared.knob(table, label, |f| match f {
         Fault::Garbage { body, at, op } if (*at, *op) == (side, of) => Some(*body),
@@ -558,7 +558,7 @@ fn ms_since(started: Instant) -> u64 {
     u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Waits for VISIBLE as long as the front end does in a one-phase load.
+/// Waits for VISIBLE as long as the FE does in a one-phase load.
 pub(crate) async fn wait_visible(shared: &Shared, db: &str, id: i64) -> bool {
     let until = shared.clock.now_ms() + clock::millis(shared.opts.publish_wait);
     loop {

@@ -1,4 +1,4 @@
-//! A table's schema and its visible rows: UNIQUE (merge-on-write) and DUPLICATE semantics of doris.md 6.1 and 6.2.
+//! A table's schema and visible rows, with UNIQUE (merge-on-write) and DUPLICATE semantics.
 
 use super::alter::{History, Origin};
 use super::damage::drop_copy;
@@ -43,15 +43,15 @@ pub struct Column {
     pub comment: String,
     /// Whether it is one of the `__DORIS_…__` columns.
     pub hidden: bool,
-    /// Where its own numbers begin, if it is AUTO_INCREMENT.
+    /// The start value of AUTO_INCREMENT.
     pub(crate) auto_increment: Option<i64>,
-    /// Whether an update sets it to the time.
+    /// Whether it has ON UPDATE CURRENT_TIMESTAMP.
     pub(crate) on_update: bool,
     pub(crate) origin: Origin,
 }
 
 impl Column {
-    /// A nullable column without more.
+    /// A nullable value column without a default.
     pub(crate) fn plain(name: &str, ty: ColType) -> Self {
         Self {
             name: name.to_owned(),
@@ -67,7 +67,7 @@ impl Column {
         }
     }
 
-    /// Whether the default is an expression (the time, a day, a constant), and no text.
+    /// Whether the default is an expression such as CURRENT_TIMESTAMP, rather than a literal.
     pub(crate) fn default_is_expression(&self) -> bool {
         let Some(Some(default)) = &self.default else { return false };
         match self.ty {
@@ -86,39 +86,36 @@ pub(crate) struct Index {
     pub(crate) columns: Vec<String>,
     /// INVERTED, BITMAP, NGRAM_BF or ANN.
     pub(crate) kind: String,
-    /// By name.
+    /// Sorted by name.
     pub(crate) properties: Vec<(String, String)>,
     pub(crate) comment: String,
 }
 
-/// How a table is cut into partitions.
+/// A table's partitioning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Partitioning {
     /// Whether loads make the partitions they need.
     pub(crate) auto: bool,
-    /// The expression of automatic ones, as SHOW CREATE TABLE writes it.
+    /// The AUTO PARTITION expression, as SHOW CREATE TABLE prints it.
     pub(crate) expression: String,
-    /// The columns that decide.
+    /// The partition columns.
     pub(crate) columns: Vec<String>,
-    /// Those that were defined, in order.
+    /// The existing partitions, in order.
     pub(crate) parts: Vec<Partition>,
 }
 
-/// A partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Partition {
-    /// Its name.
     pub(crate) name: String,
-    /// Its rows.
     pub(crate) rows: PartitionRows,
 }
 
 /// Which rows a partition holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PartitionRows {
-    /// From the first bound on, up to the second and without it. `None` is MAXVALUE; a text is canonical for its column.
+    /// A half-open range of canonical values. `None` is MAXVALUE.
     Range(Vec<Option<String>>, Vec<Option<String>>),
-    /// These values of the columns.
+    /// A list of value tuples.
     List(Vec<Vec<Option<String>>>),
 }
 
@@ -143,18 +140,16 @@ pub struct Schema {
     pub comment: String,
     /// The index of the column that orders versions: the hidden one, or the one `sequence_col` maps.
     pub sequence: Option<usize>,
-    /// Columns that rows are stored by, where that is not the key.
+    /// The cluster key, if rows are not sorted by the table's key.
     pub(crate) cluster: Vec<String>,
-    /// Indexes of its columns.
     pub(crate) indexes: Vec<Index>,
-    /// How it is cut, if it is.
     pub(crate) partitioning: Option<Partitioning>,
-    /// How often TRUNCATE gave it new partitions: loads that were planned for the old ones have nowhere to go.
+    /// The number of TRUNCATEs. A load that was planned before one loses its rows.
     pub(crate) truncated: u32,
 }
 
 impl Schema {
-    /// The index of a column, by its name in any case (doris.md 8).
+    /// The index of a column, by its name in any case.
     pub fn column(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name))
     }
@@ -174,7 +169,7 @@ impl Schema {
         self.model == Model::Unique && self.property("enable_unique_key_merge_on_write") != Some("false")
     }
 
-    /// A table of duplicate rows without more than these columns.
+    /// A DUPLICATE table without keys or properties.
     pub(crate) fn plain(name: &str, columns: Vec<Column>) -> Self {
         Self {
             name: name.to_owned(),
@@ -241,32 +236,31 @@ pub(crate) struct Entry {
 /// The visible rows.
 #[derive(Clone, Debug)]
 pub(crate) enum Data {
-    /// By key bytes; deleted keys stay as tombstones, since a later row is judged by their sequence.
+    /// By encoded key. Deleted keys stay as tombstones, because later rows are compared with their sequence numbers.
     Unique(Arc<BTreeMap<Box<[u8]>, Entry>>),
     /// The loads in commit-version order.
     Duplicate(Arc<Vec<(u32, Arc<Batch>)>>),
 }
 
-/// A table.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) id: i64,
     pub(crate) schema: Arc<Schema>,
     pub(crate) data: Data,
-    /// Live rows a reader counts.
+    /// The number of live rows.
     pub(crate) rows: u64,
-    /// Loads made visible so far; also the version of the next one minus one.
+    /// The visible version. It starts at 1, and each write increments it.
     pub(crate) version: u32,
     pub(crate) usage: Usage,
     /// Whether retention has ever dropped a partition.
     pub(crate) has_expired_partitions: bool,
-    /// Rows that came with the sequence of a live row of other content (conformance check T22).
+    /// Rows that had the same sequence number as the stored row, but different values (conformance check T22).
     pub(crate) sequence_conflicts: u64,
     pub(crate) history: History,
     pub(crate) tablets: Tablets,
     /// Subcolumns of VARIANT columns, by column ID, in releases that limit them.
     pub(crate) variant_paths: BTreeSet<(u32, String)>,
-    /// Whether a key was ever doubled.
+    /// Whether `Damage::Double` has ever duplicated a key.
     pub(crate) doubled: bool,
     /// The rows of SHOW CONSTRAINTS.
     pub(crate) constraints: Vec<[String; 3]>,
@@ -300,7 +294,7 @@ impl Table {
         }
     }
 
-    /// Gives it new partitions.
+    /// Replaces the partitions with empty ones.
     pub(crate) fn truncate(&mut self) {
         self.data = Self::empty(self.schema.model);
         self.variant_paths.clear();
@@ -309,7 +303,7 @@ impl Table {
         Arc::make_mut(&mut self.schema).truncated += 1;
     }
 
-    /// Deletes the rows that `hits` says; how many. Those of a UNIQUE table get a delete sign.
+    /// Deletes the rows that match `hits`, and returns their number. UNIQUE tables keep tombstones.
     pub(crate) fn delete(&mut self, hits: impl Fn(&[u8]) -> bool) -> u64 {
         let sign = self.schema.delete_sign();
         let mut deleted = 0;
@@ -349,8 +343,8 @@ impl Table {
         deleted
     }
 
-    /// Compaction takes deleted rows away with their sequence: an older row that comes later is there again.
-    /// `load` is the one whose deletes may have become the last of their keys.
+    /// Removes the tombstones of the keys that `load` deleted, as compaction does. An older row can then bring a key
+    /// back.
     pub(crate) fn forget_deletes(&mut self, load: &Batch) {
         let Data::Unique(map) = &mut self.data else { return };
         let map = Arc::make_mut(map);
@@ -412,9 +406,8 @@ impl Table {
     }
 }
 
-/// Whether a later row replaces the stored one, by sequence (doris.md 6.2): the larger sequence wins; among equals a
-/// delete wins, an insert over a deleted row stays invisible (issue #17739), and of two live rows the later load's
-/// stands.
+/// Whether a new row replaces the stored one. The larger sequence number wins. On a tie, a delete wins, an insert over
+/// a deleted row stays invisible (Doris issue #17739), and otherwise the later load wins.
 fn wins(new: Mark, old: Mark) -> bool {
     match new.sequence.cmp(&old.sequence) {
         std::cmp::Ordering::Greater => true,
@@ -447,7 +440,7 @@ mod tests {
                 }
             }
             assert_eq!(table.rows, rows);
-            // What is newer than the row takes it away again.
+            // A newer delete removes the row again.
             table.apply(&load(4, true));
             assert_eq!(table.rows, 0);
         }

@@ -1,14 +1,14 @@
-//! The transaction manager of one database: the state machine of doris.md 4 and 12.1, as a value without I/O or clock.
+//! The transaction manager of one database: a state machine without I/O or a clock.
 //!
-//! Times are milliseconds of the caller's clock. What a committed load does to its table is the caller's business:
-//! [`TxnManager::take_due`] hands out the loads to apply, in commit order.
+//! Times are milliseconds of the caller's clock. The caller applies the committed loads, which [`TxnManager::take_due`]
+//! returns in commit order.
 
 use super::row::Batch;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 
-/// Where a transaction is.
+/// A transaction's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[allow(missing_docs)]
 pub enum TxnState {
@@ -38,7 +38,7 @@ impl TxnState {
             .find(|s| s.name().eq_ignore_ascii_case(name))
     }
 
-    /// Whether nothing can happen to it any more but being forgotten.
+    /// Whether the state can no longer change.
     pub fn is_final(self) -> bool {
         matches!(self, Self::Visible | Self::Aborted)
     }
@@ -64,13 +64,13 @@ pub struct Txn {
     pub prepared_ms: i64,
     pub precommitted_ms: Option<i64>,
     pub committed_ms: Option<i64>,
-    /// When back ends were told to publish it. A front end that restarts has forgotten that.
+    /// When BEs were told to publish it. An FE restart clears this.
     pub published_ms: Option<i64>,
     pub visible_ms: Option<i64>,
     pub finished_ms: Option<i64>,
     pub timeout_ms: i64,
     pub reason: String,
-    /// The back end that took the load has restarted since.
+    /// The BE that took the load has restarted since.
     pub coordinator_restarted: bool,
     /// Rows accepted by the load.
     pub loaded_rows: u64,
@@ -79,11 +79,10 @@ pub struct Txn {
     pub(crate) publish_at: Option<i64>,
 }
 
-/// The limits of doris.md 4.1.
+/// The limits of transactions, tablet versions and partitions.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// How many numbers of transactions are gone when the cluster begins: one in a new cluster, and a thousand more with
-    /// each restart.
+    /// Transaction IDs already used at startup: one in a new cluster, and a thousand more for each restart.
     pub txns_before: i64,
     /// PREPARE + PRECOMMITTED + COMMITTED per database.
     pub running: usize,
@@ -97,13 +96,13 @@ pub struct Limits {
     pub keep_count: usize,
     /// Aborted transactions a label may have (the cloud's meta-service counts them).
     pub aborts_per_label: usize,
-    /// Versions a table may have before a load into it fails with -235.
+    /// Uncompacted versions that a tablet may have before loads into its partition fail with -235.
     pub max_versions: u64,
-    /// Versions of a table that compaction merges away in a second.
+    /// Versions that compaction merges per tablet and second.
     pub compaction_per_second: u64,
     /// INSERTs that a SQL transaction may have.
     pub sub_transactions: usize,
-    /// Compaction takes a deleted row away, with its sequence, as soon as it is visible that it is deleted.
+    /// Whether compaction removes a tombstone and its sequence number as soon as the delete is published.
     pub forgets_deletes: bool,
     /// `max_auto_partition_num`.
     pub auto_partitions: usize,
@@ -150,29 +149,29 @@ pub enum BeginError {
         /// The limit.
         limit: usize,
     },
-    /// As many loads of the table wait to become visible as may.
+    /// Too many of the table's loads are waiting to be published.
     Publishing {
         /// The table.
         table_id: i64,
-        /// How many.
+        /// The limit.
         limit: usize,
     },
 }
 
-/// What was to be done with a transaction.
+/// An operation on a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The end of a body of a load of two phases.
+    /// The first phase of a two-phase load.
     PreCommit,
-    /// The end of a body of one phase, or a SQL COMMIT.
+    /// The commit of a one-phase load, or a SQL COMMIT.
     Commit,
-    /// The second phase.
+    /// The commit of a pre-committed load.
     SecondPhase,
-    /// The end without rows.
+    /// A rollback.
     Abort,
 }
 
-/// Why something was not done with a transaction.
+/// Why an operation on a transaction failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TxnError {
     /// There is no such database.
@@ -181,9 +180,9 @@ pub enum TxnError {
     NotFound(i64, Step),
     /// The label has no transaction, or it is forgotten.
     UnknownLabel(String),
-    /// The label has none in a state in which that can be done.
+    /// No transaction with this label is in a state that allows the operation.
     NotRunning(String),
-    /// It is in a state in which that cannot be done.
+    /// The transaction's state does not allow the operation.
     Wrong {
         /// The transaction.
         id: i64,
@@ -191,7 +190,7 @@ pub enum TxnError {
         state: TxnState,
         /// Why it is aborted, if it is.
         reason: String,
-        /// What was to be done.
+        /// The attempted operation.
         step: Step,
     },
     /// Its table is gone.
@@ -204,7 +203,7 @@ pub enum TxnError {
     PartitionNotCreated(String),
     /// Too few replicas were written. Contains the FE's message.
     NoQuorum(String),
-    /// Whoever asked may not load the table. With the text that refuses his login, if it is that.
+    /// The caller may not load the table. Contains the message if authentication failed.
     Denied(Option<String>),
 }
 
@@ -231,7 +230,7 @@ pub struct TxnManager {
     pub limits: Limits,
 }
 
-/// What a load begins with.
+/// The parameters of a new transaction.
 #[derive(Clone, Debug)]
 #[allow(missing_docs)]
 pub struct Begin {
@@ -245,7 +244,7 @@ pub struct Begin {
 }
 
 impl TxnManager {
-    /// Begins a load under a label (4.2).
+    /// Begins a load under a label.
     pub fn begin(&mut self, begin: Begin, now: i64) -> Result<(), BeginError> {
         if let Some(txn) = self.live(&begin.label) {
             return Err(BeginError::LabelUsed { txn_id: txn.id, state: txn.state });
@@ -294,7 +293,7 @@ impl TxnManager {
         ids.iter().rev().filter_map(|id| self.txns.get(id)).find(|t| t.state != TxnState::Aborted)
     }
 
-    /// The transaction that something is to be done with, if it is in one of these states.
+    /// Returns the transaction if it is in one of `states`, or else the error for `step`.
     fn in_state(&mut self, id: i64, step: Step, states: &[TxnState]) -> Result<&mut Txn, TxnError> {
         let txn = self.txns.get_mut(&id).ok_or(TxnError::NotFound(id, step))?;
         if states.contains(&txn.state) {
@@ -303,8 +302,7 @@ impl TxnManager {
         Err(TxnError::Wrong { id, state: txn.state, reason: txn.reason.clone(), step })
     }
 
-    /// The body of a load arrived: `two_phase` loads are precommitted, others committed (12.1). What was done before is not
-    /// done again.
+    /// Pre-commits a two-phase load, or commits any other. Idempotent.
     pub(crate) fn finish_body(
         &mut self,
         id: i64,
@@ -331,7 +329,7 @@ impl TxnManager {
         Ok(self.txns[&id].state)
     }
 
-    /// A SQL transaction is committed with the rows of all its tables (4.4).
+    /// A SQL transaction is committed with the rows of all its tables.
     pub(crate) fn finish_sql(&mut self, id: i64, data: Vec<(i64, Arc<Batch>)>, now: i64) -> Result<(), TxnError> {
         let txn = self.in_state(id, Step::Commit, &[TxnState::Prepare])?;
         txn.loaded_rows = data.iter().map(|(_, batch)| batch.len() as u64).sum();
@@ -349,7 +347,7 @@ impl TxnManager {
         }
     }
 
-    /// The transaction that a commit or an abort names (4.3).
+    /// The transaction that a commit or an abort names.
     pub fn select(&self, selector: &Selector, step: Step) -> Result<&Txn, TxnError> {
         let label = match selector {
             Selector::Id(id) => return self.txns.get(id).ok_or(TxnError::NotFound(*id, step)),
@@ -362,7 +360,7 @@ impl TxnManager {
         found.ok_or_else(|| TxnError::NotRunning(label.clone()))
     }
 
-    /// The second phase (4.3).
+    /// The second phase.
     pub fn commit(&mut self, selector: &Selector, now: i64) -> Result<i64, TxnError> {
         let id = self.select(selector, Step::SecondPhase)?.id;
         self.in_state(id, Step::SecondPhase, &[TxnState::PreCommitted])?;
@@ -370,7 +368,7 @@ impl TxnManager {
         Ok(id)
     }
 
-    /// Aborts a transaction that is not committed yet (4.3).
+    /// Aborts a transaction that is not committed yet.
     pub fn abort(&mut self, selector: &Selector, reason: &str, now: i64) -> Result<i64, TxnError> {
         let id = self.select(selector, Step::Abort)?.id;
         self.in_state(id, Step::Abort, &[TxnState::Prepare, TxnState::PreCommitted])?;
@@ -423,7 +421,7 @@ impl TxnManager {
         !self.committed.is_empty()
     }
 
-    /// Every wait for publishing is over.
+    /// Makes all committed transactions due for publishing.
     pub(crate) fn release_publish(&mut self) {
         for id in &self.committed {
             if let Some(txn) = self.txns.get_mut(id) {
@@ -432,7 +430,7 @@ impl TxnManager {
         }
     }
 
-    /// The cleaner: retention, then timeouts (4.1).
+    /// Forgets old transactions, then aborts those that timed out.
     pub fn clean(&mut self, now: i64) {
         while let Some(id) = self.finished.front().copied() {
             let old = self.txns.get(&id).and_then(|t| t.finished_ms).is_none_or(|at| at + self.limits.keep_ms <= now);
@@ -471,7 +469,7 @@ impl TxnManager {
         }
     }
 
-    /// The front end restarts: PREPARE is not in its log (4.1).
+    /// Drops transactions in PREPARE, which the FE does not persist.
     pub fn fe_restart(&mut self) {
         let forgotten: Vec<i64> = self.txns.values().filter(|t| t.state == TxnState::Prepare).map(|t| t.id).collect();
         for id in forgotten {
@@ -483,7 +481,7 @@ impl TxnManager {
         }
     }
 
-    /// A back end restarts: its PREPARE transactions are aborted (4.1), and others know of it.
+    /// Aborts a restarted BE's transactions in PREPARE, and flags all that it coordinates.
     pub fn be_restart(&mut self, coordinator: &str, now: i64) {
         for txn in self.txns.values_mut().filter(|t| t.coordinator == coordinator) {
             txn.coordinator_restarted = true;
@@ -504,7 +502,7 @@ impl TxnManager {
         self.txns.get(self.labels.get(label)?.last()?)
     }
 
-    /// The answer of `get_load_state` (E4): the newest transaction's state, or UNKNOWN.
+    /// The answer of `get_load_state`: the newest transaction's state, or UNKNOWN.
     pub fn label_state(&self, label: &str) -> &'static str {
         self.newest(label).map_or("UNKNOWN", |txn| txn.state.name())
     }

@@ -1,4 +1,4 @@
-//! Every cell of the transaction table of doris.md 12.1, as written there, against [`World`].
+//! Tests every combination of transaction state and event against [`World`].
 
 use super::accounts::Identity;
 use super::loads::NewLoad;
@@ -125,14 +125,14 @@ const CELLS: &[(&str, [&str; 6])] = &[
     ("drop table, publish tick", ["| UNKNOWN", "| PREPARE", "| PRECOMMITTED", "| VISIBLE", "| VISIBLE", "| ABORTED"]),
 ];
 
-/// A database with one table and, but for `none`, a load under the label L in the state.
+/// A database with one table, and a load with label L in the given state (no load for `none`).
 struct Bed {
     world: World,
     id: i64,
     now: i64,
 }
 
-/// Who may do everything.
+/// An account with all privileges.
 #[allow(clippy::unnecessary_wraps, reason = "a login may fail")]
 fn root() -> Result<Identity, String> {
     Ok(Identity::anywhere("root"))
@@ -185,7 +185,7 @@ impl Bed {
         self.world.tick(now);
     }
 
-    /// What happens to the load, in the words of the table.
+    /// Applies an event, and returns the answer in the format of `CELLS`.
     fn happen(&mut self, event: &str) -> String {
         let (id, now) = (self.id, self.now);
         let by_id = Selector::Id(id);
@@ -251,7 +251,7 @@ impl Bed {
             }
             "2000 others finish" | "2001 others finish" => {
                 let n: usize = event.split_once(' ').unwrap().0.parse().unwrap();
-                // A final transaction of ours is one of the remembered.
+                // Our own finished transaction counts towards the retention limit.
                 let ours = usize::from(matches!(self.state(), "VISIBLE" | "ABORTED"));
                 for i in 0..n - usize::from(n == 2000) * ours {
                     let other = begin(&mut self.world, &format!("other{i}"), false, now).unwrap();
@@ -295,7 +295,7 @@ fn the_running_limit_counts_what_is_not_final() {
     world.finish_body("d", ids[1], true, Batch::default(), 0).unwrap();
     world.finish_body("d", ids[2], true, Batch::default(), 0).unwrap();
     world.second_phase("d", &Selector::Id(ids[2]), Step::SecondPhase, &root(), 0).unwrap();
-    // PREPARE, PRECOMMITTED and COMMITTED count; a used label is told before the limit.
+    // PREPARE, PRECOMMITTED and COMMITTED count. A duplicate label is reported before the limit.
     let full = begin(&mut world, "e", true, 0).unwrap_err();
     assert!(matches!(full, LoadRefused::Begin(BeginError::TooMany { running: 3, limit: 3 }, ..)), "{full:?}");
     let used = begin(&mut world, "a", true, 0).unwrap_err();

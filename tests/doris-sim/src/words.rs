@@ -1,24 +1,23 @@
-//! What front ends say of transactions that they refuse something: by release line, and where storage and compute are apart and
-//! the meta-service speaks.
+//! Transaction error messages of each release, and of the meta-service in decoupled mode.
 
 use super::accounts::{Privilege, Rights};
 use super::options::Release;
 use super::refusal::Refusal;
 use super::txn::{BeginError, Step, TxnError, TxnState};
 
-/// Whose words they are.
+/// Selects the messages of a release and deployment mode.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Speaker {
     pub(crate) release: Release,
     pub(crate) cloud: bool,
 }
 
-/// Why a load could not begin, in the order in which that is looked at.
+/// Why a load could not begin, in the order of the checks.
 #[derive(Debug)]
 pub(crate) enum LoadRefused {
     UnknownDb(String),
     UnknownTable(String),
-    /// Seconds.
+    /// An out-of-range timeout, in seconds.
     Timeout(i64),
     DataQuota(String),
     LabelFormat(String),
@@ -35,7 +34,7 @@ pub(crate) fn job_status(state: TxnState) -> &'static str {
     }
 }
 
-/// Longest and shortest life of a load's PREPARE, in seconds.
+/// The allowed load timeouts, in seconds.
 pub(crate) const TIMEOUTS: std::ops::RangeInclusive<i64> = 1..=259_200;
 
 impl Speaker {
@@ -49,13 +48,13 @@ impl Speaker {
         }
     }
 
-    /// What somebody hears who has none of these privileges.
+    /// The message for an account that has none of these privileges.
     pub(crate) fn denied(self, rights: Rights) -> String {
         let privileges = self.privileges(rights);
         format!("Access denied; you need (at least one of) the {privileges} privilege(s) for this operation")
     }
 
-    /// The same, where a back end asked for him.
+    /// The error that a BE relays for a missing LOAD privilege.
     pub(crate) fn denied_to_load(self) -> Refusal {
         let privileges = self.privileges(Rights::LOAD);
         Refusal::front_end(format!(
@@ -63,7 +62,7 @@ impl Speaker {
         ))
     }
 
-    /// A name that has no table.
+    /// The error for an unknown table.
     pub(crate) fn no_table(self, which: &str) -> Refusal {
         if self.release < Release::V3_0 {
             Refusal::missing(format!("unknown table, {which}")).with_code("ANALYSIS_ERROR")
@@ -72,7 +71,7 @@ impl Speaker {
         }
     }
 
-    /// The rule that labels follow, and whether this one does.
+    /// The regular expression for labels, and whether `label` matches it.
     fn label_rule(self, label: &str) -> (&'static str, bool) {
         let letters = self.release >= Release::V4_0;
         let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | ':') || letters && c.is_alphabetic();

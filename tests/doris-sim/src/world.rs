@@ -1,5 +1,4 @@
-//! What the simulated cluster holds: databases, tables and their transactions, behind one lock, and the steps that
-//! change several of them together.
+//! The cluster's state behind one lock: databases, tables and transactions.
 
 use super::accounts::{Accounts, COMPUTE_GROUP, Identity, Place, Privilege, Rights};
 use super::alter::{Job, current};
@@ -12,18 +11,17 @@ use super::txn::{Limits, TxnManager};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A database.
 #[derive(Debug)]
 pub(crate) struct Db {
     pub(crate) id: i64,
     pub(crate) tables: BTreeMap<String, Table>,
     pub(crate) txns: TxnManager,
     pub(crate) groups: Vec<Group>,
-    /// Bytes loads may hold; a load begins only below it.
+    /// Whether the data quota is exhausted, so that loads cannot begin.
     pub(crate) quota_full: bool,
-    /// Changes of columns, oldest first.
+    /// Schema change jobs, oldest first.
     pub(crate) jobs: Vec<Job>,
-    /// Tables that were dropped and can be got back, oldest first.
+    /// The recycle bin of dropped tables, oldest first.
     pub(crate) bin: Vec<Table>,
     pub(crate) views: BTreeMap<String, View>,
     pub(crate) properties: BTreeMap<String, String>,
@@ -46,12 +44,12 @@ impl Db {
             .collect()
     }
 
-    /// Publishes what is due.
+    /// Publishes the transactions that are due.
     pub(crate) fn tick(&mut self, now: i64) {
         let blocked = self.tables_without_quorum();
         while let Some(data) = self.txns.take_due(now, blocked.clone()) {
             for (table_id, data) in data {
-                // A dropped table's load has nowhere to go.
+                // Rows for a dropped table are discarded.
                 let limits = self.txns.limits;
                 if let Some(table) = self.table_by_id(table_id) {
                     if let Some(batch) = current(&data, &table.schema) {
@@ -68,15 +66,15 @@ impl Db {
     }
 }
 
-/// Everything behind the lock.
+/// The cluster's mutable state.
 #[derive(Debug)]
 pub(crate) struct World {
     pub(crate) dbs: BTreeMap<String, Db>,
     pub(crate) accounts: Accounts,
     pub(crate) backends: Arc<Backends>,
-    /// System variables that were set for all sessions to come.
+    /// Global system variables.
     pub(crate) globals: Globals,
-    /// Of the SQL port.
+    /// Connections to the SQL port.
     pub(crate) connections: Connections,
     /// Tables by `db.table`, as a follower that is behind shows them.
     pub(crate) replayed: BTreeMap<String, (Arc<Schema>, Data, u64)>,
@@ -87,7 +85,7 @@ pub(crate) struct World {
     pub(crate) next_retention_ms: i64,
     pub(crate) next_report_ms: i64,
     next_id: i64,
-    /// The newest transaction's number. They are counted by themselves.
+    /// The newest transaction ID. It is independent of `next_id`.
     pub(crate) last_txn: i64,
     limits: Limits,
 }
@@ -111,7 +109,7 @@ impl World {
         }
     }
 
-    /// With the account that tests log in with.
+    /// Adds the test account.
     pub(crate) fn with_account(mut self, opts: &SimOptions) -> Self {
         self.accounts.add(&opts.user, &opts.password, &opts.databases);
         if opts.cloud {
@@ -126,7 +124,7 @@ impl World {
         self.next_id
     }
 
-    /// A database with the ids that come next.
+    /// Borrows a database and the ID counter together.
     pub(crate) fn db_and_ids(&mut self, db: &str) -> Option<(&mut Db, &mut i64)> {
         Some((self.dbs.get_mut(db)?, &mut self.next_id))
     }
@@ -159,7 +157,7 @@ impl World {
         self.dbs.get(db)?.tables.get(table)
     }
 
-    /// Publishes what is due, everywhere.
+    /// Advances group commits, publishing and schema change jobs in all databases.
     pub(crate) fn tick(&mut self, now: i64) {
         for db in self.dbs.values_mut() {
             db.tick_groups(now, &mut self.last_txn);
@@ -170,7 +168,7 @@ impl World {
         }
     }
 
-    /// Timeouts and retention, everywhere.
+    /// Runs periodic tasks: timeouts, retention and tablet reports.
     pub(crate) fn clean(&mut self, now: i64) {
         self.tick(now);
         self.apply_retention(now);
@@ -183,7 +181,7 @@ impl World {
         }
     }
 
-    /// What a reader of a table sees now, and goes on seeing.
+    /// An immutable snapshot of a table: schema, data and live row count.
     pub(crate) fn snapshot(&self, db: &str, table: &str) -> Option<(Arc<Schema>, Data, u64)> {
         self.table(db, table).map(|t| (t.schema.clone(), t.data.clone(), t.rows))
     }

@@ -1,5 +1,5 @@
-//! Clauses about columns, carried out one after the other on a draft of the table's schema. At the end it is known whether the
-//! change is light or heavy, and whether it is one.
+//! Applies the column clauses of ALTER TABLE to a draft schema, and decides whether the change is light, heavy or a
+//! no-op.
 
 use super::{Origin, types};
 use crate::Release;
@@ -8,7 +8,7 @@ use crate::flexible;
 use crate::table::{Column, Model, Schema, Table};
 use crate::types::ColType;
 
-/// A clause.
+/// A column clause of ALTER TABLE.
 #[derive(Clone, Debug)]
 pub(crate) enum Clause {
     /// Adds the hidden column of flexible partial updates. Only its property is stored.
@@ -19,20 +19,20 @@ pub(crate) enum Clause {
     Order(Vec<String>),
 }
 
-/// Where a column comes.
+/// The position of an added or modified column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Position {
-    /// Nothing is said.
+    /// Neither FIRST nor AFTER.
     Usual,
     First,
     After(String),
 }
 
-/// A table as it will be.
+/// The result of a schema change.
 #[derive(Debug)]
 pub(super) struct Changed {
     pub(super) schema: Schema,
-    /// Whether that takes no job.
+    /// Whether the change needs no background job.
     pub(super) light: bool,
     pub(super) next_column: u32,
 }
@@ -41,15 +41,15 @@ struct Draft<'a> {
     release: Release,
     old: &'a Schema,
     new: Schema,
-    /// Columns that a heavy clause has changed: the front end hides them under another name until the job is done.
+    /// Columns that a heavy clause has changed: the FE hides them under another name until the job is done.
     hidden: Vec<u32>,
     light: bool,
     next_column: u32,
-    /// The time, as text.
+    /// The current time.
     now: String,
 }
 
-/// Carries the clauses out.
+/// Applies the clauses in order.
 pub(super) fn change(
     (release, db, now): (Release, &str, i64),
     table: &Table,
@@ -75,17 +75,17 @@ pub(super) fn change(
     draft.end(db)
 }
 
-/// Whether a table's columns have numbers, without which every change is heavy.
+/// Whether the table has column IDs. Without them, every schema change is heavy.
 pub(super) fn is_light(schema: &Schema) -> bool {
     schema.property("light_schema_change") != Some("false")
 }
 
-/// The column whose values order the versions of a row, if the table's owner named one.
+/// The user column that serves as the sequence column, if any.
 fn sequence_column(schema: &Schema) -> Option<&str> {
     schema.property("function_column.sequence_col")
 }
 
-/// Whether two columns are the same to the front end.
+/// Whether the FE considers two columns equal.
 fn same(a: &Column, b: &Column) -> bool {
     a.name.eq_ignore_ascii_case(&b.name)
         && a.default.clone().flatten() == b.default.clone().flatten()
@@ -96,7 +96,7 @@ fn same(a: &Column, b: &Column) -> bool {
 }
 
 impl Draft<'_> {
-    /// The place of a column that is not hidden under another name.
+    /// The index of a column, unless a heavy clause has hidden it.
     fn at(&self, name: &str) -> Option<usize> {
         let hidden = |c: &Column| self.hidden.contains(&c.origin.id);
         self.new.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name) && !hidden(c))
@@ -106,7 +106,7 @@ impl Draft<'_> {
         self.old.model == Model::Duplicate
     }
 
-    /// What rows have in the column that are older than it.
+    /// The value of a new column in existing rows.
     fn older(&self, column: &Column) -> Option<String> {
         let default = column.default.clone().flatten()?;
         let default = match (&column.ty, default.as_str()) {
@@ -150,7 +150,7 @@ impl Draft<'_> {
         let implicit = self.is_duplicate() || !self.old.merge_on_write();
         new.origin = Origin { id: self.next_column, altered: old || !new.key && implicit, older: self.older(&new) };
         if let Some(at) = self.at(&name) {
-            // It comes twice in this statement.
+            // The statement adds this column twice.
             let twin = &self.new.columns[at];
             return match same(twin, &new) {
                 true => Ok(!new.key),
@@ -213,7 +213,7 @@ impl Draft<'_> {
         let at = self.at(&name).ok_or_else(|| format!("Column[{name}] does not exists"))?;
         let old = self.new.columns[at].clone();
         new.name.clone_from(&old.name);
-        // To 3.0 a column of CREATE TABLE is the same one when MODIFY repeats it.
+        // 3.0 sees no change when MODIFY repeats the definition from CREATE TABLE.
         if release == Release::V3_0 {
             new.origin.altered = old.origin.altered;
         }
@@ -233,7 +233,7 @@ impl Draft<'_> {
                 return Err(format!("Can not modify cluster key column: {}", old.name));
             }
         }
-        // Here the columns that are hidden count by their own names.
+        // AFTER also finds columns that a heavy clause has hidden, by their original names.
         let last = match position {
             Position::After(last) => {
                 let found = self.new.columns.iter().position(|c| c.name.eq_ignore_ascii_case(last));
@@ -287,7 +287,7 @@ impl Draft<'_> {
         Ok(false)
     }
 
-    /// What must hold of any table.
+    /// Validates the resulting schema.
     fn check(&self) -> Result<(), String> {
         let (table, columns) = (&self.old.name, &self.new.columns);
         let values = columns.iter().position(|c| !c.key).unwrap_or(columns.len());

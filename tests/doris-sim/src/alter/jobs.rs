@@ -1,4 +1,4 @@
-//! Heavy changes are jobs. Light ones are listed among them, as done.
+//! Schema change jobs. Heavy changes run in the background; light ones are listed as finished jobs.
 
 use super::columns::{self, Changed, Clause};
 use super::{Refused, new_hash};
@@ -7,13 +7,12 @@ use crate::table::Schema;
 use crate::txn::{Selector, TxnManager};
 use crate::world::Db;
 
-/// How often the front end looks at its jobs (`default_schema_change_scheduler_interval_millisecond`).
+/// The FE's `default_schema_change_scheduler_interval_millisecond`.
 const ROUND_MS: i64 = 500;
-/// Why a job ends whose table got another name before it began: the front end looks for an index of the old one.
+/// The error of a job whose table was renamed before it started: the FE looks up the index by the old name.
 const NO_INDEX: &str = "Cannot invoke \"java.lang.Long.longValue()\" because the return value of \
                         \"org.apache.doris.catalog.OlapTable.getIndexIdByName(String)\" is null";
 
-/// Where a job is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JobState {
     Pending,
@@ -39,35 +38,35 @@ impl JobState {
     }
 }
 
-/// A change of a table's columns.
+/// A schema change job.
 #[derive(Debug)]
 pub(crate) struct Job {
     pub(crate) id: i64,
     table_id: i64,
-    /// What the table was called when it began.
+    /// The table's name when the job was created.
     pub(crate) table: String,
     pub(crate) created: i64,
     pub(crate) finished: Option<i64>,
-    /// The index it makes, and the one that is there.
+    /// The IDs of the new and the original index.
     pub(crate) indexes: (i64, i64),
-    /// The schema's version and the number of its index.
+    /// The schema version and schema hash.
     pub(crate) version: (u32, u32),
-    /// It waits for the table's transactions before this one.
+    /// The job waits for the table's transactions with lower IDs.
     pub(crate) watershed: Option<i64>,
     pub(crate) state: JobState,
     pub(crate) reason: String,
-    /// Seconds it may take.
+    /// In seconds.
     pub(crate) timeout: u32,
     release: Release,
-    /// The table as it will be.
+    /// The new schema.
     schema: Option<Schema>,
-    /// How long its back ends take.
+    /// Milliseconds that the BEs need to convert the data.
     takes: i64,
-    /// When the front end looks at it again.
+    /// When the scheduler next runs the job.
     next: i64,
 }
 
-/// When, where and how a change is made.
+/// The context of an ALTER TABLE.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Asked<'a> {
     pub(crate) release: Release,
@@ -84,7 +83,7 @@ impl Db {
         self.jobs.iter().any(|job| job.table_id == table_id && !job.state.is_final())
     }
 
-    /// Refuses what a heavy change has no room for.
+    /// Returns the table's ID. Fails while a heavy schema change is running.
     pub(crate) fn check_normal(&self, table: &str) -> Result<i64, Refused> {
         let found = self.tables.get(table).ok_or_else(|| unknown(table))?;
         if self.is_changing(found.id) {
@@ -143,7 +142,7 @@ impl Db {
         Ok(())
     }
 
-    /// Jobs go on. Each takes the number of a transaction when it begins to wait.
+    /// Advances the jobs. Each consumes a transaction ID when it begins to wait.
     pub(crate) fn tick_jobs(&mut self, now: i64, last_txn: &mut i64) {
         let mut jobs = std::mem::take(&mut self.jobs);
         for job in &mut jobs {
@@ -194,8 +193,8 @@ impl Db {
     }
 }
 
-/// Whether transactions that were begun before the job are not finished. From 3.0 on it ends those that can't be: their back
-/// end has restarted since.
+/// Whether transactions that began before the job are still open. Since 3.0, the job aborts those whose BE has
+/// restarted.
 fn waits(txns: &mut TxnManager, job: &Job, now: i64) -> bool {
     let before = |id: i64| job.watershed.is_none_or(|watershed| id < watershed);
     let open = txns.txns().filter(|txn| txn.table_id == job.table_id && before(txn.id) && !txn.state.is_final());

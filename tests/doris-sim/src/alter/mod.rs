@@ -1,8 +1,8 @@
-//! Changes of tables: what a front end makes of clauses about columns ([`columns`]), the jobs of heavy changes ([`jobs`]), what
-//! becomes of rows ([`rows`]), and new names and ends of whole tables ([`tables`]).
+//! Table changes: column clauses ([`columns`]), schema change jobs ([`jobs`]), row conversion ([`rows`]), and renaming
+//! or dropping tables ([`tables`]).
 //!
-//! Light changes are done when the statement returns. Heavy ones are jobs, which wait for every transaction that was begun
-//! before them (F26).
+//! Light changes are done when the statement returns. Heavy ones are jobs, which wait forevery transaction that was
+//! begun before them (F26).
 
 mod columns;
 mod jobs;
@@ -16,14 +16,14 @@ pub(crate) use jobs::{Asked, Job, not_normal};
 pub(crate) use rows::current;
 pub(crate) use types::check as may_become;
 
-/// Why a change is not made.
+/// Why a change was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Refused {
-    /// What the front end says to it.
+    /// A message with the generic error code 1105.
     Said(String),
-    /// With an error's own number in MySQL.
+    /// A message with a specific MySQL error code.
     Coded(u16, String),
-    /// An exception that goes by itself, with its number.
+    /// An error code and a message that is sent without the usual prefix.
     Thrown(u16, String),
 }
 
@@ -39,32 +39,33 @@ impl From<&str> for Refused {
     }
 }
 
-/// What ALTER TABLE knows of a column that nobody else sees.
+/// Internal column metadata for schema changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Origin {
-    /// Its number, by which rows are found. It stays when the column gets another name, and is no other's ever.
+    /// The column ID. It survives a rename and is never reused.
     pub(crate) id: u32,
-    /// A column that ALTER TABLE made is not equal to the same one of CREATE TABLE.
+    /// Whether ALTER TABLE defined the column. The FE then considers it different from the same definition in CREATE
+    /// TABLE.
     altered: bool,
-    /// What rows have there that are older than the column.
+    /// The value in rows that were written before the column was added.
     older: Option<String>,
 }
 
-/// What ALTER TABLE knows of a table.
+/// Internal table metadata for schema changes.
 #[derive(Debug)]
 pub(crate) struct History {
-    /// The number of its next column.
+    /// The next column ID.
     next_column: u32,
     /// Its base index, which a heavy change replaces.
     pub(crate) index: i64,
     /// How often its schema changed.
     pub(crate) version: u32,
-    /// A number that a heavy change replaces too.
+    /// The schema hash, which a heavy change also replaces.
     pub(crate) hash: u32,
 }
 
 impl History {
-    /// Of a new table, whose columns get their numbers.
+    /// Assigns column IDs for a new table.
     pub(crate) fn begin(id: i64, schema: &mut Schema) -> Self {
         for (column, number) in schema.columns.iter_mut().zip(1..) {
             column.origin.id = number;

@@ -1,4 +1,4 @@
-//! Rows follow the schema of their table.
+//! Converts stored and pending rows to a new schema.
 
 use crate::row::{Batch, Mark, Values, put_value};
 use crate::table::{Data, Entry, Schema, Table};
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Table {
-    /// Gives the table another schema. None if a value does not become its new type: then nothing is changed.
+    /// Converts the table to `schema`. Returns `None` and changes nothing if a value cannot be cast.
     pub(super) fn alter(&mut self, schema: Schema) -> Option<()> {
         let schema = Arc::new(schema);
         let map = Translation::new(&self.schema, &schema);
@@ -31,8 +31,8 @@ impl Table {
     }
 }
 
-/// A load as its table is now: it may have been planned for another schema. None if nothing of it is left: it was for the
-/// partitions of before a TRUNCATE, or has a value that is none of its column's new type.
+/// Converts a load to the table's current schema. Returns `None` if the load was planned before a TRUNCATE, or if a
+/// value cannot be cast.
 pub(crate) fn current(batch: &Arc<Batch>, schema: &Arc<Schema>) -> Option<Arc<Batch>> {
     match &batch.planned_for {
         Some(old) if old.truncated != schema.truncated => None,
@@ -45,16 +45,16 @@ pub(crate) fn current(batch: &Arc<Batch>, schema: &Arc<Schema>) -> Option<Arc<Ba
 
 /// Where the values of a column come from.
 enum Source {
-    /// A column of the old schema, and its type if that is another.
+    /// The column's index in the old schema, and its old type if that changed.
     Old(usize, Option<ColType>),
-    /// What rows of that time have there.
+    /// The value of an added column in existing rows.
     Default(Option<String>),
 }
 
 struct Translation<'a> {
     new: &'a Schema,
     columns: Vec<(Source, ColType)>,
-    /// Whether the keys are made anew.
+    /// Whether keys must be encoded again.
     keys: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Whole tables get other names, are exchanged, emptied, dropped and got back. Loads and jobs go by a table's id.
+//! Renames, swaps, truncates, drops and recovers tables. Loads and jobs refer to a table by its ID.
 
 use super::jobs::unknown;
 use super::{Refused, columns};
@@ -34,7 +34,8 @@ impl Db {
         self.tables.contains_key(name) || self.views.contains_key(name)
     }
 
-    /// ALTER TABLE … REPLACE WITH TABLE: the old one gets the other's name, or goes. Only `table` must not be changing.
+    /// ALTER TABLE … REPLACE WITH TABLE, which swaps or drops the old table. Only `table` is checked for a running
+    /// schema change.
     pub(crate) fn replace(
         &mut self,
         release: Release,
@@ -63,7 +64,7 @@ impl Db {
         Ok(())
     }
 
-    /// DROP TABLE. Without FORCE it waits for what is under way, and can be got back.
+    /// DROP TABLE. Without FORCE, pending work prevents the drop, and the table can be recovered.
     pub(crate) fn drop_table(&mut self, name: &str, force: bool) -> Result<bool, Refused> {
         let Some(id) = self.tables.get(name).map(|t| t.id) else { return Ok(false) };
         if !force {
@@ -89,7 +90,7 @@ impl Db {
         Ok(true)
     }
 
-    /// RECOVER TABLE: the one that was dropped last of that name, or the one of that id.
+    /// RECOVER TABLE: restores the table with this ID, or the most recently dropped one with this name.
     pub(crate) fn recover(&mut self, name: &str, id: Option<i64>, new: Option<&str>) -> Result<(), Refused> {
         let to = new.unwrap_or(name);
         if self.has(to) {
@@ -104,8 +105,7 @@ impl Db {
         Ok(())
     }
 
-    /// TRUNCATE TABLE: new partitions come in the places of the old. Where none has data, older versions leave them there,
-    /// and so does FORCE.
+    /// TRUNCATE TABLE replaces the partitions. If none has data, older releases and FORCE keep them.
     pub(crate) fn truncate(&mut self, release: Release, name: &str, force: bool) -> Result<(), Refused> {
         self.check_normal(name)?;
         let table = self.tables.get_mut(name).ok_or_else(|| unknown(name))?;
@@ -196,7 +196,7 @@ impl Db {
                 *value = value.split(", ").map(renamed).collect::<Vec<_>>().join(", ");
             }
         }
-        // Up to 3.0 this is forgotten to be asked, after all is done.
+        // Up to 3.0, the FE throws on a hidden sequence column, after it has applied the rename.
         let hidden = schema.sequence.is_some_and(|i| schema.columns[i].hidden);
         if hidden && release <= Release::V3_0 {
             return Err(Refused::Thrown(

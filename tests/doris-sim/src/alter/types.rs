@@ -1,10 +1,10 @@
-//! Which columns may become which.
+//! Which column type changes are allowed.
 
 use crate::Release;
 use crate::table::Column;
 use crate::types::{ColType, Form, Nested};
 
-/// The kinds of types that changes go by, with the names that errors have for them.
+/// The type family that conversion rules use, as error messages name it.
 fn kind(ty: &ColType) -> &'static str {
     match ty {
         ColType::Boolean => "BOOLEAN",
@@ -42,7 +42,7 @@ fn kind(ty: &ColType) -> &'static str {
 const NUMBERS: [&str; 7] = ["TINYINT", "SMALLINT", "INT", "BIGINT", "LARGEINT", "FLOAT", "DOUBLE"];
 const DECIMALS: [&str; 3] = ["DECIMAL32", "DECIMAL64", "DECIMAL128"];
 
-/// Whether a kind may become another. (DATE and DATETIME are those of today: what was before them could become more.)
+/// Whether one type family converts to another. DATE and DATETIME mean the V2 types; the legacy ones allowed more.
 fn becomes(from: &str, to: &str) -> bool {
     let number = |kind: &str| NUMBERS.iter().position(|n| *n == kind);
     let text = matches!(to, "VARCHAR" | "STRING");
@@ -59,7 +59,7 @@ fn becomes(from: &str, to: &str) -> bool {
     }
 }
 
-/// Characters that a number's text may have.
+/// The maximum length of a numeric type's text form.
 fn width(ty: &ColType) -> Option<u32> {
     Some(match *ty {
         ColType::TinyInt => 4,
@@ -83,7 +83,7 @@ fn name(release: Release, ty: &ColType) -> String {
     if release < Release::V3_0 { name.to_uppercase() } else { name }
 }
 
-/// Why a column may not become another, if it may not.
+/// Checks that MODIFY COLUMN may turn `old` into `new`.
 pub(crate) fn check(release: Release, old: &Column, new: &Column) -> Result<(), String> {
     let (from, to) = (kind(&old.ty), kind(&new.ty));
     if let (ColType::Nested(_), false) = (old.ty, release < Release::V3_0)
@@ -112,7 +112,7 @@ pub(crate) fn check(release: Release, old: &Column, new: &Column) -> Result<(), 
     shorter(release, &old.ty, &new.ty)
 }
 
-/// Whether a text would be longer than its column.
+/// Rejects shortening a string column.
 pub(super) fn shorter(release: Release, old: &ColType, new: &ColType) -> Result<(), String> {
     let (Some(from), Some(to)) = (length(old), length(new)) else { return Ok(()) };
     if from <= to {

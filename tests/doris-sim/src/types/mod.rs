@@ -1,4 +1,4 @@
-//! Column types, and the checks a value must pass (doris.md 6.6, 7.1, 7.3).
+//! Column types, and the checks a value must pass.
 //!
 //! A value is kept as the text a reader gets: the cast turns what the client sent into that canonical text.
 
@@ -7,7 +7,7 @@ mod names;
 use super::clock::{civil_from_days, days_from_civil};
 pub(crate) use names::Form;
 
-/// Bytes a STRING may hold (`string_type_length_soft_limit_bytes`, doris.md 8).
+/// The maximum size of a STRING (`string_type_length_soft_limit_bytes`).
 pub(crate) const STRING_LIMIT: usize = 10 << 20;
 /// The longest VARCHAR, in bytes.
 pub(crate) const VARCHAR_MAX: u32 = 65533;
@@ -34,11 +34,11 @@ pub enum ColType {
     },
     Date,
     DateTime(u8),
-    /// Of expressions alone.
+    /// Occurs only in expressions.
     Time(u8),
     Char(u32),
     Varchar(u32),
-    /// Of other catalogs alone.
+    /// Occurs only in external catalogs.
     Varbinary,
     String,
     Json,
@@ -51,7 +51,7 @@ pub enum ColType {
     Nested(&'static Nested),
 }
 
-/// A type that is made of others.
+/// A composite type.
 #[derive(Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum Nested {
@@ -62,7 +62,7 @@ pub enum Nested {
 }
 
 impl Nested {
-    /// The type of columns. Types are copied everywhere, so this one stays for as long as the program does.
+    /// Converts to a column type. Leaks the value, so that `ColType` can be `Copy`.
     pub(crate) fn column(self) -> ColType {
         ColType::Nested(Box::leak(Box::new(self)))
     }
@@ -88,7 +88,7 @@ impl ColType {
         matches!(self, Self::Float | Self::Double)
     }
 
-    /// Whether a column of it holds what only aggregate functions make.
+    /// Whether the type is an aggregation state: BITMAP, HLL or QUANTILE_STATE.
     pub(crate) fn is_opaque(&self) -> bool {
         matches!(self, Self::Bitmap | Self::Hll | Self::QuantileState)
     }
@@ -99,7 +99,7 @@ impl ColType {
             Self::SmallInt => (-32768, 32767),
             Self::Int => (i128::from(i32::MIN), i128::from(i32::MAX)),
             Self::BigInt => (i128::from(i64::MIN), i128::from(i64::MAX)),
-            // doris.md 8: ±(2^127−1).
+            // Doris documents the range as ±(2^127−1).
             Self::LargeInt => (-i128::MAX, i128::MAX),
             _ => return None,
         })
@@ -186,7 +186,7 @@ impl ColType {
         }
     }
 
-    /// Appends bytes of a canonical text whose memcmp order is the type's order, self-delimiting.
+    /// Appends a canonical value's sort key, which is self-delimiting and compares bytewise.
     pub(crate) fn order_key(&self, text: &[u8], out: &mut Vec<u8>) {
         match self {
             Self::TinyInt | Self::SmallInt | Self::Int | Self::BigInt => {
@@ -327,7 +327,7 @@ fn digits2(text: &[u8]) -> Option<i64> {
     }
 }
 
-/// `yyyy-MM-dd`, 0000-01-01 to 9999-12-31 (doris.md 7.3).
+/// `yyyy-MM-dd`, 0000-01-01 to 9999-12-31.
 fn parse_date(text: &[u8]) -> Option<(i64, i64, i64)> {
     let [a, b, c, d, b'-', m1, m2, b'-', d1, d2] = *text else { return None };
     let y = digits2(&[a, b])? * 100 + digits2(&[c, d])?;

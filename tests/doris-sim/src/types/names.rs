@@ -1,9 +1,9 @@
-//! What types are called: each version has its ways, and each statement.
+//! Type names, which vary by release and statement.
 
 use super::{CHAR_MAX, ColType, Nested, VARCHAR_MAX};
 use crate::Release;
 
-/// Where a type is named.
+/// The context in which a type name is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
     /// SHOW CREATE TABLE, and DESC from 3.0 on.
