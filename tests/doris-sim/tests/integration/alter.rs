@@ -1,4 +1,4 @@
-//! ALTER TABLE, and what else is done with whole tables, as the front ends of each release answer it.
+//! ALTER TABLE and other table operations in each release.
 
 use crate::client::*;
 use millstream_doris_sim::{DorisSim, Fault, Knob, Profile, SimOptions};
@@ -11,7 +11,7 @@ const HEAVY: &str = "PENDING";
 const NO_MAP: &str = "Unexpected exception: Cannot invoke \"String.equalsIgnoreCase(String)\" because the return value of \
                       \"org.apache.doris.catalog.OlapTable.getSequenceMapCol()\" is null";
 
-/// An error without what every one begins with.
+/// Runs a statement, and strips the common prefix from its error.
 fn said(sim: &DorisSim, statement: &str) -> Result<Vec<Vec<Option<String>>>, String> {
     let strip =
         |text: String| text.strip_prefix("errCode = 2, detailMessage = ").map_or_else(|| text.clone(), str::to_owned);
@@ -135,7 +135,7 @@ async fn every_clause_is_light_or_heavy_or_refused() {
     }
 }
 
-/// A load into d.a that is precommitted: its number.
+/// Pre-commits a load, and returns its transaction ID.
 async fn open(sim: &DorisSim, table: &str, label: &str) -> String {
     let r = load(sim, table, &[("label", label), ("two_phase_commit", "true")], "{\"k\":1,\"v\":\"7\"}\n").await;
     assert_eq!(r.field("Status"), "Success", "{}", r.body);
@@ -161,11 +161,11 @@ async fn a_heavy_change_waits_for_the_transactions_before_it() {
     finish(&sim, "d", &before, "commit").await;
     state(&sim, "a", "FINISHED").await;
     assert_eq!(columns(&sim, "a"), "k bigint, v bigint, x int");
-    // What was planned for the old columns finds its place in the new ones.
+    // A load planned for the old schema is converted to the new one.
     finish(&sim, "d", &after, "commit").await;
     let rows = sim.sql("SELECT k, v, x FROM d.a").unwrap();
     assert_eq!(rows, vec![["1", "7", "5"].map(|text| Some(text.to_owned())); 2]);
-    // Cancelled, it leaves all as it was.
+    // A cancelled job changes nothing.
     open(&sim, "d.a", "third").await;
     sim.sql("ALTER TABLE d.a MODIFY COLUMN v LARGEINT NULL").unwrap();
     sim.sql("CANCEL ALTER TABLE COLUMN FROM d.a").unwrap();
@@ -243,7 +243,7 @@ async fn who_may_change_tables_and_how_others_are_refused() {
         ] {
             sim.sql(&format!("REVOKE {right} ON internal.d.* FROM 'ms'@'%'")).ok();
             let refused = refusal(&mut c, statement).await;
-            // 2.1 has no brackets around the right.
+            // 2.1 prints the privilege without parentheses.
             let text = if release == Profile::V2_1 {
                 let right = right.trim_end_matches("_PRIV");
                 text.replace(&format!("({right})"), right)
@@ -254,7 +254,7 @@ async fn who_may_change_tables_and_how_others_are_refused() {
             let code = if old && !(release == Profile::V3_0 && statement.starts_with("CREATE")) { code } else { 1105 };
             assert!(refused.contains(&code.to_string()), "{release:?}: {refused}");
             sim.sql(&format!("GRANT {right} ON internal.d.* TO ms")).ok();
-            // Whoever may does it, or is told what else is wrong.
+            // With the privilege, the statement may fail only for other reasons.
             if let Err(e) = c.execute(statement).await {
                 assert!(!e.to_string().contains("denied"), "{release:?}: {e}");
             }
@@ -275,7 +275,7 @@ async fn rows_are_deleted_by_conditions() {
         assert_eq!(c.execute("DELETE FROM d.u WHERE k = 3 AND v = 'a'").await.unwrap().affected_rows, 1);
         assert_eq!(c.execute("DELETE FROM d.a WHERE k >= 2").await.unwrap().affected_rows, 0);
         assert_eq!((sim.row_count("d", "u"), sim.row_count("d", "a")), (1, 1));
-        // A deleted row comes back by a greater sequence alone.
+        // Only a greater sequence number restores a deleted row.
         load(&sim, "d.u", &[("columns", U)], &(line(1, "b", 1, false) + &line(2, "b", 3, false))).await;
         assert_eq!(sim.sql("SELECT k FROM d.u ORDER BY k").unwrap(), [[Some("2".to_owned())], [Some("4".to_owned())]]);
     }
@@ -301,10 +301,10 @@ async fn connections_are_listed_and_killed() {
     assert_eq!(rows(&mut root, "SHOW FULL PROCESSLIST").await.len(), 3);
     assert!(refusal(&mut first, &format!("KILL {}", ids[0])).await.contains("You are not owner of thread or query: "));
     assert!(refusal(&mut first, "KILL 99999999").await.contains("Unknown thread id: 99999999"));
-    // A query that is none may be killed: the connection stays.
+    // KILL QUERY on an idle connection succeeds and leaves it open.
     first.execute(&format!("KILL QUERY {}", ids[2])).await.unwrap();
     assert!(rows(&mut second, "SHOW PROCESSLIST").await.len() == 2);
-    // What is under way is carried out, whether or not somebody waits for it.
+    // A running statement completes even if its connection is killed.
     sim.set(Knob::once(Fault::TruncateLate { ms: 300 }));
     let lost = tokio::spawn(async move { second.execute("TRUNCATE TABLE d.a").await });
     for _ in 0..500 {

@@ -1,5 +1,4 @@
-//! The faults of doris.md 12.3 about what is answered, when, and by whom: F3 to F6, F9 to F11, F13 to F15, F19 to F23, F25,
-//! F28 to F30.
+//! Faults that change the content, timing or sender of replies.
 
 use crate::client::*;
 use crate::faults::{ROW, redirect, until};
@@ -16,7 +15,7 @@ async fn bed() -> DorisSim {
     sim
 }
 
-/// Begins a load of `declared` bytes at the back end and sends `body`.
+/// Begins a load of `declared` bytes at the BE and sends `body`.
 async fn open(sim: &DorisSim, label: &str, declared: usize, body: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(sim.be_addrs()[0]).await.unwrap();
     let head = format!(
@@ -83,7 +82,7 @@ async fn f9_a_reply_later_than_its_client_waits() {
     sim.set(Knob::once(Fault::SlowReply { op: Op::Load, ms: 60_000 }));
     let mut stream = open(&sim, "slow", ROW.len(), ROW.as_bytes()).await;
     until(&sim, "slow", "PRECOMMITTED").await;
-    // Nothing was said yet, and a try meanwhile hears how far it is.
+    // While the reply is delayed, a retry sees the transaction's state.
     assert_eq!(load(&sim, "d.a", &[("label", "slow")], ROW).await.field("ExistingJobStatus"), "PRECOMMITTED");
     sim.advance(Duration::from_secs(61));
     let r = read_response(&mut stream).await.unwrap();
@@ -110,7 +109,7 @@ async fn f10_an_early_reply_while_the_body_is_on_its_way() {
     assert_eq!((r.field("Status"), r.field("Message")), ("Fail".into(), "[CANCELLED]cancelled".into()));
     assert_eq!(label_state(&sim, "d", "early").await, "ABORTED");
     assert!(!matches!(stream.read(&mut [0; 1]).await, Ok(1..)), "the connection must be gone");
-    // At once, the reply may be lost with the connection: the load is rolled back all the same.
+    // An immediate reset may lose the reply, but the load is still rolled back.
     sim.set(Knob::once(Fault::EarlyReply { at: 0, ms: 0 }));
     drop(load_raw(&sim, "d.a", &[("label", "at-once")], ROW.as_bytes()).await);
     assert_eq!(load(&sim, "d.a", &[("label", "early")], ROW).await.field("Status"), "Success");
@@ -125,7 +124,7 @@ async fn f11_a_label_that_runs_on_without_its_client() {
     assert_eq!((r.field("Status"), r.field("ExistingJobStatus")), ("Label Already Exists".into(), "RUNNING".into()));
     sim.advance(Duration::from_secs(61));
     until(&sim, "on", "PRECOMMITTED").await;
-    // Aborted meanwhile by whoever waits for the label, it finds its transaction gone.
+    // The load fails if another client aborts its label meanwhile.
     sim.set(Knob::once(Fault::HoldRunning { ms: 60_000, cut: false }));
     let mut stream = open(&sim, "off", ROW.len(), ROW.as_bytes()).await;
     until(&sim, "off", "PREPARE").await;
@@ -199,7 +198,7 @@ async fn f15_the_front_end_is_not_the_master_for_a_while() {
     assert_eq!(label_state(&sim, "d", "pre").await, "PRECOMMITTED");
     sim.advance(Duration::from_secs(31));
     assert_eq!(finish(&sim, "d", &id, "commit").await.0, "Success");
-    // Other refusals of the moment.
+    // Other transient errors.
     let busy = "get tableList write lock timeout, tableList=(a)".to_owned();
     sim.set(Knob::once(Fault::NotMaster { op: Op::Load, text: Some(busy.clone()) }));
     let r = load(&sim, "d.a", &[("label", "x")], ROW).await;
@@ -320,7 +319,7 @@ async fn f28_a_back_end_that_reads_slowly_holds_its_client_up() {
     let sim = start_with(SimOptions { counting: true, ..options() }).await;
     tables(&sim);
     sim.set(Knob::once(Fault::SlowReader { bytes: 4 << 20, ms: 3_600_000 }));
-    // More than the sockets between the two can hold.
+    // More than the socket buffers can hold.
     let size = 32 << 20;
     let mut stream = open(&sim, "slow", size, b"").await;
     let mut filler = vec![b' '; size];
@@ -395,7 +394,7 @@ async fn group_commits_say_so_and_have_labels_of_their_own() {
     assert_eq!(sim.row_count("d", "a"), 2);
     let r = load(&sim, "d.a", &[("label", "L"), ("group_commit", "sync_mode"), ("two_phase_commit", "")], ROW).await;
     assert_eq!(r.field("Message"), "[INVALID_ARGUMENT]label and group_commit can't be set at the same time");
-    // Two phases fall back to a load of its own.
+    // A two-phase load bypasses group commit.
     let r = load(&sim, "d.a", &[("label", "L"), ("group_commit", "sync_mode"), TWO], ROW).await;
     assert_eq!((r.field("TwoPhaseCommit"), r.json().get("GroupCommit")), ("true".into(), None), "{}", r.body);
 }

@@ -1,4 +1,4 @@
-//! The simulator as a judge: it uses nothing of what it judges, and it runs as a process of its own.
+//! The simulator does not depend on the sink under test, and can run as a separate process.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};

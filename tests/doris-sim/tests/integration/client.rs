@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// A response.
 #[derive(Clone, Debug)]
 pub(crate) struct Response {
     pub status: u16,
@@ -110,14 +109,13 @@ pub(crate) fn basic(sim: &DorisSim) -> String {
     format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(plain))
 }
 
-/// The front end's address.
+/// The FE's address.
 pub(crate) fn fe(sim: &DorisSim) -> SocketAddr {
     sim.fe_url().strip_prefix("http://").unwrap().parse().unwrap()
 }
 
-/// A Stream Load straight to the first back end, with the headers a careful client sends and `more`, which replaces
-/// those of the same name (an empty value removes it). Where `columns` has the sequence's own column, the header that says so
-/// is there too.
+/// Sends a Stream Load to the first BE with strict default headers. `more` overrides them; an empty value removes one.
+/// Adds `function_column.sequence_col` if `columns` has the hidden sequence column.
 pub(crate) async fn load_raw(sim: &DorisSim, table: &str, more: &[(&str, &str)], body: &[u8]) -> Option<Response> {
     let auth = basic(sim);
     let length = body.len().to_string();
@@ -145,12 +143,12 @@ pub(crate) async fn load_raw(sim: &DorisSim, table: &str, more: &[(&str, &str)],
     http(sim.be_addrs()[0], &format!("PUT /api/{db}/{table}/_stream_load"), &headers, body).await
 }
 
-/// The same, answered.
+/// Like [`load_raw`], but expects a response.
 pub(crate) async fn load(sim: &DorisSim, table: &str, more: &[(&str, &str)], body: &str) -> Response {
     load_raw(sim, table, more, body.as_bytes()).await.expect("an answer")
 }
 
-/// The second phase at the first back end.
+/// The second phase at the first BE.
 pub(crate) async fn second_phase(sim: &DorisSim, db: &str, headers: &[(&str, &str)]) -> Option<Response> {
     let auth = basic(sim);
     let mut all = vec![("Authorization", auth.as_str()), ("Content-Length", "0")];
@@ -176,7 +174,7 @@ pub(crate) async fn sql(sim: &DorisSim) -> Connection {
     sql_as(sim, sim.user(), sim.password()).await.expect("login")
 }
 
-/// A SQL connection of an account; or the refusal.
+/// Connects as `user`, or returns the error message.
 pub(crate) async fn sql_as(sim: &DorisSim, user: &str, password: &str) -> Result<Connection, String> {
     let addr = sim.sql_addr();
     let options = ConnectOptions::tcp(addr.ip().to_string(), addr.port())
@@ -201,7 +199,7 @@ pub(crate) async fn refusal(c: &mut Connection, statement: &str) -> String {
     }
 }
 
-/// Options of a 4.0, whatever other tests run against: most tests here know its words.
+/// Options for 4.0, regardless of the environment: most tests here expect its messages.
 pub(crate) fn options() -> SimOptions {
     SimOptions::profile(Profile::V4_0)
 }
@@ -212,7 +210,7 @@ pub(crate) async fn start() -> DorisSim {
 }
 
 pub(crate) async fn start_with(options: SimOptions) -> DorisSim {
-    // What the simulator does for administrators is asked too.
+    // Some tests need administrator privileges.
     let sim = DorisSim::start(SimOptions { user: "root".into(), ..options }).await.unwrap();
     sim.create_database("d");
     sim

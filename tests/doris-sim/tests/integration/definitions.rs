@@ -1,5 +1,5 @@
-//! Databases, tables and columns as each release line takes them and describes them. What stands in the tables here is what
-//! front ends of 2.1, 3.0 and 4.0.1 answered to the same statements.
+//! How each release validates and describes databases, tables and columns. Expected values come from real FEs of 2.1,
+//! 3.0 and 4.0.1.
 
 use crate::client::*;
 use millstream_doris_sim::{DorisSim, Profile, SimOptions};
@@ -14,7 +14,7 @@ async fn all() -> Vec<DorisSim> {
     sims
 }
 
-/// What was said to a statement: the error without what all begin with, or nothing.
+/// A statement's error without the common prefix; empty on success.
 fn said(sim: &DorisSim, statement: &str) -> String {
     let text = sim.sql(statement).map_or_else(|e| e, |_| String::new());
     text.trim_start_matches("errCode = 2, detailMessage = ").to_owned()
@@ -33,7 +33,7 @@ async fn columns_by_their_names() {
     let sims = all().await;
     let long = "x".repeat(256);
     let longer = "x".repeat(257);
-    // For 2.1, 3.0 and 4.0: `+` is taken, `-` is not.
+    // For 2.1, 3.0 and 4.0: `+` is accepted, `-` is rejected.
     for (name, taken) in [
         ("select", "+++"),
         ("UPPER", "+++"),
@@ -78,7 +78,7 @@ async fn columns_by_their_names() {
     let statement = format!("CREATE TABLE d.t (k INT, `a=b` INT) DUPLICATE KEY(k) {TAIL}");
     let old = r#"Column regex is '^[_a-zA-Z@0-9\s<>/][.a-zA-Z0-9_+-/><?@#$%^&*"\s,:]{0,255}$'"#;
     assert_eq!(said(&sims[0], &statement), format!("Incorrect column name 'a=b'. {old}"));
-    // A session of 3.0 may choose the names of 4.0, or nearly.
+    // With this variable, 3.0 accepts almost the same names as 4.0.
     let mut c = sql(&sims[1]).await;
     c.execute("SET enable_unicode_name_support = true").await.unwrap();
     c.execute(&statement.replace("a=b", "größe")).await.unwrap();
@@ -107,7 +107,7 @@ async fn tables_and_databases_by_their_names() {
         assert_eq!(taken(&format!("CREATE TABLE d.`{name}` (k INT) DUPLICATE KEY(k) {TAIL}")), table, "{name}");
         assert_eq!(taken(&format!("CREATE DATABASE `{name}`")), database, "{name}");
     }
-    // Names of databases and tables mean what they say, those of columns do not.
+    // Database and table names are case-sensitive; column names are not.
     for sim in &sims {
         assert_eq!(said(sim, "DESC d.`case`"), "Unknown table 'case'");
         assert_eq!(said(sim, "DESC D.`Case`"), "Unknown database 'D'");
@@ -234,13 +234,13 @@ PROPERTIES (
 "enable_mow_light_delete" = "false"
 );"#
     );
-    // 2.1 writes in capitals, has a comment for every table, and fewer properties.
+    // 2.1 writes in capitals, has a comment forevery table, and fewer properties.
     let old = shown(&sims[0]);
     for part in ["`id` BIGINT NOT NULL", "COMMENT 'when'", "\nCOMMENT 'OLAP'\n", "sequence_type\" = \"BIGINT\""] {
         assert!(old.contains(part), "{part}: {old}");
     }
     assert!(!old.contains("inverted_index") && !old.contains("mow_light_delete"));
-    // What is shown makes the same table.
+    // The printed definition recreates the same table.
     for sim in &sims {
         let before = sim.schema("d", "t").unwrap();
         let statement = shown(sim).replace("`t`", "`d`.`t`");
@@ -259,7 +259,7 @@ async fn tables_of_other_shapes() {
     let series = "Time series compaction policy is not supported for unique key table";
     let day = "PARTITION BY RANGE (date_trunc(d, 'day')) ()";
     let key = "Merge-on-Write table's partition column must be KEY column";
-    // What stands after the columns, what among the properties, and the refusals.
+    // Each case has the clauses after the columns, a property, and each release's error.
     for (after, property, wanted) in [
         (format!("UNIQUE KEY(k, d) AUTO {day}"), "", [None, Some(""), Some("")]),
         (format!("UNIQUE KEY(k) AUTO {day}"), "", [None, Some(key), Some(key)]),

@@ -1,5 +1,4 @@
-//! The faults of doris.md 12.3 about redirects, cuts, lost replies and states: F1, F2, F7, F8, F12, F16, F18, F24, F31; the
-//! clock; and how other processes set them.
+//! Faults of redirects, connections and transaction states; the clock; and setting faults over HTTP.
 
 use crate::client::*;
 use millstream_doris_sim::{DorisSim, Fault, Knob, LostAt, Op, SimOptions, TxnState};
@@ -55,7 +54,7 @@ async fn f2_forms_of_the_location() {
         let seen = redirect(&sim).await.header("location").to_owned();
         assert!(bes.iter().any(|be| seen == want.replace("BE", be)), "{seen}");
     }
-    // Back ends take turns.
+    // BEs take turns.
     let (one, two) = (redirect(&sim).await, redirect(&sim).await);
     assert_ne!(one.header("location"), two.header("location"));
 }
@@ -94,7 +93,7 @@ async fn a_client_that_goes_away_is_rolled_back_or_left_to_the_timeout() {
         assert_eq!(r.field("ExistingJobStatus"), "RUNNING");
         drop(stream);
         if !rollback {
-            // The back end has noticed once the request is in the log.
+            // The BE has noticed once the request is in the log.
             let end = Instant::now() + Duration::from_secs(10);
             while sim.requests().iter().filter(|r| r.header("label") == Some("gone")).count() < 2 {
                 assert!(Instant::now() < end);
@@ -156,7 +155,7 @@ async fn f12_committed_is_not_visible_yet() {
     let id = load(&sim, "d.a", &[("label", "slow"), ("two_phase_commit", "true")], ROW).await.field("TxnId");
     assert_eq!(finish(&sim, "d", &id, "commit").await.0, "Success");
     assert_eq!((label_state(&sim, "d", "slow").await.as_str(), sim.row_count("d", "a")), ("COMMITTED", 0));
-    // A later load of the table waits behind it, and says so after its own wait.
+    // A later load of the table queues behind it, and reports a publish timeout.
     let r = load(&sim, "d.a", &[("label", "next")], ROW).await;
     assert_eq!(r.field("Status"), "Publish Timeout");
     assert_eq!(
@@ -164,12 +163,12 @@ async fn f12_committed_is_not_visible_yet() {
         "[PUBLISH_TIMEOUT]TStatus: transaction commit successfully, BUT data will be visible later"
     );
     assert_eq!(r.field("NumberLoadedRows"), "1");
-    // Another table does not.
+    // Other tables are not blocked.
     let r = load(&sim, "d.u", &[("columns", U)], &line(1, "a", 1, false)).await;
     assert_eq!(r.field("Status"), "Success");
     sim.advance(Duration::from_secs(61));
     assert_eq!((label_state(&sim, "d", "next").await.as_str(), sim.row_count("d", "a")), ("VISIBLE", 2));
-    // Held for good, until released.
+    // Publishing waits until it is released.
     sim.set(Knob::always(Fault::PublishDelay { ms: None }));
     assert_eq!(load(&sim, "d.a", &[("label", "held")], ROW).await.field("Status"), "Publish Timeout");
     sim.advance(Duration::from_secs(1_000_000));
@@ -187,7 +186,7 @@ async fn f16_a_front_end_restart_forgets_prepare_only() {
     assert_eq!(label_state(&sim, "d", "prepared").await, "PREPARE");
     let id = load(&sim, "d.a", &[("label", "pre"), ("two_phase_commit", "true")], ROW).await.field("TxnId");
     load(&sim, "d.a", &[("label", "done")], ROW).await;
-    // A load in flight loses its transaction under its feet.
+    // A running load loses its transaction.
     let body = ROW.repeat(2);
     let mut stream = tokio::net::TcpStream::connect(sim.be_addrs()[0]).await.unwrap();
     let head = format!(
@@ -212,7 +211,7 @@ async fn f16_a_front_end_restart_forgets_prepare_only() {
     assert_eq!(r.field("NumberLoadedRows"), "0");
     assert_eq!(finish(&sim, "d", &id, "commit").await.0, "Success");
     assert_eq!(sim.row_count("d", "a"), 2);
-    // As a knob: it restarts between the two phases.
+    // The knob restarts the FE between the two phases.
     sim.set(Knob::once(Fault::RestartFrontend { after: LostAt::PreCommitted }));
     let id = load(&sim, "d.a", &[("label", "between"), ("two_phase_commit", "true")], ROW).await.field("TxnId");
     assert_eq!(finish(&sim, "d", &id, "commit").await.0, "Success");
@@ -236,9 +235,9 @@ async fn f17_a_back_end_restart_aborts_its_prepare_and_cuts_its_connections() {
     assert!(read_response(&mut stream).await.is_none(), "the connection must be gone");
     assert_eq!(sim.transactions("d")[0].reason, "coordinate BE restart");
     assert_eq!(label_state(&sim, "d", "flying").await, "ABORTED");
-    // What is PRECOMMITTED stays, and the back end serves again.
+    // The pre-committed transaction survives, and the BE is available again.
     assert_eq!(finish(&sim, "d", &id, "commit").await.0, "Success");
-    // As a knob: it restarts just when the load is PRECOMMITTED, so that nobody hears of it.
+    // The knob restarts the BE after the pre-commit, so the reply is lost.
     sim.set(Knob::once(Fault::RestartBackend { after: LostAt::PreCommitted }));
     let two = [("label", "unheard"), ("two_phase_commit", "true")];
     assert!(load_raw(&sim, "d.a", &two, ROW.as_bytes()).await.is_none());
@@ -258,7 +257,7 @@ async fn f18_purged_labels_may_be_used_again() {
     assert_eq!(load(&sim, "d.a", &[("label", "L")], ROW).await.field("Status"), "Success");
     assert_eq!(finish(&sim, "d", &pre, "commit").await.0, "Success");
     assert_eq!(sim.row_count("d", "a"), 3);
-    // As a knob: forgotten as soon as it is visible, before its client hears of it.
+    // The knob purges the transaction once it is visible, before the reply.
     sim.set(Knob::once(Fault::Purge { after: LostAt::Visible }));
     assert_eq!(load(&sim, "d.a", &[("label", "quick")], ROW).await.field("Status"), "Success");
     assert_eq!(label_state(&sim, "d", "quick").await, "UNKNOWN");

@@ -4,7 +4,7 @@ use crate::client::*;
 use millstream_doris_sim::{DorisSim, Profile, SimOptions};
 use serde_json::{Value, json};
 
-/// A statement in a database; what `data` has.
+/// Runs a statement over HTTP, and returns the reply's `data`.
 async fn run(sim: &DorisSim, database: &str, statement: &str) -> Value {
     let (auth, body) = (basic(sim), json!({ "stmt": statement }).to_string());
     let length = body.len().to_string();
@@ -15,7 +15,7 @@ async fn run(sim: &DorisSim, database: &str, statement: &str) -> Value {
     r.json()["data"]["data"].clone()
 }
 
-/// Whether a column may come or go without a job: `code`.
+/// Asks whether adding or dropping a column is a light schema change. Returns the reply's `code`.
 async fn may_change(sim: &DorisSim, dropped: bool, column: &str) -> String {
     let (auth, body) = (basic(sim), json!({"isDropColumn": dropped, "columnName": column}).to_string());
     let length = body.len().to_string();
@@ -64,7 +64,7 @@ async fn tables_are_made_changed_loaded_and_dropped() {
             schema["data"]["properties"].as_array().unwrap().iter().map(|c| (&c["name"], &c["type"])).collect();
         let types = [("id", "BIGINT"), ("name", "VARCHAR"), ("made", "DATETIMEV2")].map(|(n, t)| (json!(n), json!(t)));
         assert_eq!(told, types.iter().map(|(n, t)| (n, t)).collect::<Vec<_>>(), "{profile:?}");
-        // Its loads name the delete sign whatever the table is. One that has none takes no notice.
+        // Flink always names the delete sign. Tables without one ignore it.
         let hidden = [("hidden_columns", "__DORIS_DELETE_SIGN__"), ("two_phase_commit", "true")];
         for table in ["orders", "log"] {
             let rows = "{\"id\":1,\"name\":\"a\",\"__DORIS_DELETE_SIGN__\":\"0\"}\n{\"id\":2,\"name\":\"b\",\"__DORIS_DELETE_SIGN__\":\"1\"}";

@@ -1,4 +1,4 @@
-//! The front end's own HTTP port, by version: where loads are sent, and what it tells beside that.
+//! The FE's HTTP port in each release: load redirects and the REST API.
 
 use crate::client::*;
 use base64::Engine as _;
@@ -18,7 +18,7 @@ async fn bed(profile: Profile) -> DorisSim {
     sim
 }
 
-/// Asks the front end. `as USER` is the first header; what follows are others.
+/// Sends a request to the FE as `user`, with the extra headers `more`.
 async fn ask(sim: &DorisSim, user: &str, request: &str, more: &[(&str, &str)], body: &str) -> String {
     let password = if user == "root" { "p" } else { "a:@%/é? #&" };
     let auth = base64::engine::general_purpose::STANDARD.encode(format!("{user}:{password}"));
@@ -204,7 +204,7 @@ async fn what_a_front_end_tells() {
     }
 }
 
-/// Where storage and compute are apart, an account needs a compute group: its own, or one that it names.
+/// In decoupled mode, an account needs a default compute group or must name one.
 #[test]
 async fn compute_groups() {
     let sim = bed(Profile::Cloud).await;
@@ -238,7 +238,7 @@ async fn statements_over_http() {
     assert!(got.contains("Failed to execute sql: java.sql.SQL") && got.contains("(conn="), "{got}");
     assert!(run("root", "internal/d", "").await.contains("Missing statement request body"));
     assert!(run("", "internal/d", "SELECT 1").await.contains("Cookie is invalid"));
-    // As a list, and no more than was asked for.
+    // The result is not streamed, and respects the limit.
     let body = "{\"stmt\":\"SHOW DATABASES\",\"limit\":1}";
     let got = ask(&sim, "root", "POST /api/query/internal/d", &[("X-Doris-Stream", "false")], body).await;
     assert!(got.contains("\"data\":{\"data\":[[\"") && got.matches("[\"").count() == 1, "{got}");

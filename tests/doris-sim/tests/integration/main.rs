@@ -1,5 +1,4 @@
-//! The Doris simulator against the protocol notes it was built from: what it accepts, what it refuses and with which
-//! words, every cell of its transaction table, and its faults.
+//! Integration tests of the Doris simulator: accepted and rejected requests, transaction states and faults.
 
 #[macro_use]
 extern crate millstream_test_runner;

@@ -1,4 +1,4 @@
-//! What tells the versions apart, as far as doris.md knows it.
+//! Differences between releases.
 
 use crate::client::*;
 use crate::faults::{ROW, redirect};

@@ -1,4 +1,4 @@
-//! Which rows are taken, filtered or changed (doris.md 6.6, 7.1, 7.2, 8).
+//! Which rows are accepted, filtered or changed.
 
 use crate::client::*;
 use millstream_doris_sim::SimOptions;
@@ -102,7 +102,7 @@ async fn an_error_page_names_the_reason_and_the_line() {
         r.field("FirstErrorMsg"),
         r#"column_name[k], null value for not null column, type=INT. Src line: {"k":null}"#
     );
-    // A ratio lets the rest through, and the page is named all the same.
+    // With `max_filter_ratio`, valid rows are loaded, and the reply still has an error URL.
     let r = load(&sim, "d.t", &[("max_filter_ratio", "0.9")], body).await;
     assert_eq!((r.field("Status"), r.field("NumberLoadedRows")), ("Success".into(), "1".into()), "{}", r.body);
     assert!(!r.field("ErrorURL").is_empty());

@@ -1,4 +1,4 @@
-//! What the back end and the front end refuse, in which order, and with which words (doris.md 1, 2.3, 3, 4, 12.2).
+//! The order and messages of the BE's and FE's load checks.
 
 use crate::client::*;
 use millstream_doris_sim::{Fault, Knob, TxnState};
@@ -7,11 +7,11 @@ const ROW: &str = "{\"k\":1,\"v\":\"a\"}\n";
 
 /// One way to fail a check.
 struct Violation {
-    /// The message, as far as it is told by the check alone.
+    /// The part of the message that is specific to this check.
     says: &'static str,
     /// Headers; an empty value takes the header away.
     headers: &'static [(&'static str, &'static str)],
-    /// Where the load goes, if that is the fault.
+    /// Overrides the load's database.
     database: Option<&'static str>,
     table: Option<&'static str>,
     knob: Option<Fault>,
@@ -134,7 +134,7 @@ async fn of_two_failed_checks_the_first_answers() {
             assert!(message.starts_with(first.says), "{} and {}: {message}", first.says, second.says);
             let status = if first.says.contains("has already been used") { "Label Already Exists" } else { "Fail" };
             assert_eq!((r.status, r.field("Status").as_str()), (200, status));
-            // Header values and the plan are looked at after the begin: a transaction was made, and rolled back.
+            // Header values and the plan are checked after the transaction begins, so it is rolled back.
             let begun = ["enclose", "sequence", "2pc"].iter().any(|word| first.says.contains(word));
             assert_eq!(r.field("TxnId") != "-1", begun, "{message}");
             pairs += 1;
@@ -185,7 +185,7 @@ async fn headers_that_do_not_fit() {
         assert_eq!(r.field("Status"), "Fail");
     }
     assert_eq!(sim.transactions("d").iter().filter(|t| t.state != TxnState::Aborted).count(), 0);
-    // An off-mode group commit and any case of true are what a careful client sends.
+    // Only a lower-case `true` enables two-phase commit.
     let r = load(&sim, "d.u", &[("columns", U), ("two_phase_commit", "True")], &line(1, "a", 1, false)).await;
     assert_eq!((r.field("Status"), r.field("TwoPhaseCommit")), ("Success".into(), "false".into()), "{}", r.body);
 }
@@ -282,7 +282,7 @@ async fn the_second_phase_in_the_words_of_4_3() {
     sim.sql("DROP TABLE d.a").unwrap();
     assert!(finish(&sim, "d", &id, "commit").await.1.contains("table not found, tableId="));
     assert_eq!(finish(&sim, "d", &id, "abort").await.0, "Success");
-    // The front end redirects the second phase, and checks only that something was named.
+    // The FE redirects the second phase, and checks only that something was named.
     let auth = basic(&sim);
     let ask = async |headers: &[(&str, &str)]| {
         let mut all = vec![("Authorization", auth.as_str()), ("Content-Length", "0")];

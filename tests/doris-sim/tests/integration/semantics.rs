@@ -28,7 +28,7 @@ async fn the_largest_sequence_wins_in_whatever_order_loads_come() {
         ("4", line(2, "y", 5, false), "-3=n 1=b"),
         ("5", line(2, "y", 3, false), "-3=n 1=b"),
         ("6", line(2, "z", 6, false), "-3=n 1=b 2=z"),
-        // A delete of a key nobody knows is remembered.
+        // Deleting an unknown key leaves a tombstone.
         ("7", line(9, "", 50, true), "-3=n 1=b 2=z"),
         ("8", line(9, "q", 49, false), "-3=n 1=b 2=z"),
         // Within one load the sequence decides as well.
@@ -61,7 +61,7 @@ async fn without_a_sequence_the_later_load_wins() {
     let r = load(&sim, "d.p", &hidden, "{\"k\":1,\"__DORIS_DELETE_SIGN__\":true}").await;
     assert_eq!(r.field("Status"), "Success", "{}", r.body);
     assert_eq!(sim.row_count("d", "p"), 0);
-    // Nothing orders the versions but the loads: a deleted key comes back.
+    // Without a sequence column, load order decides, so a deleted key comes back.
     assert_eq!(load(&sim, "d.p", &[("label", "5")], "{\"k\":1,\"v\":null}").await.field("Status"), "Success");
     assert_eq!(sim.rows("d", "p"), [vec![Some("1".to_owned()), None]]);
 }
@@ -107,8 +107,8 @@ async fn a_commit_lost_before_it_is_done_leaves_the_load_precommitted() {
     assert_eq!((visible.schema().keys, rows), (1, vec![vec![Some(&b"a"[..])]]));
 }
 
-/// Loads of some columns: the others stay as they are, the sequence decides for the row as a whole, and a load that was made
-/// before another one was visible keeps that one's columns.
+/// Omitted columns keep their values, the sequence number applies to the whole row, and concurrent updates do not undo
+/// each other.
 #[test]
 async fn some_columns() {
     let sim = start().await;
@@ -151,7 +151,7 @@ async fn some_columns() {
     };
     let r = send(partial("2", "ERROR", &some), line(1, "\"b\":\"y\",", 3, 0)).await;
     assert_eq!((r.field("Status").as_str(), rows()), ("Success", vec!["1,1,y,-".to_owned()]));
-    // An older one is dropped as a whole.
+    // An older update is ignored entirely.
     send(partial("3", "ERROR", &some), line(1, "\"b\":\"z\",", 2, 0)).await;
     assert_eq!(rows(), ["1,1,y,-"]);
     // A key without a row.
@@ -169,7 +169,7 @@ async fn some_columns() {
     let delete = format!("k{hidden}");
     send(partial("7", "ERROR", &delete), line(2, "", 6, 1)).await;
     assert_eq!(rows(), ["1,1,y,-"]);
-    // Two at once, of other columns, and committed in order.
+    // Two concurrent updates of different columns, committed in order.
     let mut ids = Vec::new();
     for (label, columns, line) in
         [("8", &with_a, line(1, "\"a\":9,", 7, 0)), ("9", &some, line(1, "\"b\":\"w\",", 8, 0))]

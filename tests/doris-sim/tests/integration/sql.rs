@@ -144,7 +144,7 @@ async fn hidden_columns_show_when_asked_for() {
     assert_eq!(rows(&mut c, "SELECT COUNT(*) FROM d.u").await, [[text("2")]]);
     c.execute("SET show_hidden_columns = false").await.unwrap();
     assert_eq!(rows(&mut c, "SELECT COUNT(*) FROM d.u").await, [[text("1")]]);
-    // It belongs to the session.
+    // The setting is per session.
     let mut other = sql(&sim).await;
     assert_eq!(rows(&mut other, "SELECT COUNT(*) FROM d.u").await, [[text("1")]]);
 }

@@ -1,6 +1,5 @@
-//! Every state and every event of the transaction table of doris.md 12.1, over HTTP: what is answered, and how the label
-//! stands afterwards. What HTTP cannot bring about (`-`), such as a second body for a transaction that has one, is in the
-//! table beside the state machine (`src/doris/txn_table.rs`).
+//! Tests every combination of transaction state and event over HTTP. Those that HTTP cannot cause (`-`), such as a
+//! second body for one transaction, are in `src/txn_table.rs`.
 
 use crate::client::*;
 use crate::faults::{ROW, until};
@@ -133,7 +132,7 @@ const CELLS: &[(&str, [&str; 6])] = &[
     ]),
 ];
 
-/// A cluster, and a load under the label L that is in a state, perhaps with its body still to end.
+/// A cluster, and a load with label L in a given state. Its body may be unfinished.
 struct Bed {
     sim: DorisSim,
     id: String,
@@ -152,7 +151,7 @@ impl Bed {
         options.limits.keep_count = 3;
         let sim = start_with(options).await;
         tables(&sim);
-        // What is committed stays so until its event.
+        // Committed loads stay COMMITTED until the publish event.
         sim.hold_publish();
         let mut bed = Self { sim, id: "424242".into(), flying: None, table_id: String::new() };
         if body_is_due || state == "PREPARE" {
@@ -189,7 +188,7 @@ impl Bed {
         bed
     }
 
-    /// Status and text, without what wraps the text.
+    /// The status and message, without prefixes.
     fn said(&self, status: &str, text: &str) -> String {
         let text = text.rsplit_once("detailMessage = ").map_or(text, |(_, t)| t);
         let text = text.rsplit_once("_ERROR]").map_or(text, |(_, t)| t);
@@ -230,12 +229,12 @@ impl Bed {
             "load" | "load, two phases" => return loads("true").await,
             "load, one phase" => return loads("false").await,
             "body ends, one phase" | "body ends, two phases" => return self.ends(ROW).await,
-            // As long as a good one.
+            // Padded to the length of a valid body.
             "body is bad" => return self.ends("{\"k\":null      }\n").await,
             "client goes" | "client goes, no rollback" => {
                 self.flying = None;
                 let end = std::time::Instant::now() + Duration::from_secs(10);
-                // The back end has noticed once the request is in the log.
+                // The BE has noticed once the request is in the log.
                 while !sim.requests().iter().any(|r| r.header("label") == Some("L")) {
                     assert!(std::time::Instant::now() < end);
                     tokio::time::sleep(Duration::from_millis(1)).await;
@@ -265,7 +264,7 @@ impl Bed {
                 sim.advance(Duration::from_secs(seconds));
             }
         }
-        // What happened by itself has its reason in the transaction.
+        // Events without a reply leave their reason in the transaction.
         let id: i64 = self.id.parse().unwrap();
         sim.transactions("d").iter().find(|t| t.id == id).map_or(String::new(), |t| t.reason.clone())
     }

@@ -1,4 +1,4 @@
-//! What a verification asks: sums of row hashes over key ranges, and the texts that go into them.
+//! The queries of `verify`: sums of row hashes over key ranges, and the text forms that are hashed.
 
 use crate::client::*;
 use md5::{Digest, Md5};

@@ -1,4 +1,4 @@
-//! Transactions of several statements on the SQL port (doris.md 4.4).
+//! Transactions of several statements on the SQL port.
 
 use crate::client::*;
 use millstream_doris_sim::{DorisSim, Fault, Knob, Limits, LostAt, Op, Profile, SimOptions};
@@ -25,14 +25,14 @@ const INTO_U: &str = "INSERT INTO d.u (k, v, __DORIS_DELETE_SIGN__, __DORIS_SEQU
                       SELECT k, v, x, q FROM d.s WHERE q BETWEEN 1 AND 4";
 const INTO_A: &str = "INSERT INTO d.a (k, v) SELECT k, v FROM d.s WHERE q <= 4";
 
-/// Keys of both tables, at one look.
+/// The row counts of both tables in one snapshot.
 fn look(sim: &DorisSim) -> (usize, usize) {
     let seen = sim.visible_together("d", &["u", "a"]);
     let count = |i: usize| seen[i].as_ref().unwrap().rows().count();
     (count(0), count(1))
 }
 
-/// Runs a statement that is answered with a remark: affected rows, and the status in it.
+/// Runs a statement, and returns its affected rows and the status in its info string.
 async fn said(c: &mut Connection, statement: &str) -> (u64, String) {
     let ok = c.execute(statement).await.unwrap_or_else(|e| panic!("{statement}: {e}"));
     let status = ok.info.split("'status':'").nth(1).and_then(|rest| rest.split('\'').next()).unwrap_or("none");
@@ -53,12 +53,12 @@ async fn several_tables_are_visible_at_one_moment() {
     assert_eq!(said(&mut c, INTO_U).await, (4, "PREPARE".into()));
     assert_eq!(said(&mut c, "BEGIN").await, (0, "PREPARE".into()), "ignored");
     assert_eq!(said(&mut c, INTO_A).await, (4, "PREPARE".into()));
-    // Nothing is seen before, not by its own statements either.
+    // Uncommitted rows are invisible, even to the transaction itself.
     assert_eq!(said(&mut c, "INSERT INTO d.a (k, v) SELECT k, v FROM d.a").await, (0, "PREPARE".into()));
     assert_eq!(look(&sim), (0, 0));
     assert_eq!(state(&sim, "L1"), ["PREPARE "]);
     assert_eq!(said(&mut c, "COMMIT").await, (0, "VISIBLE".into()));
-    // Of each key the greatest sequence stands, and key 2 is deleted.
+    // The greatest sequence number of each key wins, and key 2 is deleted.
     assert_eq!(look(&sim), (1, 4));
     assert_eq!(rows(&mut c, "SELECT k, v FROM d.u").await, [["1", "c"].map(|s| Some(s.to_owned()))]);
     assert_eq!(state(&sim, "L1"), ["VISIBLE "]);
@@ -146,7 +146,7 @@ async fn the_limits_of_versions() {
     assert_eq!(said(&mut c, one).await.0, 1);
     assert_eq!(said(&mut c, one).await.0, 1);
     assert!(refusal(&mut c, one).await.contains("Transaction load can not have more than 2 sub transactions"));
-    // It lives as long as the session's timeouts say.
+    // The transaction expires according to the session's timeouts.
     sim.advance(Duration::from_secs(14_401));
     assert!(refusal(&mut c, "COMMIT").await.contains("timeout by txn manager"));
     assert_eq!(look(&sim), (0, 0));
@@ -210,7 +210,7 @@ async fn a_commit_whose_answer_is_lost_or_late_may_have_been_done() {
 async fn rows_are_deleted_by_their_key() {
     let sim = start_v3().await;
     let mut c = sql(&sim).await;
-    // The front end keeps the conditions, and has not seen the rows.
+    // The FE only stores the predicate, so it reports no affected rows.
     assert_eq!(said(&mut c, "DELETE FROM d.s WHERE q <= 4 AND k = 1").await.0, 0);
     c.execute("DELETE FROM d.s WHERE q <= 4").await.unwrap();
     assert_eq!(rows(&mut c, "SELECT q FROM d.s").await, [[Some("9".to_owned())]]);

@@ -1,4 +1,4 @@
-//! Asks the simulator what was asked of a front end, by the same user.
+//! Replays a recorded request against the simulator, as the same user.
 
 use crate::recorded::{prepare, same};
 use base64::Engine as _;
@@ -11,10 +11,10 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Nothing takes longer.
+/// The timeout of one request.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A request in few words.
+/// A short description of a request.
 pub(crate) fn told(request: &Value) -> String {
     match request["statement"].as_str() {
         Some(statement) => statement.to_owned(),
@@ -35,12 +35,12 @@ fn password(user: &str) -> &'static str {
     }
 }
 
-/// Asks one simulated cluster.
+/// Replays requests against one simulated cluster.
 pub(crate) struct Asker {
     sim: DorisSim,
     /// By user.
     sessions: HashMap<String, Connection>,
-    /// Numbers of transactions: what a front end gave, and what the simulator gave.
+    /// Maps recorded transaction IDs to the simulator's.
     ids: HashMap<i64, i64>,
 }
 
@@ -55,7 +55,7 @@ impl Asker {
         Self { sim, sessions: HashMap::new(), ids: HashMap::new() }
     }
 
-    /// Another program asks from here on.
+    /// Resets the client state for the next recording.
     pub(crate) fn begin(&mut self) {
         self.sessions.clear();
         self.ids.clear();
@@ -71,17 +71,17 @@ impl Asker {
 
     pub(crate) async fn prepare(&self, statements: &[String]) {
         for statement in statements {
-            // What the simulator refuses here, it refuses again when it is asked.
+            // A setup error shows up again in the replayed requests.
             drop(self.sim.sql(statement));
         }
     }
 
-    /// What a front end said, and what the simulator says. None if it cannot be asked.
+    /// Returns the recorded and the simulated answer, or `None` if the request cannot be replayed.
     pub(crate) async fn ask(&mut self, exchange: &Value) -> Option<(String, String)> {
-        // Those who asked gave jobs and publishing their time.
+        // The recording scripts waited for jobs and publishing.
         self.sim.advance(Duration::from_secs(1));
         let (request, response) = (&exchange["request"], &exchange["response"]);
-        // A program's own requests do not tell who it is.
+        // Requests captured from millstream have no recorded user.
         let user = exchange["user"].as_str().filter(|user| *user != "?").unwrap_or("ms");
         match request["statement"].as_str() {
             Some(statement) => {
@@ -101,7 +101,7 @@ impl Asker {
         }
     }
 
-    /// A statement about a transaction names the simulator's.
+    /// Replaces a recorded transaction ID with the simulator's.
     fn with_own_id(&self, statement: &str) -> String {
         let Some((before, id)) = statement.rsplit_once("ID = ") else { return statement.to_owned() };
         let own = id.parse().ok().and_then(|id: i64| self.ids.get(&id));
@@ -144,7 +144,7 @@ impl Asker {
         let location = headers.filter(|h| h[0] == "Location").find_map(|h| h[1].as_str()).unwrap_or("");
         let status = status.split(' ').nth(1)?;
         let mut body = text(request, "body");
-        // Long bodies were cut when they were written down.
+        // The recording truncates long bodies.
         let length = request["headers"].as_array()?.iter().find(|h| h[0].as_str().is_some_and(is_length));
         let length = length.and_then(|h| h[1].as_str()).and_then(|n| n.parse().ok());
         let cut = length.is_some_and(|n: usize| n > body.len());
@@ -180,7 +180,7 @@ impl Asker {
         (!cut).then_some((want, got))
     }
 
-    /// Which transaction is which.
+    /// Pairs the transaction IDs of the recorded and the simulated reply.
     fn remember(&mut self, real: &str, got: &str) {
         let id = |body: &str| serde_json::from_str::<Value>(body).ok()?["TxnId"].as_i64();
         if let (Some(real), Some(got)) = (id(real), id(got)) {
@@ -218,7 +218,7 @@ fn table(columns: &[String], rows: &[String]) -> String {
     same::normal(&format!("{}: {}", columns.join(", "), same::shown(&rows.join(" // "))))
 }
 
-/// What a front end said to a statement.
+/// The recorded answer to a statement, normalized.
 fn sql_told(response: &Value) -> Option<String> {
     let text = |value: &Value| value.as_str().map_or_else(|| "NULL".to_owned(), str::to_owned);
     if let Some(error) = response.get("error") {

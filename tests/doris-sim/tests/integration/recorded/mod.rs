@@ -1,5 +1,5 @@
-//! What real front ends of Doris were asked, and what they said, is asked of the simulator again. The recordings are not part of
-//! this repository: they lie in a folder beside it, and without them there is nothing to compare.
+//! Compares the simulator with recordings of real FEs. The recordings are not part of this repository; without them,
+//! the tests do nothing.
 //!
 //! The differences are written to `target/tmp/doris-answers/VERSION.md`.
 
@@ -13,7 +13,7 @@ use serde_json::Value;
 use std::fmt::Write as _;
 use std::path::Path;
 
-/// The recordings, in the order in which later ones find the tables of earlier ones.
+/// The recordings in replay order: later ones use the tables of earlier ones.
 const FILES: [&str; 22] = [
     "setup",
     "load_headers",
@@ -39,11 +39,11 @@ const FILES: [&str; 22] = [
     "restart_and_timeouts",
 ];
 
-/// Of a hundred answers, how many must be equal, and how many equal or declared as not simulated.
+/// The minimum percentages of answers that are equal, and that are equal or declared as not simulated.
 const FLOORS: [(&str, Profile, f64, f64); 3] =
     [("2.1", Profile::V2_1, 84.0, 88.0), ("3.0", Profile::V3_0, 84.0, 88.0), ("4.0", Profile::V4_0, 78.0, 81.0)];
 
-/// How answers compare.
+/// Counts of comparison results.
 #[derive(Clone, Copy, Debug, Default)]
 struct Count {
     equal: usize,
@@ -63,7 +63,7 @@ impl Count {
     }
 }
 
-/// Asks what one file has, and writes down what is answered otherwise.
+/// Replays one file, and appends mismatches to `differences`.
 async fn replay(asker: &mut Asker, folder: &Path, name: &str, differences: &mut String) -> Count {
     let mut count = Count::default();
     let Ok(text) = std::fs::read_to_string(folder.join(format!("{name}.jsonl"))) else { return count };

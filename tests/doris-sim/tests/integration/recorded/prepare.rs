@@ -1,10 +1,10 @@
-//! What those who asked the front ends did without writing it down.
+//! Setup steps that the recordings omit.
 
 const UPSERT: &str = "UNIQUE KEY(`id`) DISTRIBUTED BY HASH(`id`) BUCKETS 1 PROPERTIES (\"replication_num\"=\"1\",\
                       \"light_schema_change\"=\"true\",\"enable_unique_key_merge_on_write\"=\"true\",\
                       \"function_column.sequence_type\"=\"bigint\")";
 
-/// A new table of two columns, and perhaps more.
+/// Statements that recreate a table with two columns plus `more`.
 fn made(table: &str, more: &str) -> [String; 2] {
     [
         format!("DROP TABLE IF EXISTS `ods`.`{table}` FORCE"),
@@ -16,7 +16,7 @@ fn account(name: &str) -> [String; 2] {
     [format!("DROP USER IF EXISTS '{name}'@'%'"), format!("CREATE USER '{name}'@'%' IDENTIFIED BY 'Ms_pw1'")]
 }
 
-/// What a new cluster gets for the program that is watched.
+/// Statements that create the recorded client's database and accounts.
 pub(crate) fn accounts() -> Vec<String> {
     let mut all = vec!["CREATE DATABASE `ods`".to_owned()];
     for name in ["ms", "ms2"] {
@@ -57,18 +57,18 @@ pub(crate) fn before(file: &str, case: &str) -> Vec<String> {
     }
 }
 
-/// Whether committed loads stayed invisible in a case.
+/// Whether committed loads were published in this case.
 pub(crate) fn publishes(case: &str) -> bool {
     case != "committed, not yet visible"
 }
 
-/// A table that was not there had been dropped.
+/// The DROP for a table that the recording shows as missing.
 pub(crate) fn absent(statement: &str, answer: &str) -> Option<String> {
     let table = statement.strip_prefix("DESC ").filter(|_| answer.contains("Unknown table"))?;
     Some(format!("DROP TABLE IF EXISTS {table} FORCE"))
 }
 
-/// A table that is made must not be there: those who asked had dropped it.
+/// The unrecorded DROP that preceded a CREATE TABLE.
 pub(crate) fn dropped(statement: &str) -> Option<String> {
     let name = statement.strip_prefix("CREATE TABLE `")?;
     let (name, _) = name.split_once("` (")?;

@@ -1,8 +1,8 @@
-//! What of two answers must be equal: all but numbers, times and what a client cannot see.
+//! Normalizes answers for comparison, removing numbers, times and details that clients cannot see.
 
 use serde_json::Value;
 
-/// A text without what is another with each cluster: times, and numbers of more than one digit.
+/// Masks the parts that vary between clusters: times, and numbers of more than one digit.
 pub(crate) fn normal(text: &str) -> String {
     let mut out = String::new();
     let mut rest = text;
@@ -23,7 +23,7 @@ pub(crate) fn normal(text: &str) -> String {
     out
 }
 
-/// What follows `2026-12-23 00:01:47`, with parts of a second or without.
+/// Strips a leading timestamp such as `2026-12-23 00:01:47`, with an optional fraction.
 fn time(text: &str) -> Option<&str> {
     let shape = b"20dd-dd-dd dd:dd:dd";
     let bytes = text.as_bytes().get(..shape.len())?;
@@ -33,7 +33,7 @@ fn time(text: &str) -> Option<&str> {
     Some(parts.unwrap_or(after))
 }
 
-/// A text as a client's library shows it: control characters are written out.
+/// Escapes control characters, as the client library does.
 pub(crate) fn shown(text: &str) -> String {
     let mut out = String::new();
     for c in text.chars() {
@@ -42,7 +42,8 @@ pub(crate) fn shown(text: &str) -> String {
     out
 }
 
-/// The part of an HTTP answer that counts: status, `Location`, and of a load's reply what tells how it went.
+/// The compared parts of an HTTP response: status, `Location` and body. Of a load's reply, only the outcome fields
+/// count.
 pub(crate) fn http(status: &str, location: &str, body: &str) -> String {
     let body = match serde_json::from_str::<Value>(body) {
         Ok(reply) if reply.get("Status").is_some() => {
@@ -55,7 +56,7 @@ pub(crate) fn http(status: &str, location: &str, body: &str) -> String {
     normal(&format!("{status} {location} {body}"))
 }
 
-/// JSON without the spaces between its parts, in the order it has.
+/// Removes whitespace from JSON, keeping the field order.
 fn compact(json: &str) -> String {
     let (mut out, mut quoted, mut escaped) = (String::new(), false, false);
     for c in json.chars() {
