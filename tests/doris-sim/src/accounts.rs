@@ -65,9 +65,9 @@ impl Privilege {
 
 /// A set of privileges. When it is a requirement, any one of them is enough.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Rights(u16);
+pub(crate) struct Privileges(u16);
 
-impl Rights {
+impl Privileges {
     pub(crate) const SELECT: Self = Self::of(&[Privilege::Admin, Privilege::Select]);
     pub(crate) const LOAD: Self = Self::of(&[Privilege::Admin, Privilege::Load]);
     pub(crate) const ALTER: Self = Self::of(&[Privilege::Admin, Privilege::Alter]);
@@ -77,7 +77,7 @@ impl Rights {
     pub(crate) const ADMIN: Self = Self::of(&[Privilege::Admin]);
     pub(crate) const ADMIN_OR_NODE: Self = Self::of(&[Privilege::Admin, Privilege::Node]);
     /// The privileges needed to create and load tables.
-    pub(crate) const OF_A_LOADER: Self =
+    pub(crate) const LOADER: Self =
         Self::of(&[Privilege::Select, Privilege::Load, Privilege::Alter, Privilege::Create, Privilege::Drop]);
     /// Any of these makes a database or table visible.
     pub(crate) const SHOW: Self = Self::of(&[
@@ -225,20 +225,20 @@ pub(crate) struct Account {
     pub(crate) comment: String,
     /// The roles of `root` and `admin`.
     pub(crate) role: &'static str,
-    pub(crate) rights: BTreeMap<Place, Rights>,
+    pub(crate) rights: BTreeMap<Place, Privileges>,
 }
 
 impl Account {
     /// A new account may read the system databases.
     fn new(who: Identity, password: Option<Password>, comment: String) -> Self {
-        let own = |db: &str| (Place::Database(CATALOG.into(), db.into()), Rights::of(&[Privilege::Select]));
+        let own = |db: &str| (Place::Database(CATALOG.into(), db.into()), Privileges::of(&[Privilege::Select]));
         let rights = [own("information_schema"), own("mysql")].into();
         Self { who, password, comment, role: "", rights }
     }
 
     /// The privileges on an object, including those inherited from enclosing objects.
-    fn held(&self, on: On<'_>) -> Rights {
-        self.rights.iter().fold(Rights::default(), |held, (place, rights)| {
+    fn held(&self, on: On<'_>) -> Privileges {
+        self.rights.iter().fold(Privileges::default(), |held, (place, rights)| {
             let counts = match (place, on) {
                 (Place::Global, _) => true,
                 (Place::ComputeGroup(name), On::ComputeGroup(wanted)) => name == wanted,
@@ -252,10 +252,10 @@ impl Account {
         })
     }
 
-    fn may(&self, need: Rights, on: On<'_>) -> bool {
+    fn may(&self, need: Privileges, on: On<'_>) -> bool {
         let inside =
             |db: &str| self.rights.keys().any(|p| matches!(p, Place::Table(c, d, _) if c == CATALOG && d == db));
-        self.held(on).has_any(need) || matches!(on, On::Database(db) if need == Rights::SHOW && inside(db))
+        self.held(on).has_any(need) || matches!(on, On::Database(db) if need == Privileges::SHOW && inside(db))
     }
 }
 
@@ -272,7 +272,7 @@ impl Default for Accounts {
             account.rights.insert(Place::Global, rights);
             account
         };
-        Self(vec![account("admin", "admin", Rights::ADMIN), account("root", "operator", Rights::ADMIN_OR_NODE)])
+        Self(vec![account("admin", "admin", Privileges::ADMIN), account("root", "operator", Privileges::ADMIN_OR_NODE)])
     }
 }
 
@@ -290,7 +290,7 @@ impl Accounts {
             places.push(Place::Catalog(CATALOG.into()));
         }
         for place in places {
-            self.grant(&who, place, Rights::OF_A_LOADER);
+            self.grant(&who, place, Privileges::LOADER);
         }
     }
 
@@ -330,7 +330,7 @@ impl Accounts {
     }
 
     /// False if there is no such account.
-    pub(crate) fn grant(&mut self, who: &Identity, on: Place, rights: Rights) -> bool {
+    pub(crate) fn grant(&mut self, who: &Identity, on: Place, rights: Privileges) -> bool {
         let Some(account) = self.get_mut(who) else { return false };
         let held = account.rights.entry(on).or_default();
         *held = held.and(rights);
@@ -338,7 +338,7 @@ impl Accounts {
     }
 
     /// Returns false if none of the privileges was granted on the object.
-    pub(crate) fn revoke(&mut self, who: &Identity, on: &Place, rights: Rights) -> bool {
+    pub(crate) fn revoke(&mut self, who: &Identity, on: &Place, rights: Privileges) -> bool {
         let Some(account) = self.get_mut(who) else { return false };
         let Some(held) = account.rights.get_mut(on).filter(|held| held.has_any(rights)) else { return false };
         *held = held.without(rights);
@@ -363,12 +363,12 @@ impl Accounts {
     }
 
     /// Whether an account has any of these privileges on an object.
-    pub(crate) fn may(&self, who: &Identity, need: Rights, on: On<'_>) -> bool {
+    pub(crate) fn may(&self, who: &Identity, need: Privileges, on: On<'_>) -> bool {
         self.get(who).is_some_and(|account| account.may(need, on))
     }
 
     /// Whether an account has all of these privileges on an object.
-    pub(crate) fn may_all(&self, who: &Identity, need: Rights, on: On<'_>) -> bool {
+    pub(crate) fn may_all(&self, who: &Identity, need: Privileges, on: On<'_>) -> bool {
         self.get(who).is_some_and(|account| account.held(on).has_all(need))
     }
 }
@@ -385,7 +385,7 @@ impl Shared {
     }
 
     /// Whether an account has any of these privileges on an object.
-    pub(crate) fn may(&self, who: &Identity, need: Rights, on: On<'_>) -> bool {
+    pub(crate) fn may(&self, who: &Identity, need: Privileges, on: On<'_>) -> bool {
         self.world().accounts.may(who, need, on)
     }
 }
@@ -395,45 +395,47 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rights_hold_for_what_is_inside() {
+    fn privileges_apply_to_contained_objects() {
         let mut all = Accounts::default();
         all.add("me", "pw", &[]);
         let who = Identity::anywhere("u");
         assert!(all.create(who.clone(), None, String::new()) && !all.create(who.clone(), None, String::new()));
         let db = |db: &str| Place::Database(CATALOG.into(), db.into());
-        all.grant(&who, db("a"), Rights::of(&[Privilege::Select, Privilege::Load]));
-        all.grant(&who, Place::Table(CATALOG.into(), "b".into(), "t".into()), Rights::of(&[Privilege::Alter]));
+        all.grant(&who, db("a"), Privileges::of(&[Privilege::Select, Privilege::Load]));
+        all.grant(&who, Place::Table(CATALOG.into(), "b".into(), "t".into()), Privileges::of(&[Privilege::Alter]));
         for (need, on, want) in [
-            (Rights::SELECT, On::Database("a"), true),
-            (Rights::SELECT, On::Table("a", "x"), true),
-            (Rights::ALTER, On::Table("a", "x"), false),
-            (Rights::ALTER, On::Table("b", "t"), true),
-            (Rights::ALTER, On::Table("b", "u"), false),
-            (Rights::ALTER, On::Database("b"), false),
-            (Rights::SHOW, On::Database("b"), true),
-            (Rights::SHOW, On::Table("b", "u"), false),
-            (Rights::SHOW, On::Database("c"), false),
-            (Rights::SELECT, On::Database("information_schema"), true),
-            (Rights::SELECT, On::Cluster, false),
+            (Privileges::SELECT, On::Database("a"), true),
+            (Privileges::SELECT, On::Table("a", "x"), true),
+            (Privileges::ALTER, On::Table("a", "x"), false),
+            (Privileges::ALTER, On::Table("b", "t"), true),
+            (Privileges::ALTER, On::Table("b", "u"), false),
+            (Privileges::ALTER, On::Database("b"), false),
+            (Privileges::SHOW, On::Database("b"), true),
+            (Privileges::SHOW, On::Table("b", "u"), false),
+            (Privileges::SHOW, On::Database("c"), false),
+            (Privileges::SELECT, On::Database("information_schema"), true),
+            (Privileges::SELECT, On::Cluster, false),
         ] {
             assert_eq!(all.may(&who, need, on), want, "{need:?} {on:?}");
         }
         for name in ["root", "admin", "me"] {
-            assert!(all.may(&Identity::anywhere(name), Rights::DROP, On::Table("c", "t")), "{name}");
+            assert!(all.may(&Identity::anywhere(name), Privileges::DROP, On::Table("c", "t")), "{name}");
         }
-        let drop = Rights::of(&[Privilege::Drop]);
+        let drop = Privileges::of(&[Privilege::Drop]);
         assert!(!all.revoke(&who, &db("a"), drop) && !all.revoke(&who, &db("c"), drop));
-        assert!(all.revoke(&who, &db("a"), Rights::of(&[Privilege::Load])));
-        assert!(!all.may(&who, Rights::LOAD, On::Database("a")) && all.may(&who, Rights::SELECT, On::Database("a")));
-        assert!(all.drop(&who) && !all.drop(&who) && !all.may(&who, Rights::SELECT, On::Database("a")));
+        assert!(all.revoke(&who, &db("a"), Privileges::of(&[Privilege::Load])));
+        assert!(
+            !all.may(&who, Privileges::LOAD, On::Database("a")) && all.may(&who, Privileges::SELECT, On::Database("a"))
+        );
+        assert!(all.drop(&who) && !all.drop(&who) && !all.may(&who, Privileges::SELECT, On::Database("a")));
     }
 
     #[test]
-    fn passwords_let_in_plain_and_scrambled() {
+    fn plain_and_scrambled_passwords_authenticate() {
         let plain = "a:@%/é? #&";
         let mut all = Accounts::default();
         all.add("me", plain, &["a".into()]);
-        assert!(!all.may(&Identity::anywhere("me"), Rights::SELECT, On::Database("b")));
+        assert!(!all.may(&Identity::anywhere("me"), Privileges::SELECT, On::Database("b")));
         let near = Identity { name: "me".into(), host: "10.0.%".into() };
         all.create(near.clone(), Password::of("near"), String::new());
         let salt = [7; 20];

@@ -1,7 +1,7 @@
 //! A BE's listening port, which can be closed and opened again.
 
 use crate::lock;
-use crate::socket::{Door, Socket};
+use crate::socket::{Listener, Socket};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Mutex;
@@ -18,14 +18,14 @@ pub(crate) struct BePort {
 }
 
 struct State {
-    listener: Option<Door>,
+    listener: Option<Listener>,
     /// Keeps the address of a closed port from other tests.
     reserved: Option<TcpSocket>,
     waker: Waker,
 }
 
 impl BePort {
-    pub(crate) fn new((address, listener): (SocketAddr, Door)) -> Self {
+    pub(crate) fn new((address, listener): (SocketAddr, Listener)) -> Self {
         let state = State { listener: Some(listener), reserved: None, waker: Waker::noop().clone() };
         Self { address, runtime: Handle::current(), state: Mutex::new(state) }
     }
@@ -38,7 +38,7 @@ impl BePort {
 
     pub(crate) fn close(&self) {
         let mut state = lock(&self.state);
-        if matches!(state.listener, Some(Door::Port(_))) {
+        if matches!(state.listener, Some(Listener::Port(_))) {
             state.listener = None;
             state.reserved = Some(self.reserve().expect("the port of a stopped BE can be bound"));
         }
@@ -48,7 +48,7 @@ impl BePort {
         let mut state = lock(&self.state);
         if let Some(socket) = state.reserved.take() {
             let _runtime = self.runtime.enter();
-            state.listener = Some(Door::Port(socket.listen(1024).expect("the port of a stopped BE is free")));
+            state.listener = Some(Listener::Port(socket.listen(1024).expect("the port of a stopped BE is free")));
             state.waker.wake_by_ref();
         }
     }

@@ -7,7 +7,7 @@ use super::reserved::is_reserved;
 
 /// An entry of the `columns` header.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Described {
+pub(crate) struct ColumnMapping {
     /// A source field, or the column that the expression is for.
     pub(crate) name: String,
     pub(crate) expr: Option<Expr>,
@@ -19,7 +19,7 @@ pub(crate) fn new_planner(release: Release) -> bool {
 }
 
 /// Reads the header.
-pub(crate) fn columns(release: Release, header: &str) -> Result<Vec<Described>, Refusal> {
+pub(crate) fn columns(release: Release, header: &str) -> Result<Vec<ColumnMapping>, Refusal> {
     if new_planner(release) {
         return of_new_planner(header);
     }
@@ -32,7 +32,7 @@ pub(crate) fn columns(release: Release, header: &str) -> Result<Vec<Described>, 
 }
 
 /// The new planner parses the header as a select list.
-fn of_new_planner(header: &str) -> Result<Vec<Described>, Refusal> {
+fn of_new_planner(header: &str) -> Result<Vec<ColumnMapping>, Refusal> {
     let mut parser = Parser::new(header, true);
     let mut read = Vec::new();
     loop {
@@ -71,13 +71,13 @@ fn of_new_planner(header: &str) -> Result<Vec<Described>, Refusal> {
 }
 
 /// A bare name is a source field. Any binary operator, not only `=`, makes a column mapping.
-fn described(expr: Expr) -> Result<Described, Refusal> {
+fn described(expr: Expr) -> Result<ColumnMapping, Refusal> {
     // The FE's format string for "is unsupported" is broken, and throws.
     let unsupported = Refusal::thrown("UnknownFormatConversionException: Conversion = 'i'");
     match expr {
-        Expr::Slot(name) => Ok(Described { name, expr: None }),
+        Expr::Slot(name) => Ok(ColumnMapping { name, expr: None }),
         Expr::Binary(Op::Compare { .. } | Op::Same | Op::Calculate(_), left, right) => match *left {
-            Expr::Slot(name) => Ok(Described { name, expr: Some(*right) }),
+            Expr::Slot(name) => Ok(ColumnMapping { name, expr: Some(*right) }),
             _ => Err(unsupported),
         },
         _ => Err(unsupported),
@@ -85,7 +85,7 @@ fn described(expr: Expr) -> Result<Described, Refusal> {
 }
 
 /// The old planner reads `COLUMNS (…)`: names, and names with `=` and an expression.
-fn of_old_planner(header: &str) -> Result<Vec<Described>, Refusal> {
+fn of_old_planner(header: &str) -> Result<Vec<ColumnMapping>, Refusal> {
     let mut parser = Parser::new(header, false);
     let wrong = |parser: &Parser, expected: &str| {
         let Some((at, token)) = parser.tokens.get(parser.at) else {
@@ -122,7 +122,7 @@ fn of_old_planner(header: &str) -> Result<Vec<Described>, Refusal> {
         if inner && !parser.eat(")") {
             return Err(wrong(&parser, ")"));
         }
-        read.push(Described { name, expr });
+        read.push(ColumnMapping { name, expr });
         if parser.peek().is_none() {
             return Ok(read);
         }
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     fn read(release: Release, header: &str) -> Result<String, String> {
-        let part = |d: Described| d.name + if d.expr.is_some() { "=" } else { "" };
+        let part = |d: ColumnMapping| d.name + if d.expr.is_some() { "=" } else { "" };
         let read = columns(release, header);
         read.map(|all| all.into_iter().map(part).collect::<Vec<_>>().join(" ")).map_err(|r| r.text)
     }

@@ -2,8 +2,8 @@
 
 use std::io::Read as _;
 
-use super::asked::{Format, given};
 use super::http1::Head;
+use super::load_headers::{Format, given};
 use super::options::Release;
 use super::refusal::{Refusal, refuse};
 

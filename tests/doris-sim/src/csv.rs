@@ -1,6 +1,6 @@
 //! Splits CSV into lines and fields as the BE does.
 
-use super::asked::{Asked, Format, flag, given};
+use super::load_headers::{Format, LoadHeaders, flag, given};
 use super::refusal::Refusal;
 use std::borrow::Cow;
 use std::ops::Range;
@@ -20,18 +20,18 @@ pub(crate) struct Csv {
 
 impl Csv {
     /// Reads the options from the load's headers.
-    pub(crate) fn asked(asked: &Asked<'_>) -> Result<Self, Refusal> {
+    pub(crate) fn from_headers(headers: &LoadHeaders<'_>) -> Result<Self, Refusal> {
         let cut = |name: &str, default: &str| {
-            separator(given(asked.head, name).unwrap_or(default)).map_err(Refusal::front_end)
+            separator(given(headers.head, name).unwrap_or(default)).map_err(Refusal::front_end)
         };
         Ok(Self {
             separator: cut("column_separator", "\\t")?,
             delimiter: cut("line_delimiter", "\\n")?,
-            enclose: asked.enclose,
-            escape: asked.escape,
-            trim_double_quotes: flag(asked.head, "trim_double_quotes"),
-            empty_as_null: flag(asked.head, "empty_field_as_null"),
-            head: if let Format::Csv { head: head @ 1.. } = asked.format { head } else { asked.skip_lines },
+            enclose: headers.enclose,
+            escape: headers.escape,
+            trim_double_quotes: flag(headers.head, "trim_double_quotes"),
+            empty_as_null: flag(headers.head, "empty_field_as_null"),
+            head: if let Format::Csv { head: head @ 1.. } = headers.format { head } else { headers.skip_lines },
         })
     }
 
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_are_cut_with_and_without_quotes() {
+    fn quoted_and_unquoted_fields_are_split() {
         let some = |t: &str| Some(t.to_owned());
         let (quote, slash) = (Some(b'"'), Some(b'\\'));
         for (csv, text, want) in [
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn separators_as_headers_give_them() {
+    fn separator_headers_are_unescaped() {
         for (text, want) in [
             ("\\x01", Ok(&b"\x01"[..])),
             ("\\x01\\X0a", Ok(b"\x01\n")),

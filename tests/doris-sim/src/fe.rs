@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_server_refuses_unread() {
+    fn invalid_request_heads_are_rejected_before_routing() {
         let head = |path: &str, expect: &str| Head {
             method: "PUT".into(),
             path: path.into(),
@@ -148,7 +148,7 @@ mod tests {
             headers: vec![("Expect".into(), expect.into())],
             http10: false,
         };
-        let told = |release, path, expect| match refused_unread(&head(path, expect), release) {
+        let response = |release, path, expect| match refused_unread(&head(path, expect), release) {
             Some(Answer::Page(status, text)) => format!("{status}: {text}"),
             _ => String::new(),
         };
@@ -161,7 +161,7 @@ mod tests {
             (new, "/api/a/t", "x", "417 Expectation Failed: "),
             (old, "/", "x", "417 Expectation Failed: <h1>Bad Message 417</h1><pre>reason: Expectation Failed</pre>"),
         ] {
-            assert_eq!(told(release, path, expect), want, "{release:?} {path} {expect}");
+            assert_eq!(response(release, path, expect), want, "{release:?} {path} {expect}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Flexible partial updates: each JSON row names the columns that it changes.
 
 use crate::Release;
-use crate::alter::{Asked, Clause, Refused};
+use crate::alter::{AlterContext, Clause, Refused};
 use crate::refusal::Refusal;
 use crate::table::{DELETE_SIGN, Schema};
 use crate::types::ColType;
@@ -48,11 +48,15 @@ pub(crate) fn skipped_columns(schema: &Schema, is_missing: impl Fn(usize) -> boo
 
 impl Db {
     /// `ENABLE FEATURE "UPDATE_FLEXIBLE_COLUMNS"`, which is a light schema change.
-    pub(crate) fn enable_flexible_updates(&mut self, asked: Asked<'_>, next_id: &mut i64) -> Result<(), Refused> {
-        if asked.release < Release::V3_1 {
+    pub(crate) fn enable_flexible_updates(
+        &mut self,
+        context: AlterContext<'_>,
+        next_id: &mut i64,
+    ) -> Result<(), Refused> {
+        if context.release < Release::V3_1 {
             return Err("unknown feature name: UPDATE_FLEXIBLE_COLUMNS".into());
         }
-        let name = asked.table.1;
+        let name = context.table.1;
         match self.tables.get(name).map(|table| &table.schema) {
             Some(schema) if !schema.merge_on_write() => {
                 Err("Update flexible columns feature is only supported on merge-on-write unique tables.".into())
@@ -60,7 +64,7 @@ impl Db {
             Some(schema) if schema.has_skip_bitmap() => {
                 Err(format!("table {name} has enabled update flexible columns feature already.").into())
             }
-            _ => self.alter(vec![Clause::AddSkipBitmap], asked, next_id),
+            _ => self.alter(vec![Clause::AddSkipBitmap], context, next_id),
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::loads::NewLoad;
 use crate::row::Batch;
 use crate::table::Schema;
 use crate::txn::{Begin, Selector, TxnState};
-use crate::words::{LoadRefused, Speaker};
+use crate::txn_messages::{LoadRefused, Wording};
 use crate::world::{Db, World};
 use std::sync::{Arc, OnceLock};
 
@@ -41,7 +41,7 @@ pub(crate) struct Receipt {
 pub(crate) struct Group {
     receipt: Arc<Receipt>,
     be: usize,
-    speaker: Speaker,
+    wording: Wording,
     /// The table when the transaction was planned.
     schema: Arc<Schema>,
     due_ms: i64,
@@ -88,7 +88,7 @@ impl World {
             let interval = schema.property("group_commit_interval_ms").and_then(|ms| ms.parse().ok());
             let due_ms = now.saturating_add(interval.unwrap_or(default_interval_ms));
             let receipt = Arc::new(Receipt { txn: load.transaction(id, table, table_id), outcome: OnceLock::new() });
-            groups.push(Group { receipt, be, speaker: load.speaker, schema, due_ms, members: Vec::new() });
+            groups.push(Group { receipt, be, wording: load.wording, schema, due_ms, members: Vec::new() });
         }
         Ok(&mut groups[index])
     }
@@ -135,7 +135,7 @@ impl Db {
         }
         for member in &mut group.members {
             member.error.clone().map_or(Ok(()), Err)?;
-            self.write(&schema.name, id, &member.rows).map_err(|error| group.speaker.failed(&error).text)?;
+            self.write(&schema.name, id, &member.rows).map_err(|error| group.wording.failed(&error).text)?;
             // All rows go to the partitions in the group's plan, even if TRUNCATE has replaced them since.
             if let Some(planned) = &mut member.rows.planned_for {
                 Arc::make_mut(planned).truncated = group.schema.truncated;
@@ -143,7 +143,7 @@ impl Db {
         }
         let delay = group.members.iter().map(|member| member.publish_delay).max().unwrap_or(0);
         let rows = group.members.drain(..).map(|member| (table_id, Arc::new(member.rows))).collect();
-        self.txns.finish_sql(id, rows, now).map_err(|error| group.speaker.failed(&error).text)?;
+        self.txns.finish_sql(id, rows, now).map_err(|error| group.wording.failed(&error).text)?;
         self.txns.publish_at(id, now.saturating_add(delay));
         Ok(())
     }

@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_by_the_rules_of_7_1() {
+    fn object_members_map_to_columns() {
         let some = |s: &str| Some(s.to_owned());
         for (line, a, b) in [
             (r#"{"a":1,"B":"x"}"#, some("1"), some("x")),

@@ -551,7 +551,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn knobs_are_spent_and_scoped() {
+    fn knobs_respect_scope_count_and_expiry() {
         let mut knobs = Knobs::default();
         knobs.add(Knob::once(Fault::Cut { at: 5 }).table("db.t").label("x").times(2), 0);
         let cut = |f: &Fault| if let Fault::Cut { at } = f { Some(*at) } else { None };
@@ -568,7 +568,7 @@ mod tests {
     }
 
     #[test]
-    fn the_json_form() {
+    fn knobs_parse_from_json() {
         let knob: Knob =
             serde_json::from_str(r#"{"knob":"F8","op":"load","state":"PRECOMMITTED","label":"ms1","times":1}"#)
                 .unwrap();

@@ -19,7 +19,6 @@
 mod accounts;
 mod admin;
 mod alter;
-mod asked;
 mod backends;
 mod be;
 mod be_port;
@@ -40,11 +39,12 @@ mod json;
 mod knob;
 mod load;
 mod load_errors;
+mod load_headers;
 mod loads;
 mod misread;
 mod options;
-mod parted;
 mod partial;
+mod partitioning;
 mod plan;
 mod redirect;
 mod refusal;
@@ -63,11 +63,11 @@ mod table;
 mod table_case;
 mod tablets;
 mod txn;
+mod txn_messages;
 #[cfg(test)]
 mod txn_table;
 mod types;
 mod variant;
-mod words;
 mod world;
 
 pub use damage::Damage;
@@ -86,7 +86,7 @@ use backends::Backends;
 use be_port::BePort;
 use clock::Clock;
 use knob::Knobs;
-use socket::{Bell, Door, Socket};
+use socket::{Connector, Listener, Socket};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -191,8 +191,8 @@ impl Shared {
     }
 
     /// Selects the wording of a table's transaction errors.
-    fn speaker(&self, table: &str) -> words::Speaker {
-        words::Speaker { release: self.release(), cloud: self.is_cloud(table) }
+    fn wording(&self, table: &str) -> txn_messages::Wording {
+        txn_messages::Wording { release: self.release(), cloud: self.is_cloud(table) }
     }
 
     /// The prefix style of FE error messages.
@@ -314,7 +314,7 @@ pub struct DorisSim {
     shared: Arc<Shared>,
     tasks: Vec<JoinHandle<()>>,
     /// Connectors to the listeners of an in-memory cluster.
-    bells: Vec<Bell>,
+    connectors: Vec<Connector>,
 }
 
 impl std::fmt::Debug for DorisSim {
@@ -341,7 +341,7 @@ impl DorisSim {
     pub async fn start(opts: SimOptions) -> std::io::Result<Self> {
         let bind_at = async |host: String, port: u16| {
             let listener = TcpListener::bind((host, port)).await?;
-            std::io::Result::Ok((listener.local_addr()?, Door::Port(listener)))
+            std::io::Result::Ok((listener.local_addr()?, Listener::Port(listener)))
         };
         let bind = |port| bind_at(opts.host.clone(), port);
         let fe = bind(opts.fe_port).await?;
@@ -362,37 +362,37 @@ impl DorisSim {
     /// Starts a cluster without TCP ports; use [`Self::connect`]. The runtime needs no I/O driver, and its time may be
     /// paused.
     pub fn in_memory(opts: SimOptions) -> Self {
-        let mut bells = Vec::new();
-        let mut door = |host: u8, port: u16| {
-            let (bell, door) = Bell::new(SocketAddr::from(([10, 0, 0, host], port)));
-            let address = bell.address;
-            bells.push(bell);
-            (address, door)
+        let mut connectors = Vec::new();
+        let mut listener = |host: u8, port: u16| {
+            let (connector, listener) = Connector::new(SocketAddr::from(([10, 0, 0, host], port)));
+            let address = connector.address;
+            connectors.push(connector);
+            (address, listener)
         };
-        let (fe, sql) = (door(1, 8030), door(1, 9030));
-        let master = (opts.fe_role != Role::Master).then(|| door(1, 8031));
+        let (fe, sql) = (listener(1, 8030), listener(1, 9030));
+        let master = (opts.fe_role != Role::Master).then(|| listener(1, 8031));
         let is_strict = opts.be_hosts == BeHosts::SharedStrict;
-        let be = |(n, _): (u8, _)| if is_strict { door(2, 8040 + u16::from(n)) } else { door(2 + n, 8040) };
+        let be = |(n, _): (u8, _)| if is_strict { listener(2, 8040 + u16::from(n)) } else { listener(2 + n, 8040) };
         let bes = (0..).zip(&opts.be_ports).map(be).collect();
         let dead = SocketAddr::from(([10, 0, 1, 1], 8040));
         let mut sim = Self::serve(opts, (fe, master), sql, bes, (dead, None));
-        sim.bells = bells;
+        sim.connectors = connectors;
         sim
     }
 
     /// A connection to one of the addresses of a cluster [`in_memory`](Self::in_memory).
     pub fn connect(&self, address: SocketAddr) -> std::io::Result<DuplexStream> {
         let is_stopped = self.shared.backends.all().iter().any(|be| be.address == address && !be.is_alive());
-        let bell = self.bells.iter().find(|bell| bell.address == address && !is_stopped);
-        bell.ok_or(std::io::ErrorKind::ConnectionRefused)?.ring()
+        let connector = self.connectors.iter().find(|connector| connector.address == address && !is_stopped);
+        connector.ok_or(std::io::ErrorKind::ConnectionRefused)?.connect()
     }
 
     /// Spawns the tasks that serve the listeners.
     fn serve(
         opts: SimOptions,
-        ((fe_addr, mut fe), master): ((SocketAddr, Door), Option<(SocketAddr, Door)>),
-        (sql_addr, mut sql): (SocketAddr, Door),
-        bes: Vec<(SocketAddr, Door)>,
+        ((fe_addr, mut fe), master): ((SocketAddr, Listener), Option<(SocketAddr, Listener)>),
+        (sql_addr, mut sql): (SocketAddr, Listener),
+        bes: Vec<(SocketAddr, Listener)>,
         (dead_addr, dead): (SocketAddr, Option<TcpSocket>),
     ) -> Self {
         let backends = Arc::new(Backends::new(&opts, bes.iter().map(|(address, _)| *address)));
@@ -451,10 +451,10 @@ impl DorisSim {
                 }
             }
         }));
-        if let Some((_, mut door)) = master {
+        if let Some((_, mut listener)) = master {
             let shared = shared.clone();
             tasks.push(tokio::spawn(async move {
-                accept(|cx| door.poll_accept(cx), |s| fe::serve(s, shared.clone(), Role::Master)).await
+                accept(|cx| listener.poll_accept(cx), |s| fe::serve(s, shared.clone(), Role::Master)).await
             }));
         }
         let cleaner = shared.clone();
@@ -471,7 +471,7 @@ impl DorisSim {
                 }
             }
         }));
-        Self { shared, tasks, bells: Vec::new() }
+        Self { shared, tasks, connectors: Vec::new() }
     }
 
     /// `http://host:port` of the FE.

@@ -361,7 +361,7 @@ impl Loader {
             self.plan.partial = Some(found.partial.clone());
         }
         let mut made = self.values(field);
-        if made.is_ok() && !self.schema.has_place(self.batch.unfinished()) {
+        if made.is_ok() && !self.schema.has_partition_for(self.batch.unfinished()) {
             made = Err(no_partition(&self.schema, self.batch.unfinished()));
         }
         if let (Ok(mark), Some(found)) = (&made, &self.found) {

@@ -1,11 +1,11 @@
 //! The steps of loads and SQL transactions that involve both tables and the transaction manager.
 
-use super::accounts::{Identity, On, Rights};
+use super::accounts::{Identity, On, Privileges};
 use super::alter::not_normal;
 use super::row::Batch;
 use super::table::Schema;
 use super::txn::{Begin, Selector, Step, Txn, TxnError, TxnState};
-use super::words::{LoadRefused, Speaker, TIMEOUTS};
+use super::txn_messages::{LoadRefused, TIMEOUTS, Wording};
 use super::world::{Db, World};
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub(crate) struct NewLoad<'a> {
     pub(crate) coordinator: &'a str,
     pub(crate) timeout_ms: i64,
     /// Selects the release's validation rules.
-    pub(crate) speaker: Speaker,
+    pub(crate) wording: Wording,
     /// A quota that `Fault::Quota` reports as exhausted.
     pub(crate) full: Option<Quota>,
 }
@@ -44,7 +44,7 @@ pub(crate) enum Quota {
 }
 
 /// Whether `db` is a system database.
-pub(crate) fn is_of_the_system(db: &str) -> bool {
+pub(crate) fn is_system_database(db: &str) -> bool {
     matches!(db, "information_schema" | "mysql" | "__internal_schema")
 }
 
@@ -86,7 +86,7 @@ impl World {
         now: i64,
     ) -> Result<(i64, Arc<Schema>), LoadRefused> {
         let id = self.last_txn + 1;
-        let entry = self.dbs.get_mut(db).ok_or_else(|| match is_of_the_system(db) {
+        let entry = self.dbs.get_mut(db).ok_or_else(|| match is_system_database(db) {
             true => LoadRefused::UnknownTable(table.to_owned()),
             false => LoadRefused::UnknownDb(db.to_owned()),
         })?;
@@ -98,7 +98,7 @@ impl World {
         if entry.quota_full || load.full == Some(Quota::Data) {
             return Err(LoadRefused::DataQuota(db.to_owned()));
         }
-        if !load.speaker.takes_label(load.label) {
+        if !load.wording.accepts_label(load.label) {
             return Err(LoadRefused::LabelFormat(load.label.to_owned()));
         }
         let schema = found.schema.clone();
@@ -191,14 +191,14 @@ impl World {
         let Self { dbs, accounts, .. } = self;
         let entry = dbs.get_mut(db).ok_or_else(|| match selector {
             // System databases exist, but have no transactions.
-            Selector::Id(id) if is_of_the_system(db) => TxnError::NotFound(*id, step),
-            Selector::Label(label) if is_of_the_system(db) => TxnError::UnknownLabel(label.clone()),
+            Selector::Id(id) if is_system_database(db) => TxnError::NotFound(*id, step),
+            Selector::Label(label) if is_system_database(db) => TxnError::UnknownLabel(label.clone()),
             _ => TxnError::UnknownDb(db.to_owned()),
         })?;
         let table_id = entry.txns.select(selector, step)?.table_id;
         if let Some(table) = entry.table_by_id(table_id) {
             let who = who.as_ref().map_err(|text| TxnError::Denied(Some(text.clone())))?;
-            if !accounts.may(who, Rights::LOAD, On::Table(db, &table.schema.name)) {
+            if !accounts.may(who, Privileges::LOAD, On::Table(db, &table.schema.name)) {
                 return Err(TxnError::Denied(None));
             }
         } else if step == Step::SecondPhase {

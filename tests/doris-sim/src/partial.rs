@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::asked::NewKeys;
+use super::load_headers::NewKeys;
 use super::row::{Values, put_value};
 use super::table::{Column, DELETE_SIGN, Entry, Schema};
 

@@ -1,9 +1,9 @@
 //! Plans a load as the FE does: validates it in the same order, and maps source fields to columns.
 
-use super::asked::{Asked, Format, Merge, Update, by_line, flag, given};
-use super::columns::{Described, columns, new_planner};
+use super::columns::{ColumnMapping, columns, new_planner};
 use super::csv::Csv;
 use super::expr::{Expr, Parser};
+use super::load_headers::{Format, LoadHeaders, Merge, Update, by_line, flag, given};
 use super::options::Release;
 use super::partial::{Partial, some_columns};
 use super::refusal::Refusal;
@@ -72,19 +72,19 @@ fn mapped_sequence(schema: &Schema) -> Option<&str> {
 }
 
 /// Plans a load.
-pub(crate) fn plan(asked: &Asked<'_>, schema: &Schema, release: Release) -> Result<Plan, Refusal> {
-    let described = given(asked.head, "columns").map_or(Ok(Vec::new()), |header| columns(release, header))?;
-    let condition = |name: &str| given(asked.head, name).map(|text| condition(text, release)).transpose();
+pub(crate) fn plan(headers: &LoadHeaders<'_>, schema: &Schema, release: Release) -> Result<Plan, Refusal> {
+    let described = given(headers.head, "columns").map_or(Ok(Vec::new()), |header| columns(release, header))?;
+    let condition = |name: &str| given(headers.head, name).map(|text| condition(text, release)).transpose();
     let (selected, deleted) = (condition("where")?, condition("delete")?);
-    let csv = Csv::asked(asked)?;
-    refused_at_once(asked, schema)?;
-    let update = update(asked, &described, schema, release)?;
+    let csv = Csv::from_headers(headers)?;
+    check_load_options(headers, schema)?;
+    let update = update(headers, &described, schema, release)?;
     if let Some(twice) = twice(&described) {
         return Err(Refusal::front_end(twice));
     }
-    sequence_is_there(asked, &described, schema)?;
-    partitions(asked, schema)?;
-    let mut names = Names::new(asked, &described, schema, release)?;
+    check_sequence_field(headers, &described, schema)?;
+    partitions(headers, schema)?;
+    let mut names = Names::new(headers, &described, schema, release)?;
     if update == Update::Flexible {
         names.fields = schema.columns.iter().map(|column| column.name.clone()).collect();
     }
@@ -92,7 +92,7 @@ pub(crate) fn plan(asked: &Asked<'_>, schema: &Schema, release: Release) -> Resu
         // An empty column list means all columns. So does one with only the delete sign.
         let all = match described.as_slice() {
             [] => true,
-            [d] => d.name.eq_ignore_ascii_case(DELETE_SIGN) && asked.merge == Merge::Append,
+            [d] => d.name.eq_ignore_ascii_case(DELETE_SIGN) && headers.merge == Merge::Append,
             _ => false,
         };
         let there = all || described.iter().any(|d| d.name.eq_ignore_ascii_case(name));
@@ -101,12 +101,12 @@ pub(crate) fn plan(asked: &Asked<'_>, schema: &Schema, release: Release) -> Resu
             return Err(without_sequence(schema));
         }
     }
-    match (asked.merge, &deleted) {
+    match (headers.merge, &deleted) {
         (Merge::Delete, _) => names.compute(DELETE_SIGN, &Expr::Number("1".into()))?,
         (Merge::Computed, Some(deleted)) => names.compute(DELETE_SIGN, deleted)?,
         _ => {}
     }
-    match (asked.sequence(), mapped_sequence(schema)) {
+    match (headers.sequence(), mapped_sequence(schema)) {
         (_, Some(name)) if schema.column(SEQUENCE_COL).is_some() && names.source(name).is_some() => {
             names.compute(SEQUENCE_COL, &Expr::Slot(name.into()))?;
         }
@@ -115,9 +115,9 @@ pub(crate) fn plan(asked: &Asked<'_>, schema: &Schema, release: Release) -> Resu
     }
     let named = |column: &Column| {
         let described = column.on_update || described.iter().any(|d| d.name == column.name);
-        described || column.name == SEQUENCE_COL && (asked.sequence().is_some() || mapped_sequence(schema).is_some())
+        described || column.name == SEQUENCE_COL && (headers.sequence().is_some() || mapped_sequence(schema).is_some())
     };
-    let partial = (update != Update::Whole).then(|| some_columns(schema, asked.new_keys, named));
+    let partial = (update != Update::Whole).then(|| some_columns(schema, headers.new_keys, named));
     let mut sources = Vec::with_capacity(schema.columns.len());
     for (i, column) in schema.columns.iter().enumerate() {
         let stored = partial.as_ref().is_some_and(|p| p.stored[i]);
@@ -132,7 +132,7 @@ pub(crate) fn plan(asked: &Asked<'_>, schema: &Schema, release: Release) -> Resu
             },
         });
     }
-    if asked.format == Format::Arrow {
+    if headers.format == Format::Arrow {
         // Types are looked up by the names of visible columns.
         if names.fields.iter().any(|field| schema.visible().all(|c| c.name != *field)) {
             // The JVM omits the message of a frequently thrown exception, as the recorded 4.0.1 did.
@@ -145,12 +145,12 @@ pub(crate) fn plan(asked: &Asked<'_>, schema: &Schema, release: Release) -> Resu
     let selected = selected.map(|expr| names.bind(&expr)).transpose()?;
     Ok(Plan {
         sources,
-        csv: matches!(asked.format, Format::Csv { .. }).then(|| Arc::new(csv)),
-        by_line: by_line(asked.head),
+        csv: matches!(headers.format, Format::Csv { .. }).then(|| Arc::new(csv)),
+        by_line: by_line(headers.head),
         string_limit: string_limit(release),
-        strip_outer_array: flag(asked.head, "strip_outer_array"),
-        strict: asked.strict,
-        max_filter_ratio: given(asked.head, "max_filter_ratio").and_then(|v| v.parse().ok()).unwrap_or(0.0),
+        strip_outer_array: flag(headers.head, "strip_outer_array"),
+        strict: headers.strict,
+        max_filter_ratio: given(headers.head, "max_filter_ratio").and_then(|v| v.parse().ok()).unwrap_or(0.0),
         selected,
         partial,
         is_flexible: update == Update::Flexible,
@@ -179,30 +179,35 @@ fn without_default(column: &str, release: Release) -> String {
 }
 
 /// Checks that do not depend on the `columns` header.
-fn refused_at_once(asked: &Asked<'_>, schema: &Schema) -> Result<(), Refusal> {
-    if asked.merge != Merge::Append && schema.model != Model::Unique {
+fn check_load_options(headers: &LoadHeaders<'_>, schema: &Schema) -> Result<(), Refusal> {
+    if headers.merge != Merge::Append && schema.model != Model::Unique {
         return Err(Refusal::front_end("load by MERGE or DELETE is only supported in unique tables."));
     }
     let has_sequence = schema.sequence.is_some();
     if has_sequence
-        && asked.sequence().is_none()
+        && headers.sequence().is_none()
         && mapped_sequence(schema).is_none()
-        && asked.update != Update::Flexible
+        && headers.update != Update::Flexible
     {
         return Err(without_sequence(schema));
     }
-    if !has_sequence && asked.sequence().is_some() {
+    if !has_sequence && headers.sequence().is_some() {
         return Err(Refusal::front_end(format!("There is no sequence column in the table {}", schema.name)));
     }
-    if asked.update != Update::Whole && !schema.merge_on_write() {
+    if headers.update != Update::Whole && !schema.merge_on_write() {
         return Err(Refusal::front_end("Only unique key merge on write support partial update"));
     }
     Ok(())
 }
 
 /// The effective update mode. A partial update that names all columns is a full one.
-fn update(asked: &Asked<'_>, described: &[Described], schema: &Schema, release: Release) -> Result<Update, Refusal> {
-    match asked.update {
+fn update(
+    headers: &LoadHeaders<'_>,
+    described: &[ColumnMapping],
+    schema: &Schema,
+    release: Release,
+) -> Result<Update, Refusal> {
+    match headers.update {
         Update::Whole => return Ok(Update::Whole),
         Update::Fixed if described.is_empty() && release >= Release::V3_0 => return Ok(Update::Whole),
         _ if !schema.cluster.is_empty() && release >= Release::V3_0 => {
@@ -234,7 +239,7 @@ fn update(asked: &Asked<'_>, described: &[Described], schema: &Schema, release: 
 }
 
 /// The error for a duplicate field or mapping in `columns`, if any.
-fn twice(described: &[Described]) -> Option<String> {
+fn twice(described: &[ColumnMapping]) -> Option<String> {
     for (computed, text) in [(false, "Duplicate column: "), (true, "Duplicate column mapping: ")] {
         let names: Vec<&str> =
             described.iter().filter(|d| d.expr.is_some() == computed).map(|d| d.name.as_str()).collect();
@@ -247,8 +252,12 @@ fn twice(described: &[Described]) -> Option<String> {
 }
 
 /// Checks that `function_column.sequence_col` names an entry of `columns`, or a table column if that header is absent.
-fn sequence_is_there(asked: &Asked<'_>, described: &[Described], schema: &Schema) -> Result<(), Refusal> {
-    let Some(name) = asked.sequence().filter(|_| mapped_sequence(schema).is_none()) else { return Ok(()) };
+fn check_sequence_field(
+    headers: &LoadHeaders<'_>,
+    described: &[ColumnMapping],
+    schema: &Schema,
+) -> Result<(), Refusal> {
+    let Some(name) = headers.sequence().filter(|_| mapped_sequence(schema).is_none()) else { return Ok(()) };
     let there = match described {
         [] => schema.visible().any(|c| c.name.eq_ignore_ascii_case(name)),
         described => described.iter().any(|d| d.name.eq_ignore_ascii_case(name)),
@@ -261,8 +270,8 @@ fn sequence_is_there(asked: &Asked<'_>, described: &[Described], schema: &Schema
 }
 
 /// Checks that the named partitions exist. An unpartitioned table has one, named after the table.
-fn partitions(asked: &Asked<'_>, schema: &Schema) -> Result<(), Refusal> {
-    let header = given(asked.head, "partitions").or_else(|| given(asked.head, "temporary_partitions"));
+fn partitions(headers: &LoadHeaders<'_>, schema: &Schema) -> Result<(), Refusal> {
+    let header = given(headers.head, "partitions").or_else(|| given(headers.head, "temporary_partitions"));
     let Some(header) = header else { return Ok(()) };
     let known = |name: &str| match &schema.partitioning {
         None => name.eq_ignore_ascii_case(&schema.name),
@@ -281,16 +290,21 @@ struct Names {
 }
 
 impl Names {
-    fn new(asked: &Asked<'_>, described: &[Described], schema: &Schema, release: Release) -> Result<Self, Refusal> {
+    fn new(
+        headers: &LoadHeaders<'_>,
+        described: &[ColumnMapping],
+        schema: &Schema,
+        release: Release,
+    ) -> Result<Self, Refusal> {
         let mut fields: Vec<String> = described.iter().filter(|d| d.expr.is_none()).map(|d| d.name.clone()).collect();
         if fields.is_empty() {
             let constant = |name: &str| {
-                let of = |d: &&Described| d.name.eq_ignore_ascii_case(name);
+                let of = |d: &&ColumnMapping| d.name.eq_ignore_ascii_case(name);
                 new_planner(release)
                     && described.iter().find(of).and_then(|d| d.expr.as_ref()).is_some_and(Expr::is_constant)
             };
             fields.extend(schema.visible().map(|c| c.name.clone()).filter(|name| !constant(name)));
-            let hidden = given(asked.head, "hidden_columns").unwrap_or("");
+            let hidden = given(headers.head, "hidden_columns").unwrap_or("");
             for name in hidden.split(',').map(|name| name.replace(char::is_whitespace, "")) {
                 let column = schema.column(&name).map(|i| &schema.columns[i]);
                 fields.extend(column.filter(|c| c.hidden).map(|c| c.name.clone()));

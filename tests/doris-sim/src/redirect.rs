@@ -1,6 +1,6 @@
 //! The FE's response to a load, commit or abort: a redirect to a BE, or an error with status 200.
 
-use super::accounts::{COMPUTE_GROUP, Identity, On, Privilege, Rights};
+use super::accounts::{COMPUTE_GROUP, Identity, On, Privilege, Privileges};
 use super::fe::Answer;
 use super::http1::Head;
 use super::knob::{Fault, Side};
@@ -72,8 +72,8 @@ pub(crate) async fn load(shared: &Shared, head: &Head, host: &str, db: &str, tab
     if head.header("expect").is_none() {
         return refused("There is no 100-continue header".into());
     }
-    if !shared.may(&who, Rights::LOAD, On::Table(db, table)) {
-        return refused(shared.speaker("").denied(Rights::LOAD));
+    if !shared.may(&who, Privileges::LOAD, On::Table(db, table)) {
+        return refused(shared.wording("").denied(Privileges::LOAD));
     }
     if grouped && shared.release() >= Release::V3_0 {
         let world = shared.world();
@@ -138,7 +138,7 @@ pub(crate) fn refused_group(shared: &Shared, head: &Head, who: &Identity, host: 
 }
 
 fn may_compute(shared: &Shared, who: &Identity) -> bool {
-    shared.may(who, Rights::of(&[Privilege::Admin, Privilege::Usage]), On::ComputeGroup(COMPUTE_GROUP))
+    shared.may(who, Privileges::of(&[Privilege::Admin, Privilege::Usage]), On::ComputeGroup(COMPUTE_GROUP))
 }
 
 /// Rejects a `redirect-policy` that needs public or private endpoints, which simulated BEs lack.

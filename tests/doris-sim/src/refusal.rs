@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_is_dressed_by_who_says_it() {
+    fn error_prefix_depends_on_origin() {
         for (refusal, want) in [
             (Refusal::invalid("x"), "[INVALID_ARGUMENT]x"),
             (Refusal::open("read it"), "[NOT_IMPLEMENTED_ERROR]the simulator does not read it"),

@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reply_has_the_field_order_of_section_5() {
+    fn reply_fields_are_in_doris_order() {
         let reply = LoadReply {
             txn_id: -1,
             label: "l".into(),

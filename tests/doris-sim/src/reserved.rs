@@ -26,7 +26,7 @@ mod tests {
     use super::is_reserved;
 
     #[test]
-    fn each_planner_has_its_own() {
+    fn reserved_words_depend_on_the_planner() {
         for (word, old, new) in
             [("select", true, true), ("day", true, false), ("Primary", false, true), ("name", false, false)]
         {

@@ -1,10 +1,10 @@
 //! The FE's REST API: cluster, table and label information, and SQL over HTTP.
 
-use super::accounts::{On, Rights};
+use super::accounts::{On, Privileges};
 use super::fe::{Answer, unauthorized};
 use super::http1::{Conn, Head};
 use super::knob::Fault;
-use super::loads::is_of_the_system;
+use super::loads::is_system_database;
 use super::options::{Dialect, Release};
 use super::refusal::Refusal;
 use super::reply::{envelope, list, object, quoted};
@@ -74,7 +74,7 @@ pub(crate) async fn answer(
             let not = if release < Release::V4_0 { "not" } else { "is not" };
             return Ok(internal_error(&format!("Request method '{method}' {not} supported")));
         }
-        _ if is_left_out(segments) => {
+        _ if is_not_simulated(segments) => {
             return Ok(error(&format!("the simulator does not answer {method} {}", head.path)));
         }
         _ => return Ok(nothing(release, head, segments)),
@@ -91,8 +91,8 @@ pub(crate) async fn answer(
             with_table(shared, db, table, |t| light_schema_change(t, table, &body))
         }
         ["api", db, table, what] => {
-            if !shared.may(&who, Rights::SELECT, On::Table(db, table)) {
-                return Ok(unauthorized(&shared.speaker("").denied(Rights::SELECT)));
+            if !shared.may(&who, Privileges::SELECT, On::Table(db, table)) {
+                return Ok(unauthorized(&shared.wording("").denied(Privileges::SELECT)));
             }
             let counted = |t: &Table| {
                 let rows = lock(&shared.row_counts).of(t);
@@ -133,7 +133,7 @@ fn is_for_loads(segments: &[&str]) -> bool {
 }
 
 /// Paths that an FE has and the simulator does not.
-fn is_left_out(segments: &[&str]) -> bool {
+fn is_not_simulated(segments: &[&str]) -> bool {
     match segments {
         ["rest" | "copy" | "metrics" | "image" | "info" | "version" | "put" | "journal_id" | "role" | "check"] => true,
         ["dump" | "rest" | "copy", ..] => true,
@@ -212,7 +212,7 @@ fn label_state(shared: &Shared, head: &Head, db: &str) -> Answer {
     let Some(label) = head.param("label").filter(|l| !l.is_empty()) else { return bad_request("No label selected") };
     let world = shared.world();
     let Some(entry) = world.dbs.get(db) else {
-        return if is_of_the_system(db) { success(quoted("UNKNOWN")) } else { error(&unknown_db(db)) };
+        return if is_system_database(db) { success(quoted("UNKNOWN")) } else { error(&unknown_db(db)) };
     };
     if entry.txns.newest(&label).is_none() && shared.is_cloud("") {
         let refusal = Refusal::front_end(format!("getLabelState failed, errMsg:Label [{label}] has not found"));
@@ -232,7 +232,7 @@ fn with_table(shared: &Shared, db: &str, table: &str, tell: impl FnOnce(&Table) 
     let Some(entry) = world.dbs.get(db) else { return error(&unknown_db(db)) };
     match entry.tables.get(table) {
         Some(t) => tell(t),
-        None => error(&shared.speaker("").no_table(&format!("tableName={table}")).words(Dialect::ErrCode)),
+        None => error(&shared.wording("").no_table(&format!("tableName={table}")).words(Dialect::ErrCode)),
     }
 }
 
@@ -241,11 +241,11 @@ fn light_schema_change(t: &Table, table: &str, body: &[u8]) -> Answer {
     if t.schema.property("light_schema_change").is_some_and(|v| v.eq_ignore_ascii_case("false")) {
         return error(&format!("table {table} disable light schema change"));
     }
-    let Ok(asked) = serde_json::from_slice::<serde_json::Value>(body) else {
+    let Ok(headers) = serde_json::from_slice::<serde_json::Value>(body) else {
         return error("the simulator does not know what a request without a JSON body is told");
     };
-    let name = asked["columnName"].as_str().unwrap_or("");
-    match asked["isDropColumn"].as_bool() {
+    let name = headers["columnName"].as_str().unwrap_or("");
+    match headers["isDropColumn"].as_bool() {
         None => error("the simulator does not know what a request without isDropColumn is told"),
         Some(true) if t.schema.columns.iter().any(|c| c.key && c.name.eq_ignore_ascii_case(name)) => {
             error(&format!("Column {name} is primary key in materializedIndex that can't do the light schema change"))

@@ -1,6 +1,6 @@
 //! `partition.retention_count`: the FE periodically drops all but the newest partitions that lie in the past.
 
-use crate::parted::moment;
+use crate::partitioning::moment;
 use crate::table::{Data, Partition, PartitionRows, Table};
 use crate::world::World;
 use std::sync::Arc;

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_loses_its_head() {
+    fn skip_drops_leading_values() {
         let mut bytes = Vec::new();
         for value in [Some(&b"1"[..]), None, Some(b"c")] {
             row::put_value(&mut bytes, value);

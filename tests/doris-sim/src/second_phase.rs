@@ -1,9 +1,9 @@
 //! The BE's endpoint for committing and aborting two-phase loads.
 
-use super::asked::{given, number};
 use super::be::{After, proxy, proxy_page};
 use super::http1::{Conn, Head};
 use super::knob::{Fault, LostAt, Op, Side};
+use super::load_headers::{given, number};
 use super::refusal::Refusal;
 use super::reply::two_phase_json;
 use super::stream_load::garbage;
@@ -56,14 +56,14 @@ fn request_lost(shared: &Shared, db: &str, selector: &Selector) -> bool {
 }
 
 /// A commit or abort request, parsed in the BE's order.
-struct Asked {
+struct Request {
     selector: Selector,
     op: Op,
     /// How a successful reply names the transaction.
     names: String,
 }
 
-fn asked(head: &Head) -> Result<Asked, Refusal> {
+fn asked(head: &Head) -> Result<Request, Refusal> {
     let failed = |text: String| Refusal::internal(text);
     let mut names = String::new();
     let label = given(head, "label");
@@ -81,7 +81,7 @@ fn asked(head: &Head) -> Result<Asked, Refusal> {
         Some("abort") => Op::Abort,
         _ => return Err(failed("transaction operation should be 'commit' or 'abort'".into())),
     };
-    Ok(Asked { selector, op, names })
+    Ok(Request { selector, op, names })
 }
 
 /// Executes the request. Returns `None` if the reply is lost.
@@ -89,7 +89,7 @@ fn operate(head: &Head, shared: &Arc<Shared>, index: usize, db: &str, host: &str
     let unnamed = |text: String| Said { text, table: format!("{db}."), label: String::new() };
     let dialect = shared.dialect(db, "");
     let refused = |refusal: &Refusal| Some(unnamed(two_phase_json(refusal.code, &refusal.words(dialect))));
-    let Asked { selector, op, names } = match asked(head) {
+    let Request { selector, op, names } = match asked(head) {
         Ok(asked) => asked,
         Err(refusal) => return refused(&refusal),
     };
@@ -120,7 +120,7 @@ fn operate(head: &Head, shared: &Arc<Shared>, index: usize, db: &str, host: &str
     };
     let txn = match done {
         Ok(txn) => txn,
-        Err(error) => return refused(&shared.speaker(&name).failed(&error)),
+        Err(error) => return refused(&shared.wording(&name).failed(&error)),
     };
     let table = format!("{db}.{}", txn.table);
     let reached = if op == Op::Commit { LostAt::Committed } else { LostAt::Aborted };

@@ -85,12 +85,12 @@ impl AsyncWrite for Socket {
 
 /// Accepts TCP or in-process connections.
 #[derive(Debug)]
-pub(crate) enum Door {
+pub(crate) enum Listener {
     Port(TcpListener),
     Pipes(mpsc::UnboundedReceiver<DuplexStream>),
 }
 
-impl Door {
+impl Listener {
     pub(crate) fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Socket>> {
         match self {
             Self::Port(listener) => listener.poll_accept(cx).map_ok(|(stream, _)| {
@@ -107,19 +107,19 @@ impl Door {
 
 /// Connects to an in-process listener.
 #[derive(Debug)]
-pub(crate) struct Bell {
+pub(crate) struct Connector {
     pub(crate) address: SocketAddr,
     pipes: mpsc::UnboundedSender<DuplexStream>,
 }
 
-impl Bell {
+impl Connector {
     /// Creates an in-process listener and its connector.
-    pub(crate) fn new(address: SocketAddr) -> (Self, Door) {
-        let (pipes, door) = mpsc::unbounded_channel();
-        (Self { address, pipes }, Door::Pipes(door))
+    pub(crate) fn new(address: SocketAddr) -> (Self, Listener) {
+        let (pipes, listener) = mpsc::unbounded_channel();
+        (Self { address, pipes }, Listener::Pipes(listener))
     }
 
-    pub(crate) fn ring(&self) -> io::Result<DuplexStream> {
+    pub(crate) fn connect(&self) -> io::Result<DuplexStream> {
         let (ours, theirs) = tokio::io::duplex(PIPE);
         self.pipes.send(theirs).map_err(|_| io::ErrorKind::ConnectionRefused)?;
         Ok(ours)

@@ -2,14 +2,14 @@
 
 mod grouped;
 
-use super::accounts::{Identity, On, Rights};
-use super::asked::{Asked, Format, GroupCommit, before_begin, group_commit, two_phase};
+use super::accounts::{Identity, On, Privileges};
 use super::be::{After, proxy, proxy_page};
 use super::compression::{Codec, codec};
 use super::http1::{Conn, Head};
 use super::knob::{Fault, Garbage, LostAt, Op, Side};
 use super::load::{Keep, Loader};
 use super::load_errors::write_failed;
+use super::load_headers::{Format, GroupCommit, LoadHeaders, before_begin, group_commit, two_phase};
 use super::loads::{NewLoad, Quota};
 use super::options::Release;
 use super::plan::plan;
@@ -19,7 +19,7 @@ use super::reply::{LoadReply, Record, unescaped};
 use super::row::Batch;
 use super::table::Schema;
 use super::txn::{BeginError, Selector, TxnError, TxnState};
-use super::words::{LoadRefused, Speaker, TIMEOUTS, job_status};
+use super::txn_messages::{LoadRefused, TIMEOUTS, Wording, job_status};
 use super::{Shared, clock, lock};
 use std::io;
 use std::sync::Arc;
@@ -124,8 +124,8 @@ impl Stream<'_> {
         }
     }
 
-    fn speaker(&self) -> Speaker {
-        self.shared.speaker(&self.name)
+    fn wording(&self) -> Wording {
+        self.shared.wording(&self.name)
     }
 
     fn message(&self, refusal: &Refusal) -> String {
@@ -158,8 +158,8 @@ impl Stream<'_> {
         let Ok(begun) = self.begin(conn, &mut reply) else { return self.answer(conn, reply).await };
         reply.txn_id = begun.id;
         let group_refused = || refused_group(self.shared, self.head, &begun.who, &conn.peer()).map_or(Ok(()), Err);
-        let planned = Asked::read(self.head, begun.format, release)
-            .and_then(|asked| group_refused().and_then(|()| plan(&asked, &begun.schema, release)))
+        let planned = LoadHeaders::read(self.head, begun.format, release)
+            .and_then(|headers| group_refused().and_then(|()| plan(&headers, &begun.schema, release)))
             .and_then(|plan| found_by_planner(release, self.db, self.table).map(|()| plan))
             .and_then(|plan| self.check_quorum().map(|()| plan))
             .and_then(|plan| if self.refused_in_cloud(&begun.schema) { Err(cloud_refusal()) } else { Ok(plan) });
@@ -349,7 +349,7 @@ impl Stream<'_> {
         let state = match done {
             Ok(state) => state,
             Err(error) => {
-                reply.message = self.message(&self.speaker().failed(&error));
+                reply.message = self.message(&self.wording().failed(&error));
                 match error {
                     TxnError::NoQuorum(_) => {}
                     TxnError::TooManyPartitions(..) | TxnError::PartitionNotCreated(_) => {
@@ -449,8 +449,8 @@ impl Stream<'_> {
             }));
         }
         let who = who.map_err(|text| no(Refusal::front_end(text)))?;
-        if !shared.may(&who, Rights::LOAD, On::Table(self.db, self.table)) {
-            return Err(no(self.speaker().denied_to_load()));
+        if !shared.may(&who, Privileges::LOAD, On::Table(self.db, self.table)) {
+            return Err(no(self.wording().denied_to_load()));
         }
         let full = self.knob(|f| match f {
             Fault::Quota { data } => Some(if *data { Quota::Data } else { Quota::Running }),
@@ -462,7 +462,7 @@ impl Stream<'_> {
             two_phase: reply.two_phase,
             coordinator: &coordinator,
             timeout_ms: timeout_s.unwrap_or(*TIMEOUTS.end()) * 1000,
-            speaker: self.speaker(),
+            wording: self.wording(),
             full,
         };
         let now = shared.clock.now_ms();
@@ -478,7 +478,7 @@ impl Stream<'_> {
                 LoadRefused::Begin(BeginError::LabelUsed { state, .. }, ..) => Some(*state),
                 _ => None,
             };
-            (self.speaker().refused(&refused), state)
+            (self.wording().refused(&refused), state)
         })
     }
 

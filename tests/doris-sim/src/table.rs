@@ -422,7 +422,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deleted_row_that_is_forgotten_comes_back_with_an_older_one() {
+    fn older_row_returns_after_its_tombstone_is_compacted() {
         let key = Column { nullable: false, key: true, ..Column::plain("k", ColType::Int) };
         let schema = Schema { model: Model::Unique, keys: 1, sequence: Some(1), ..Schema::plain("t", vec![key]) };
         let load = |sequence, deleted| {
@@ -447,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sequence_decides() {
+    fn higher_sequence_wins_and_deletes_win_ties() {
         let m = |sequence, deleted| Mark { sequence, deleted };
         for (new, old, want) in [
             (m(2, false), m(1, false), true),

@@ -6,11 +6,11 @@ use super::options::Release;
 use super::row::Batch;
 use super::sql;
 use super::txn::{BeginError, Limits, Selector, Step, TxnError};
-use super::words::{LoadRefused, Speaker, job_status};
+use super::txn_messages::{LoadRefused, Wording, job_status};
 use super::world::World;
 
 const BE: &str = "127.0.0.1:8040";
-const SPEAKER: Speaker = Speaker { release: Release::V4_0, cloud: false };
+const SPEAKER: Wording = Wording { release: Release::V4_0, cloud: false };
 const STATES: [&str; 6] = ["none", "PREPARE", "PRECOMMITTED", "COMMITTED", "VISIBLE", "ABORTED"];
 
 /// Event, then per state: `answer | state of the label afterwards`.
@@ -126,7 +126,7 @@ const CELLS: &[(&str, [&str; 6])] = &[
 ];
 
 /// A database with one table, and a load with label L in the given state (no load for `none`).
-struct Bed {
+struct Fixture {
     world: World,
     id: i64,
     now: i64,
@@ -139,11 +139,11 @@ fn root() -> Result<Identity, String> {
 }
 
 fn begin(world: &mut World, label: &str, two_phase: bool, now: i64) -> Result<i64, LoadRefused> {
-    let load = NewLoad { label, two_phase, coordinator: BE, timeout_ms: 600_000, speaker: SPEAKER, full: None };
+    let load = NewLoad { label, two_phase, coordinator: BE, timeout_ms: 600_000, wording: SPEAKER, full: None };
     world.begin("d", "t", load, now).map(|(id, _)| id)
 }
 
-impl Bed {
+impl Fixture {
     fn new(state: &str, two_phase: bool) -> Self {
         let mut world = World::new(Limits::default());
         world.create_db("d");
@@ -151,13 +151,13 @@ impl Bed {
         let table = sql::table_of(99, body);
         world.dbs.get_mut("d").unwrap().tables.insert("t".into(), table);
         let now = 1_000_000;
-        let mut bed = Self { world, id: 424_242, now };
+        let mut fixture = Self { world, id: 424_242, now };
         if state == "none" {
-            return bed;
+            return fixture;
         }
-        bed.id = begin(&mut bed.world, "L", two_phase, now).unwrap();
-        let selector = Selector::Id(bed.id);
-        let (id, world) = (bed.id, &mut bed.world);
+        fixture.id = begin(&mut fixture.world, "L", two_phase, now).unwrap();
+        let selector = Selector::Id(fixture.id);
+        let (id, world) = (fixture.id, &mut fixture.world);
         match state {
             "PREPARE" => {}
             "ABORTED" => drop(world.abort("d", &selector, "R", now).unwrap()),
@@ -167,12 +167,12 @@ impl Bed {
                     world.second_phase("d", &selector, Step::SecondPhase, &root(), now).unwrap();
                 }
                 if state == "VISIBLE" {
-                    bed.publish();
+                    fixture.publish();
                 }
             }
         }
-        assert_eq!(bed.state(), state);
-        bed
+        assert_eq!(fixture.state(), state);
+        fixture
     }
 
     fn state(&self) -> &'static str {
@@ -277,9 +277,10 @@ fn every_cell_of_the_transaction_table() {
                 continue;
             }
             let one_phase = event.contains("one-phase");
-            let mut bed = Bed::new(state, !one_phase);
-            let answer = bed.happen(event).replace(&format!("[{}]", bed.id), "[N]").replace("tableId=99", "tableId=T");
-            let got = format!("{answer} | {}", bed.state());
+            let mut fixture = Fixture::new(state, !one_phase);
+            let answer =
+                fixture.happen(event).replace(&format!("[{}]", fixture.id), "[N]").replace("tableId=99", "tableId=T");
+            let got = format!("{answer} | {}", fixture.state());
             assert_eq!(got.trim(), *want, "{event} in {state}");
         }
     }
@@ -307,15 +308,15 @@ fn the_running_limit_counts_what_is_not_final() {
 
 #[test]
 fn loads_become_visible_in_the_order_of_their_commits() {
-    let mut bed = Bed::new("PRECOMMITTED", true);
-    let second = begin(&mut bed.world, "M", true, bed.now).unwrap();
-    bed.world.finish_body("d", second, true, Batch::default(), bed.now).unwrap();
-    bed.world.second_phase("d", &Selector::Id(second), Step::SecondPhase, &root(), bed.now).unwrap();
-    bed.world.second_phase("d", &Selector::Id(bed.id), Step::SecondPhase, &root(), bed.now).unwrap();
+    let mut fixture = Fixture::new("PRECOMMITTED", true);
+    let second = begin(&mut fixture.world, "M", true, fixture.now).unwrap();
+    fixture.world.finish_body("d", second, true, Batch::default(), fixture.now).unwrap();
+    fixture.world.second_phase("d", &Selector::Id(second), Step::SecondPhase, &root(), fixture.now).unwrap();
+    fixture.world.second_phase("d", &Selector::Id(fixture.id), Step::SecondPhase, &root(), fixture.now).unwrap();
     // The first commit is not due yet: the later one of the same table waits for it.
-    bed.world.dbs.get_mut("d").unwrap().txns.publish_at(second, bed.now + 10);
-    bed.publish();
-    assert_eq!(bed.state(), "COMMITTED");
-    bed.world.tick(bed.now + 10);
-    assert_eq!(bed.state(), "VISIBLE");
+    fixture.world.dbs.get_mut("d").unwrap().txns.publish_at(second, fixture.now + 10);
+    fixture.publish();
+    assert_eq!(fixture.state(), "COMMITTED");
+    fixture.world.tick(fixture.now + 10);
+    assert_eq!(fixture.state(), "VISIBLE");
 }

@@ -1,6 +1,6 @@
 //! The cluster's state behind one lock: databases, tables and transactions.
 
-use super::accounts::{Accounts, COMPUTE_GROUP, Identity, Place, Privilege, Rights};
+use super::accounts::{Accounts, COMPUTE_GROUP, Identity, Place, Privilege, Privileges};
 use super::alter::{Job, current};
 use super::backends::Backends;
 use super::group_commit::Group;
@@ -114,7 +114,7 @@ impl World {
         self.accounts.add(&opts.user, &opts.password, &opts.databases);
         if opts.cloud {
             let group = Place::ComputeGroup(COMPUTE_GROUP.into());
-            self.accounts.grant(&Identity::anywhere(&opts.user), group, Rights::of(&[Privilege::Usage]));
+            self.accounts.grant(&Identity::anywhere(&opts.user), group, Privileges::of(&[Privilege::Usage]));
         }
         self
     }

@@ -68,7 +68,7 @@ pub(crate) struct Job {
 
 /// The context of an ALTER TABLE.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked<'a> {
+pub(crate) struct AlterContext<'a> {
     pub(crate) release: Release,
     /// Database and table.
     pub(crate) table: (&'a str, &'a str),
@@ -93,8 +93,13 @@ impl Db {
     }
 
     /// Changes columns: at once, or as a job.
-    pub(crate) fn alter(&mut self, clauses: Vec<Clause>, asked: Asked<'_>, next_id: &mut i64) -> Result<(), Refused> {
-        let Asked { release, table: (db, name), takes, now } = asked;
+    pub(crate) fn alter(
+        &mut self,
+        clauses: Vec<Clause>,
+        context: AlterContext<'_>,
+        next_id: &mut i64,
+    ) -> Result<(), Refused> {
+        let AlterContext { release, table: (db, name), takes, now } = context;
         self.check_normal(name)?;
         let table = self.tables.get_mut(name).ok_or_else(|| unknown(name))?;
         let Changed { schema, light, next_column } = columns::change((release, db, now), table, clauses)?;

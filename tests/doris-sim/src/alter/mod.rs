@@ -12,7 +12,7 @@ mod types;
 
 use super::table::Schema;
 pub(crate) use columns::{Clause, Position};
-pub(crate) use jobs::{Asked, Job, not_normal};
+pub(crate) use jobs::{AlterContext, Job, not_normal};
 pub(crate) use rows::current;
 pub(crate) use types::check as may_become;
 

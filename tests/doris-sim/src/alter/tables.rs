@@ -64,7 +64,7 @@ impl Db {
         Ok(())
     }
 
-    /// DROP TABLE. Without FORCE, pending work prevents the drop, and the table can be recovered.
+    /// DROP TABLE. Without FORCE, unpublished commits and schema changes prevent it, and the table is recoverable.
     pub(crate) fn drop_table(&mut self, name: &str, force: bool) -> Result<bool, Refused> {
         let Some(id) = self.tables.get(name).map(|t| t.id) else { return Ok(false) };
         if !force {

@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn types_and_what_they_may_become() {
+    fn only_supported_type_changes_are_accepted() {
         use ColType::{BigInt, Char, Date, DateTime, Double, Float, Int, Json, LargeInt, String, TinyInt, Varchar};
         let decimal = |precision, scale| ColType::Decimal { precision, scale };
         for (old, new, want) in [

@@ -1,6 +1,6 @@
 //! SHOW FRONTENDS, SHOW BACKENDS and the FE's configuration.
 
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::settings::{Setting, configuration as settings};
 use super::show::{fits_any_case, some, table, texts};
 use super::{Fail, Outcome};
@@ -171,7 +171,7 @@ pub(super) fn configuration(shared: &Shared, like: Option<&String>) -> Result<Ou
         let value = configured(shared, setting);
         if value == "~" {
             let text = format!("the simulator does not have the path {name}");
-            return Err(told(release, Planner::Tables, 1105, text));
+            return Err(sql_error(release, Planner::Tables, 1105, text));
         }
         let flag = |c| some(if setting.is(c) { "true" } else { "false" });
         rows.push(vec![Some(name), Some(value), some(setting.ty), flag('m'), flag('o'), some("")]);

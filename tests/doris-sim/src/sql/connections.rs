@@ -1,10 +1,10 @@
 //! Who is connected to the SQL port: SHOW PROCESSLIST and KILL.
 
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::parse::Parser;
 use super::proto::ColumnDef;
 use super::{Fail, Outcome, Session};
-use crate::accounts::{On, Rights};
+use crate::accounts::{On, Privileges};
 use crate::clock::format_ms;
 use crate::{Release, Shared};
 use std::collections::BTreeMap;
@@ -36,36 +36,36 @@ pub(crate) type Connections = BTreeMap<u32, Connection>;
 
 /// SHOW PROCESSLIST or KILL.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum Command {
     List,
     Kill { id: u32, connection: bool },
 }
 
 /// The statement, if it is about connections.
-pub(super) fn statement(p: &mut Parser) -> Result<Option<Asked>, String> {
+pub(super) fn statement(p: &mut Parser) -> Result<Option<Command>, String> {
     if p.words("SHOW PROCESSLIST") || p.words("SHOW FULL PROCESSLIST") {
-        return Ok(Some(Asked::List));
+        return Ok(Some(Command::List));
     }
     if !p.word("KILL") {
         return Ok(None);
     }
     let connection = !p.word("QUERY");
     let _ = connection && p.word("CONNECTION");
-    Ok(Some(Asked::Kill { id: p.uint()?, connection }))
+    Ok(Some(Command::Kill { id: p.uint()?, connection }))
 }
 
-pub(super) fn run(shared: &Shared, session: &Session, asked: &Asked) -> Result<Outcome, Fail> {
+pub(super) fn run(shared: &Shared, session: &Session, asked: &Command) -> Result<Outcome, Fail> {
     let release = shared.release();
     let (id, connection) = match asked {
-        Asked::List => return Ok(list(shared, session)),
-        Asked::Kill { id, connection } => (*id, *connection),
+        Command::List => return Ok(list(shared, session)),
+        Command::Kill { id, connection } => (*id, *connection),
     };
     let world = shared.world();
-    let refused = |code, text| Err(told(release, Planner::Commands, code, text));
+    let refused = |code, text| Err(sql_error(release, Planner::Commands, code, text));
     let Some(found) = world.connections.get(&id) else {
         return refused(1094, format!("Unknown thread id: {id}"));
     };
-    if found.user != session.who.name && !world.accounts.may(&session.who, Rights::ADMIN, On::Cluster) {
+    if found.user != session.who.name && !world.accounts.may(&session.who, Privileges::ADMIN, On::Cluster) {
         let what = if release < Release::V4_0 { "thread " } else { "thread or query: " };
         return refused(1095, format!("You are not owner of {what}{id}"));
     }
@@ -84,7 +84,7 @@ fn list(shared: &Shared, session: &Session) -> Outcome {
     names.extend((release >= Release::V3_0).then_some(["FE", "CloudCluster"]).into_iter().flatten());
     let world = shared.world();
     let now = shared.clock.now_ms();
-    let all = world.accounts.may(&session.who, Rights::ADMIN, On::Cluster);
+    let all = world.accounts.may(&session.who, Privileges::ADMIN, On::Cluster);
     let mut seen: Vec<_> = world.connections.iter().filter(|(_, c)| all || c.user == session.who.name).collect();
     // Imitates the iteration order of the FE's hash map.
     let places = (world.connections.len() * 4 / 3 + 1).next_power_of_two().max(16);

@@ -1,11 +1,11 @@
 //! Properties of databases: ALTER DATABASE, SHOW CREATE DATABASE, and what tables inherit.
 
 use super::alter::in_db;
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::parse::Parser;
-use super::{Fail, Outcome, Session, ddl, rights, show};
+use super::{Fail, Outcome, Session, ddl, privileges, show};
 use crate::Shared;
-use crate::accounts::{On, Rights};
+use crate::accounts::{On, Privileges};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Statement {
@@ -30,9 +30,9 @@ pub(super) fn statement(p: &mut Parser) -> Result<Option<Statement>, String> {
 pub(super) fn run(shared: &Shared, session: &Session, statement: Statement) -> Result<Outcome, Fail> {
     match statement {
         Statement::Set(name, properties) => {
-            if !shared.may(&session.who, Rights::ADMIN, On::Cluster) {
+            if !shared.may(&session.who, Privileges::ADMIN, On::Cluster) {
                 let text = format!("Access denied for user '{}' to database '{name}'", session.who.name);
-                return Err(told(shared.release(), Planner::Commands, 1044, text));
+                return Err(sql_error(shared.release(), Planner::Commands, 1044, text));
             }
             // The FE does not validate replica settings until a table inherits them.
             in_db(shared, &name, |db, _| {
@@ -45,12 +45,12 @@ pub(super) fn run(shared: &Shared, session: &Session, statement: Statement) -> R
 }
 
 fn show_create(shared: &Shared, session: &Session, name: String) -> Result<Outcome, Fail> {
-    if !shared.may(&session.who, Rights::SHOW, On::Database(&name)) {
+    if !shared.may(&session.who, Privileges::SHOW, On::Database(&name)) {
         let text = format!(
             "Access denied; you need (at least one of) the ({}) privilege(s) on database {name} for this operation",
-            rights::names(Rights::SHOW)
+            privileges::names(Privileges::SHOW)
         );
-        return Err(told(shared.release(), Planner::Commands, 1225, text));
+        return Err(sql_error(shared.release(), Planner::Commands, 1225, text));
     }
     let properties = in_db(shared, &name, |db, _| Ok(db.properties.clone()))?;
     let lines: Vec<_> = properties.iter().map(|(key, value)| format!("\"{key}\" = \"{value}\"")).collect();

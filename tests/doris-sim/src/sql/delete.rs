@@ -4,11 +4,11 @@
 use super::exec::{db_of, detail, with_table};
 use super::expr::Expr;
 use super::parse::{Name, Parser, Select, Statement};
-use super::rights::{needs, needs_select};
+use super::privileges::{needs, needs_select};
 use super::select::{Selected, run as read, select};
 use super::{Fail, Outcome, Session};
-use crate::accounts::{On, Rights};
-use crate::sql::errors::{Planner, told};
+use crate::accounts::{On, Privileges};
+use crate::sql::errors::{Planner, sql_error};
 use crate::table::Model;
 use crate::{Release, Shared};
 
@@ -36,15 +36,15 @@ pub(super) fn run(shared: &Shared, session: &Session, name: &Name, filter: Vec<E
         return Ok(Outcome::Remark(0, by_conditions("-1")));
     }
     if release < Release::V3_0 {
-        needs(shared, session, Planner::Commands, (Rights::LOAD, "LOAD"), On::Table(&db, &name.table))?;
-    } else if !shared.may(&session.who, Rights::LOAD, On::Table(&db, &name.table)) {
+        needs(shared, session, Planner::Commands, (Privileges::LOAD, "LOAD"), On::Table(&db, &name.table))?;
+    } else if !shared.may(&session.who, Privileges::LOAD, On::Table(&db, &name.table)) {
         let who = &session.who.name;
         let text = format!("LOAD command denied to user '{who}'@'127.0.0.1' for table '{db}: {}'", name.table);
-        return Err(told(release, Planner::Tables, 1142, text));
+        return Err(sql_error(release, Planner::Tables, 1142, text));
     }
     let Selected::Scan(_, scan) = planned else { return Ok(Outcome::Ok(0)) };
     if schema.model == Model::Unique && !schema.merge_on_write() && columns.iter().any(|c| !is_key(&schema, c)) {
-        return Err(told(
+        return Err(sql_error(
             release,
             Planner::Tables,
             1105,

@@ -36,23 +36,23 @@ fn columns(schema: &Schema, hidden: bool) -> Vec<Column> {
 
 /// The details that a statement shows in `Extra`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Told {
+enum ExtraDetail {
     Aggregation,
     Filters,
     All,
 }
 
 /// The `Extra` field: the column's aggregation type and other attributes.
-fn extra(schema: &Schema, c: &Column, told: Told) -> String {
+fn extra(schema: &Schema, c: &Column, told: ExtraDetail) -> String {
     let mut extra = Vec::new();
     if !c.key {
         extra.push(if schema.model == Model::Unique && !schema.merge_on_write() { "REPLACE" } else { "NONE" });
     }
     let bloom = schema.property("bloom_filter_columns").unwrap_or("");
-    if told != Told::Aggregation && bloom.split(", ").any(|name| name == c.name) {
+    if told != ExtraDetail::Aggregation && bloom.split(", ").any(|name| name == c.name) {
         extra.push("BLOOM_FILTER");
     }
-    if told == Told::All && c.auto_increment.is_some() {
+    if told == ExtraDetail::All && c.auto_increment.is_some() {
         extra.push("AUTO_INCREMENT");
     }
     extra.join(",")
@@ -71,7 +71,7 @@ pub(super) fn describe(shared: &Shared, session: &Session, schema: &Schema) -> O
             some(if c.nullable { "Yes" } else { "No" }),
             some(if c.key { "true" } else { "false" }),
             c.default.clone().flatten(),
-            Some(extra(schema, &c, Told::All)),
+            Some(extra(schema, &c, ExtraDetail::All)),
         ];
         // Since 3.0.7, each row has one more value than the result has columns.
         row.extend((release >= Release::V3_1).then(|| some(&c.comment)));
@@ -97,7 +97,7 @@ pub(super) fn describe_all(shared: &Shared, session: &Session, schema: &Schema) 
             some(if c.nullable { "Yes" } else { "No" }),
             some(if c.key { "true" } else { "false" }),
             c.default.clone().flatten(),
-            Some(extra(schema, &c, Told::Filters)),
+            Some(extra(schema, &c, ExtraDetail::Filters)),
             some(if c.hidden { "false" } else { "true" }),
             some(""),
             some(""),
@@ -132,7 +132,8 @@ pub(super) fn show_columns(
     let rows = columns.map(|c| {
         let null = some(if c.nullable { "YES" } else { "NO" });
         let key = some(if c.key { "YES" } else { "NO" });
-        let (ty, extra) = (Some(c.ty.named(shared.release(), Form::Inner)), Some(extra(schema, &c, Told::Aggregation)));
+        let (ty, extra) =
+            (Some(c.ty.named(shared.release(), Form::Inner)), Some(extra(schema, &c, ExtraDetail::Aggregation)));
         let default = c.default.clone().flatten();
         if full {
             vec![some(&c.name), ty, some(""), null, key, default, extra, some(""), some(&c.comment)]

@@ -15,7 +15,7 @@ pub(super) enum Planner {
 }
 
 /// Builds an error. Only the old planner reports `code`.
-pub(super) fn told(release: Release, planner: Planner, code: u16, text: impl Into<String>) -> Fail {
+pub(super) fn sql_error(release: Release, planner: Planner, code: u16, text: impl Into<String>) -> Fail {
     let taken_over = match planner {
         Planner::Tables => Release::V3_0,
         Planner::Commands => Release::V4_0,
@@ -36,7 +36,7 @@ pub(super) fn not_supported(text: &str) -> Fail {
 
 /// The given database, or else the session's.
 pub(super) fn database(shared: &Shared, session: &Session, planner: Planner, db: Option<&str>) -> Result<String, Fail> {
-    db_of(session, db).map_err(|_| told(shared.release(), planner, 1046, "No database selected"))
+    db_of(session, db).map_err(|_| sql_error(shared.release(), planner, 1046, "No database selected"))
 }
 
 /// Like [`database`], but also checks that it exists.
@@ -45,7 +45,7 @@ pub(super) fn known_database(shared: &Shared, session: &Session, db: Option<&str
     if is_system(&db) || shared.world().dbs.contains_key(&db) {
         return Ok(db);
     }
-    Err(told(shared.release(), Planner::Commands, 1049, format!("Unknown database '{db}'")))
+    Err(sql_error(shared.release(), Planner::Commands, 1049, format!("Unknown database '{db}'")))
 }
 
 /// The SQL state that goes with a code.

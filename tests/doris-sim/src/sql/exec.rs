@@ -4,7 +4,7 @@ use super::parse::{Name, Parser, Statement};
 use super::proto::ColumnDef;
 use super::select::{self, kind};
 use super::{
-    Fail, Outcome, Session, Token, ddl, delete, fail, own, show, show_transaction, transaction, union, variables,
+    Fail, Outcome, Session, Token, ddl, delegated, delete, fail, show, show_transaction, transaction, union, variables,
 };
 use crate::table::Table;
 use crate::table_case::StoredNames;
@@ -103,7 +103,7 @@ fn execute(shared: &Shared, session: &mut Session, statement: Statement) -> Resu
             transaction::may_delete(session, &table)?;
             delete::run(shared, session, &table, filter)
         }
-        Statement::Own(statement) => own::run(shared, session, statement),
+        Statement::Delegated(statement) => delegated::run(shared, session, statement),
         Statement::CreateDatabase { name, if_not_exists, properties } => {
             ddl::create_database(shared, session, &name, if_not_exists, properties)
         }

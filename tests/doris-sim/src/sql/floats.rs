@@ -4,7 +4,7 @@ use crate::Release;
 
 /// A component's floating-point format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Hand {
+pub(super) enum FloatFormat {
     /// An FE before 4.0, as Java does: `1.0E15`.
     Java,
     /// A BE before 4.0: the shortest text that round-trips.
@@ -15,7 +15,7 @@ pub(super) enum Hand {
     Rounded,
 }
 
-impl Hand {
+impl FloatFormat {
     /// `folded` means that the FE computes the value by constant folding.
     pub(super) fn of(release: Release, folded: bool) -> Self {
         match release {
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_writes_its_way() {
+    fn float_format_depends_on_release_and_component() {
         for (text, single, java, digits) in [
             ("0.1", false, "0.1", "0.1"),
             ("1", false, "1.0", "1"),
@@ -113,11 +113,11 @@ mod tests {
             ("3.4028235e38", true, "3.4028235E38", "3.402824e+38"),
             ("9.9999999e20", true, "1.0E21", "1e+21"),
         ] {
-            assert_eq!(Hand::of(Release::V3_0, true).write(text, single).as_deref(), Some(java));
-            assert_eq!(Hand::of(Release::V4_0, true).write(text, single).as_deref(), Some(digits));
+            assert_eq!(FloatFormat::of(Release::V3_0, true).write(text, single).as_deref(), Some(java));
+            assert_eq!(FloatFormat::of(Release::V4_0, true).write(text, single).as_deref(), Some(digits));
         }
         for text in ["718.7100219726562", "0.30000000000000004", "1000000000000000", "1e+16", "0.0001", "1e-05", "-0"] {
-            assert_eq!(Hand::of(Release::V2_1, false).write(text, false).as_deref(), Some(text));
+            assert_eq!(FloatFormat::of(Release::V2_1, false).write(text, false).as_deref(), Some(text));
         }
     }
 }

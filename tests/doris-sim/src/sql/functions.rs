@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_and_bases() {
+    fn substr_and_conv_give_known_results() {
         assert_eq!(substr("héllo", 2, Some(Some(3))).as_deref(), Some("éll"));
         assert_eq!(substr("hello", -2, None).as_deref(), Some("lo"));
         assert_eq!(substr("hello", 9, None).as_deref(), Some(""));

@@ -1,13 +1,13 @@
 //! Statements about accounts: CREATE USER, DROP USER, SET PASSWORD, GRANT, REVOKE, SHOW GRANTS.
 
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::exec::detail;
 use super::lex::Token;
 use super::parse::Parser;
-use super::rights::needs;
+use super::privileges::needs;
 use super::{Fail, Outcome, Session};
 use crate::Shared;
-use crate::accounts::{Account, CATALOG, Identity, On, Password, Place, Privilege, Rights};
+use crate::accounts::{Account, CATALOG, Identity, On, Password, Place, Privilege, Privileges};
 use crate::options::Release;
 
 /// An account management statement.
@@ -29,12 +29,12 @@ pub(crate) enum Grant {
         password: Option<Password>,
     },
     Give {
-        rights: Rights,
+        rights: Privileges,
         on: Place,
         who: Identity,
     },
     Take {
-        rights: Rights,
+        rights: Privileges,
         on: Place,
         who: Identity,
     },
@@ -118,8 +118,8 @@ fn hashed(text: &str) -> Result<Option<Password>, String> {
 }
 
 /// Parses a privilege list and its ON clause.
-fn what(p: &mut Parser) -> Result<(Rights, Place), String> {
-    let mut rights = Rights::default();
+fn what(p: &mut Parser) -> Result<(Privileges, Place), String> {
+    let mut rights = Privileges::default();
     loop {
         let name = name_or_text(p)?;
         if p.peek() == Some(&Token::Symbol("(")) {
@@ -164,9 +164,9 @@ fn what(p: &mut Parser) -> Result<(Rights, Place), String> {
     Ok((rights, place))
 }
 
-fn privileges(name: &str) -> Result<Rights, String> {
+fn privileges(name: &str) -> Result<Privileges, String> {
     use Privilege::{Admin, Alter, Create, Drop, Grant, Load, Node, Select, ShowView, Usage};
-    Ok(Rights::of(match name.to_ascii_uppercase().as_str() {
+    Ok(Privileges::of(match name.to_ascii_uppercase().as_str() {
         "NODE_PRIV" => &[Node],
         "ADMIN_PRIV" => &[Admin],
         "GRANT_PRIV" => &[Grant],
@@ -205,8 +205,8 @@ fn check_name(shared: &Shared, who: &Identity) -> Result<(), Fail> {
 }
 
 pub(super) fn run(shared: &Shared, session: &Session, grant: Grant) -> Result<Outcome, Fail> {
-    let needs = |what| needs(shared, session, Planner::Commands, (Rights::GRANT, what), On::Cluster);
-    let coded = |code, text: &str| told(shared.release(), Planner::Commands, code, text);
+    let needs = |what| needs(shared, session, Planner::Commands, (Privileges::GRANT, what), On::Cluster);
+    let coded = |code, text: &str| sql_error(shared.release(), Planner::Commands, code, text);
     match grant {
         Grant::Create { who, password, comment, if_not_exists } => {
             check_name(shared, &who)?;
@@ -282,41 +282,41 @@ pub(super) fn run(shared: &Shared, session: &Session, grant: Grant) -> Result<Ou
 }
 
 /// Checks that this account may grant or revoke these privileges on the object.
-fn check(shared: &Shared, session: &Session, rights: Rights, on: &Place) -> Result<(), Fail> {
-    let (old, usage) = (shared.release() < Release::V3_0, rights.has_any(Rights::of(&[Privilege::Usage])));
+fn check(shared: &Shared, session: &Session, rights: Privileges, on: &Place) -> Result<(), Fail> {
+    let (old, usage) = (shared.release() < Release::V3_0, rights.has_any(Privileges::of(&[Privilege::Usage])));
     if matches!(on, Place::ComputeGroup(_)) {
-        if rights != Rights::of(&[Privilege::Usage]) {
+        if rights != Privileges::of(&[Privilege::Usage]) {
             return Err(detail("the simulator does not know other rights on compute groups"));
         }
     } else if usage && !old {
         return Err(detail("Can not grant/revoke Usage_priv to/from any other users or roles"));
     }
-    if *on != Place::Global && rights.has_any(Rights::ADMIN_OR_NODE) {
+    if *on != Place::Global && rights.has_any(Privileges::ADMIN_OR_NODE) {
         return Err(detail("ADMIN_PRIV and NODE_PRIV can only be granted/revoke on/from *.*.*"));
     }
-    let node = Rights::of(&[Privilege::Node]);
+    let node = Privileges::of(&[Privilege::Node]);
     if rights.has_any(node) && !shared.may(&session.who, node, On::Cluster) {
         return Err(detail("Only user with NODE_PRIV can grant/revoke NODE_PRIV to other user"));
     }
     if old {
         // A grantor need not have the privileges that it grants.
-        needs(shared, session, Planner::Commands, (Rights::GRANT, "GRANT/ROVOKE"), on.asked())?;
+        needs(shared, session, Planner::Commands, (Privileges::GRANT, "GRANT/ROVOKE"), on.asked())?;
         let text = "Can not grant/revoke USAGE_PRIV to/from database or table";
         return if usage { Err(detail(text)) } else { Ok(()) };
     }
-    let all = rights.and(Rights::of(&[Privilege::Grant]));
+    let all = rights.and(Privileges::of(&[Privilege::Grant]));
     let accounts = &shared.world().accounts;
-    if accounts.may(&session.who, Rights::ADMIN, On::Cluster) || accounts.may_all(&session.who, all, on.asked()) {
+    if accounts.may(&session.who, Privileges::ADMIN, On::Cluster) || accounts.may_all(&session.who, all, on.asked()) {
         return Ok(());
     }
     let names: Vec<_> = all.list().map(Privilege::name).collect();
     let text = format!("Access denied; you need all  [{}] privilege(s) for this operation", names.join(", "));
-    Err(told(shared.release(), Planner::Commands, 1223, text))
+    Err(sql_error(shared.release(), Planner::Commands, 1223, text))
 }
 
 /// The object of a GRANT must exist, unless CREATE is granted.
-fn exists(shared: &Shared, rights: Rights, on: &Place) -> Result<(), Fail> {
-    if rights.has_any(Rights::of(&[Privilege::Create])) {
+fn exists(shared: &Shared, rights: Privileges, on: &Place) -> Result<(), Fail> {
+    if rights.has_any(Privileges::of(&[Privilege::Create])) {
         return Ok(());
     }
     let (catalog, db, table) = match on {
@@ -368,12 +368,12 @@ fn show<'a>(release: Release, accounts: impl Iterator<Item = &'a Account>) -> Ou
 
 /// An account's row; in 2.1 a space follows each privilege.
 fn grants(account: &Account, old: bool) -> Vec<Option<String>> {
-    let list = |rights: Rights| {
+    let list = |rights: Privileges| {
         let names: Vec<_> = rights.list().map(Privilege::name).collect();
         if old { names.join(" ") + " " } else { names.join(",") }
     };
     let of = |level: fn(&Place) -> Option<String>| {
-        let line = |(place, rights): (&Place, &Rights)| level(place).map(|name| name + &list(*rights));
+        let line = |(place, rights): (&Place, &Privileges)| level(place).map(|name| name + &list(*rights));
         let lines: Vec<_> = account.rights.iter().filter_map(line).collect();
         (!lines.is_empty()).then(|| lines.join("; "))
     };
@@ -394,7 +394,7 @@ fn grants(account: &Account, old: bool) -> Vec<Option<String>> {
         groups.clone(),
         None,
         None,
-        Some(format!("normal: {}", list(Rights::of(&[Privilege::Usage])))),
+        Some(format!("normal: {}", list(Privileges::of(&[Privilege::Usage])))),
         groups,
     ]
 }

@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_have_places() {
+    fn tokens_have_positions() {
         let (tokens, places) = placed("SELECT `ä` 2a\n  -- a\n /* b */ from t").unwrap();
         assert_eq!(tokens[2], Token::Word("2a".into()));
         let places: Vec<_> = places.iter().map(|p| (p.line, p.column)).collect();

@@ -1,7 +1,7 @@
 //! Each release's rules for database, table and column names.
 
 use super::Fail;
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use crate::Release;
 
 /// `table_name_length_limit`, in characters.
@@ -39,7 +39,7 @@ impl Names {
         if fits(name, 63, |c| self.letter(c), |c| self.common(c)) {
             return Ok(());
         }
-        Err(told(self.release, Planner::Commands, 1102, format!("Incorrect database name '{name}'")))
+        Err(sql_error(self.release, Planner::Commands, 1102, format!("Incorrect database name '{name}'")))
     }
 
     /// Validates the name of a new or renamed table.
@@ -56,7 +56,7 @@ impl Names {
             (false, false) => (r"^[a-zA-Z0-9\-_$]*$", all_are(&|c| self.common(c) || c == '$')),
             (false, true) => (r"^[\s\S]*[\S]$", name.chars().last().is_some_and(|c| !is_space(c))),
         };
-        let refuse = |code, text: String| Err(told(self.release, Planner::Tables, code, text));
+        let refuse = |code, text: String| Err(sql_error(self.release, Planner::Tables, code, text));
         if !ok {
             return refuse(1103, format!("Incorrect table name '{name}'. Table name regex is '{regex}'"));
         }
@@ -79,9 +79,9 @@ impl Names {
         let (regex, ok) = self.column_rule(name);
         let wrong = || {
             let text = format!("Incorrect column name '{name}'. Column regex is '{regex}'");
-            Err(told(self.release, Planner::Tables, 1166, text))
+            Err(sql_error(self.release, Planner::Tables, 1166, text))
         };
-        let plain = |text: String| Err(told(self.release, Planner::Tables, 1105, text));
+        let plain = |text: String| Err(sql_error(self.release, Planner::Tables, 1105, text));
         if !ok {
             return wrong();
         }

@@ -2,9 +2,9 @@
 
 use super::alter::{self, Alter};
 use super::ddl::{Definition, definition};
+use super::delegated::{self, Delegated};
 use super::expr::{Expr, expression};
 use super::lex::{Place, Token, placed};
-use super::own::{self, Own};
 pub(crate) use super::query::Select;
 use super::query::select;
 use super::show::{self, Show};
@@ -51,7 +51,7 @@ pub(crate) enum Statement {
         which: Which,
     },
     Alter(Alter),
-    Own(Own),
+    Delegated(Delegated),
 }
 
 /// A table name. The database defaults to the session's.
@@ -279,8 +279,8 @@ impl Parser {
         {
             return Err(text);
         }
-        if let Some(own) = own::statement(self)? {
-            return Ok(Statement::Own(own));
+        if let Some(own) = delegated::statement(self)? {
+            return Ok(Statement::Delegated(own));
         }
         if self.words("CREATE DATABASE") || self.words("CREATE SCHEMA") {
             let if_not_exists = self.words("IF NOT EXISTS");

@@ -1,10 +1,10 @@
 //! The tables `schemata`, `tables` and `columns` of `information_schema`.
 
 use super::describe::table_comment;
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::expr::Expr;
 use super::{Fail, Session, like};
-use crate::accounts::{On, Rights};
+use crate::accounts::{On, Privileges};
 use crate::row::{Batch, put_value};
 use crate::table::{Column, Data, Model, Schema};
 use crate::types::ColType;
@@ -123,7 +123,9 @@ impl Pushed {
             }
         }
         match pushed.table.as_ref().filter(|pattern| pattern.contains(|c| "<([{^=$!|]})?*+>@".contains(c))) {
-            Some(bad) => Err(told(shared.release(), Planner::Tables, 1105, format!("Pattern is in bad format: {bad}"))),
+            Some(bad) => {
+                Err(sql_error(shared.release(), Planner::Tables, 1105, format!("Pattern is in bad format: {bad}")))
+            }
             None => Ok(pushed),
         }
     }
@@ -172,7 +174,7 @@ pub(super) fn table(
         for (table_name, t) in
             db.tables.iter().filter(|(t, _)| passes(pushed.table.as_deref(), t, shared.opts.table_case))
         {
-            if !world.accounts.may(&session.who, Rights::SHOW, On::Table(db_name, table_name)) {
+            if !world.accounts.may(&session.who, Privileges::SHOW, On::Table(db_name, table_name)) {
                 continue;
             }
             let of = [
@@ -194,7 +196,7 @@ pub(super) fn table(
             }
             *world.described.entry(format!("{db_name}.{table_name}")).or_default() += 1;
             for (i, c) in t.schema.visible().enumerate() {
-                let facts = Facts::of(&c.ty);
+                let facts = TypeAttributes::of(&c.ty);
                 let number = |n: Option<u64>| n.map(|n| n.to_string());
                 let (length, octets) = (number(facts.length), number(facts.length.map(|n| n * 4)));
                 let (precision, scale) = (number(facts.precision), number(facts.scale));
@@ -233,7 +235,7 @@ fn key(schema: &Schema, c: &Column) -> &'static str {
 
 /// A type's attributes in `information_schema.columns`.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Facts {
+struct TypeAttributes {
     data: String,
     column: String,
     /// In characters.
@@ -243,7 +245,7 @@ struct Facts {
     scale: Option<u64>,
 }
 
-impl Facts {
+impl TypeAttributes {
     fn of(ty: &ColType) -> Self {
         let plain = |data: &str, column: &str, precision: Option<u64>, scale: Option<u64>| Self {
             data: data.to_owned(),

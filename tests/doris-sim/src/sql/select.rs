@@ -1,11 +1,11 @@
 //! Executes SELECT over one table or subquery: filters, sorting, expressions and aggregates.
 
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::exec::{db_of, detail};
 use super::expr::Expr;
+use super::privileges::needs_select;
 use super::proto::ColumnDef;
 use super::query::{From, Select, SelectItem};
-use super::rights::needs_select;
 use super::value::{Aggregate, Bound, Node, Row, Scope, heading};
 use super::{Fail, Outcome, Session, planner, schemata};
 use crate::row::{Batch, Values, put_value};
@@ -87,7 +87,7 @@ pub(super) fn run(shared: &Shared, session: &Session, s: &Select) -> Result<Outc
 pub(super) fn explain(shared: &Shared, session: &Session, s: &Select) -> Fail {
     match read(shared, session, s) {
         Err(refused) => refused,
-        Ok(_) => told(shared.release(), Planner::Tables, 1105, "the simulator does not show plans"),
+        Ok(_) => sql_error(shared.release(), Planner::Tables, 1105, "the simulator does not show plans"),
     }
 }
 
@@ -102,14 +102,14 @@ fn read(shared: &Shared, session: &Session, s: &Select) -> Result<Selected, Fail
         From::Table { name, at, version } => {
             if *version && shared.release() < Release::V3_0 {
                 let text = "Only iceberg/hudi external table supports time travel in current version";
-                return Err(told(shared.release(), Planner::Tables, 5090, text));
+                return Err(sql_error(shared.release(), Planner::Tables, 5090, text));
             }
             let db = db_of(session, name.db.as_deref()).map_err(|none| {
                 let text = "Current database is not set. (the simulator does not know what stands around it)";
                 if shared.release() < Release::V3_0 {
                     none
                 } else {
-                    told(shared.release(), Planner::Tables, 1105, text)
+                    sql_error(shared.release(), Planner::Tables, 1105, text)
                 }
             })?;
             let found = if db.eq_ignore_ascii_case("information_schema") {
@@ -156,23 +156,23 @@ fn no_table(shared: &Shared, s: &Select, db: &str, table: &str, at: usize) -> Fa
     let release = shared.release();
     let system = schemata::is_system(db);
     if system && (!db.eq_ignore_ascii_case("information_schema") || schemata::exists(release, table)) {
-        return told(release, Planner::Tables, 1105, format!("the simulator does not have {db}.{table}"));
+        return sql_error(release, Planner::Tables, 1105, format!("the simulator does not have {db}.{table}"));
     }
     let known = system || shared.world().dbs.contains_key(db);
     if !known && release < Release::V3_0 {
-        return told(release, Planner::Tables, 1049, format!("Unknown database '{db}'"));
+        return sql_error(release, Planner::Tables, 1049, format!("Unknown database '{db}'"));
     }
     if release < Release::V3_0 {
-        return told(release, Planner::Tables, 1051, format!("Unknown table '{table}'"));
+        return sql_error(release, Planner::Tables, 1051, format!("Unknown table '{table}'"));
     }
     let place = match s.places.get(at) {
         Some((line, column)) if release >= Release::V4_0 => format!("(line {line}, pos {column})"),
         _ => String::new(),
     };
     if !known {
-        return told(release, Planner::Tables, 1105, format!("Database [{db}] does not exist.{place}"));
+        return sql_error(release, Planner::Tables, 1105, format!("Database [{db}] does not exist.{place}"));
     }
-    told(release, Planner::Tables, 1105, format!("Table [{table}] does not exist in database [{db}].{place}"))
+    sql_error(release, Planner::Tables, 1105, format!("Table [{table}] does not exist in database [{db}].{place}"))
 }
 
 fn one_row() -> Source {
@@ -363,7 +363,7 @@ fn split(scope: &mut Scope<'_>, e: &Expr, out: &mut Vec<Filter>) -> Result<(), F
 }
 
 /// A group's first row and accumulators.
-type Group = (Vec<u8>, Vec<Sum>);
+type Group = (Vec<u8>, Vec<Accumulator>);
 
 /// One row for each group.
 fn aggregated(
@@ -374,7 +374,7 @@ fn aggregated(
     known: Option<u64>,
 ) -> Vec<Vec<Option<Vec<u8>>>> {
     let mut groups: BTreeMap<Vec<Option<Vec<u8>>>, Group> = BTreeMap::new();
-    let new = || vec![Sum::default(); aggregates.len()];
+    let new = || vec![Accumulator::default(); aggregates.len()];
     if group.is_empty() {
         groups.insert(Vec::new(), (Vec::new(), new()));
     }
@@ -406,7 +406,7 @@ fn aggregated(
 
 /// An aggregate's accumulator.
 #[derive(Clone, Debug, Default)]
-struct Sum {
+struct Accumulator {
     count: u64,
     /// The sum of integers, or of unscaled decimals.
     whole: i128,
@@ -415,7 +415,7 @@ struct Sum {
     best: Option<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
-impl Sum {
+impl Accumulator {
     fn add(&mut self, a: &Aggregate, row: Row<'_>) {
         let Some(first) = a.of.first() else {
             self.count += 1;
@@ -482,7 +482,7 @@ fn sort_output(
             if let Expr::Number(n) = by { n.parse::<usize>().ok().and_then(|n| n.checked_sub(1)) } else { None };
         let Some(column) = found.or(number).filter(|i| *i < columns.len()) else {
             let text = "the simulator does not order groups by what it does not show";
-            return Err(told(shared.release(), Planner::Tables, 1105, text));
+            return Err(sql_error(shared.release(), Planner::Tables, 1105, text));
         };
         order.push((column, *descending));
     }

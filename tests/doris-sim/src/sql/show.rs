@@ -1,14 +1,14 @@
 //! Parses and dispatches SHOW and DESC.
 
 use super::describe::{self, index_format, table_comment};
-use super::errors::{Planner, database, known_database, told};
+use super::errors::{Planner, database, known_database, sql_error};
 use super::lex::{Token, like};
 use super::parse::{Name, Parser};
+use super::privileges::{needs, needs_database, needs_table};
 use super::proto::ColumnDef;
-use super::rights::{needs, needs_database, needs_table};
 use super::schemata::Pushed;
 use super::{Fail, Outcome, Session, cluster, partitions, schemata, variables};
-use crate::accounts::{On, Rights};
+use crate::accounts::{On, Privileges};
 use crate::clock::format_ms;
 use crate::table::{Schema, Table};
 use crate::{Release, Shared};
@@ -155,7 +155,7 @@ pub(super) fn run(shared: &Shared, session: &Session, show: &Show) -> Result<Out
             let world = shared.world();
             let mut names: Vec<&str> = world.dbs.keys().map(String::as_str).chain(schemata::DATABASES).collect();
             names.retain(|name| {
-                fits(like.as_ref(), name) && world.accounts.may(&session.who, Rights::SHOW, On::Database(name))
+                fits(like.as_ref(), name) && world.accounts.may(&session.who, Privileges::SHOW, On::Database(name))
             });
             names.sort_unstable();
             Ok(table(&["Database"], names.into_iter().map(|n| vec![some(n)]).collect()))
@@ -179,22 +179,22 @@ pub(super) fn run(shared: &Shared, session: &Session, show: &Show) -> Result<Out
         Show::Constraints(name) => with(shared, session, "SHOW CONSTRAINTS", name, |t| {
             table(&["Name", "Type", "Definition"], t.constraints.iter().map(|c| c.clone().map(Some).into()).collect())
         }),
-        Show::Data(name) => with(shared, session, "SHOW DATA", name, |t| partitions::sizes(t)),
+        Show::Data(name) => with(shared, session, "SHOW DATA", name, partitions::sizes),
         Show::Variables { like, global } => Ok(variables::list(shared, session, *global, like.as_deref())),
         Show::Configuration(like) => {
-            needs(shared, session, Planner::Tables, (Rights::ADMIN, "ADMIN"), On::Cluster)?;
+            needs(shared, session, Planner::Tables, (Privileges::ADMIN, "ADMIN"), On::Cluster)?;
             cluster::configuration(shared, like.as_ref())
         }
         Show::Backends | Show::Frontends => {
             if shared.release() < Release::V4_0 {
-                let rights = (Rights::ADMIN_OR_NODE, "ADMIN/OPERATOR");
+                let rights = (Privileges::ADMIN_OR_NODE, "ADMIN/OPERATOR");
                 needs(shared, session, Planner::Commands, rights, On::Cluster)?;
             }
             Ok(if *show == Show::Backends { cluster::backends(shared) } else { cluster::frontends(shared) })
         }
         Show::Proc => {
-            needs(shared, session, Planner::Commands, (Rights::ADMIN, "ADMIN"), On::Cluster)?;
-            Err(told(shared.release(), Planner::Commands, 1105, "the simulator does not know SHOW PROC"))
+            needs(shared, session, Planner::Commands, (Privileges::ADMIN, "ADMIN"), On::Cluster)?;
+            Err(sql_error(shared.release(), Planner::Commands, 1105, "the simulator does not know SHOW PROC"))
         }
         Show::Loads { db, stream } => {
             known_database(shared, session, db.as_deref())?;
@@ -213,7 +213,7 @@ fn with<T>(
 ) -> Result<T, Fail> {
     let db = database(shared, session, Planner::Commands, name.db.as_deref())?;
     let release = shared.release();
-    let refused = |code, text| told(release, Planner::Commands, code, text);
+    let refused = |code, text| sql_error(release, Planner::Commands, code, text);
     let unknown_db = || refused(1049, format!("Unknown database '{db}'"));
     let exists = shared.world().dbs.contains_key(&db);
     if !exists && (release >= Release::V4_0 || command == "SHOW CREATE TABLE") {
@@ -259,7 +259,7 @@ fn tables(
     let release = shared.release();
     if schemata::is_system(&db) {
         let text = format!("the simulator does not list the tables of {db}");
-        return Err(told(release, Planner::Commands, 1105, text));
+        return Err(sql_error(release, Planner::Commands, 1105, text));
     }
     let head = format!("Tables_in_{db}");
     let mut names = vec![head.as_str()];
@@ -268,10 +268,9 @@ fn tables(
         names.extend((release >= Release::V3_0).then_some("Inverted_index_storage_format"));
     }
     let world = shared.world();
-    let rows =
-        world.dbs.get(&db).into_iter().flat_map(|d| &d.tables).filter(|(name, _)| {
-            fits(like, name) && world.accounts.may(&session.who, Rights::SHOW, On::Table(&db, name))
-        });
+    let rows = world.dbs.get(&db).into_iter().flat_map(|d| &d.tables).filter(|(name, _)| {
+        fits(like, name) && world.accounts.may(&session.who, Privileges::SHOW, On::Table(&db, name))
+    });
     let rows = rows.map(|(name, t)| {
         let mut row = vec![some(name), some("BASE TABLE"), some("V2"), some(index_format(release, &t.schema))];
         row.truncate(names.len());
@@ -307,7 +306,7 @@ fn status(shared: &Shared, session: &Session, db: Option<&str>, like: Option<&St
         ("Comment", TEXT),
     ];
     let db = database(shared, session, Planner::Commands, db)?;
-    needs_database(shared, session, Rights::SHOW, &db)?;
+    needs_database(shared, session, Privileges::SHOW, &db)?;
     // Since 4.0, this runs as a SELECT, so an unknown database gives an empty result.
     if shared.release() < Release::V4_0 {
         known_database(shared, session, Some(&db))?;
@@ -315,10 +314,9 @@ fn status(shared: &Shared, session: &Session, db: Option<&str>, like: Option<&St
     let now = format_ms(shared.clock.now_ms());
     let now = now.split('.').next();
     let world = shared.world();
-    let tables =
-        world.dbs.get(&db).into_iter().flat_map(|d| &d.tables).filter(|(name, _)| {
-            fits(like, name) && world.accounts.may(&session.who, Rights::SHOW, On::Table(&db, name))
-        });
+    let tables = world.dbs.get(&db).into_iter().flat_map(|d| &d.tables).filter(|(name, _)| {
+        fits(like, name) && world.accounts.may(&session.who, Privileges::SHOW, On::Table(&db, name))
+    });
     let rows = tables.map(|(name, t)| {
         let mut row = vec![None; columns.len()];
         let rows = t.rows.to_string();

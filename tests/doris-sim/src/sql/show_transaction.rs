@@ -1,12 +1,12 @@
 //! SHOW TRANSACTION: what each release shows, and to whom.
 
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::exec::{db_of, detail};
 use super::lex::Token;
 use super::parse::{Parser, Statement};
 use super::proto::ColumnDef;
 use super::{Fail, Outcome, Session};
-use crate::accounts::{On, Rights};
+use crate::accounts::{On, Privileges};
 use crate::clock::format_seconds;
 use crate::options::Release;
 use crate::txn::TxnManager;
@@ -74,20 +74,22 @@ pub(super) fn run(shared: &Shared, session: &Session, db: Option<&str>, which: &
     let release = shared.release();
     let denied = |code, privileges: &str, of: &str| {
         let text = format!("Access denied; you need (at least one of) the ({privileges}) privilege(s) {of}operation");
-        told(release, Planner::Commands, code, text)
+        sql_error(release, Planner::Commands, code, text)
     };
     // 2.1.0 to 2.1.2 require no privilege.
-    if release == Release::V3_0 && !shared.may(&session.who, Rights::ADMIN, On::Cluster) {
+    if release == Release::V3_0 && !shared.may(&session.who, Privileges::ADMIN, On::Cluster) {
         return Err(denied(1227, "Admin_priv", "for this "));
     }
-    let db = db_of(session, db).map_err(|_| told(release, Planner::Commands, 1046, "No database selected"))?;
-    if release >= Release::V3_1 && !shared.may(&session.who, Rights::LOAD, On::Database(&db)) {
+    let db = db_of(session, db).map_err(|_| sql_error(release, Planner::Commands, 1046, "No database selected"))?;
+    if release >= Release::V3_1 && !shared.may(&session.who, Privileges::LOAD, On::Database(&db)) {
         return Err(denied(1044, "Admin_priv,Load_priv", &format!("on database {db} for this ")));
     }
     let wanted = wanted(release, which)?;
     let world = shared.world();
-    let entry =
-        world.dbs.get(&db).ok_or_else(|| told(release, Planner::Commands, 1049, format!("Unknown database '{db}'")))?;
+    let entry = world
+        .dbs
+        .get(&db)
+        .ok_or_else(|| sql_error(release, Planner::Commands, 1049, format!("Unknown database '{db}'")))?;
     let cloud = shared.is_cloud("");
     let found = match &wanted {
         Wanted::Status(_) | Wanted::LabelLike(_) if cloud => return Err(detail("Not supported in cloud mode")),
@@ -104,7 +106,7 @@ pub(super) fn run(shared: &Shared, session: &Session, db: Option<&str>, which: &
     };
     if let (Wanted::Id(_) | Wanted::Label(_), Some(txn)) = (&wanted, found.first())
         && txn.committed_ms.is_some()
-        && !world.accounts.may(&session.who, Rights::SHOW, On::Table(&db, &txn.table))
+        && !world.accounts.may(&session.who, Privileges::SHOW, On::Table(&db, &txn.table))
     {
         return Err(detail("the simulator does not tell of loads into tables that an account cannot see"));
     }
@@ -238,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_are_found_by_what_like_is_made_into() {
+    fn label_like_matches_as_a_regular_expression() {
         for (pattern, label, want) in [
             ("ms1_%", "ms1_a:2", true),
             ("ms1\\_%", "ms1_a", true),

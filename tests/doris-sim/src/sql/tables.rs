@@ -1,12 +1,12 @@
 //! DROP, TRUNCATE and RECOVER of tables.
 
 use super::alter::in_db;
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::exec::db_of;
 use super::parse::{Name, Parser};
-use super::rights::{needs, needs_on};
+use super::privileges::{needs, needs_on};
 use super::{Fail, Outcome, Session};
-use crate::accounts::{On, Rights};
+use crate::accounts::{On, Privileges};
 use crate::alter::Refused;
 use crate::knob::Fault;
 use crate::{Release, Shared};
@@ -77,7 +77,7 @@ pub(super) fn run(shared: &Shared, session: &Session, statement: &Tables) -> Res
         Tables::Truncate { table, force } => {
             let db = db_of(session, table.db.as_deref())?;
             let on = On::Table(&db, &table.table);
-            needs(shared, session, Planner::Commands, (Rights::LOAD, "LOAD"), on)?;
+            needs(shared, session, Planner::Commands, (Privileges::LOAD, "LOAD"), on)?;
             let truncate = Truncate { db, table: table.table.clone(), force: *force };
             let late = |f: &Fault| if let Fault::TruncateLate { ms } = f { Some(*ms) } else { None };
             // The delay applies only to statements that arrive over a connection.
@@ -89,26 +89,26 @@ pub(super) fn run(shared: &Shared, session: &Session, statement: &Tables) -> Res
         }
         Tables::Recover { table, id, new } => {
             let db = db_of(session, table.db.as_deref())?;
-            let rights = Rights::ALTER.and(Rights::CREATE);
+            let rights = Privileges::ALTER.and(Privileges::CREATE);
             needs_on(shared, session, rights, "RECOVERY", (&db, &table.table))?;
             in_db(shared, &db, |db, _| db.recover(&table.table, *id, new.as_deref()))?;
         }
         Tables::Copy { table, like } => {
             let (release, of) = (shared.release(), &like.table);
-            for (name, right) in [(like, (Rights::SELECT, "SELECT")), (table, (Rights::CREATE, "CREATE"))] {
+            for (name, right) in [(like, (Privileges::SELECT, "SELECT")), (table, (Privileges::CREATE, "CREATE"))] {
                 let db = db_of(session, name.db.as_deref())?;
                 needs(shared, session, Planner::Commands, right, On::Table(&db, &name.table))?;
             }
             let db = db_of(session, like.db.as_deref())?;
             let why = match shared.world().dbs.get(&db) {
                 Some(found) if found.has(of) => {
-                    return Err(told(release, Planner::Commands, 1105, "the simulator does not copy tables"));
+                    return Err(sql_error(release, Planner::Commands, 1105, "the simulator does not copy tables"));
                 }
                 Some(_) => format!("Unknown table '{of}'"),
                 None => format!("Unknown database '{db}'"),
             };
             let text = format!("Failed to execute CREATE TABLE LIKE {of}. Reason: errCode = 2, detailMessage = {why}");
-            return Err(told(release, Planner::Commands, 1105, text));
+            return Err(sql_error(release, Planner::Commands, 1105, text));
         }
     }
     Ok(Outcome::Ok(0))
@@ -117,7 +117,7 @@ pub(super) fn run(shared: &Shared, session: &Session, statement: &Tables) -> Res
 fn drop(shared: &Shared, session: &Session, table: &Name, if_exists: bool, force: bool) -> Result<(), Fail> {
     let (release, name) = (shared.release(), &table.table);
     let db = db_of(session, table.db.as_deref())?;
-    needs(shared, session, Planner::Commands, (Rights::DROP, "DROP"), On::Table(&db, name))?;
+    needs(shared, session, Planner::Commands, (Privileges::DROP, "DROP"), On::Table(&db, name))?;
     let dropped = in_db(shared, &db, |found, _| {
         if found.views.contains_key(name) {
             return Err(wrong_object(release, (&db, name), "TABLE", "VIEW"));
@@ -159,6 +159,7 @@ impl Truncate {
             shared.clock.sleep(ms).await;
             self.run(&shared)
         });
-        work.await.unwrap_or_else(|_| Err(told(Release::V4_0, Planner::Commands, 1105, "the simulator has failed")))
+        work.await
+            .unwrap_or_else(|_| Err(sql_error(Release::V4_0, Planner::Commands, 1105, "the simulator has failed")))
     }
 }

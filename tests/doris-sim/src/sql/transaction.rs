@@ -5,11 +5,11 @@
 
 use super::exec::{detail, known_db, unknown_table};
 use super::parse::{Insert, Inserted, Name, Statement};
+use super::privileges::needs_on;
 use super::proto::ColumnDef;
-use super::rights::needs_on;
 use super::select::run as select;
 use super::{Fail, Outcome, Session};
-use crate::accounts::Rights;
+use crate::accounts::Privileges;
 use crate::knob::{Fault, LostAt, Op};
 use crate::load::{Keep, Loader};
 use crate::load_errors::write_failed;
@@ -104,7 +104,7 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
     let rows = match &insert.rows {
         Inserted::Select(query) => select(shared, session, query)?,
         Inserted::Values(rows) => {
-            needs_on(shared, session, Rights::LOAD, "LOAD", (&db, table))?;
+            needs_on(shared, session, Privileges::LOAD, "LOAD", (&db, table))?;
             values(session, &insert.table, rows)?
         }
     };
@@ -148,7 +148,7 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
     if let Some(begun) = session.txn.as_mut().and_then(|open| open.begun.as_mut()) {
         let written = shared.world().dbs.get_mut(&db).map(|db| db.write(table, id, &batch));
         if let Some(Err(error)) = written {
-            return fail(shared.speaker(&name).failed(&error).text);
+            return fail(shared.wording(&name).failed(&error).text);
         }
         begun.parts.push((table.clone(), table_id, Arc::new(batch)));
         if shared.lost(&name, &label, Op::Load, LostAt::Prepare) {
@@ -158,7 +158,7 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
     }
     let done = shared.world().finish_body(&db, id, false, batch, now);
     if let Err(error) = done {
-        return fail(shared.speaker(&name).failed(&error).text);
+        return fail(shared.wording(&name).failed(&error).text);
     }
     shared.schedule_publish(&db, table, &label, id, clock::millis(shared.opts.publish_delay));
     Ok(Outcome::Committed(affected, Committed { db, names: name, label, id }))
@@ -260,8 +260,8 @@ fn begin_insert(
         return Ok(None);
     }
     let coordinator = format!("FE: {}", shared.fe_addr.ip());
-    let speaker = shared.speaker(&format!("{db}.{table}"));
-    let load = NewLoad { label, two_phase: false, coordinator: &coordinator, timeout_ms, speaker, full: None };
+    let wording = shared.wording(&format!("{db}.{table}"));
+    let load = NewLoad { label, two_phase: false, coordinator: &coordinator, timeout_ms, wording, full: None };
     let refused = match shared.world().begin(db, table, load, now) {
         Ok((id, _)) => match &mut session.txn {
             Some(open) => {
@@ -272,7 +272,7 @@ fn begin_insert(
         },
         Err(refused) => refused,
     };
-    failed(speaker.refused(&refused).text)
+    failed(wording.refused(&refused).text)
 }
 
 /// COMMIT.
@@ -290,7 +290,7 @@ pub(super) fn commit(shared: &Shared, session: &mut Session) -> Result<Outcome, 
     let data = parts.into_iter().map(|(_, table_id, batch)| (table_id, batch)).collect();
     let done = shared.world().commit_sql(&db, id, data, now);
     if let Err(error) = done {
-        let text = shared.speaker("").failed(&error).text;
+        let text = shared.wording("").failed(&error).text;
         // It may be aborted already.
         drop(shared.world().abort(&db, &Selector::Id(id), &text, now));
         return Err(detail(text));

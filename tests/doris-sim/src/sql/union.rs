@@ -38,7 +38,7 @@ mod tests {
     use crate::sql::lex::tokens;
 
     #[test]
-    fn statements_are_joined_by_two_words() {
+    fn statements_are_split_at_union_all() {
         let parts = |sql| parts(&tokens(sql).unwrap()).map(|parts| parts.iter().map(Vec::len).collect::<Vec<_>>());
         assert_eq!(parts("SELECT 1 UNION ALL SELECT 2, 3 union all SELECT 4"), Some(vec![2, 4, 2]));
         assert_eq!(parts("SELECT `UNION` FROM t"), None);

@@ -3,12 +3,12 @@
 //! Values are represented as the text that a client receives.
 
 use super::ddl::Types;
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::expr::Expr;
-use super::floats::Hand;
+use super::floats::FloatFormat;
 use super::functions::{Function, aggregate, function};
 use super::lex::like;
-use super::rights::ADDRESS;
+use super::privileges::ADDRESS;
 use super::{Fail, Session, variables};
 use crate::table::{Model, Schema, VERSION_COL};
 use crate::types::{ColType, Form};
@@ -34,7 +34,7 @@ pub(super) enum Node {
     Aggregate(usize),
     Cast(Box<Bound>),
     /// A FLOAT or DOUBLE as text.
-    Written(Hand, Box<Bound>),
+    Written(FloatFormat, Box<Bound>),
     Call(Function, Vec<Bound>),
     /// A comparison that casts both sides to this type.
     Compare(&'static str, ColType, Box<Bound>, Box<Bound>),
@@ -104,7 +104,7 @@ impl Scope<'_> {
     }
 
     fn refused<T>(&self, text: String) -> Result<T, Fail> {
-        Err(told(self.release(), Planner::Tables, 1105, text))
+        Err(sql_error(self.release(), Planner::Tables, 1105, text))
     }
 
     /// A token's position for error messages. Empty before 4.0.
@@ -133,10 +133,10 @@ impl Scope<'_> {
         };
         let text = format!("Unknown column '{name}' in '{of}'");
         Err(if self.release() < Release::V3_0 {
-            told(self.release(), Planner::Tables, 1054, text)
+            sql_error(self.release(), Planner::Tables, 1054, text)
         } else {
             let place = self.place(at);
-            told(self.release(), Planner::Tables, 1054, format!("{text} in {} clause{place}", self.clause))
+            sql_error(self.release(), Planner::Tables, 1054, format!("{text} in {} clause{place}", self.clause))
         })
     }
 
@@ -195,7 +195,7 @@ impl Scope<'_> {
         // The FE of 4.0 answers a statement without FROM itself, whatever the session says.
         let skips = (self.release() < Release::V4_0 || !self.schema.columns.is_empty())
             && variables::is_on(self.release(), self.session, "debug_skip_fold_constant");
-        let hand = Hand::of(self.release(), inner.is_constant() && !skips);
+        let hand = FloatFormat::of(self.release(), inner.is_constant() && !skips);
         Bound { node: Node::Written(hand, Box::new(inner)), ty }
     }
 

@@ -1,12 +1,12 @@
 //! System variables: SET, SHOW VARIABLES and `@@name`.
 
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::lex::{Token, like};
 use super::parse::Parser;
-use super::rights::needs;
+use super::privileges::needs;
 use super::settings::{Setting, variables};
 use super::{Fail, Outcome, Session, show};
-use crate::accounts::{On, Rights};
+use crate::accounts::{On, Privileges};
 use crate::types::ColType;
 use crate::{Release, Shared};
 use std::collections::HashMap;
@@ -83,20 +83,25 @@ fn find(release: Release, name: &str) -> Option<&'static Setting> {
 fn unknown(release: Release, name: &str) -> Fail {
     let text = format!("Unknown system variable '{name}'");
     if release == Release::V3_1 && find(Release::V4_0, name).is_some() {
-        return told(release, Planner::Tables, 1105, format!("{text}: the simulator does not know whether 3.1 has it"));
+        return sql_error(
+            release,
+            Planner::Tables,
+            1105,
+            format!("{text}: the simulator does not know whether 3.1 has it"),
+        );
     }
     if release < Release::V3_0 {
-        return told(release, Planner::Tables, 1228, text);
+        return sql_error(release, Planner::Tables, 1228, text);
     }
     let mut names: Vec<(f64, String)> =
-        variables(release).iter().map(|v| (likeness(&v.shown(), name), v.shown())).collect();
+        variables(release).iter().map(|v| (similarity(&v.shown(), name), v.shown())).collect();
     names.sort_by(|a, b| b.0.total_cmp(&a.0));
     let names: Vec<_> = names.iter().take(3).map(|(_, name)| format!("'{name}'")).collect();
-    told(release, Planner::Tables, 1193, format!("{text},the similar variables are {{{}}}", names.join(", ")))
+    sql_error(release, Planner::Tables, 1193, format!("{text},the similar variables are {{{}}}", names.join(", ")))
 }
 
 /// The Jaro-Winkler similarity.
-fn likeness(a: &str, b: &str) -> f64 {
+fn similarity(a: &str, b: &str) -> f64 {
     let (a, b) = (a.to_ascii_uppercase(), b.to_ascii_uppercase());
     let (longer, shorter) = if a.len() > b.len() { (a.as_bytes(), b.as_bytes()) } else { (b.as_bytes(), a.as_bytes()) };
     let reach = (longer.len() / 2).saturating_sub(1);
@@ -183,12 +188,12 @@ pub(super) fn set(shared: &Shared, session: &mut Session, assignments: &[Assignm
     let release = shared.release();
     for Assignment { name, global, value } in assignments {
         let v = find(release, name).ok_or_else(|| unknown(release, name))?;
-        let refused = |text: String| Err(told(release, Planner::Tables, 1105, text));
+        let refused = |text: String| Err(sql_error(release, Planner::Tables, 1105, text));
         if v.is('r') {
             return refused(format!("Variable '{name}' is a read only variable"));
         }
         if *global {
-            needs(shared, session, Planner::Tables, (Rights::ADMIN, "ADMIN"), On::Cluster)?;
+            needs(shared, session, Planner::Tables, (Privileges::ADMIN, "ADMIN"), On::Cluster)?;
         }
         if *global && v.is('s') {
             return refused(format!("Variable '{name}' is a SESSION variable and can't be used with SET GLOBAL"));
@@ -213,7 +218,7 @@ pub(super) fn set(shared: &Shared, session: &mut Session, assignments: &[Assignm
 
 /// Validates and normalizes a value.
 fn taken(release: Release, v: &Setting, value: &str) -> Result<String, Fail> {
-    let wrong = |code, text: String| Err(told(release, Planner::Tables, code, text));
+    let wrong = |code, text: String| Err(sql_error(release, Planner::Tables, code, text));
     let lower = value.to_ascii_lowercase();
     match (v.name, v.ty) {
         ("exec_mem_limit" | "scan_queue_mem_limit", _) => {
@@ -293,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_names_bring_up_those_like_them() {
+    fn unknown_variables_get_suggestions() {
         for (release, name, alike) in [
             (Release::V2_1, "query_freshness_tolerance_ms", "'"),
             (

@@ -1,16 +1,16 @@
 //! Views. Reading a view needs no privileges on its tables.
 
 use super::alter::in_db;
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::exec::db_of;
 use super::expr::Expr;
 use super::parse::{Name, Parser};
+use super::privileges::needs;
 use super::query::{From, Select, select};
-use super::rights::needs;
 use super::tables::wrong_object;
 use super::{Fail, Outcome, Session};
 use crate::Shared;
-use crate::accounts::{Identity, On, Rights};
+use crate::accounts::{Identity, On, Privileges};
 use crate::alter::Refused;
 
 #[derive(Clone, Debug)]
@@ -49,7 +49,7 @@ pub(super) fn run(shared: &Shared, session: &Session, statement: Views) -> Resul
     match statement {
         Views::Create { name: Name { db, table }, if_not_exists, sql, select } => {
             let db = db_of(session, db.as_deref())?;
-            needs(shared, session, Planner::Tables, (Rights::CREATE, "CREATE"), On::Table(&db, &table))?;
+            needs(shared, session, Planner::Tables, (Privileges::CREATE, "CREATE"), On::Table(&db, &table))?;
             let view = View { sql: expanded(shared, session, sql, &select)? };
             // The creator must be allowed to run the query.
             let read = view.select(shared)?;
@@ -57,9 +57,9 @@ pub(super) fn run(shared: &Shared, session: &Session, statement: Views) -> Resul
             let mut world = shared.world();
             let found = world.dbs.get_mut(&db);
             let found =
-                found.ok_or_else(|| told(release, Planner::Tables, 1049, format!("Unknown database '{db}'")))?;
+                found.ok_or_else(|| sql_error(release, Planner::Tables, 1049, format!("Unknown database '{db}'")))?;
             if found.has(&table) && !if_not_exists {
-                return Err(told(release, Planner::Tables, 1050, format!("Table '{table}' already exists")));
+                return Err(sql_error(release, Planner::Tables, 1050, format!("Table '{table}' already exists")));
             }
             if !found.has(&table) {
                 found.views.insert(table, view);
@@ -67,7 +67,7 @@ pub(super) fn run(shared: &Shared, session: &Session, statement: Views) -> Resul
         }
         Views::Drop { name: Name { db, table }, if_exists } => {
             let db = db_of(session, db.as_deref())?;
-            needs(shared, session, Planner::Commands, (Rights::DROP, "DROP"), On::Table(&db, &table))?;
+            needs(shared, session, Planner::Commands, (Privileges::DROP, "DROP"), On::Table(&db, &table))?;
             in_db(shared, &db, |found, _| match found.views.remove(&table) {
                 None if found.tables.contains_key(&table) => Err(wrong_object(release, (&db, &table), "VIEW", "TABLE")),
                 None if !if_exists => Err(Refused::Coded(1109, format!("Unknown table '{table}' in {db}"))),
@@ -97,7 +97,7 @@ impl View {
     pub(super) fn select(&self, shared: &Shared) -> Result<Select, Fail> {
         let mut p = Parser::new(shared.release(), &self.sql)?;
         let read = p.expect_word("SELECT").and_then(|()| select(&mut p));
-        read.map_err(|text| told(shared.release(), Planner::Tables, 1105, text))
+        read.map_err(|text| sql_error(shared.release(), Planner::Tables, 1105, text))
     }
 
     /// The privileged session in which the view's query runs.

@@ -1,15 +1,15 @@
 //! The end of a Stream Load that uses group commit.
 
 use super::Stream;
-use crate::asked::GroupCommit;
 use crate::be::After;
 use crate::clock::millis;
 use crate::group_commit::{Member, Receipt};
 use crate::http1::Conn;
+use crate::load_headers::GroupCommit;
 use crate::loads::NewLoad;
 use crate::reply::LoadReply;
 use crate::row::Batch;
-use crate::words::TIMEOUTS;
+use crate::txn_messages::TIMEOUTS;
 use std::io;
 use std::sync::Arc;
 use std::time::Instant;
@@ -46,7 +46,7 @@ impl Stream<'_> {
             two_phase: false,
             coordinator: &shared.be_addrs[self.index].to_string(),
             timeout_ms: TIMEOUTS.end() * 1000,
-            speaker: self.speaker(),
+            wording: self.wording(),
             full: None,
         };
         let (interval, now) = (shared.opts.default_group_interval_ms(), shared.clock.now_ms());
@@ -54,7 +54,7 @@ impl Stream<'_> {
             .world()
             .open_group((self.db, self.table), self.index, load, interval, now)
             .map(|group| group.add(member, now));
-        joined.map_err(|refused| self.message(&self.speaker().refused(&refused)))
+        joined.map_err(|refused| self.message(&self.wording().refused(&refused)))
     }
 
     async fn wait_for_commit(&self, receipt: &Receipt) -> Result<(), String> {

@@ -6,7 +6,7 @@ use millstream_doris_sim::{Profile, SimOptions};
 const PASSWORD: &str = "a:@%/é? #&";
 
 #[test]
-async fn an_account_is_made_logs_in_and_goes() {
+async fn accounts_can_be_created_used_and_dropped() {
     let sim = start().await;
     for statement in [
         format!("CREATE USER IF NOT EXISTS 'ms'@'%' IDENTIFIED BY '{PASSWORD}'"),

@@ -219,7 +219,7 @@ async fn loads_go_to_the_table_they_began_for() {
 }
 
 #[test]
-async fn who_may_change_tables_and_how_others_are_refused() {
+async fn table_changes_require_privileges() {
     let table = |command: &str| format!("{command} command denied to user 'ms'@'127.0.0.1' for table 'd: a'");
     let (alter, cancel, recover) = (table("ALTER TABLE"), table("CANCEL ALTER TABLE"), table("RECOVERY"));
     let needs = |right: &str| {

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 
 const TWO: (&str, &str) = ("two_phase_commit", "true");
 
-async fn bed() -> DorisSim {
+async fn fixture() -> DorisSim {
     let sim = start().await;
     tables(&sim);
     sim
@@ -30,7 +30,7 @@ async fn open(sim: &DorisSim, label: &str, declared: usize, body: &[u8]) -> TcpS
 
 #[test]
 async fn f3_redirects_in_a_chain_and_in_a_loop() {
-    let sim = bed().await;
+    let sim = fixture().await;
     sim.set(Knob::once(Fault::RedirectAgain { at: Side::Fe }).times(2));
     for _ in 0..2 {
         let to = redirect(&sim).await.header("location").to_owned();
@@ -48,7 +48,7 @@ async fn f3_redirects_in_a_chain_and_in_a_loop() {
 
 #[test]
 async fn f4_a_back_end_that_refuses_connections() {
-    let sim = bed().await;
+    let sim = fixture().await;
     sim.set(Knob::once(Fault::DeadBackend).times(2));
     let auth = basic(&sim);
     let get =
@@ -65,7 +65,7 @@ async fn f4_a_back_end_that_refuses_connections() {
 
 #[test]
 async fn f5_and_f6_refusals_of_the_front_end_have_status_200() {
-    let sim = bed().await;
+    let sim = fixture().await;
     let text = "no backend load available, policy: x".to_owned();
     sim.set(Knob::once(Fault::FrontendRefuses { text: text.clone() }).table("d.a"));
     sim.set(Knob::once(Fault::FrontendUnauthorized).table("d.a"));
@@ -77,8 +77,8 @@ async fn f5_and_f6_refusals_of_the_front_end_have_status_200() {
 }
 
 #[test]
-async fn f9_a_reply_later_than_its_client_waits() {
-    let sim = bed().await;
+async fn f9_slow_reply_does_not_delay_the_transaction() {
+    let sim = fixture().await;
     sim.set(Knob::once(Fault::SlowReply { op: Op::Load, ms: 60_000 }));
     let mut stream = open(&sim, "slow", ROW.len(), ROW.as_bytes()).await;
     until(&sim, "slow", "PRECOMMITTED").await;
@@ -101,7 +101,7 @@ async fn f9_a_reply_later_than_its_client_waits() {
 
 #[test]
 async fn f10_an_early_reply_while_the_body_is_on_its_way() {
-    let sim = bed().await;
+    let sim = fixture().await;
     // Long enough for the reply to be read before the reset comes.
     sim.set(Knob::once(Fault::EarlyReply { at: 10, ms: 500 }));
     let mut stream = open(&sim, "early", 1 << 30, ROW.as_bytes()).await;
@@ -116,8 +116,8 @@ async fn f10_an_early_reply_while_the_body_is_on_its_way() {
 }
 
 #[test]
-async fn f11_a_label_that_runs_on_without_its_client() {
-    let sim = bed().await;
+async fn f11_load_keeps_running_after_disconnect() {
+    let sim = fixture().await;
     sim.set(Knob::once(Fault::HoldRunning { ms: 60_000, cut: true }));
     assert!(load_raw(&sim, "d.a", &[("label", "on"), TWO], ROW.as_bytes()).await.is_none());
     let r = load(&sim, "d.a", &[("label", "on"), TWO], ROW).await;
@@ -165,7 +165,7 @@ async fn f13_too_many_versions_and_too_many_segments() {
 
 #[test]
 async fn f14_quotas() {
-    let sim = bed().await;
+    let sim = fixture().await;
     for (data, want) in
         [(false, "is 0, larger than limit 0"), (true, "Database[d] data size exceeds quota[1024.000 TB]")]
     {
@@ -184,7 +184,7 @@ async fn f14_quotas() {
 
 #[test]
 async fn f15_the_front_end_is_not_the_master_for_a_while() {
-    let sim = bed().await;
+    let sim = fixture().await;
     let id = load(&sim, "d.a", &[("label", "pre"), TWO], ROW).await.field("TxnId");
     for op in [Op::Load, Op::Commit, Op::Abort] {
         sim.set(Knob::always(Fault::NotMaster { op, text: None }).lasting(Duration::from_secs(30)));
@@ -206,8 +206,8 @@ async fn f15_the_front_end_is_not_the_master_for_a_while() {
 }
 
 #[test]
-async fn f19_the_reply_may_be_the_loads_record() {
-    let sim = bed().await;
+async fn f19_reply_has_the_load_record_format() {
+    let sim = fixture().await;
     sim.set(Knob::once(Fault::RecordReply));
     let r = load(&sim, "d.a", &[("label", "r"), ("comment", "hi")], ROW).await;
     assert_eq!(r.body.matches("\"Comment\":\"hi\"").count(), 2, "{}", r.body);
@@ -218,8 +218,8 @@ async fn f19_the_reply_may_be_the_loads_record() {
 }
 
 #[test]
-async fn f20_texts_in_three_dialects() {
-    let sim = bed().await;
+async fn f20_error_prefix_follows_the_dialect() {
+    let sim = fixture().await;
     for (dialect, pre) in [
         (Dialect::Plain, ""),
         (Dialect::ErrCode, "errCode = N, detailMessage = "),
@@ -235,8 +235,8 @@ async fn f20_texts_in_three_dialects() {
 }
 
 #[test]
-async fn f21_what_comes_with_status_200_need_not_be_a_reply() {
-    let sim = bed().await;
+async fn f21_malformed_replies_have_status_200() {
+    let sim = fixture().await;
     for (i, body) in [Garbage::Html, Garbage::Empty, Garbage::Truncated, Garbage::NoStatus].into_iter().enumerate() {
         let label = format!("g{i}");
         sim.set(Knob::once(Fault::Garbage { body, at: Side::Be, op: Op::Load }));
@@ -259,7 +259,7 @@ async fn f21_what_comes_with_status_200_need_not_be_a_reply() {
 
 #[test]
 async fn f22_a_proxy_answers() {
-    let sim = bed().await;
+    let sim = fixture().await;
     for status in [500, 503, 429, 401, 403] {
         for (at, after) in [(Side::Fe, false), (Side::Be, false), (Side::Be, true)] {
             sim.set(Knob::once(Fault::Proxy { status, at, after, op: Op::Load }));
@@ -282,7 +282,7 @@ async fn f22_a_proxy_answers() {
 
 #[test]
 async fn f23_replies_in_chunks_and_connections_that_end_unannounced() {
-    let sim = bed().await;
+    let sim = fixture().await;
     sim.set(Knob::once(Fault::Framing { chunked: true, close: true }));
     let mut stream = open(&sim, "chunks", ROW.len(), ROW.as_bytes()).await;
     let r = read_response(&mut stream).await.unwrap();
@@ -298,8 +298,8 @@ async fn f23_replies_in_chunks_and_connections_that_end_unannounced() {
 }
 
 #[test]
-async fn f25_no_two_phases_on_merge_on_write_tables_where_storage_is_apart() {
-    let sim = bed().await;
+async fn f25_decoupled_mode_rejects_2pc_on_merge_on_write() {
+    let sim = fixture().await;
     sim.set(Knob::always(Fault::Cloud));
     let body = line(1, "a", 1, false);
     let r = load(&sim, "d.u", &[("label", "u"), ("columns", U), TWO], &body).await;
@@ -345,8 +345,8 @@ async fn f28_a_back_end_that_reads_slowly_holds_its_client_up() {
 }
 
 #[test]
-async fn f29_a_labels_state_may_be_asked_of_the_master() {
-    let sim = bed().await;
+async fn f29_load_state_is_redirected_to_the_master() {
+    let sim = fixture().await;
     load(&sim, "d.a", &[("label", "L")], ROW).await;
     sim.set(Knob::once(Fault::StateRedirect));
     let auth = basic(&sim);
@@ -359,7 +359,7 @@ async fn f29_a_labels_state_may_be_asked_of_the_master() {
 
 #[test]
 async fn f30_a_transaction_that_begins_when_its_client_has_given_up() {
-    let sim = bed().await;
+    let sim = fixture().await;
     sim.set(Knob::once(Fault::LateBegin { ms: 60_000 }));
     let stream = open(&sim, "late", ROW.len(), ROW.as_bytes()).await;
     let end = Instant::now() + Duration::from_secs(10);
@@ -375,8 +375,8 @@ async fn f30_a_transaction_that_begins_when_its_client_has_given_up() {
 }
 
 #[test]
-async fn group_commits_say_so_and_have_labels_of_their_own() {
-    let sim = bed().await;
+async fn group_commit_replies_have_a_flag_and_a_generated_label() {
+    let sim = fixture().await;
     let group = |mode| [("label", ""), ("group_commit", mode)];
     let set_interval =
         |ms: u32| sim.sql(&format!("ALTER TABLE d.a SET ('group_commit_interval_ms' = '{ms}')")).unwrap();
@@ -401,7 +401,7 @@ async fn group_commits_say_so_and_have_labels_of_their_own() {
 
 #[test]
 async fn f8_at_precommitted_loses_the_reply_of_two_phases_only() {
-    let sim = bed().await;
+    let sim = fixture().await;
     sim.set(Knob::once(Fault::ReplyLost { op: Op::Load, state: LostAt::PreCommitted }));
     assert_eq!(load(&sim, "d.a", &[("label", "one")], ROW).await.field("Status"), "Success");
     assert!(load_raw(&sim, "d.a", &[("label", "two"), TWO], ROW.as_bytes()).await.is_none());

@@ -29,7 +29,7 @@ fn cells(sim: &DorisSim, statement: &str, column: usize) -> Vec<String> {
 const TAIL: &str = "DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES(\"replication_num\"=\"1\")";
 
 #[test]
-async fn columns_by_their_names() {
+async fn column_names_are_validated_per_release() {
     let sims = all().await;
     let long = "x".repeat(256);
     let longer = "x".repeat(257);
@@ -85,7 +85,7 @@ async fn columns_by_their_names() {
 }
 
 #[test]
-async fn tables_and_databases_by_their_names() {
+async fn table_and_database_names_are_validated_per_release() {
     let sims = all().await;
     let (long, longer) = ("x".repeat(64), "x".repeat(65));
     for (name, table, database) in [
@@ -116,7 +116,7 @@ async fn tables_and_databases_by_their_names() {
 }
 
 #[test]
-async fn types_as_they_are_described() {
+async fn type_names_are_printed_per_release() {
     let sims = all().await;
     // As written; DESC of 2.1, and of later versions; SHOW COLUMNS of 4.0.
     for (written, old, new, inner) in [
@@ -147,7 +147,7 @@ async fn types_as_they_are_described() {
 }
 
 #[test]
-async fn what_is_refused() {
+async fn invalid_definitions_are_rejected() {
     let sims = all().await;
     let decimal = "Not Supported: Datatype DecimalV3 with precision 65, which is greater than 38 is disabled by default. set \
                    enable_decimal256 = true to enable it.";
@@ -199,7 +199,7 @@ const DROP: &str = "Unknown table 't' in d";
 const SELECT: &str = "Table [t] does not exist in database [d].";
 
 #[test]
-async fn a_definition_as_it_is_shown() {
+async fn show_create_table_round_trips() {
     let sims = all().await;
     for sim in &sims {
         let create = "CREATE TABLE d.t (id BIGINT NOT NULL, name VARCHAR(200), at DATETIME(3) DEFAULT CURRENT_TIMESTAMP(3) \
@@ -251,7 +251,7 @@ PROPERTIES (
 }
 
 #[test]
-async fn tables_of_other_shapes() {
+async fn table_layouts_are_validated_per_release() {
     let sims = all().await;
     let unknown = |property: &str| format!("Unknown properties: {{{property}}}");
     let (light, stored) = (unknown("enable_mow_light_delete=true"), unknown("row_store_columns=k"));
@@ -308,7 +308,7 @@ async fn rows_go_to_partitions() {
 }
 
 #[test]
-async fn days_have_their_partitions_beforehand() {
+async fn dynamic_partitions_are_created_in_advance() {
     let sim = start().await;
     let create = |unit: &str, more: &str| {
         format!(

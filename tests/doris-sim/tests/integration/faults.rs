@@ -281,7 +281,7 @@ async fn f24_filtered_rows_fail_the_load_and_have_a_page() {
 }
 
 #[test]
-async fn f31_fail_is_no_proof() {
+async fn f31_operation_takes_effect_despite_fail_reply() {
     let sim = start().await;
     tables(&sim);
     for (two_phase, state) in [("false", "VISIBLE"), ("true", "PRECOMMITTED")] {
@@ -303,7 +303,7 @@ async fn f31_fail_is_no_proof() {
 }
 
 #[test]
-async fn time_ends_what_nobody_ends() {
+async fn abandoned_transactions_time_out() {
     let sim = start().await;
     tables(&sim);
     let headers = [("label", "pre"), ("two_phase_commit", "true"), ("timeout", "10")];

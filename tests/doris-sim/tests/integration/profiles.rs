@@ -7,7 +7,7 @@ use std::time::Duration;
 
 /// Everything a client can see of a version, in one line per version.
 #[test]
-async fn what_a_client_sees_of_each_version() {
+async fn visible_behaviour_differs_by_release() {
     let mut seen = Vec::new();
     for profile in Profile::ALL {
         let sim = start_with(SimOptions { password: "p".into(), ..SimOptions::profile(profile) }).await;
@@ -112,7 +112,7 @@ async fn versions_differ_in_a_modify_without_a_change_and_in_qualified_names() {
 }
 
 #[test]
-async fn a_table_with_a_dollar_is_made_and_takes_no_load() {
+async fn table_with_dollar_in_its_name_rejects_loads() {
     let sim = start().await;
     sim.sql("CREATE TABLE d.`x$y` (k INT) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES('replication_num'='1')").unwrap();
     let message = load(&sim, "d.x%24y", &[], "{\"k\":1}").await.field("Message");

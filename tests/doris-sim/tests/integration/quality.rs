@@ -45,7 +45,7 @@ const VALUES: &[(&str, &str, Option<&str>, Option<&str>)] = &[
 ];
 
 #[test]
-async fn every_type_takes_what_it_holds_and_nothing_else() {
+async fn each_type_accepts_only_valid_values() {
     let sim = start().await;
     sim.sql(TYPES).unwrap();
     for (strict, pick) in [("true", 0), ("false", 1)] {
@@ -167,7 +167,7 @@ async fn json_arrays_and_whole_documents() {
 }
 
 #[test]
-async fn csv_with_its_traps() {
+async fn csv_edge_cases_match_doris() {
     let sim = start().await;
     tables(&sim);
     let csv = [("format", "csv"), ("column_separator", "\\x01"), ("line_delimiter", "\\x02"), ("columns", "_,k,v")];

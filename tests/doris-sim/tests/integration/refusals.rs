@@ -105,7 +105,7 @@ const CHECKS: &[Violation] = &[
 
 /// Each check alone, and each pair of checks: a request that fails two is answered by the first of them.
 #[test]
-async fn of_two_failed_checks_the_first_answers() {
+async fn first_failed_check_determines_the_error() {
     let sim = start().await;
     tables(&sim);
     let used = load(&sim, "d.a", &[("label", "used"), ("two_phase_commit", "true")], ROW).await;
@@ -152,7 +152,7 @@ async fn of_two_failed_checks_the_first_answers() {
 }
 
 #[test]
-async fn headers_that_do_not_fit() {
+async fn invalid_headers_are_rejected() {
     let sim = start().await;
     tables(&sim);
     for (headers, want) in [
@@ -191,7 +191,7 @@ async fn headers_that_do_not_fit() {
 }
 
 #[test]
-async fn a_used_label_says_what_uses_it() {
+async fn duplicate_label_reports_the_existing_state() {
     let sim = start().await;
     tables(&sim);
     let two = [("label", "L"), ("two_phase_commit", "true")];
@@ -229,7 +229,7 @@ async fn a_used_label_says_what_uses_it() {
 }
 
 #[test]
-async fn the_second_phase_in_the_words_of_4_3() {
+async fn commit_and_abort_messages_match_doris() {
     let sim = start().await;
     tables(&sim);
     let pre = "TStatus: errCode = 2, detailMessage = ";

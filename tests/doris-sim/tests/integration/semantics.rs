@@ -110,7 +110,7 @@ async fn a_commit_lost_before_it_is_done_leaves_the_load_precommitted() {
 /// Omitted columns keep their values, the sequence number applies to the whole row, and concurrent updates do not undo
 /// each other.
 #[test]
-async fn some_columns() {
+async fn partial_updates_keep_omitted_columns() {
     let sim = start().await;
     let mut c = sql(&sim).await;
     c.execute("CREATE DATABASE IF NOT EXISTS d").await.unwrap();

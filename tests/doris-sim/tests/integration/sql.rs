@@ -55,7 +55,7 @@ async fn selects_filter_order_and_count() {
 }
 
 #[test]
-async fn what_it_does_not_know_is_refused_by_name() {
+async fn unsupported_sql_is_named_in_the_error() {
     let sim = start().await;
     fill(&sim).await;
     let mut c = sql(&sim).await;
@@ -150,7 +150,7 @@ async fn hidden_columns_show_when_asked_for() {
 }
 
 #[test]
-async fn what_the_cluster_shows_of_itself() {
+async fn show_statements_describe_the_cluster() {
     let sim = start_with(SimOptions { be_ports: vec![0, 0], ..options() }).await;
     tables(&sim);
     let mut c = sql(&sim).await;
@@ -254,7 +254,7 @@ async fn prepared_statements_and_databases_at_login() {
 }
 
 #[test]
-async fn a_large_result_keeps_what_it_began_with() {
+async fn large_result_is_a_consistent_snapshot() {
     let sim = start().await;
     tables(&sim);
     let body: String = (0..50_000).map(|k| line(k, "x", 1, false)).collect();

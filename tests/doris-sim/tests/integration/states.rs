@@ -133,14 +133,14 @@ const CELLS: &[(&str, [&str; 6])] = &[
 ];
 
 /// A cluster, and a load with label L in a given state. Its body may be unfinished.
-struct Bed {
+struct Fixture {
     sim: DorisSim,
     id: String,
     flying: Option<TcpStream>,
     table_id: String,
 }
 
-impl Bed {
+impl Fixture {
     async fn new(state: &str, two_phase: bool, body_is_due: bool, rollback: bool) -> Self {
         let mut options = SimOptions {
             be_ports: vec![0, 0],
@@ -153,39 +153,39 @@ impl Bed {
         tables(&sim);
         // Committed loads stay COMMITTED until the publish event.
         sim.hold_publish();
-        let mut bed = Self { sim, id: "424242".into(), flying: None, table_id: String::new() };
+        let mut fixture = Self { sim, id: "424242".into(), flying: None, table_id: String::new() };
         if body_is_due || state == "PREPARE" {
-            let mut stream = TcpStream::connect(bed.sim.be_addrs()[0]).await.unwrap();
+            let mut stream = TcpStream::connect(fixture.sim.be_addrs()[0]).await.unwrap();
             let head = format!(
                 "PUT /api/d/a/_stream_load HTTP/1.1\r\nAuthorization: {}\r\nContent-Length: {}\r\nlabel: L\r\nformat: json\r\n\
                  timeout: 600\r\ntwo_phase_commit: {two_phase}\r\n\r\n",
-                basic(&bed.sim),
+                basic(&fixture.sim),
                 ROW.len()
             );
             stream.write_all(head.as_bytes()).await.unwrap();
-            until(&bed.sim, "L", "PREPARE").await;
-            bed.flying = Some(stream);
+            until(&fixture.sim, "L", "PREPARE").await;
+            fixture.flying = Some(stream);
         } else if state != "UNKNOWN" {
-            let r = load(&bed.sim, "d.a", &[("label", "L"), ("two_phase_commit", "true")], ROW).await;
+            let r = load(&fixture.sim, "d.a", &[("label", "L"), ("two_phase_commit", "true")], ROW).await;
             assert_eq!(r.field("Status"), "Success", "{}", r.body);
         }
-        if let Some(txn) = bed.sim.transactions("d").first() {
-            (bed.id, bed.table_id) = (txn.id.to_string(), txn.table_id.to_string());
+        if let Some(txn) = fixture.sim.transactions("d").first() {
+            (fixture.id, fixture.table_id) = (txn.id.to_string(), txn.table_id.to_string());
         }
         match state {
-            "UNKNOWN" if body_is_due => bed.sim.restart_fe(),
+            "UNKNOWN" if body_is_due => fixture.sim.restart_fe(),
             "COMMITTED" | "VISIBLE" => {
-                assert_eq!(finish(&bed.sim, "d", &bed.id, "commit").await.0, "Success");
+                assert_eq!(finish(&fixture.sim, "d", &fixture.id, "commit").await.0, "Success");
                 if state == "VISIBLE" {
-                    bed.sim.release_publish();
-                    bed.sim.hold_publish();
+                    fixture.sim.release_publish();
+                    fixture.sim.hold_publish();
                 }
             }
-            "ABORTED" => assert_eq!(finish(&bed.sim, "d", &bed.id, "abort").await.0, "Success"),
+            "ABORTED" => assert_eq!(finish(&fixture.sim, "d", &fixture.id, "abort").await.0, "Success"),
             _ => {}
         }
-        assert_eq!(label_state(&bed.sim, "d", "L").await, state);
-        bed
+        assert_eq!(label_state(&fixture.sim, "d", "L").await, state);
+        fixture
     }
 
     /// The status and message, without prefixes.
@@ -280,14 +280,14 @@ async fn every_state_and_every_event_over_http() {
             }
             let body_is_due = event.contains("body") || event.starts_with("client");
             let rollback = !event.contains("no rollback");
-            let mut bed = Bed::new(state, !event.contains("one phase"), body_is_due, rollback).await;
+            let mut fixture = Fixture::new(state, !event.contains("one phase"), body_is_due, rollback).await;
             let mut happens = *event;
             if let Some(rest) = event.strip_prefix("table dropped, ") {
-                bed.sim.sql("DROP TABLE d.a FORCE").unwrap();
+                fixture.sim.sql("DROP TABLE d.a FORCE").unwrap();
                 happens = rest;
             }
-            let answer = bed.happens(happens).await;
-            let got = format!("{answer} | {}", label_state(&bed.sim, "d", "L").await);
+            let answer = fixture.happens(happens).await;
+            let got = format!("{answer} | {}", label_state(&fixture.sim, "d", "L").await);
             if got.trim() != *want {
                 wrong.push(format!("{event} in {state}: {got}, not {want}"));
             }

@@ -38,7 +38,7 @@ async fn hashes_of_a_key_range_are_summed() {
 }
 
 #[test]
-async fn each_version_prints_doubles_its_way() {
+async fn double_format_depends_on_the_release() {
     for (profile, want) in [
         (Profile::V2_1, ["0.30000000000000004~0", "0.10000000149011612"]),
         (Profile::V3_0, ["0.30000000000000004~0", "0.10000000149011612"]),

@@ -134,7 +134,7 @@ async fn a_failed_statement_rolls_back_alone() {
 }
 
 #[test]
-async fn the_limits_of_versions() {
+async fn transaction_limits_depend_on_the_release() {
     let limits = Limits { sub_transactions: 2, ..Limits::default() };
     let sim = start_with(SimOptions { limits, ..SimOptions::profile(Profile::V4_0) }).await;
     tables(&sim);

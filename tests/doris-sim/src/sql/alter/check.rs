@@ -4,7 +4,7 @@
 use super::Written;
 use crate::alter::{Clause, Position, may_become};
 use crate::sql::ddl::{Rules, WrittenColumn};
-use crate::sql::errors::{Planner, told};
+use crate::sql::errors::{Planner, sql_error};
 use crate::sql::{Fail, Session};
 use crate::table::{Column, Model, Schema};
 use crate::{Release, Shared};
@@ -51,7 +51,7 @@ impl Check<'_> {
     }
 
     fn coded(&self, code: u16, text: impl Into<String>) -> Fail {
-        told(self.release, Planner::Commands, code, text)
+        sql_error(self.release, Planner::Commands, code, text)
     }
 
     fn is_new(&self) -> bool {

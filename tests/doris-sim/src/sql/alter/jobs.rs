@@ -1,9 +1,9 @@
 //! SHOW ALTER TABLE COLUMN.
 
-use crate::accounts::{On, Rights};
+use crate::accounts::{On, Privileges};
 use crate::alter::Job;
 use crate::clock::format_ms;
-use crate::sql::errors::{Planner, told};
+use crate::sql::errors::{Planner, sql_error};
 use crate::sql::exec::db_of;
 use crate::sql::lex::Token;
 use crate::sql::parse::Parser;
@@ -135,12 +135,12 @@ impl Wanted {
 /// The jobs of tables that the account may alter.
 pub(super) fn list(shared: &Shared, session: &Session, wanted: &Wanted) -> Result<Outcome, Fail> {
     let release = shared.release();
-    let refused = |code, text: String| told(release, Planner::Commands, code, text);
+    let refused = |code, text: String| sql_error(release, Planner::Commands, code, text);
     let db = db_of(session, wanted.db.as_deref())?;
     wanted.check(release).map_err(|text| refused(1105, text))?;
     let world = shared.world();
     let found = world.dbs.get(&db).ok_or_else(|| refused(1049, format!("Unknown database '{db}'")))?;
-    let may = |job: &&Job| world.accounts.may(&session.who, Rights::ALTER, On::Table(&db, &job.table));
+    let may = |job: &&Job| world.accounts.may(&session.who, Privileges::ALTER, On::Table(&db, &job.table));
     let mut rows: Vec<_> = found.jobs.iter().filter(may).map(row).filter(|row| wanted.fits(row)).collect();
     for (name, descending) in wanted.order.iter().rev() {
         let Some(i) = column(name) else { continue };

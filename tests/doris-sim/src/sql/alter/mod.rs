@@ -5,14 +5,14 @@ mod jobs;
 mod properties;
 
 use super::ddl::{self, WrittenColumn, names};
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::exec::db_of;
 use super::lex::Token;
 use super::parse::{Name, Parser};
-use super::rights::needs_on;
+use super::privileges::needs_on;
 use super::{Fail, Outcome, Session, fail};
-use crate::accounts::Rights;
-use crate::alter::{Asked, Position, Refused};
+use crate::accounts::Privileges;
+use crate::alter::{AlterContext, Position, Refused};
 use crate::clock::millis;
 use crate::knob::Fault;
 use crate::world::Db;
@@ -218,8 +218,8 @@ pub(super) fn show(p: &mut Parser) -> Result<Alter, String> {
 /// Converts a rejection to the release's SQL error.
 pub(super) fn refused(shared: &Shared, refused: Refused) -> Fail {
     match refused {
-        Refused::Said(text) => told(shared.release(), Planner::Commands, 1105, text),
-        Refused::Coded(code, text) => told(shared.release(), Planner::Commands, code, text),
+        Refused::Said(text) => sql_error(shared.release(), Planner::Commands, 1105, text),
+        Refused::Coded(code, text) => sql_error(shared.release(), Planner::Commands, code, text),
         Refused::Thrown(code, text) => fail(code, if code == 1051 { "42S02" } else { "HY000" }, text),
     }
 }
@@ -244,7 +244,7 @@ pub(super) fn run(shared: &Shared, session: &Session, alter: Alter) -> Result<Ou
         Alter::Change(name, clauses) => change_table(shared, session, &name, clauses)?,
         Alter::Cancel(name) => {
             let db = db_of(session, name.db.as_deref())?;
-            needs_on(shared, session, Rights::ALTER, "CANCEL ALTER TABLE", (&db, &name.table))?;
+            needs_on(shared, session, Privileges::ALTER, "CANCEL ALTER TABLE", (&db, &name.table))?;
             let now = shared.clock.now_ms();
             in_db(shared, &db, |db, _| db.cancel_alter(&name.table, now))?;
         }
@@ -257,13 +257,13 @@ fn change_table(shared: &Shared, session: &Session, name: &Name, clauses: Vec<Wr
     let release = shared.release();
     let db_name = db_of(session, name.db.as_deref())?;
     let table = (db_name.as_str(), name.table.as_str());
-    needs_on(shared, session, Rights::ALTER, "ALTER TABLE", table)?;
+    needs_on(shared, session, Privileges::ALTER, "ALTER TABLE", table)?;
     let checked = check::clauses(shared, session, table, &clauses)?;
-    conflicts(&clauses).map_err(|text| told(release, Planner::Commands, 1105, text))?;
+    conflicts(&clauses).map_err(|text| sql_error(release, Planner::Commands, 1105, text))?;
     let heavy = |f: &Fault| if let Fault::HeavyJob { ms } = f { Some(*ms) } else { None };
     let takes = shared.standing(&format!("{db_name}.{}", name.table), heavy).unwrap_or_default();
     let takes = millis(Duration::from_millis(takes));
-    let asked = Asked { release, table, takes, now: shared.clock.now_ms() };
+    let context = AlterContext { release, table, takes, now: shared.clock.now_ms() };
     in_db(shared, &db_name, |db, ids| match &clauses[0] {
         Written::RenameColumn(column, to) => db.rename_column(release, table.1, column, to),
         Written::Rename(to) => db.rename(table.1, to),
@@ -279,9 +279,9 @@ fn change_table(shared: &Shared, session: &Session, name: &Name, clauses: Vec<Wr
             db.comment_columns(table.1, clauses.iter().filter_map(comment).collect())
         }
         Written::Constraint(constraint) => db.add_constraint(table.1, constraint),
-        Written::Set(properties) => properties::set(db, asked, properties),
-        Written::EnableFlexibleUpdates => db.enable_flexible_updates(asked, ids),
-        _ => db.alter(checked, asked, ids),
+        Written::Set(properties) => properties::set(db, context, properties),
+        Written::EnableFlexibleUpdates => db.enable_flexible_updates(context, ids),
+        _ => db.alter(checked, context, ids),
     })
 }
 

@@ -1,7 +1,7 @@
 //! ALTER TABLE … SET: which properties of a table change, and which never do.
 
 use crate::Release;
-use crate::alter::{Asked, Refused};
+use crate::alter::{AlterContext, Refused};
 use crate::world::Db;
 use std::sync::Arc;
 
@@ -87,8 +87,8 @@ pub(super) fn check(release: Release, properties: &[(String, String)]) -> Result
 }
 
 /// Sets a validated property.
-pub(super) fn set(db: &mut Db, asked: Asked<'_>, properties: &[(String, String)]) -> Result<(), Refused> {
-    let name = asked.table.1;
+pub(super) fn set(db: &mut Db, context: AlterContext<'_>, properties: &[(String, String)]) -> Result<(), Refused> {
+    let name = context.table.1;
     db.check_normal(name)?;
     let (Some(table), [(key, value)]) = (db.tables.get_mut(name), properties) else { return Ok(()) };
     let schema = Arc::make_mut(&mut table.schema);

@@ -6,7 +6,7 @@ use super::partition;
 use super::properties::{Properties, delete_sign};
 use super::types::Types;
 use crate::Release;
-use crate::sql::errors::{Planner, told};
+use crate::sql::errors::{Planner, sql_error};
 use crate::sql::names::Names;
 use crate::sql::{Fail, Session, variables};
 use crate::table::{Column, Index, Model, Schema};
@@ -56,7 +56,7 @@ impl Rules {
     }
 
     pub(super) fn coded(self, code: u16, text: impl Into<String>) -> Fail {
-        told(self.release, Planner::Tables, code, text)
+        sql_error(self.release, Planner::Tables, code, text)
     }
 
     fn is_old(self) -> bool {

@@ -3,7 +3,7 @@
 
 use super::check::Rules;
 use crate::clock::format_seconds;
-use crate::parted::{begins, moment};
+use crate::partitioning::{begins, moment};
 use crate::sql::Fail;
 use crate::table::{Partition, PartitionRows, Schema};
 use crate::types::ColType;

@@ -8,10 +8,10 @@ mod partition;
 mod properties;
 mod types;
 
-use super::errors::{Planner, database, told};
-use super::rights::{needs, needs_database};
+use super::errors::{Planner, database, sql_error};
+use super::privileges::{needs, needs_database};
 use super::{Fail, Outcome, Session};
-use crate::accounts::{On, Rights};
+use crate::accounts::{On, Privileges};
 use crate::table::Table;
 use crate::{Shared, lock};
 pub(super) use check::Rules;
@@ -28,7 +28,7 @@ pub(super) fn create_database(
 ) -> Result<Outcome, Fail> {
     let release = shared.release();
     Rules::new(release, session).names.database(name)?;
-    needs_database(shared, session, Rights::CREATE, name)?;
+    needs_database(shared, session, Privileges::CREATE, name)?;
     let mut world = lock(&shared.world);
     if world.create_db(name)
         && let Some(db) = world.dbs.get_mut(name)
@@ -36,17 +36,17 @@ pub(super) fn create_database(
         db.properties.extend(properties);
     } else if !if_not_exists {
         let text = format!("Can't create database '{name}'; database exists");
-        return Err(told(release, Planner::Commands, 1007, text));
+        return Err(sql_error(release, Planner::Commands, 1007, text));
     }
     Ok(Outcome::Ok(0))
 }
 
 /// DROP DATABASE.
 pub(super) fn drop_database(shared: &Shared, session: &Session, name: &str, if_exists: bool) -> Result<Outcome, Fail> {
-    needs_database(shared, session, Rights::DROP, name)?;
+    needs_database(shared, session, Privileges::DROP, name)?;
     if lock(&shared.world).dbs.remove(name).is_none() && !if_exists {
         let text = format!("Can't drop database '{name}'; database doesn't exist");
-        return Err(told(shared.release(), Planner::Commands, 1008, text));
+        return Err(sql_error(shared.release(), Planner::Commands, 1008, text));
     }
     Ok(Outcome::Ok(0))
 }
@@ -54,12 +54,12 @@ pub(super) fn drop_database(shared: &Shared, session: &Session, name: &str, if_e
 /// CREATE TABLE.
 pub(super) fn create_table(shared: &Shared, session: &Session, d: &Definition) -> Result<Outcome, Fail> {
     let release = shared.release();
-    let refused = |code, text: String| Err(told(release, Planner::Tables, code, text));
+    let refused = |code, text: String| Err(sql_error(release, Planner::Tables, code, text));
     let db = database(shared, session, Planner::Tables, d.table.db.as_deref())?;
     let rules = Rules::new(release, session);
     rules.named(d)?;
     let on = On::Table(&db, &d.table.table);
-    needs(shared, session, Planner::Tables, (Rights::CREATE, "CREATE"), on)?;
+    needs(shared, session, Planner::Tables, (Privileges::CREATE, "CREATE"), on)?;
     let mut d = d.clone();
     super::database_properties::inherit(shared, &db, &mut d.properties);
     let checked = rules.table(&d);

@@ -3,7 +3,7 @@
 use super::check::Rules;
 use super::grammar::{PartitionBy, WrittenPartitioning, WrittenRows};
 use crate::Release;
-use crate::parted::least;
+use crate::partitioning::least;
 use crate::sql::Fail;
 use crate::table::{Column, Model, Partition, PartitionRows, Partitioning};
 use crate::types::{ColType, Nested};

@@ -376,7 +376,7 @@ pub(super) fn delete_sign() -> Column {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn texts_are_listed_as_java_lists_them() {
+    fn keys_follow_java_hash_map_order() {
         let mut keys = ["swap", "force", "a", "b"];
         keys.sort_by_key(|key| super::bucket(key));
         assert_eq!(keys, ["a", "b", "swap", "force"]);

@@ -1,7 +1,7 @@
 //! The types of CREATE TABLE.
 
 use crate::Release;
-use crate::sql::errors::{Planner, not_supported, thrown, told};
+use crate::sql::errors::{Planner, not_supported, sql_error, thrown};
 use crate::sql::lex::Token;
 use crate::sql::parse::Parser;
 use crate::sql::{Fail, syntax};
@@ -112,7 +112,7 @@ impl Types {
 
     fn unknown(self, name: &str) -> Fail {
         let text = format!("the simulator does not know the type {name}");
-        told(self.release, Planner::Tables, 1105, text)
+        sql_error(self.release, Planner::Tables, 1105, text)
     }
 
     fn decimal(self, precision: i64, scale: i64) -> Result<ColType, Fail> {
@@ -148,7 +148,7 @@ impl Types {
 
     /// The checks made during column validation. Doris does not check doubly nested types.
     pub(in crate::sql) fn check(self, ty: &ColType) -> Result<(), Fail> {
-        let refused = |text| Err(told(self.release, Planner::Tables, 1105, text));
+        let refused = |text| Err(sql_error(self.release, Planner::Tables, 1105, text));
         let (name, length, most) = match *ty {
             ColType::Varchar(n) => ("VARCHAR", n, VARCHAR_MAX),
             ColType::Char(n) => ("CHAR", n, CHAR_MAX),

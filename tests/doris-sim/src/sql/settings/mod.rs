@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_version_has_its_own() {
+    fn settings_depend_on_the_release() {
         let default = |settings: &[Setting], name: &str| settings.iter().find(|s| s.name == name).map(|s| s.default);
         for (name, old, middle, new) in [
             ("enable_unicode_name_support", Some("false"), Some("false"), Some("true")),

@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// The timeout of one request.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A short description of a request.
 pub(crate) fn told(request: &Value) -> String {
@@ -36,7 +36,7 @@ fn password(user: &str) -> &'static str {
 }
 
 /// Replays requests against one simulated cluster.
-pub(crate) struct Asker {
+pub(crate) struct Replayer {
     sim: DorisSim,
     /// By user.
     sessions: HashMap<String, Connection>,
@@ -44,7 +44,7 @@ pub(crate) struct Asker {
     ids: HashMap<i64, i64>,
 }
 
-impl Asker {
+impl Replayer {
     pub(crate) async fn new(profile: Profile) -> Self {
         Self::with(SimOptions::profile(profile)).await
     }
@@ -85,7 +85,7 @@ impl Asker {
         let user = exchange["user"].as_str().filter(|user| *user != "?").unwrap_or("ms");
         match request["statement"].as_str() {
             Some(statement) => {
-                let want = sql_told(response)?;
+                let want = recorded_sql_answer(response)?;
                 if response.get("ok").is_some()
                     && let Some(drop) = prepare::dropped(statement)
                 {
@@ -171,7 +171,7 @@ impl Asker {
             if at_front { self.sim.fe_url().replace("http://", "").parse().ok()? } else { self.sim.be_addrs()[0] };
         let text = format!("{head}\r\n{body}");
         let answered = tokio::select! {
-            answered = tokio::time::timeout(PATIENCE, Box::pin(answer(address, &text))) => answered,
+            answered = tokio::time::timeout(TIMEOUT, Box::pin(answer(address, &text))) => answered,
             never = skip_group_interval(&self.sim), if head.contains(": sync_mode") => match never {},
         };
         let (got_status, got_location, got) = answered.ok().flatten().unwrap_or_default();
@@ -219,7 +219,7 @@ fn table(columns: &[String], rows: &[String]) -> String {
 }
 
 /// The recorded answer to a statement, normalized.
-fn sql_told(response: &Value) -> Option<String> {
+fn recorded_sql_answer(response: &Value) -> Option<String> {
     let text = |value: &Value| value.as_str().map_or_else(|| "NULL".to_owned(), str::to_owned);
     if let Some(error) = response.get("error") {
         return Some(same::normal(&format!("ERROR {} {}", error["code"], same::shown(&text(&error["text"])))));

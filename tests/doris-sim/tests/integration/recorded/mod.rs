@@ -7,7 +7,7 @@ mod ask;
 mod prepare;
 mod same;
 
-use ask::Asker;
+use ask::Replayer;
 use millstream_doris_sim::{Profile, SimOptions, TableCase};
 use serde_json::Value;
 use std::fmt::Write as _;
@@ -64,21 +64,21 @@ impl Count {
 }
 
 /// Replays one file, and appends mismatches to `differences`.
-async fn replay(asker: &mut Asker, folder: &Path, name: &str, differences: &mut String) -> Count {
+async fn replay(replayer: &mut Replayer, folder: &Path, name: &str, differences: &mut String) -> Count {
     let mut count = Count::default();
     let Ok(text) = std::fs::read_to_string(folder.join(format!("{name}.jsonl"))) else { return count };
-    asker.begin();
+    replayer.begin();
     writeln!(differences, "## {name}\n").unwrap();
     let mut last_case = None;
     for line in text.lines() {
         let exchange: Value = serde_json::from_str(line).unwrap();
         let case = exchange["case"].as_str().unwrap_or("");
         if last_case.as_deref() != Some(case) {
-            asker.publish(prepare::publishes(case));
-            asker.prepare(&prepare::before(name, case)).await;
+            replayer.publish(prepare::publishes(case));
+            replayer.prepare(&prepare::before(name, case)).await;
             last_case = Some(case.to_owned());
         }
-        let Some((want, got)) = Box::pin(asker.ask(&exchange)).await else { continue };
+        let Some((want, got)) = Box::pin(replayer.ask(&exchange)).await else { continue };
         count.asked += 1;
         if want == got {
             count.equal += 1;
@@ -109,15 +109,15 @@ async fn the_simulator_answers_as_real_front_ends_did() {
     let mut wrong = Vec::new();
     for (version, profile, equal, known) in FLOORS {
         println!("{version}");
-        let mut asker = Asker::new(profile).await;
+        let mut replayer = Replayer::new(profile).await;
         let mut differences = format!("# Where the simulator answers otherwise than a real front end of {version}\n\n");
         let mut all = Count::default();
         for name in FILES {
             if name.starts_with("millstream") {
-                asker = Asker::new(profile).await;
-                asker.prepare(&prepare::accounts()).await;
+                replayer = Replayer::new(profile).await;
+                replayer.prepare(&prepare::accounts()).await;
             }
-            all.add(Box::pin(replay(&mut asker, &folder.join(version), name, &mut differences)).await);
+            all.add(Box::pin(replay(&mut replayer, &folder.join(version), name, &mut differences)).await);
         }
         let (is_equal, is_known) = (all.percent(all.equal), all.percent(all.equal + all.declared));
         let line = format!("{version}: {is_equal:.1} % of {} equal, {is_known:.1} % equal or declared", all.asked);
@@ -142,12 +142,12 @@ async fn the_simulator_accepts_and_refuses_the_same_table_definitions() {
         ("defaults_and_comments", TableCase::Sensitive),
         ("lower_case_table_names", TableCase::Lower),
     ] {
-        let mut asker = Asker::with(SimOptions { table_case, ..SimOptions::profile(Profile::V4_0) }).await;
-        asker.prepare(&prepare::accounts()).await;
+        let mut replayer = Replayer::with(SimOptions { table_case, ..SimOptions::profile(Profile::V4_0) }).await;
+        replayer.prepare(&prepare::accounts()).await;
         for line in std::fs::read_to_string(folder.join(format!("4.0/{name}.jsonl"))).unwrap().lines() {
             let exchange: Value = serde_json::from_str(line).unwrap();
             let asked = ask::told(&exchange["request"]);
-            let (want, got) = Box::pin(asker.ask(&exchange)).await.unwrap();
+            let (want, got) = Box::pin(replayer.ask(&exchange)).await.unwrap();
             let is_declared = got.contains("the simulator ") || got.contains(", in: CREATE TABLE");
             // Syntax errors are worded differently. A job's progress and dynamic partitions depend on the time.
             let is_same = want == got

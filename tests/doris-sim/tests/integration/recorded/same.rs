@@ -70,7 +70,7 @@ fn compact(json: &str) -> String {
 }
 
 #[test]
-fn what_is_normal() {
+fn normalization_masks_times_and_numbers() {
     for (text, want) in [
         (
             "txn [103] of t12, 7 at 2026-12-23 00:01:47.123456 on 127.0.0.1:20040",

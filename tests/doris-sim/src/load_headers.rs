@@ -55,7 +55,7 @@ pub(crate) enum NewKeys {
 
 /// The headers of a load.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked<'a> {
+pub(crate) struct LoadHeaders<'a> {
     pub(crate) head: &'a Head,
     pub(crate) format: Format,
     pub(crate) enclose: Option<u8>,
@@ -170,7 +170,7 @@ pub(crate) fn before_begin(head: &Head) -> Result<(Format, Option<i64>), Refusal
     Ok((format, int(head, "timeout")?))
 }
 
-impl<'a> Asked<'a> {
+impl<'a> LoadHeaders<'a> {
     /// Parses the headers that are checked after the transaction has begun.
     pub(crate) fn read(head: &'a Head, format: Format, release: Release) -> Result<Self, Refusal> {
         let single = |name: &str| match given(head, name).map(str::as_bytes) {

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 #[test]
-fn it_uses_nothing_of_the_sink() {
+fn simulator_does_not_depend_on_the_sink() {
     let manifest = include_str!("../../Cargo.toml");
     assert!(manifest.contains("millstream-wire"), "the dependencies are no longer listed here");
     for name in ["millstream-binlog", "millstream-doris-sink", "millstream-engine", "millstream-tests"] {

@@ -7,7 +7,7 @@ use millstream_doris_sim::{DorisSim, Fault, Knob, Profile, SimOptions};
 const VERSIONS: [Profile; 3] = [Profile::V2_1, Profile::V3_0, Profile::V4_0];
 
 /// A cluster of a version in which `loader` may load `d`, `reader` read it, and `nobody` neither.
-async fn bed(profile: Profile) -> DorisSim {
+async fn fixture(profile: Profile) -> DorisSim {
     let sim = start_with(SimOptions { password: "p".into(), ..SimOptions::profile(profile) }).await;
     tables(&sim);
     for (user, right) in [("loader", "LOAD_PRIV"), ("reader", "SELECT_PRIV")] {
@@ -117,7 +117,7 @@ async fn loads_are_sent_to_a_back_end_or_refused_with_status_200() {
         ("", SECOND, vec![two("txn_id", "1")], same(unauthorized("Need auth information."))),
     ];
     for (i, profile) in VERSIONS.into_iter().enumerate() {
-        let sim = bed(profile).await;
+        let sim = fixture(profile).await;
         for (user, request, headers, want) in &cases {
             let got = ask(&sim, user, request, headers, "").await;
             assert_eq!(got, want[i], "{profile:?} {user} {request} {headers:?}");
@@ -126,7 +126,7 @@ async fn loads_are_sent_to_a_back_end_or_refused_with_status_200() {
 }
 
 #[test]
-async fn what_a_front_end_tells() {
+async fn rest_api_answers_per_release() {
     let told = |data: &str| format!("200 {{\"msg\":\"success\",\"code\":0,\"data\":{data},\"count\":0}}");
     let error = |text: &str| format!("200 {{\"msg\":\"Error\",\"code\":1,\"data\":\"{text}\",\"count\":0}}");
     let internal =
@@ -188,7 +188,7 @@ async fn what_a_front_end_tells() {
         ),
     ];
     for (i, profile) in VERSIONS.into_iter().enumerate() {
-        let sim = bed(profile).await;
+        let sim = fixture(profile).await;
         for (user, request, body, want) in &cases {
             assert_eq!(ask(&sim, user, request, &[], body).await, want[i], "{profile:?} {user} {request}");
         }
@@ -207,7 +207,7 @@ async fn what_a_front_end_tells() {
 /// In decoupled mode, an account needs a default compute group or must name one.
 #[test]
 async fn compute_groups() {
-    let sim = bed(Profile::Cloud).await;
+    let sim = fixture(Profile::Cloud).await;
     let expect = ("Expect", "100-continue");
     let load = async |user: &str, group: &str| {
         let headers = [expect, ("cloud_cluster", group)];
@@ -223,7 +223,7 @@ async fn compute_groups() {
 
 #[test]
 async fn statements_over_http() {
-    let sim = bed(Profile::V4_0).await;
+    let sim = fixture(Profile::V4_0).await;
     let run = async |user: &str, place: &str, statement: &str| {
         let body = serde_json::json!({"stmt": statement}).to_string();
         ask(&sim, user, &format!("POST /api/query/{place}"), &[], &body).await
@@ -245,8 +245,8 @@ async fn statements_over_http() {
 }
 
 #[test]
-async fn a_fault_may_answer_first() {
-    let sim = bed(Profile::V4_0).await;
+async fn injected_fault_overrides_the_response() {
+    let sim = fixture(Profile::V4_0).await;
     sim.set(Knob::once(Fault::FrontendUnauthorized));
     let got = ask(&sim, "root", "PUT /api/d/a/_stream_load", &[], "").await;
     assert!(got.contains("\"code\":401"), "{got}");

@@ -1,8 +1,8 @@
 //! Privilege checks of SQL statements, with the FE's error messages.
 
-use super::errors::{Planner, told};
+use super::errors::{Planner, sql_error};
 use super::{Fail, Session};
-use crate::accounts::{On, Rights};
+use crate::accounts::{On, Privileges};
 use crate::{Release, Shared};
 
 /// The client address in messages.
@@ -11,7 +11,7 @@ pub(super) const ADDRESS: &str = "127.0.0.1";
 impl Shared {
     /// Whether a session may see a table in lists.
     pub(super) fn shows(&self, session: &Session, db: &str, table: &str) -> bool {
-        self.may(&session.who, Rights::SHOW, On::Table(db, table))
+        self.may(&session.who, Privileges::SHOW, On::Table(db, table))
     }
 }
 
@@ -20,7 +20,7 @@ pub(super) fn needs(
     shared: &Shared,
     session: &Session,
     planner: Planner,
-    (rights, name): (Rights, &str),
+    (rights, name): (Privileges, &str),
     on: On<'_>,
 ) -> Result<(), Fail> {
     if shared.may(&session.who, rights, on) {
@@ -29,16 +29,16 @@ pub(super) fn needs(
     let release = shared.release();
     let name = if release < Release::V3_0 { name.to_owned() } else { format!("({name})") };
     let text = format!("Access denied; you need (at least one of) the {name} privilege(s) for this operation");
-    Err(told(release, planner, 1227, text))
+    Err(sql_error(release, planner, 1227, text))
 }
 
 /// Requires one of the privileges on a database.
-pub(super) fn needs_database(shared: &Shared, session: &Session, rights: Rights, db: &str) -> Result<(), Fail> {
+pub(super) fn needs_database(shared: &Shared, session: &Session, rights: Privileges, db: &str) -> Result<(), Fail> {
     if shared.may(&session.who, rights, On::Database(db)) {
         return Ok(());
     }
     let text = format!("Access denied for user '{}' to database '{db}'", session.who.name);
-    Err(told(shared.release(), Planner::Commands, 1044, text))
+    Err(sql_error(shared.release(), Planner::Commands, 1044, text))
 }
 
 /// Requires that the account may see a table.
@@ -56,9 +56,9 @@ pub(super) fn needs_table(
         // 2.1 has no check here.
         "SHOW COLUMNS" if release < Release::V3_0 => return Ok(()),
         "SHOW COLUMNS" => {
-            let rights = names(Rights::SHOW);
+            let rights = names(Privileges::SHOW);
             let text = format!("the ({rights}) privilege(s) on table {db}.{table} for this operation");
-            return Err(told(
+            return Err(sql_error(
                 release,
                 Planner::Commands,
                 1224,
@@ -69,14 +69,14 @@ pub(super) fn needs_table(
         _ => format!("{db}: {table}"),
     };
     let text = format!("{command} command denied to user '{}'@'{ADDRESS}' for table '{text}'", session.who.name);
-    Err(told(release, Planner::Commands, 1142, text))
+    Err(sql_error(release, Planner::Commands, 1142, text))
 }
 
 /// Requires one of the privileges on a table.
 pub(super) fn needs_on(
     shared: &Shared,
     session: &Session,
-    rights: Rights,
+    rights: Privileges,
     command: &str,
     (db, table): (&str, &str),
 ) -> Result<(), Fail> {
@@ -85,10 +85,10 @@ pub(super) fn needs_on(
     }
     let who = &session.who.name;
     let text = format!("{command} command denied to user '{who}'@'{ADDRESS}' for table '{db}: {table}'");
-    Err(told(shared.release(), Planner::Commands, 1142, text))
+    Err(sql_error(shared.release(), Planner::Commands, 1142, text))
 }
 
-pub(super) fn names(rights: Rights) -> String {
+pub(super) fn names(rights: Privileges) -> String {
     rights.list().map(|right| right.name()).collect::<Vec<_>>().join(",")
 }
 
@@ -99,10 +99,10 @@ pub(super) fn needs_select(
     (db, table): (&str, &str),
     columns: &[&str],
 ) -> Result<(), Fail> {
-    if shared.may(&session.who, Rights::SELECT, On::Table(db, table)) {
+    if shared.may(&session.who, Privileges::SELECT, On::Table(db, table)) {
         return Ok(());
     }
-    let (release, rights) = (shared.release(), names(Rights::SELECT));
+    let (release, rights) = (shared.release(), names(Privileges::SELECT));
     let text = match columns {
         _ if release < Release::V3_0 => {
             format!("SELECT command denied to user '{}'@'{ADDRESS}' for table '{db}.{table}'", session.who.name)
@@ -120,5 +120,5 @@ pub(super) fn needs_select(
             )
         }
     };
-    Err(told(release, Planner::Tables, 1142, text))
+    Err(sql_error(release, Planner::Tables, 1142, text))
 }

@@ -1,13 +1,13 @@
 //! Transaction error messages of each release, and of the meta-service in decoupled mode.
 
-use super::accounts::{Privilege, Rights};
+use super::accounts::{Privilege, Privileges};
 use super::options::Release;
 use super::refusal::Refusal;
 use super::txn::{BeginError, Step, TxnError, TxnState};
 
 /// Selects the messages of a release and deployment mode.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Speaker {
+pub(crate) struct Wording {
     pub(crate) release: Release,
     pub(crate) cloud: bool,
 }
@@ -37,9 +37,9 @@ pub(crate) fn job_status(state: TxnState) -> &'static str {
 /// The allowed load timeouts, in seconds.
 pub(crate) const TIMEOUTS: std::ops::RangeInclusive<i64> = 1..=259_200;
 
-impl Speaker {
+impl Wording {
     /// Privileges of which one is needed, as messages list them.
-    pub(crate) fn privileges(self, rights: Rights) -> String {
+    pub(crate) fn privileges(self, rights: Privileges) -> String {
         let names = rights.list().map(Privilege::name);
         if self.release < Release::V3_0 {
             names.map(|name| format!("{name} ")).collect()
@@ -49,14 +49,14 @@ impl Speaker {
     }
 
     /// The message for an account that has none of these privileges.
-    pub(crate) fn denied(self, rights: Rights) -> String {
+    pub(crate) fn denied(self, rights: Privileges) -> String {
         let privileges = self.privileges(rights);
         format!("Access denied; you need (at least one of) the {privileges} privilege(s) for this operation")
     }
 
     /// The error that a BE relays for a missing LOAD privilege.
     pub(crate) fn denied_to_load(self) -> Refusal {
-        let privileges = self.privileges(Rights::LOAD);
+        let privileges = self.privileges(Privileges::LOAD);
         Refusal::front_end(format!(
             "Access denied; you need (at least one of) the (priv predicate: OR, {privileges}) privilege(s) for this operation"
         ))
@@ -80,7 +80,7 @@ impl Speaker {
     }
 
     /// Whether a label may be used.
-    pub(crate) fn takes_label(self, label: &str) -> bool {
+    pub(crate) fn accepts_label(self, label: &str) -> bool {
         self.label_rule(label).1
     }
 
@@ -195,12 +195,12 @@ fn of_meta_service(state: TxnState) -> &'static str {
 mod tests {
     use super::*;
 
-    fn speaker(release: Release) -> Speaker {
-        Speaker { release, cloud: false }
+    fn wording(release: Release) -> Wording {
+        Wording { release, cloud: false }
     }
 
     #[test]
-    fn each_release_has_its_words() {
+    fn error_messages_depend_on_the_release() {
         let used = || BeginError::LabelUsed { txn_id: 7, state: TxnState::Visible };
         let begin = |error| LoadRefused::Begin(error, "L".into(), 9);
         for (refused, of_2_1, of_3_0, of_4_0) in [
@@ -230,18 +230,18 @@ mod tests {
             ),
         ] {
             for (release, want) in [(Release::V2_1, of_2_1), (Release::V3_0, of_3_0), (Release::V4_0, of_4_0)] {
-                let told = speaker(release).refused(&refused);
+                let told = wording(release).refused(&refused);
                 assert_eq!(format!("{} {}", told.code, told.text), want, "{release:?}");
             }
         }
-        let cloud = Speaker { release: Release::V4_0, cloud: true };
+        let cloud = Wording { release: Release::V4_0, cloud: true };
         assert!(cloud.refused(&begin(used())).text.ends_with("relate to txn [7], status=[TXN_STATUS_VISIBLE]"));
         assert_eq!(cloud.failed(&TxnError::NotRunning("L".into())).text, "transaction not found, label=L");
     }
 
     #[test]
-    fn labels_of_letters_alone_and_of_all_letters() {
-        let (old, new) = (speaker(Release::V3_0), speaker(Release::V4_0));
+    fn non_ascii_labels_need_4_0() {
+        let (old, new) = (wording(Release::V3_0), wording(Release::V4_0));
         for (label, before, now) in [
             ("a:b-c_d", true, true),
             ("größe", false, true),
@@ -249,8 +249,8 @@ mod tests {
             ("", false, false),
             ("a b", false, false),
         ] {
-            assert_eq!((old.takes_label(label), new.takes_label(label)), (before, now), "{label}");
+            assert_eq!((old.accepts_label(label), new.accepts_label(label)), (before, now), "{label}");
         }
-        assert!(old.takes_label(&"x".repeat(128)) && !old.takes_label(&"x".repeat(129)));
+        assert!(old.accepts_label(&"x".repeat(128)) && !old.accepts_label(&"x".repeat(129)));
     }
 }

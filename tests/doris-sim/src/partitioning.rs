@@ -157,7 +157,7 @@ impl Schema {
     }
 
     /// Whether a row has a partition, or gets one.
-    pub(crate) fn has_place(&self, row: &[u8]) -> bool {
+    pub(crate) fn has_partition_for(&self, row: &[u8]) -> bool {
         self.place(row).is_none_or(|(p, columns, values)| {
             p.auto || p.parts.iter().any(|part| Partitioning::holds(&columns, &part.rows, &values))
         })
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_have_their_place_or_none() {
+    fn rows_outside_all_ranges_have_no_partition() {
         let range =
             |from: &str, to: Option<&str>| PartitionRows::Range(vec![Some(from.into())], vec![to.map(str::to_owned)]);
         let part = |name: &str, rows| Partition { name: name.into(), rows };
@@ -236,12 +236,12 @@ mod tests {
         let schema = by(ColType::Date, false, "", days);
         let rows = [Some("2023-12-31"), None, Some("2024-01-01"), Some("2024-02-01"), Some("9999-12-31")];
         let batch = batch(&rows);
-        let places: Vec<_> = (0..batch.len()).map(|i| schema.has_place(batch.row(i))).collect();
+        let places: Vec<_> = (0..batch.len()).map(|i| schema.has_partition_for(batch.row(i))).collect();
         assert_eq!(places, [true, true, false, true, true]);
     }
 
     #[test]
-    fn loads_make_the_partitions_they_want() {
+    fn loads_create_automatic_partitions() {
         let names = |ty, expression: &str, values: &[Option<&str>]| {
             let mut table = Table::new(1, by(ty, true, expression, Vec::new()));
             table.make_partitions(&batch(values));
