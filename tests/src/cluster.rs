@@ -7,7 +7,7 @@ use millstream_doris_sim::{DorisSim, Role, SimOptions};
 /// A cluster with its addresses and its login.
 #[derive(Debug)]
 pub struct DorisTarget {
-    /// `http://host:port` of the front end.
+    /// `http://host:port` of the FE.
     pub fe_url: String,
     /// `host:port` of the SQL port.
     pub sql_addr: String,
@@ -15,21 +15,25 @@ pub struct DorisTarget {
     pub user: String,
     /// Password.
     pub password: String,
-    /// Who a test looks around as, and prepares the cluster: an administrator, with a password.
+    /// User and password of the administrator that tests use to prepare and inspect the cluster.
     pub admin: (String, String),
     sim: Option<DorisSim>,
 }
 
 impl DorisTarget {
-    /// `MILLSTREAM_DORIS_FE` (a URL), with `MILLSTREAM_DORIS_SQL` (host:port, default port 9030 of the same host),
-    /// `MILLSTREAM_DORIS_USER` (default root) and `MILLSTREAM_DORIS_PASSWORD` (default empty), names a real cluster.
-    /// Where that account is no administrator, `MILLSTREAM_DORIS_ADMIN` and `MILLSTREAM_DORIS_ADMIN_PASSWORD` name one
-    /// that prepares databases and looks at what came; without it a simulator with default options starts.
+    /// Uses the real cluster at the URL `MILLSTREAM_DORIS_FE`. If that is unset, starts a simulator with default
+    /// options.
+    ///
+    /// The other settings are `MILLSTREAM_DORIS_SQL` (host:port, default port 9030 of the same host),
+    /// `MILLSTREAM_DORIS_USER` (default root) and `MILLSTREAM_DORIS_PASSWORD` (default empty). If that user is not an
+    /// administrator, set `MILLSTREAM_DORIS_ADMIN` and `MILLSTREAM_DORIS_ADMIN_PASSWORD` for preparing and inspecting
+    /// databases.
     pub async fn from_env_or_sim() -> std::io::Result<Self> {
         Self::from_env_or_sim_with(SimOptions::default()).await
     }
 
-    /// The same with options for the simulator. Its FE is never the master, as is usual behind a load balancer.
+    /// Like [`Self::from_env_or_sim`], with options for the simulator. Its FE is never the master, as is usual behind a
+    /// load balancer.
     pub async fn from_env_or_sim_with(opts: SimOptions) -> std::io::Result<Self> {
         let var = |name: &str| std::env::var(name).ok().filter(|v| !v.is_empty());
         match var("MILLSTREAM_DORIS_FE") {
@@ -95,7 +99,7 @@ fn host_of(url: &str) -> &str {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn hosts_of_urls() {
+    fn host_is_extracted_from_url() {
         for (url, host) in [("http://h:8030", "h"), ("https://h/", "h"), ("http://[::1]:8030", "[::1]"), ("h", "h")] {
             assert_eq!(super::host_of(url), host);
         }

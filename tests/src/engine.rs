@@ -1,5 +1,5 @@
-//! Runs the engine as a user would: the `millstream` binary of this very source, with a config
-//! file, in a directory of its own.
+//! Runs the engine as a user would: the `millstream` binary built from this checkout, with a configuration file, in its
+//! own directory.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -41,7 +41,7 @@ fn build() -> Result<PathBuf, String> {
     command.args(["build", "--workspace", "--bin", "millstream"]);
     command.arg("--message-format=json-render-diagnostics");
     if cfg!(debug_assertions) {
-        // Any example brings the features of dev-dependencies in: without them the libraries would be built a second time.
+        // Building an example enables the features of dev-dependencies. Otherwise the libraries would be rebuilt.
         command.args(["--example", "instructions"]);
     } else if std::env::current_exe().is_ok_and(|program| program.starts_with(target.join("demo"))) {
         command.arg("--profile=demo");
@@ -70,8 +70,8 @@ fn executable(messages: &str) -> Option<PathBuf> {
     })
 }
 
-/// A directory for runs of one engine: its config, its state (a relative `./state` lies here) and
-/// the output of each run. Removed when dropped, or when the test is gone.
+/// The working directory of a pipeline, with its configuration, its `./state` and the output of each run. It is removed
+/// on drop, or when the test process exits.
 #[derive(Debug)]
 pub struct Home {
     dir: DirGuard,
@@ -81,7 +81,8 @@ pub struct Home {
     runs: AtomicU32,
 }
 
-/// Limits what follows it: KiB, then the command. Any user may lower a limit; the process keeps its id.
+/// Shell script that runs a command under a data limit; its arguments are KiB and the command. Lowering a limit needs
+/// no privilege, and `exec` keeps the process ID.
 const LIMITED: &str = r#"ulimit -d "$1" && shift && exec "$@""#;
 
 impl Home {
@@ -103,9 +104,10 @@ impl Home {
         self
     }
 
-    /// Every run from now on may have at most so many bytes of data: heap, stacks and whatever else only it can write (`RLIMIT_DATA`).
-    /// An allocation beyond them fails, which ends the run with "memory allocation of … bytes failed". Each thread takes
-    /// its stack from it, so there are two of the runtime's whatever the machine has.
+    /// Limits the heap, stacks and other private writable memory of later runs to `bytes` (`RLIMIT_DATA`).
+    ///
+    /// A run that exceeds the limit aborts with "memory allocation of … bytes failed". Thread stacks count too, so the
+    /// runtime is fixed at two worker threads.
     pub fn limit_data(&mut self, bytes: u64) {
         self.data_limit = Some(bytes);
         self.env.push(("TOKIO_WORKER_THREADS".to_owned(), "2".to_owned()));
@@ -153,7 +155,7 @@ impl Home {
         Ok(Engine { process, stdout, stderr, memory, sampler: Some(sampler), exit: None })
     }
 
-    /// Runs to the end, at most `limit`, and returns everything; panics when it does not end.
+    /// Runs a command to completion and returns its output. Panics after `limit`.
     #[track_caller]
     pub fn finish(&self, config: Option<&str>, args: &[&str], limit: Duration) -> Output {
         match self.spawn(config, args) {
@@ -162,7 +164,7 @@ impl Home {
         }
     }
 
-    /// Waits until `status` says that a counter of the engine that runs here has reached `least`.
+    /// Waits until the counter `name` in the output of `status` reaches `least`.
     #[track_caller]
     pub fn wait_for_counter(&self, engine: &Engine, name: &str, least: u64) {
         let mut status = serde_json::Value::Null;
@@ -178,7 +180,7 @@ impl Home {
 /// A finished run.
 #[derive(Clone, Debug)]
 pub struct Output {
-    /// How it ended.
+    /// The exit status.
     pub exit: Exit,
     /// All of standard output.
     pub stdout: String,
@@ -205,15 +207,14 @@ impl Engine {
         self.process.pid()
     }
 
-    /// SIGKILL; returns once the process is gone. An exit code other than 137 says that it had
-    /// ended by itself before.
+    /// Sends SIGKILL and waits for the exit. An exit code other than 137 means that the process had already exited.
     pub fn kill9(&mut self) -> io::Result<Exit> {
         let exit = self.process.kill()?;
         self.ended(exit);
         Ok(exit)
     }
 
-    /// Asks it to finish (SIGTERM); wait for the end with [`Self::wait`].
+    /// Sends SIGTERM. Use [`Self::wait`] to wait for the exit.
     pub fn sigterm(&mut self) -> io::Result<()> {
         self.process.signal("TERM")
     }
@@ -223,12 +224,12 @@ impl Engine {
         self.process.signal(name)
     }
 
-    /// How it ended, or nothing while it runs.
+    /// The exit status, or `None` while the process runs.
     pub fn try_wait(&mut self) -> io::Result<Option<Exit>> {
         self.wait(Duration::ZERO)
     }
 
-    /// Waits for its end, at most `limit`; nothing if it still runs then.
+    /// Waits up to `limit` for the exit. Returns `None` on timeout.
     pub fn wait(&mut self, limit: Duration) -> io::Result<Option<Exit>> {
         if self.exit.is_none()
             && let Some(exit) = self.process.wait(limit)?
@@ -238,8 +239,7 @@ impl Engine {
         Ok(self.exit)
     }
 
-    /// Waits for its end and returns everything; panics, with the end of its log, when it still
-    /// runs after `limit`.
+    /// Waits for the exit and returns the output. Panics with the end of the log after `limit`.
     #[track_caller]
     pub fn finish(mut self, limit: Duration) -> Output {
         match self.wait(limit) {
@@ -269,8 +269,7 @@ impl Engine {
         &self.stderr
     }
 
-    /// Waits until `reached` says so of standard error. Panics, with the end of the log, when the
-    /// engine ends before, or after `limit`.
+    /// Waits until `reached` returns true for the log. Panics with the log if the engine exits first, or after `limit`.
     #[track_caller]
     pub fn wait_for_log(&mut self, what: &str, limit: Duration, reached: impl Fn(&str) -> bool) {
         let log = self.stderr_path().to_owned();
@@ -283,7 +282,7 @@ impl Engine {
         self.wait_within(what, wait::TIMEOUT, reached);
     }
 
-    /// The same with another time limit.
+    /// Like [`Self::wait_until`], with a custom timeout.
     #[track_caller]
     pub fn wait_within(&mut self, what: &str, limit: Duration, mut reached: impl FnMut() -> bool) {
         let (mut exit, mut is_reached) = (None, false);
@@ -313,12 +312,12 @@ impl Engine {
 
 impl Drop for Engine {
     fn drop(&mut self) {
-        // The process itself goes with its guardian.
+        // Dropping `Guarded` kills the process.
         self.memory.stop.store(true, Ordering::Relaxed);
     }
 }
 
-/// The kernel keeps the peak; it is lost with the process, so it is read until then.
+/// Samples the peak RSS while the process runs, because the kernel discards it on exit.
 #[derive(Debug, Default)]
 struct Memory {
     peak: AtomicU64,
@@ -359,7 +358,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cargos_own_words_name_the_binary() {
+    fn binary_path_is_parsed_from_cargo_messages() {
         let messages = concat!(
             "{\"reason\":\"compiler-artifact\",\"target\":{\"name\":\"serde\"},\"executable\":null}\n",
             "{\"reason\":\"compiler-artifact\",\"target\":{\"name\":\"millstream\"},",
@@ -371,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn the_peak_is_read_from_the_kernels_text() {
+    fn peak_rss_is_parsed_from_proc_status() {
         assert_eq!(peak_rss("Name:\tx\nVmHWM:\t    2048 kB\nVmRSS:\t 1 kB\n"), Some(2 << 20));
         assert_eq!(peak_rss("Name:\tzombie\n"), None);
     }

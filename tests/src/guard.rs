@@ -1,11 +1,8 @@
 //! Processes and directories that do not outlive the test that made them.
 //!
-//! Each child hangs on a guardian: a shell that is the child's parent and reads a pipe whose other
-//! end only the test process holds. When the test process is gone, however it went (SIGKILL too),
-//! the pipe ends and the guardian kills the child. The guardian is a few lines of `sh`, not a
-//! program of this package, so that it is there for every test binary and for the demo without
-//! being built first. It runs in a process group of its own: Ctrl-C on the terminal ends the test,
-//! and the test's end ends the child.
+//! Each child has a guardian: a parent shell that reads a pipe from the test process. When the test process exits, even
+//! by SIGKILL, the pipe closes and the guardian kills the child. The guardian is a `sh` script, so tests and the demo
+//! need not build it first. It has its own process group, so it survives Ctrl-C and can still kill the child.
 
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, Write};
@@ -14,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Lines on the pipe are names of signals to pass on; its end means SIGKILL.
+/// The guardian script. Each line on the pipe names a signal to forward, and EOF means SIGKILL.
 const GUARDIAN: &str = r#"
 out=$1; err=$2; shift 2
 exec 3<&0
@@ -31,15 +28,14 @@ kill -s KILL "$watcher"
 exit "$status"
 "#;
 
-/// Removes a directory at the pipe's end. Other guardians may still be killing what writes into
-/// it, so it tries for a while.
+/// Removes a directory when the pipe closes. It retries, because processes that write there may still be exiting.
 const DIR_GUARDIAN: &str = r#"
 while read -r line; do :; done
 tries=0
 until rm -rf "$1" 2>/dev/null || [ "$tries" -ge 100 ]; do tries=$((tries + 1)); sleep 0.1; done
 "#;
 
-/// How a child ended.
+/// The exit status of a child process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Exit {
     /// The exit code; 128 + the signal's number when a signal ended it.
@@ -53,7 +49,7 @@ impl Exit {
     }
 }
 
-/// A running child on its guardian. Dropping it kills the child and waits for its end.
+/// A child process with a guardian. Dropping it kills the child and waits for its exit.
 #[derive(Debug)]
 pub struct Guarded {
     guardian: Child,
@@ -111,13 +107,13 @@ impl Guarded {
         Ok(Exit { code: status.code().unwrap_or(-1) })
     }
 
-    /// How the child ended, or nothing while it runs.
+    /// The exit status, or `None` while the child runs.
     pub fn try_wait(&mut self) -> io::Result<Option<Exit>> {
         let status = self.guardian.try_wait()?;
         Ok(status.map(|status| Exit { code: status.code().unwrap_or(-1) }))
     }
 
-    /// Waits until the child has ended, at most `limit`; nothing if it still runs then.
+    /// Waits up to `limit` for the child to exit. Returns `None` on timeout.
     pub fn wait(&mut self, limit: Duration) -> io::Result<Option<Exit>> {
         let deadline = Instant::now() + limit;
         loop {
@@ -148,8 +144,7 @@ pub struct DirGuard {
 }
 
 impl DirGuard {
-    /// Takes charge of `path`. `MILLSTREAM_KEEP` in the environment keeps directories for a look
-    /// after the test.
+    /// Takes ownership of `path`. Set `MILLSTREAM_KEEP` to keep directories for inspection after the test.
     pub fn new(path: PathBuf) -> io::Result<Self> {
         let script = match std::env::var_os("MILLSTREAM_KEEP") {
             Some(_) => "cat >/dev/null",
@@ -197,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn exit_codes_and_output_come_through() {
+    fn exit_code_and_output_are_forwarded() {
         let dir = DirGuard::temp().unwrap();
         let (out, err) = (dir.path().join("out"), dir.path().join("err"));
         let mut child = Guarded::spawn(&shell("echo hello; echo oops >&2; exit 7"), &out, &err).unwrap();

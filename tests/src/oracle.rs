@@ -1,4 +1,4 @@
-//! What the server's own `mysqlbinlog` lists: the reference for what the engine delivers.
+//! Parses the output of the server's `mysqlbinlog`, the reference for what the engine must deliver.
 
 use std::collections::HashMap;
 use std::io::{self, BufRead, BufReader, Read};
@@ -16,7 +16,7 @@ pub struct Listed {
     pub database: String,
     /// The table.
     pub table: String,
-    /// What happened.
+    /// The kind of change.
     pub kind: ListedKind,
 }
 
@@ -29,11 +29,11 @@ pub enum ListedKind {
     Update,
     /// New values under another key.
     KeyChange,
-    /// A row is gone.
+    /// A deleted row.
     Delete,
 }
 
-/// The row changes in a server's binlog files, read as they are listed.
+/// An iterator over the row changes in a server's binlog files.
 #[derive(Debug)]
 pub struct Listing {
     program: Child,
@@ -66,7 +66,7 @@ impl Listing {
         Ok(Self { program, output, keys, line: Vec::new(), gtid: String::new(), current: None })
     }
 
-    /// Takes in one line; a change that is complete now.
+    /// Parses one line. Returns the change that it completes, if any.
     fn line(&mut self, line: &[u8]) -> Option<Listed> {
         let line = line.strip_suffix(b"\n").unwrap_or(line);
         let Some(rest) = line.strip_prefix(b"###") else {
@@ -76,7 +76,7 @@ impl Listing {
                 let gtid = gtid.split('\'').next().unwrap_or_default();
                 self.gtid = if gtid.contains(':') { gtid.to_owned() } else { String::new() };
             } else if let Some((_, event)) = line.split_once("\tGTID ").filter(|_| line.starts_with('#')) {
-                // MariaDB has it in the event's comment.
+                // MariaDB prints the GTID in the event's comment.
                 event.split(' ').next().unwrap_or_default().clone_into(&mut self.gtid);
             }
             return done;
@@ -179,7 +179,7 @@ pub fn binlog_files(server: &Server) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// The head of a change, such as ``UPDATE `db`.`table` ``.
+/// Parses the first line of a change, such as ``UPDATE `db`.`table` ``.
 fn parse_start(text: &str) -> Option<Change> {
     let starts =
         [("INSERT INTO ", ListedKind::Insert), ("UPDATE ", ListedKind::Update), ("DELETE FROM ", ListedKind::Delete)];

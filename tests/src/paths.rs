@@ -1,4 +1,4 @@
-//! Where things lie: the cargo target directory, caches that outlive a run, and locks between processes.
+//! Paths of the cargo target directory, caches that outlive a run, and locks between processes.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -28,8 +28,8 @@ pub fn repo_root() -> PathBuf {
     here.parent().unwrap_or(here).to_path_buf()
 }
 
-/// A new directory of its own under the system's temporary directory, with a path short enough
-/// for a unix socket (108 bytes). Not removed by itself: see [`crate::guard::DirGuard`].
+/// Creates a temporary directory whose path is short enough for a unix socket (108 bytes). It is not removed
+/// automatically: see [`crate::guard::DirGuard`].
 pub fn short_temp_dir() -> io::Result<PathBuf> {
     let mut base = std::env::temp_dir();
     if base.as_os_str().len() > 60 {
@@ -57,7 +57,7 @@ pub fn has_proc() -> bool {
 /// The user this process runs as.
 pub fn user_id() -> u32 {
     use std::os::unix::fs::MetadataExt;
-    // Without `unsafe` or a crate for it, the owner of a new file shows it.
+    // The owner of a new file gives the user ID without `unsafe` or another dependency.
     tempfile::tempfile().and_then(|file| file.metadata()).map_or(u32::MAX, |file| file.uid())
 }
 

@@ -1,8 +1,7 @@
 //! A TCP proxy that fails on command, for any port: MySQL, or a Doris FE or BE.
 //!
-//! Every command is in force when its call returns, and a cut after N bytes lets exactly N bytes
-//! through. Plain threads, so that it serves tests with and without an async runtime, and keeps
-//! serving while a test's runtime is busy.
+//! Every command takes effect before it returns, and a cut after N bytes forwards exactly N bytes. The proxy uses plain
+//! threads, so it needs no async runtime and keeps working while a test's runtime is busy.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -11,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::server::PortLease;
 
-/// Which way bytes go.
+/// The direction of traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
     /// From the program under test to the server.
@@ -20,7 +19,7 @@ pub enum Direction {
     ToClient,
 }
 
-/// What has gone through so far.
+/// Connection and traffic counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Connections accepted.
@@ -47,9 +46,9 @@ pub struct Proxy {
 struct Shared {
     target: Mutex<SocketAddr>,
     state: Mutex<State>,
-    /// Notified at every change that a waiting pump, or a waiting test, may look for.
+    /// Wakes forwarding threads and waiting tests when the state changes.
     changed: Condvar,
-    /// Its own lock: accepting must not wait behind pumps.
+    /// Locked separately, so that accepting does not wait for forwarding threads.
     listener: Mutex<Option<TcpListener>>,
 }
 
@@ -59,9 +58,9 @@ struct State {
     frozen: bool,
     delay: Duration,
     closed: bool,
-    /// One cut: after this many more bytes in this direction, whichever connection carries them.
+    /// A single pending cut, after this many more bytes in this direction on any connection.
     once: Option<(Direction, u64)>,
-    /// For each new connection.
+    /// A cut that applies to each new connection.
     each: Option<(Direction, u64)>,
     next_id: u64,
     links: Vec<Link>,
@@ -109,8 +108,7 @@ impl Proxy {
         *lock(&self.shared.target) = target;
     }
 
-    /// Passes everything at full speed again: ends refusing, freezing, delays, and cuts not yet
-    /// made.
+    /// Restores normal forwarding: reopens the port, and clears freezes, delays and pending cuts.
     pub fn pass(&self) -> io::Result<()> {
         {
             let mut state = self.shared.state();
@@ -130,7 +128,7 @@ impl Proxy {
         Ok(())
     }
 
-    /// Closes the port: new connections are refused by the system. Open ones go on.
+    /// Closes the port: new connections are refused by the system. Open ones are unaffected.
     pub fn refuse(&self) {
         *lock(&self.shared.listener) = None;
     }
@@ -163,7 +161,7 @@ impl Proxy {
         self.shared.state().each = Some((direction, bytes));
     }
 
-    /// Cuts all open connections; how many there were.
+    /// Cuts all open connections and returns their number.
     pub fn cut_now(&self) -> u64 {
         let mut state = self.shared.state();
         let mut count = 0;
@@ -176,12 +174,12 @@ impl Proxy {
         count
     }
 
-    /// What has gone through so far.
+    /// The current counters.
     pub fn stats(&self) -> Stats {
         self.shared.state().stats
     }
 
-    /// Waits until `reached` says so of the counters, at most `limit`; whether it did.
+    /// Waits up to `limit` until `reached` returns true for the counters. Returns false on timeout.
     pub fn wait_for(&self, limit: Duration, reached: impl Fn(&Stats) -> bool) -> bool {
         let deadline = Instant::now() + limit;
         let mut state = self.shared.state();
@@ -218,7 +216,7 @@ impl Shared {
 }
 
 impl Link {
-    /// Whether this call cut it.
+    /// Cuts the connection. Returns false if it was already cut.
     fn sever(&mut self, stats: &mut Stats) -> bool {
         if self.cut {
             return false;
@@ -235,8 +233,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A port that this process has just closed may still be open: every program that another thread is starting holds a copy of
-/// all sockets until it runs.
+/// Binds the port, with retries. A port that was just closed may still be in use, because a child that another thread
+/// has forked holds copies of all sockets until it calls exec.
 fn listen(port: u16) -> io::Result<TcpListener> {
     let deadline = Instant::now() + Duration::from_secs(5);
     let listener = loop {
@@ -255,7 +253,7 @@ fn accept_loop(shared: &Arc<Shared>) {
     while !shared.state().closed {
         let accepted = lock(&shared.listener).as_ref().map(TcpListener::accept);
         match accepted {
-            // A server that is away shows to the client as a connection that ends at once.
+            // If the server is unreachable, the client's connection closes immediately.
             Some(Ok((client, _))) => {
                 open_link(shared, client).ok();
             }
@@ -339,8 +337,8 @@ fn pump(shared: &Shared, id: u64, direction: Direction, mut from: TcpStream, mut
     }
 }
 
-/// Waits while frozen or delayed; then how many of `len` bytes may pass, and whether the
-/// connection is cut after them.
+/// Waits while frozen or delayed. Returns how many of `len` bytes may pass, and whether the connection is cut after
+/// them.
 fn pass_gate(shared: &Shared, id: u64, direction: Direction, len: usize) -> (usize, bool) {
     let arrived = Instant::now();
     let mut state = shared.state();
@@ -438,7 +436,7 @@ mod tests {
             assert_eq!(read_all(&connect(&proxy)).len() as u64, bytes);
         }
         assert!(proxy.wait_for(LIMIT, |stats| stats.cut == 7 && stats.open == 0));
-        // Once is once.
+        // The cut does not apply to later connections.
         let client = connect(&proxy);
         client.shutdown(Shutdown::Write).unwrap();
         assert_eq!(read_all(&client).len(), BIG.len());

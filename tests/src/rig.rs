@@ -1,5 +1,7 @@
-//! A source, a cluster and an engine, joined for an end-to-end test. The cluster is simulated, or the real one that
-//! `MILLSTREAM_DORIS_FE` names; tests that need the simulator's inside say that they are skipped there.
+//! The end-to-end test fixture: a source, a Doris cluster and an engine.
+//!
+//! The cluster is simulated unless `MILLSTREAM_DORIS_FE` names a real one. Tests that need the simulator are then
+//! skipped.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +16,7 @@ use crate::source::{SourceTable, TextRow};
 /// How long a run with `--until` may take in a test.
 pub const PATIENCE: Duration = crate::wait::TIMEOUT;
 
-/// A cluster beside a source, and a home for engines between them.
+/// A Doris cluster, with the configuration and working directory of a pipeline into it.
 #[derive(Debug)]
 pub struct Rig {
     /// Keeps the cluster's tasks running.
@@ -23,17 +25,17 @@ pub struct Rig {
     pub cluster: DorisTarget,
     /// Where the engine runs; its state is in `state`.
     pub home: Home,
-    /// `source.url`.
+    /// The value of `source.url`.
     pub source_url: String,
     /// Patterns of `source.tables`.
     pub tables: Vec<String>,
-    /// Lines at the top of the configuration, such as `memory = "16MiB"`.
+    /// Top-level lines of the configuration, such as `memory = "16MiB"`.
     pub top: String,
     /// Lines added to `[source]`.
     pub source: String,
     /// Lines added to `[snapshot]`.
     pub snapshot: String,
-    /// `sink.flush`.
+    /// The value of `sink.flush`.
     pub flush: String,
     /// Lines added to `[sink]`.
     pub sink: String,
@@ -41,7 +43,7 @@ pub struct Rig {
     pub appends: bool,
 }
 
-/// Where the tables of these patterns go, if the patterns have plain names of databases.
+/// The target databases for these table patterns, or `None` if a database name is not a plain identifier.
 fn targets(patterns: &[&str]) -> Option<Vec<String>> {
     let mut targets = Vec::new();
     for database in patterns.iter().filter_map(|pattern| pattern.split('.').next()) {
@@ -59,7 +61,7 @@ impl Rig {
         Self::with(server, tables, SimOptions::default())
     }
 
-    /// The same with options for the simulator.
+    /// Like [`Self::new`], with options for the simulator.
     pub fn with(server: &Server, tables: &[&str], options: SimOptions) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let databases = targets(tables);
@@ -79,7 +81,7 @@ impl Rig {
             appends: true,
         };
         if rig.cluster.is_real() {
-            // What an earlier run of the suite left there.
+            // Drop leftovers of an earlier test run.
             for database in databases.iter().flatten() {
                 rig.sql(&format!("DROP DATABASE IF EXISTS `{database}`")).unwrap();
             }
@@ -87,13 +89,13 @@ impl Rig {
         rig
     }
 
-    /// The same for a test that needs the simulator's inside (faults, transactions, its clock). On a real cluster it says
-    /// that the test is skipped.
+    /// Like [`Self::new`], for a test that needs the simulator's faults, transactions or clock. Skips the test on a
+    /// real cluster.
     pub fn simulated(server: &Server, tables: &[&str]) -> Option<Self> {
         Self::simulated_with(server, tables, SimOptions::default())
     }
 
-    /// The same with a simulator of other options.
+    /// Like [`Self::simulated`], with options for the simulator.
     pub fn simulated_with(server: &Server, tables: &[&str], options: SimOptions) -> Option<Self> {
         let rig = Self::with(server, tables, options);
         rig.cluster.sim_or_skip(&tables.join(", ")).is_some().then_some(rig)
@@ -105,7 +107,7 @@ impl Rig {
         self.cluster.sim_or_skip("this").expect("a simulated cluster")
     }
 
-    /// The names of the columns and the rows that a statement gives on the cluster's SQL port.
+    /// Runs a statement on the cluster's SQL port. Returns the column names and rows.
     pub fn sql(&self, statement: &str) -> Result<(Vec<String>, Vec<TextRow>), millstream_wire::Error> {
         let at = self.cluster.sql_socket().unwrap();
         let options = ConnectOptions::tcp(at.ip().to_string(), at.port())
@@ -140,7 +142,7 @@ impl Rig {
         self.table(database, table).map_or_else(Vec::new, |(_, rows)| rows)
     }
 
-    /// How many there are; 0 if the table is not there.
+    /// The number of visible rows, or 0 if the table does not exist.
     pub fn row_count(&self, database: &str, table: &str) -> u64 {
         match self.sql(&format!("SELECT COUNT(*) FROM `{database}`.`{table}`")) {
             Ok((_, rows)) => rows[0][0].as_deref().unwrap().parse().unwrap(),
@@ -149,7 +151,7 @@ impl Rig {
         }
     }
 
-    /// Waits until the table has so many visible rows, while the engine runs.
+    /// Waits until the table has at least `rows` visible rows, while the engine runs.
     #[track_caller]
     pub fn wait_for_rows(&self, engine: &mut Engine, database: &str, table: &str, rows: u64) {
         engine.wait_until(&format!("{rows} rows in {database}.{table}"), || self.row_count(database, table) >= rows);
@@ -207,7 +209,7 @@ dir = "state"
         self.home.finish(Some(&self.config()), &["run", "--until", "current", "--json"], PATIENCE)
     }
 
-    /// Runs and checks that it ended well.
+    /// Runs until caught up, and asserts success and balanced change counters.
     pub fn run_well(&self) -> Output {
         let output = self.run();
         assert!(output.exit.success(), "{:?}\n{}", output.exit, output.stderr);
@@ -215,7 +217,7 @@ dir = "state"
         output
     }
 
-    /// The way on that the engine names where something cannot be followed: the next run reads every table again.
+    /// Runs `resync --all --truncate`, so that the next run snapshots every table again.
     #[track_caller]
     pub fn begin_anew(&self) {
         let output = self.home.finish(Some(&self.config()), &["resync", "--all", "--truncate"], PATIENCE);
@@ -229,7 +231,7 @@ dir = "state"
         }
     }
 
-    /// Starts an engine that does not end by itself.
+    /// Starts an engine that runs until it is stopped.
     pub fn spawn(&self) -> Engine {
         self.home.spawn(Some(&self.config()), &["run"]).unwrap()
     }
@@ -280,8 +282,8 @@ dir = "state"
         }
     }
 
-    /// What is wrong with the append table: a change that comes twice, a history that cannot be, a replay that does not
-    /// end at the source. Empty when all is well.
+    /// Checks the append table. Returns duplicate changes, impossible sequences, and differences between its replay and
+    /// the source.
     pub fn append_faults(&self, endpoint: &Endpoint, database: &str, table: &str) -> Vec<String> {
         let source = SourceTable::describe(endpoint, database, table).unwrap();
         let sink_db = format!("log_{database}");
@@ -302,7 +304,7 @@ dir = "state"
                 .collect();
             let key: Vec<Option<String>> = source.key.iter().map(|i| values[*i].clone()).collect();
             let what = format!("{key:?} {:?} {:?} {:?}", row[op], row[gtid], row[row_no]);
-            // Without a GTID a change is known by its place in the log.
+            // Without a GTID, the binlog position identifies a change.
             let id = match &row[gtid] {
                 Some(gtid) => [Some(gtid.clone()), None, row[row_no].clone()],
                 None => [row[file].clone(), row[pos].clone(), row[row_no].clone()],
@@ -338,8 +340,8 @@ dir = "state"
         faults
     }
 
-    /// What is wrong with an append table whose source may hold equal rows: a change that comes twice, a row that goes before it
-    /// came, a row of the snapshot behind a change, another number of equal rows than in the source at the end.
+    /// Checks an append table whose source may have duplicate rows. Returns duplicate changes, deletes of absent rows,
+    /// snapshot rows after a change, and final row counts that differ from the source.
     pub fn bag_faults(&self, endpoint: &Endpoint, sink_db: &str, (database, table): (&str, &str)) -> Vec<String> {
         let source = SourceTable::describe(endpoint, database, table).unwrap();
         let (columns, mut log) = self.table(sink_db, table).unwrap();
@@ -376,7 +378,7 @@ dir = "state"
         faults
     }
 
-    /// Fails unless both targets of every table are right.
+    /// Fails unless both targets of every table are exact.
     #[track_caller]
     pub fn assert_exact(&self, endpoint: &Endpoint, database: &str, tables: &[&str]) {
         self.assert_upsert_equal(endpoint, database, tables);
@@ -388,8 +390,7 @@ dir = "state"
     }
 }
 
-/// Fails unless every change that came in was emitted or dropped by a rule that has a name (the last line of
-/// `run --json`).
+/// Asserts that every received change was emitted or dropped by a named rule, using the last line of `run --json`.
 #[track_caller]
 fn assert_balanced(stdout: &str) {
     let report: serde_json::Value = serde_json::from_str(stdout.lines().last().unwrap_or_default()).unwrap();

@@ -1,4 +1,4 @@
-//! Reads a source table as the text that Doris is to show, for comparison.
+//! Reads a source table as the text expected in Doris, for comparison.
 //!
 //! The conversion is written as SQL and done by the server itself, read through the server's own
 //! client: nothing of the engine's decoding takes part. What a value should look like follows the
@@ -10,7 +10,7 @@ use std::process::{Child, ChildStdout, Stdio};
 
 use crate::server::{Endpoint, Flavor, SessionError, unescape};
 
-/// A row: one text per column in the table's own order, nothing for NULL.
+/// A row: one text per column in the table's own order, `None` for NULL.
 pub type TextRow = Vec<Option<String>>;
 
 /// A table of the source.
@@ -102,7 +102,7 @@ impl SourceTable {
             format!("SET time_zone = '+00:00'; SELECT {} FROM `{}`.`{}`", columns.join(", "), self.database, self.name);
         for (n, &index) in self.key.iter().enumerate() {
             query.push_str(if n == 0 { " ORDER BY " } else { ", " });
-            // With the table's name: an expression's alias must not be meant.
+            // Qualify the column, so that it cannot resolve to an expression's alias.
             query.push_str(&format!("`{}`.`{}`", self.name, self.columns[index].name));
         }
         query
@@ -113,7 +113,7 @@ impl SourceTable {
         if endpoint.flavor().has_client_programs() {
             return self.rows(endpoint)?.collect();
         }
-        // A server whose own client is not here: this project's, with the conversion still the server's.
+        // Without the server's client program, use this project's client. The server still converts the values.
         let value =
             |(column, text): (&SourceColumn, String)| text.strip_prefix('=').map(|t| column.normal(t.to_owned()));
         let rows = endpoint.session()?.sql(&self.query(endpoint))?;
@@ -127,7 +127,8 @@ impl SourceTable {
 }
 
 impl SourceColumn {
-    /// A value marked by `=`, or `-` for NULL: the client prints NULL like the text `NULL`.
+    /// SQL that returns the value prefixed with `=`, or `-` for NULL. The client would print NULL and the string `NULL`
+    /// alike.
     fn expression(&self, flavor: Flavor) -> String {
         let name = format!("`{}`", self.name);
         let text = match self.form {
@@ -136,8 +137,8 @@ impl SourceColumn {
             Form::Text => format!("CONVERT({name} USING utf8mb4)"),
             Form::Hex => format!("LOWER(HEX({name}))"),
             Form::Float | Form::Double if !flavor.is_mysql_since((8, 0)) => format!("({name} + 0e0)"),
-            // A FLOAT printed as such loses digits, and a DOUBLE made text by itself is cut to the column's width;
-            // in JSON it has all of them.
+            // Printing a FLOAT loses digits, and casting a DOUBLE to text truncates it to the column's width. JSON
+            // keeps all digits.
             Form::Float | Form::Double => format!(
                 "IF({name} IS NULL, NULL, TRIM(BOTH ']' FROM TRIM(BOTH '[' FROM \
                  CAST(JSON_ARRAY(CAST({name} AS DOUBLE)) AS CHAR))))"
@@ -146,8 +147,8 @@ impl SourceColumn {
         format!("IFNULL(CONCAT('=', {text}), '-')")
     }
 
-    /// Brings a text of this column, as some reader printed it, to the form of [`TextRow`]: floats
-    /// are the only type of which one value has several usual texts.
+    /// Normalizes a value of this column to the form used in [`TextRow`]. Only floats have several common
+    /// representations.
     pub fn normal(&self, text: String) -> String {
         normal(self.form, text)
     }
@@ -181,7 +182,7 @@ fn form(data_type: &str, mysql_type: &str) -> Option<Form> {
     })
 }
 
-/// The rows of a table, read as they come.
+/// A streaming iterator over the rows of a table.
 #[derive(Debug)]
 pub struct Rows {
     program: Child,

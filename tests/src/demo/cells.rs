@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::source::{SourceColumn, SourceTable, TextRow};
 
-/// In the place of a length: NULL.
+/// The length that marks a NULL.
 const NULL: u32 = u32::MAX;
 
 /// Appends one value.
@@ -18,7 +18,7 @@ pub(super) fn put(out: &mut Vec<u8>, value: Option<&[u8]>) {
     }
 }
 
-/// The values of such bytes.
+/// Decodes the values of an encoded row.
 pub(super) fn values(mut row: &[u8]) -> impl Iterator<Item = Option<&[u8]>> {
     std::iter::from_fn(move || {
         let (length, rest) = row.split_first_chunk()?;
@@ -34,14 +34,14 @@ fn split(bytes: &[u8], at: usize) -> (Option<&[u8]>, &[u8]) {
     (Some(value), rest)
 }
 
-/// For people: `1, 'x', NULL`.
+/// Formats an encoded row for messages.
 pub(super) fn show(row: &[u8]) -> String {
     let texts: Vec<Cow<'_, str>> =
         values(row).map(|value| value.map_or_else(|| "NULL".into(), String::from_utf8_lossy)).collect();
     texts.join(", ")
 }
 
-/// The columns of a source table, and where its key is.
+/// The columns of a source table, and the indexes of its key columns.
 #[derive(Debug)]
 pub(super) struct Columns<'t> {
     columns: &'t [SourceColumn],
@@ -60,7 +60,7 @@ impl<'t> Columns<'t> {
         self.columns.get(index).map_or("?", |column| &column.name)
     }
 
-    /// Where each column is among these names; the name of one that is not there.
+    /// The index of each column in `names`. The error is the name of a missing column.
     pub(super) fn order<'n>(&self, names: impl Iterator<Item = &'n str>) -> Result<Vec<usize>, String> {
         let names: Vec<&str> = names.collect();
         let place = |column: &SourceColumn| {
@@ -69,7 +69,7 @@ impl<'t> Columns<'t> {
         self.columns.iter().map(place).collect()
     }
 
-    /// Writes a row of the source.
+    /// Encodes a source row.
     pub(super) fn source(&self, row: &TextRow, out: &mut Vec<u8>) {
         out.clear();
         for value in row {
@@ -77,7 +77,7 @@ impl<'t> Columns<'t> {
         }
     }
 
-    /// Writes a row of a target, whose columns are where `order` says.
+    /// Encodes a target row. `order` gives the index of each source column in it.
     pub(super) fn target<'v>(
         &self,
         order: &[usize],
@@ -100,7 +100,7 @@ impl<'t> Columns<'t> {
         }
     }
 
-    /// The key of such a row.
+    /// Extracts the key of an encoded row.
     pub(super) fn key(&self, row: &[u8], out: &mut Vec<u8>) {
         out.clear();
         for &index in self.key {
@@ -108,7 +108,7 @@ impl<'t> Columns<'t> {
         }
     }
 
-    /// Where two rows differ first.
+    /// Describes the first difference between two rows.
     pub(super) fn difference(&self, a: &[u8], b: &[u8]) -> String {
         let text = |value: Option<&[u8]>| {
             value.map_or_else(|| "NULL".to_owned(), |v| format!("{:?}", String::from_utf8_lossy(v)))
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_bytes_are_equal_rows() {
+    fn encodings_are_equal_only_for_equal_rows() {
         let row = |values: &[Option<&str>]| {
             let mut out = Vec::new();
             values.iter().for_each(|value| put(&mut out, value.map(str::as_bytes)));

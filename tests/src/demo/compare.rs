@@ -16,7 +16,7 @@ pub(super) enum Side {
 /// A row without its counterpart.
 type Waiting = (Side, Box<[u8]>);
 
-/// A comparison under way.
+/// A comparison in progress.
 #[derive(Debug, Default)]
 pub(super) struct Comparison {
     waiting: HashMap<Box<[u8]>, Waiting>,
@@ -24,7 +24,7 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Takes in a row of one side.
+    /// Adds a row from one side.
     pub(super) fn row(&mut self, columns: &Columns<'_>, side: Side, key: &[u8], row: &[u8]) {
         let Some((other, waiting)) = self.waiting.get(key) else {
             self.waiting.insert(key.into(), (side, row.into()));
@@ -42,7 +42,7 @@ impl Comparison {
         self.waiting.remove(key);
     }
 
-    /// What is wrong, now that both sides are at their end.
+    /// Returns the differences, once both sides are exhausted.
     pub(super) fn finish(mut self) -> Faults {
         for (key, (side, _)) in self.waiting {
             self.faults.add(|| match side {
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn every_mutation_of_a_target_is_seen() {
+    fn every_corruption_of_a_target_is_detected() {
         let good = ["1 a", "2 b", "3 c", "4 d"];
         assert_eq!(faults(&good, &good), [""; 0]);
         assert_eq!(faults(&good, &["4 d", "2 b", "1 a", "3 c"]), [""; 0], "order says nothing");

@@ -15,24 +15,24 @@ use crate::engine::{Engine, Home};
 use crate::server::{Endpoint, REPL_PASSWORD, Server};
 use crate::workload::{Counts, Running, Workload};
 
-/// Transactions a second of all writers, as far as the machine goes along, and those of a small demo.
+/// Target transactions per second over all writers, for a normal and for a small demo.
 const RATES: [f64; 2] = [1000.0, 400.0];
-/// Nothing new in any target for so long: something is wrong.
+/// The demo fails if no target receives rows for this long.
 const STALL: Duration = Duration::from_secs(120);
-/// For SIGTERM, and for the run that ends by itself.
+/// Timeout for the exit after SIGTERM, and for the final run.
 const LAST_RUN: Duration = Duration::from_secs(600);
 /// The exit code of a process that was killed.
 const KILLED: i32 = 128 + 9;
-/// Between two looks.
-const LOOK: Duration = Duration::from_millis(3);
-/// How often the moment before an epoch's first commit is waited for.
+/// The polling interval.
+const POLL_INTERVAL: Duration = Duration::from_millis(3);
+/// Maximum attempts to catch an epoch before its first commit.
 const TRIES: u32 = 50;
 
-/// What was done and seen.
+/// The kills and measurements of the replication phase.
 #[derive(Debug)]
 pub(super) struct Driven {
     pub(super) kills: Vec<Landed>,
-    /// What speaks against the moment of a kill.
+    /// Signs that a kill missed its planned moment.
     pub(super) doubts: Faults,
     pub(super) counts: Counts,
     pub(super) writing: Duration,
@@ -58,7 +58,7 @@ pub(super) struct Drive<'d> {
     rng: Rng,
     began: Instant,
     running: Option<Run>,
-    /// Running time of the engines that are gone.
+    /// Total running time of the earlier runs.
     up: Duration,
     until_live: Option<Duration>,
     writers: Option<Running>,
@@ -70,9 +70,9 @@ pub(super) struct Drive<'d> {
 struct Run {
     engine: Engine,
     since: Instant,
-    /// Rows of the append targets at its start.
+    /// The number of rows in the append targets when the run started.
     rows: u64,
-    /// Bytes of its log that were read.
+    /// The number of log bytes already parsed.
     read: usize,
 }
 
@@ -160,7 +160,7 @@ impl<'d> Drive<'d> {
         Workload::TABLES.iter().map(|table| self.sim.row_count(TARGET, &log_name(table))).sum()
     }
 
-    /// The part of the loaded rows that is visible at least in the append targets.
+    /// Rows visible in the append targets, as a fraction of the initial rows.
     fn part_visible(&self) -> f64 {
         self.log_rows() as f64 / self.options.rows.max(1) as f64
     }
@@ -169,7 +169,7 @@ impl<'d> Drive<'d> {
         self.running.as_mut().ok_or_else(|| Stopped::failed("millstream is not running"))
     }
 
-    /// Looks at the engine: it must run, and its targets must grow. Then waits a moment.
+    /// Checks that the engine is running and that its targets grow, then sleeps briefly.
     fn look(&mut self) -> Result<(), Stopped> {
         let run = self.run_mut()?;
         if let Some(exit) = run.engine.try_wait()? {
@@ -196,7 +196,7 @@ impl<'d> Drive<'d> {
                 self.options.kills
             )
         });
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
         Ok(())
     }
 
@@ -207,7 +207,7 @@ impl<'d> Drive<'d> {
         Ok(())
     }
 
-    /// Takes in what the engine has logged since: which tables are live.
+    /// Reads the engine's new log lines to learn which tables are live.
     fn read_log(&mut self) -> Result<(), Stopped> {
         let run = self.run_mut()?;
         let length = std::fs::metadata(run.engine.stderr_path()).map_or(0, |file| file.len());
@@ -218,11 +218,11 @@ impl<'d> Drive<'d> {
         let complete = log.rfind('\n').map_or(0, |at| at + 1);
         let new = log.get(run.read..complete).unwrap_or_default().to_owned();
         run.read = complete;
-        let news = News::of(&new);
+        let news = LiveTables::of(&new);
         if news.tables.is_empty() && !news.all {
             return Ok(());
         }
-        // Asked after the log was written, so it names every transaction from before.
+        // This query runs after the log line was written, so its result includes every earlier transaction.
         let variable = if self.endpoint.flavor().is_mariadb() { "gtid_binlog_pos" } else { "gtid_executed" };
         let executed = self.endpoint.session()?.sql(&format!("SELECT @@GLOBAL.{variable}"))?.concat().concat();
         let now = transaction_number(&executed);
@@ -250,7 +250,7 @@ impl<'d> Drive<'d> {
         self.sim.transactions(TARGET)
     }
 
-    /// kill -9; an error when the engine had ended by itself before.
+    /// Sends SIGKILL. Fails if the engine had already exited.
     fn kill(&mut self, moment: Moment, evidence: impl FnOnce(&Self) -> String) -> Result<(), Stopped> {
         let era = self.transactions().iter().filter_map(|t| kills::era_and_epoch(&t.label)).map(|(era, _)| era).max();
         let second = self.began.elapsed().as_secs_f64();
@@ -277,8 +277,8 @@ impl<'d> Drive<'d> {
         self.start(&["run"])
     }
 
-    /// Kills once this part of the rows is visible; false if the snapshot was over before. Whether some ranges were not
-    /// done is seen at the end: by rows that a later run read, see [`super::report`].
+    /// Kills the engine once the fraction `part` of the rows is visible. Returns false if the snapshot finished first.
+    /// [`super::report`] confirms that the snapshot was incomplete, from the rows that a later run read.
     fn kill_in_snapshot(&mut self, part: f64) -> Result<bool, Stopped> {
         let rows = self.run_mut()?.rows;
         self.look_until(|drive| {
@@ -295,7 +295,7 @@ impl<'d> Drive<'d> {
         Ok(true)
     }
 
-    /// Waits until every table is live and a crash cannot take that back: two more epochs are visible.
+    /// Waits until every table is live and two more epochs are visible, so that the state survives a crash.
     fn until_durably_live(&mut self) -> Result<(), Stopped> {
         self.look_until(|drive| drive.until_live.is_some())?;
         let newest = |drive: &Self, state: Option<TxnState>| {
@@ -307,7 +307,7 @@ impl<'d> Drive<'d> {
         self.look_until(|drive| newest(drive, Some(TxnState::Visible)) >= Some((era, epoch + 2)))
     }
 
-    /// The engine has brought something, and the writers write.
+    /// Waits until this run has delivered rows and the writers are making progress.
     fn until_busy(&mut self) -> Result<(), Stopped> {
         let rows = self.run_mut()?.rows;
         self.look_until(|drive| drive.log_rows() > rows)?;
@@ -328,19 +328,19 @@ impl<'d> Drive<'d> {
         self.restart()
     }
 
-    /// Loses every commit until the kill, so that an epoch stands between its record and its commits.
+    /// Drops all commit requests, so that the kill falls between an epoch's checkpoint and its commits.
     fn kill_precommitted(&mut self) -> Result<(), Stopped> {
         for _ in 0..TRIES {
             self.until_busy()?;
             let before = self.sim.knobs_fired();
             self.sim.set(Knob::always(Fault::ReplyLost { op: Op::Commit, state: LostAt::PreCommitted }));
-            // The first request to commit tells that the record is durable.
+            // The first commit request shows that the checkpoint is durable.
             self.look_until(|drive| drive.sim.knobs_fired() > before)?;
             if !precommitted(&self.transactions()).is_empty() {
                 break;
             }
-            // It came among the commits of an epoch, some of which were done: that epoch ends, and the next one is taken. A
-            // knob that is set again at once would meet the engine's next try of the same commit, for ever.
+            // Some of this epoch's commits succeeded before the fault. Let the epoch finish and try the next one.
+            // Setting the knob again immediately would keep hitting retries of the same commit.
             self.sim.clear_knobs();
             if let Some(begun) = oldest_waiting(&self.transactions()) {
                 self.look_until(|drive| oldest_waiting(&drive.transactions()).is_none_or(|oldest| oldest > begun))?;
@@ -356,7 +356,7 @@ impl<'d> Drive<'d> {
             self.driven.doubts.add(|| "no epoch had all its loads pre-committed at the time of the kill".to_owned());
         }
         self.restart()?;
-        // A load without a record is aborted: that these become visible shows that there was one.
+        // A load without a checkpoint is aborted, so these becoming visible proves that there was one.
         let states = |drive: &Self| -> Vec<TxnState> {
             drive.transactions().iter().filter(|txn| ids.contains(&txn.id)).map(|txn| txn.state).collect()
         };
@@ -379,7 +379,7 @@ impl<'d> Drive<'d> {
     /// SIGTERM, then a run that ends when everything is visible.
     fn finish(&mut self) -> Result<(), Stopped> {
         self.show.step("writers stopped; sending SIGTERM, then running once more until all rows are visible");
-        // A program that has just begun does not know yet what to do at a SIGTERM.
+        // A process that has just started has no SIGTERM handler yet.
         self.look_until(|drive| drive.running.as_ref().is_none_or(|run| run.engine.stderr().contains(" running ")))?;
         self.run_mut()?.engine.sigterm()?;
         self.end_of_run("after SIGTERM")?;
@@ -410,7 +410,7 @@ impl<'d> Drive<'d> {
             }
             let rows = self.log_rows();
             self.show.now(|| format!("finishing: {} rows visible in the append targets", grouped(rows)));
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         };
         let Some(run) = self.running.take() else { return Ok(()) };
         self.ended(&run);
@@ -422,13 +422,13 @@ impl<'d> Drive<'d> {
     }
 }
 
-/// The oldest epoch, with its era, of which a load waits for its commit.
+/// The era and number of the oldest epoch with a pre-committed load.
 fn oldest_waiting(all: &[Txn]) -> Option<(u32, u64)> {
     let waiting = all.iter().filter(|txn| txn.state == TxnState::PreCommitted);
     waiting.filter_map(|txn| kills::era_and_epoch(&txn.label)).min()
 }
 
-/// The loads of the oldest epoch that waits for its commits, if all of them do.
+/// The transaction IDs of the oldest uncommitted epoch, if all its loads are pre-committed.
 fn precommitted(all: &[Txn]) -> Vec<i64> {
     let of = |txn: &Txn| kills::era_and_epoch(&txn.label);
     let waiting = |txn: &&Txn| txn.state == TxnState::PreCommitted;
@@ -437,14 +437,14 @@ fn precommitted(all: &[Txn]) -> Vec<i64> {
     if loads.iter().all(waiting) { loads.iter().map(|txn| txn.id).collect() } else { Vec::new() }
 }
 
-/// What lines of the engine's log say of tables.
+/// The tables that log lines report as live.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct News {
+struct LiveTables {
     tables: Vec<&'static str>,
     all: bool,
 }
 
-impl News {
+impl LiveTables {
     fn of(lines: &str) -> Self {
         let mut news = Self::default();
         for line in plain(lines).lines() {
@@ -459,13 +459,13 @@ impl News {
     }
 }
 
-/// `running tables=3 live=3`: nothing is left of the snapshot.
+/// Whether a line such as `running tables=3 live=3` shows that the snapshot is already complete.
 fn is_resumed_live(line: &str) -> bool {
     let field = |name: &str| line.split_whitespace().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
     line.contains(" running ") && field("live").is_some() && field("live") == field("tables")
 }
 
-/// Without the colours that are meant for a terminal.
+/// Strips ANSI color codes.
 fn plain(text: &str) -> String {
     let mut parts = text.split("\u{1b}[");
     let mut out = parts.next().unwrap_or_default().to_owned();
@@ -482,12 +482,12 @@ fn tail(log: &str) -> String {
     lines[lines.len().saturating_sub(20)..].join("\n")
 }
 
-/// Whether the snapshot is over in a moment unless it is made slow.
+/// Whether the snapshot would finish almost instantly unless it is slowed down.
 fn is_small(options: &Options) -> bool {
     options.rows < 100_000
 }
 
-/// The engine's configuration, made for the size of the demo: a small one is cut as finely as a large one.
+/// The engine's configuration. Chunk size and flush interval scale with the demo, so a small one also has many chunks.
 fn config(options: &Options, port: u16, sim: &DorisSim) -> String {
     let (chunk_rows, interval) = ((options.rows / 100).clamp(10, 16_384), (options.rows / 1000).clamp(20, 1000));
     let workers = if is_small(options) { 1 } else { 4 };
@@ -526,7 +526,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_log_tells_which_tables_are_live() {
+    fn live_tables_are_parsed_from_the_log() {
         for (log, tables, all) in [
             ("INFO running tables=3 live=2\n", &[][..], false),
             ("INFO x: running tables=3 live=3\n", &[], true),
@@ -538,7 +538,7 @@ mod tests {
             ),
             ("INFO every table is live rows=7\n", &[], true),
         ] {
-            assert_eq!(News::of(log), News { tables: tables.to_vec(), all }, "{log}");
+            assert_eq!(LiveTables::of(log), LiveTables { tables: tables.to_vec(), all }, "{log}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// Cases kept in words.
+/// The number of descriptions to keep.
 const KEPT: usize = 5;
 
 /// Faults of one check.

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, HashMap};
 use super::cells;
 use super::faults::Faults;
 
-/// One row of an append target; the image is compared and handed back, not looked into.
+/// One row of an append target. The row image is opaque: it is only compared and returned.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry<'a, 'k, I> {
     pub(super) seq: i64,
@@ -33,7 +33,7 @@ pub(super) type Transactions<'a> = HashMap<&'a [u8], Vec<(u32, u8)>>;
 /// A table's history so far.
 #[derive(Debug)]
 pub(super) struct History<'a, I> {
-    /// The last image of each key ever seen; nothing when it is deleted.
+    /// The last image of each key ever seen; `None` if it is deleted.
     state: HashMap<Box<[u8]>, Option<I>>,
     transactions: Transactions<'a>,
     last_seq: Option<i64>,
@@ -42,7 +42,7 @@ pub(super) struct History<'a, I> {
     faults: Faults,
 }
 
-/// Where a change stands in the binlog.
+/// The binlog position of a change.
 #[derive(Clone, Copy, Debug)]
 struct Place<'a> {
     gtid: &'a [u8],
@@ -54,13 +54,13 @@ struct Place<'a> {
 impl Place<'_> {
     /// Whether `self` is in the binlog before `next`.
     fn is_before(&self, next: &Self) -> bool {
-        // A number that outgrew its six digits is longer.
+        // Compare lengths first, because the file number can exceed six digits.
         let (a, b) = ((self.file.len(), self.file, self.pos), (next.file.len(), next.file, next.pos));
         if self.gtid == next.gtid { a <= b && self.row < next.row } else { a < b }
     }
 }
 
-/// What [`History::finish`] hands back.
+/// The result of [`History::finish`].
 #[derive(Debug)]
 pub(super) struct Finished<'a, I> {
     /// The rows that are there at the end.
@@ -85,7 +85,7 @@ impl<I> Default for History<'_, I> {
 }
 
 impl<'a, I: Copy + PartialEq> History<'a, I> {
-    /// Takes in the next row by `_ms_seq`.
+    /// Adds the next row in `_ms_seq` order.
     pub(super) fn push(&mut self, entry: &Entry<'a, '_, I>) {
         if self.last_seq.is_some_and(|last| last >= entry.seq) {
             self.faults.add(|| format!("_ms_seq {} occurs twice", entry.seq));
@@ -150,7 +150,7 @@ impl<'a, I: Copy + PartialEq> History<'a, I> {
         }
     }
 
-    /// Everything was taken in.
+    /// Returns the result after the last row.
     pub(super) fn finish(self) -> Finished<'a, I> {
         Finished {
             rows: self.state.into_iter().filter_map(|(key, row)| Some((key, row?))).collect(),
@@ -161,7 +161,7 @@ impl<'a, I: Copy + PartialEq> History<'a, I> {
     }
 }
 
-/// The start of the engine that gave a sequence number.
+/// The era in which a sequence number was assigned.
 pub(super) fn era(seq: i64) -> u32 {
     u32::try_from(seq >> SEQUENCE_BITS).unwrap_or(u32::MAX)
 }

@@ -6,7 +6,7 @@ use super::*;
 struct Line {
     seq: i64,
     op: u8,
-    /// Transaction and row in it.
+    /// The GTID, and the row's index in that transaction.
     at: (&'static str, u32),
     key: &'static str,
     image: &'static str,
@@ -16,7 +16,8 @@ const fn line(seq: i64, op: u8, at: (&'static str, u32), key: &'static str, imag
     Line { seq, op, at, key, image }
 }
 
-/// Two keys are read; the first is updated twice, gets another key and back; a third comes, goes and comes again.
+/// Two keys come from the snapshot. The first is updated twice, then moved to another key and back. A third key is
+/// inserted, deleted and inserted again.
 const GOOD: [Line; 11] = [
     line(10, b'r', ("", 0), "1", "a"),
     line(11, b'c', ("u:5", 1), "3", "c"),
@@ -31,18 +32,18 @@ const GOOD: [Line; 11] = [
     line(20, b'c', ("u:10", 0), "3", "c2"),
 ];
 
-/// What the binlog lists: transaction 5 wrote a key that was not read yet first.
+/// The operations in the binlog. Transaction 5 first updates a key that the snapshot has not read yet.
 const LISTED: [(&str, &[u8]); 6] =
     [("u:5", b"uc"), ("u:6", b"u"), ("u:7", b"udc"), ("u:8", b"d"), ("u:9", b"dc"), ("u:10", b"c")];
 
-/// The row the source holds now.
+/// The final rows of the source.
 const SOURCE: [(&str, &str); 3] = [("1", "a3"), ("2", "b"), ("3", "c2")];
 
 fn position(gtid: &str) -> u64 {
     gtid.trim_start_matches("u:").parse().unwrap_or(0)
 }
 
-/// As the demo does it: history, listing, and what is left against the source.
+/// Runs the demo's three checks: the history, the binlog listing, and the final rows against the source.
 fn faults(lines: &[Line]) -> Vec<String> {
     let mut sorted = lines.to_vec();
     sorted.sort_by_key(|line| line.seq);
@@ -85,7 +86,7 @@ fn a_good_history_has_no_faults() {
 }
 
 #[test]
-fn a_missing_row_is_seen_wherever_it_was() {
+fn any_missing_row_is_detected() {
     for (index, gone) in GOOD.iter().enumerate() {
         let mut lines = GOOD.to_vec();
         lines.remove(index);
@@ -94,7 +95,7 @@ fn a_missing_row_is_seen_wherever_it_was() {
 }
 
 #[test]
-fn a_doubled_row_is_seen_wherever_it_is() {
+fn any_duplicate_row_is_detected() {
     for twice in GOOD {
         for seq in [twice.seq, 1000] {
             let mut lines = GOOD.to_vec();
@@ -105,12 +106,12 @@ fn a_doubled_row_is_seen_wherever_it_is() {
 }
 
 #[test]
-fn two_rows_that_changed_places_are_seen() {
+fn swapped_rows_are_detected() {
     for a in 0..GOOD.len() {
         for b in a + 1..GOOD.len() {
             let mut lines = GOOD.to_vec();
             (lines[a].seq, lines[b].seq) = (GOOD[b].seq, GOOD[a].seq);
-            // A row that was read has no place in the binlog: it may move as long as it stays the first of its key.
+            // A snapshot row has no binlog position, so it may move as long as it stays the first row of its key.
             let free = |n: usize, to: i64| {
                 let first = GOOD.iter().filter(|l| l.key == GOOD[n].key).map(|l| l.seq).nth(1).unwrap_or(i64::MAX);
                 GOOD[n].op == b'r' && to < first
@@ -128,7 +129,7 @@ fn two_rows_that_changed_places_are_seen() {
 }
 
 #[test]
-fn an_altered_row_is_seen() {
+fn altered_row_is_detected() {
     for n in 0..GOOD.len() {
         for (what, line) in [
             ("image", Line { image: "zz", ..GOOD[n] }),
@@ -139,7 +140,7 @@ fn an_altered_row_is_seen() {
         ] {
             let mut lines = GOOD.to_vec();
             lines[n] = line;
-            // A row that was read has no transaction; an image that is replaced by the next update is nowhere else.
+            // Undetectable cases: a snapshot row has no transaction, and an overwritten image appears nowhere else.
             let unseen = (GOOD[n].op == b'r' && (what == "number" || line.at.0.is_empty() && what == "transaction"))
                 || (what == "image" && [10, 13].contains(&GOOD[n].seq));
             assert_eq!(faults(&lines).is_empty(), unseen, "{what} of {:?}", GOOD[n]);

@@ -38,7 +38,7 @@ pub struct Landed {
     pub(super) era: u32,
 }
 
-/// The kills of a run: those of the snapshot first, one of each kind at least when there are three.
+/// Plans the kills, with snapshot kills first. Three or more kills include every kind.
 pub(super) fn plan(kills: u32, rng: &mut Rng) -> Vec<Moment> {
     use Moment::{Precommitted, Snapshot, Streaming};
     let must = match kills {
@@ -49,7 +49,7 @@ pub(super) fn plan(kills: u32, rng: &mut Rng) -> Vec<Moment> {
     };
     let mut all = must.to_vec();
     while all.len() < kills as usize {
-        // A snapshot has room for a few only.
+        // A snapshot is only long enough for a few kills.
         let in_snapshot = all.iter().filter(|moment| **moment == Snapshot).count();
         all.push(match rng.u8(..3) {
             0 if in_snapshot < 3 => Snapshot,
@@ -62,8 +62,8 @@ pub(super) fn plan(kills: u32, rng: &mut Rng) -> Vec<Moment> {
     all
 }
 
-/// The part of the rows that must be there for the kill `n` of `count` in the snapshot. A small one is over in a
-/// moment: its first kill comes with the first rows.
+/// The fraction of rows that must be visible before snapshot kill `n` of `count`. A small snapshot finishes quickly, so
+/// its first kill follows the first rows.
 pub(super) fn part(n: usize, count: usize, small: bool, rng: &mut Rng) -> f64 {
     let within = if small { 0.0 } else { 0.2 + 0.6 * rng.f64() };
     0.6 * (n as f64 + within) / count as f64
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn kills_of_the_snapshot_come_one_after_the_other() {
+    fn snapshot_kill_thresholds_increase() {
         let mut rng = Rng::with_seed(1);
         for _ in 0..100 {
             let parts: Vec<f64> = (0..3).map(|n| part(n, 3, false, &mut rng)).collect();
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_are_read() {
+    fn era_and_epoch_are_parsed_from_labels() {
         assert_eq!(era_and_epoch("ms1_00000000000000aa_00000001_0000f_000000000010_0000"), Some((15, 16)));
         assert_eq!(era_and_epoch("other_1"), None);
     }

@@ -38,7 +38,7 @@ use show::grouped;
 const DATABASE: &str = "shop";
 /// The database of the targets.
 const TARGET: &str = "ods";
-/// Connections that write.
+/// The number of writer connections.
 const WRITERS: usize = 4;
 
 /// Settings of the demo.
@@ -106,12 +106,12 @@ pub fn run(options: &Options, show: &Show) -> Result<Report, Stopped> {
     Ok(Report::new(options, driven, tables))
 }
 
-/// What stands before the engine starts.
+/// The servers and data that are set up before the engine starts.
 struct Stage {
     server: Server,
     sim: DorisSim,
     workload: Workload,
-    /// The first binlog file after the load.
+    /// The first binlog file after the initial data.
     first: String,
     /// Keeps the simulator's tasks running.
     _runtime: tokio::runtime::Runtime,

@@ -59,7 +59,7 @@ impl Report {
             driven;
         let mut divided = false;
         for kill in kills.iter_mut().filter(|kill| kill.moment == Moment::Snapshot) {
-            // Rows that an earlier and rows that a later run read: the kill came between.
+            // If runs before and after the kill both read snapshot rows, the kill happened during the snapshot.
             let reads = |of: &dyn Fn(u32) -> bool| -> u64 {
                 tables.iter().flat_map(|t| &t.reads).filter(|(era, _)| of(**era)).map(|(_, rows)| rows).sum()
             };
@@ -89,12 +89,12 @@ impl Report {
         self.is_exactly_once() && self.is_proven()
     }
 
-    /// Whether the targets are right and nothing is left open.
+    /// Whether the targets are correct and no Doris transaction is left open.
     fn is_exactly_once(&self) -> bool {
         self.upsert_equal() && self.append_exact() && self.left.is_empty()
     }
 
-    /// Whether every kill landed, and where it had to.
+    /// Whether every kill happened at its planned moment.
     fn is_proven(&self) -> bool {
         self.kills.len() == self.options.kills as usize && self.doubts.is_empty()
     }

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-/// Between two plain lines of progress.
+/// Interval between plain progress lines.
 const PLAIN_EVERY: Duration = Duration::from_secs(5);
-/// Between two texts of the spinner.
+/// Interval between spinner updates.
 const BAR_EVERY: Duration = Duration::from_millis(100);
 
 /// The progress display.
@@ -86,7 +86,7 @@ impl Drop for Show {
     }
 }
 
-/// `1,234,567`.
+/// Formats a number with thousands separators: `1,234,567`.
 pub(super) fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut out = String::new();
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digits_in_groups() {
+    fn numbers_get_thousands_separators() {
         for (number, text) in [(0, "0"), (999, "999"), (1000, "1,000"), (1_234_567, "1,234,567")] {
             assert_eq!(grouped(number), text);
         }

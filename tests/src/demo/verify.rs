@@ -36,8 +36,8 @@ pub struct TableResult {
     pub append: Faults,
 }
 
-/// Compares all tables. `first` is the binlog file from which on changes count; `live` names for each table the number
-/// of the last transaction that had surely happened when it was live.
+/// Compares all tables. `first` is the first binlog file to check. `live` gives, for each table, a transaction number
+/// after which it is known to be live.
 pub(super) fn verify(
     server: &Server,
     sim: &DorisSim,
@@ -85,7 +85,7 @@ pub(super) fn verify(
             let delivered = of_table.remove(gtid.as_bytes()).unwrap_or_default();
             let is_live = live.get(result.table).is_some_and(|last| transaction_number(gtid) > *last);
             if is_live {
-                // d and c of one change of key are one change.
+                // The delete and the insert of a key change count as one change.
                 let halves = listed.iter().filter(|op| **op == MOVED).count();
                 result.listed_live += (listed.len() - halves) as u64;
             }
@@ -118,7 +118,7 @@ pub(super) fn verify(
     Ok(results)
 }
 
-/// The c of a change of key, until it is compared.
+/// Temporary marker for the insert half of a key change.
 const MOVED: u8 = b'C';
 
 fn operations(kind: ListedKind) -> &'static [u8] {
@@ -145,7 +145,7 @@ pub(super) fn transaction_number(gtids: &str) -> u64 {
     intervals.split([':', '-', ',']).filter_map(|number| number.trim().parse().ok()).max().unwrap_or(0)
 }
 
-/// Takes the rows of an append target in, by their number.
+/// Replays the rows of an append target in sequence number order.
 fn history<'l>(columns: &Columns<'_>, log: &'l Visible) -> Result<Finished<'l, Row<'l>>, Stopped> {
     let schema = log.schema();
     let names: Vec<&str> = schema.visible().map(|column| column.name.as_str()).collect();
@@ -251,7 +251,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_number_of_a_set() {
+    fn last_transaction_number_is_parsed_from_gtids() {
         for (set, want) in [
             ("", 0),
             ("3e11fa47-71ca-11e1-9e33-c80aa9429562:23", 23),

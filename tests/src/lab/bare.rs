@@ -1,5 +1,4 @@
-//! Clients that only count what a server sends: the limits that everything else is measured against. They read into one
-//! buffer and look at nothing but the frames around packets.
+//! Baseline clients that only count what a server sends. They read into one buffer and parse only packet headers.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -16,22 +15,22 @@ use crate::server::{REPL_PASSWORD, Server};
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Bytes of the one buffer.
+/// Size of the read buffer in bytes.
 const BUFFER: usize = 1 << 20;
 
-/// What came.
+/// Totals of the received data.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Count {
     /// Packets: events of a dump, or rows.
     pub packets: u64,
-    /// Their bytes.
+    /// Total size of the packets.
     pub bytes: u64,
 }
 
-/// All of the log from the start of `file` on, up to its end.
+/// Reads the binlog from the start of `file` to the end.
 ///
 /// # Errors
-/// The server refuses, or the connection breaks.
+/// If the server returns an error or the connection fails.
 pub fn dump(server: &Server, file: &str) -> Result<Count, Failure> {
     let mut client = Client::connect(server)?;
     let start = DumpStart::Position { file: file.to_owned(), position: 4 };
@@ -42,10 +41,10 @@ pub fn dump(server: &Server, file: &str) -> Result<Count, Failure> {
     client.count()
 }
 
-/// All rows of a statement by the binary protocol.
+/// Reads all rows of a statement with the binary protocol.
 ///
 /// # Errors
-/// The server refuses, or the connection breaks.
+/// If the server returns an error or the connection fails.
 pub fn select(server: &Server, sql: &str) -> Result<Count, Failure> {
     let mut client = Client::connect(server)?;
     client.command(&command::prepare(sql.as_bytes()))?;
@@ -70,7 +69,7 @@ struct Client {
 }
 
 impl Client {
-    /// Logs in as `repl`, without TLS. The server must know the password from an earlier login that was encrypted.
+    /// Logs in as `repl`, without TLS. The server must have cached the password from an earlier encrypted login.
     fn connect(server: &Server) -> Result<Self, Failure> {
         let stream = TcpStream::connect(("127.0.0.1", server.port()))?;
         stream.set_nodelay(true)?;
@@ -140,12 +139,12 @@ impl Client {
         Ok(())
     }
 
-    /// Counts packets until one says that it is the last.
+    /// Counts packets up to the terminating one.
     fn count(mut self) -> Result<Count, Failure> {
         let mut count = Count::default();
         let mut buffer = vec![0; BUFFER];
         let (mut at, mut end) = (0, 0);
-        // Bytes left of the frame that is passed over, and whether the next frame goes on with its packet.
+        // Bytes left to skip in the current frame, and whether the next frame continues the same packet.
         let (mut left, mut joined) = (0usize, false);
         loop {
             let here = left.min(end - at);

@@ -1,10 +1,11 @@
-//! Rounds of measurements and their table: every way runs once per round, so that what the machine does beside concerns all
-//! of them, and ratios are medians over rounds. Work of one thread is timed by the processor time of the thread, which other
-//! programs of a shared machine lengthen far less than the wall's.
+//! Collects and prints benchmark results.
+//!
+//! Every case runs once per round, so background load affects all cases alike, and ratios are medians over rounds.
+//! Single-threaded work is measured in thread CPU time, which other programs disturb far less than wall time.
 
 use std::time::Duration;
 
-/// What one run of a way did.
+/// The work done by one run of a benchmark case.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Done {
     /// Bytes of input.
@@ -15,20 +16,20 @@ pub struct Done {
     pub allocations: Option<u64>,
 }
 
-struct Way {
+struct Case {
     name: String,
     done: Done,
     times: Vec<Duration>,
 }
 
-/// Measurements that are taken in turn.
+/// The measurements of all cases, by round.
 #[derive(Default)]
 pub struct Rounds {
-    ways: Vec<Way>,
+    ways: Vec<Case>,
 }
 
 impl Rounds {
-    /// Runs `work` and keeps the processor time that it took of this thread as one round of the way `name`.
+    /// Runs `work` and records this thread's CPU time as one round of the case `name`.
     pub fn time<E>(&mut self, name: &str, work: impl FnOnce() -> Result<Done, E>) -> Result<(), E> {
         let begin = thread_time();
         let done = work()?;
@@ -36,14 +37,14 @@ impl Rounds {
         Ok(())
     }
 
-    /// Keeps a time that was taken elsewhere as one round of the way `name`.
+    /// Records an externally measured time as one round of the case `name`.
     pub fn took(&mut self, name: &str, done: Done, time: Duration) {
         match self.ways.iter_mut().find(|way| way.name == name) {
             Some(way) => {
                 way.done = done;
                 way.times.push(time);
             }
-            None => self.ways.push(Way { name: name.to_owned(), done, times: vec![time] }),
+            None => self.ways.push(Case { name: name.to_owned(), done, times: vec![time] }),
         }
     }
 
@@ -57,12 +58,12 @@ impl Rounds {
         ratios.get(ratios.len() / 2).copied()
     }
 
-    /// Prints a line per way: MB/s, rows/s, allocations per row, and its speed as a share of `base`, which is the limit.
+    /// Prints one line per case: MB/s, rows/s, allocations per row, and speed relative to the baseline `base`.
     pub fn print(&self, title: &str, base: &str) {
         self.print_against(title, base, "of limit");
     }
 
-    /// The same with another name for the last column.
+    /// Like [`Self::print`], with a custom heading for the last column.
     #[allow(clippy::cast_precision_loss, reason = "for people")]
     pub fn print_against(&self, title: &str, base: &str, multiple: &str) {
         println!("\n{title}");
@@ -87,19 +88,19 @@ impl Rounds {
     }
 }
 
-/// Processor time of this thread so far (`/proc/thread-self/schedstat`).
+/// CPU time of this thread so far (`/proc/thread-self/schedstat`).
 ///
 /// # Panics
-/// Where the system does not tell it.
+/// If that file cannot be read.
 pub fn thread_time() -> Duration {
-    // What a thread took since the last tick of the clock, up to 4 ms or more, is counted only as it gives way.
+    // The kernel adds the time since the last tick (up to 4 ms or more) only when the thread yields.
     std::thread::yield_now();
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux with schedstat");
     let nanos = text.split(' ').next().and_then(|n| n.parse().ok()).expect("nanoseconds");
     Duration::from_nanos(nanos)
 }
 
-/// Processor time of a process, in steps of 10 ms.
+/// CPU time of a process, in steps of 10 ms.
 pub fn processor_time(pid: u32) -> Option<Duration> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace().skip(11);
@@ -117,7 +118,7 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// Reads it from `/proc`.
+    /// Reads the usage of a process from `/proc`.
     pub fn of(pid: u32) -> Option<Self> {
         let mut usage = Self::default();
         for thread in std::fs::read_dir(format!("/proc/{pid}/task")).ok()? {
@@ -135,7 +136,7 @@ impl Usage {
     }
 }
 
-/// The most memory that a process has had resident, in bytes.
+/// The peak RSS of a process, in bytes.
 pub fn peak_memory(pid: u32) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let kib: u64 = status.split_once("VmHWM:")?.1.split_ascii_whitespace().next()?.parse().ok()?;

@@ -1,8 +1,8 @@
-//! The bench lab: four logs of a real MySQL 9.6 (A narrow transactions, B wide rows, C and D the same compressed), made once
-//! per size and kept under the target directory.
+//! Four benchmark binlogs from a real MySQL 9.6: A has narrow rows, B has wide rows, and C and D are their compressed
+//! forms. Each is generated once per size and cached in the target directory.
 //!
-//! Their shapes are those of the measurements that the project's bars come from: A is 540,000 transactions of one to three
-//! statements over four tables of four columns, B 120 transactions of 10,000 rows of 31 columns.
+//! They match the measurements on which the project's performance goals are based: A is 540,000 transactions of one to
+//! three statements over four tables of four columns, B 120 transactions of 10,000 rows of 31 columns.
 
 pub mod bare;
 pub mod measure;
@@ -34,7 +34,7 @@ pub enum Workload {
 }
 
 impl Workload {
-    /// All of them.
+    /// All workloads.
     pub const ALL: [Self; 4] = [Self::A, Self::B, Self::C, Self::D];
 
     /// Its letter.
@@ -73,14 +73,14 @@ impl Workload {
     }
 }
 
-/// Why a log could not be made.
+/// Why a binlog could not be generated.
 #[derive(Debug)]
 pub enum LabError {
-    /// No server here, or it did not start.
+    /// The server is unavailable or did not start.
     Server(StartError),
     /// A statement failed.
     Statement(WireError),
-    /// A file.
+    /// An I/O operation failed.
     Io(std::io::Error),
 }
 
@@ -128,7 +128,7 @@ impl Size {
         Self::parse(&text).unwrap_or_else(|| panic!("LAB_SIZE={text:?} is not a number from 0.001 to 4"))
     }
 
-    /// A share of the full size.
+    /// Parses a scale factor such as `0.1`.
     pub fn parse(text: &str) -> Option<Self> {
         let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
         if fraction.len() > 3 || !fraction.bytes().all(|b| b.is_ascii_digit()) {
@@ -139,7 +139,7 @@ impl Size {
         (1..=4000).contains(&all).then_some(Self(all))
     }
 
-    /// That share of `full`, at least 1.
+    /// Scales `full` by this size. The result is at least 1.
     pub fn of(self, full: u32) -> u32 {
         u32::try_from(u64::from(full) * u64::from(self.0) / 1000).map_or(u32::MAX, |n| n.max(1))
     }
@@ -151,10 +151,10 @@ impl std::fmt::Display for Size {
     }
 }
 
-/// A server for the lab: nothing of it waits for a disk, and its log tells the tables' metadata.
+/// Starts a benchmark server, with no syncs at commit and with full row metadata.
 ///
 /// # Errors
-/// No server here, or it did not start.
+/// If the server is unavailable or does not start.
 pub fn server() -> Result<Server, LabError> {
     let options = ServerOptions::new()
         .flag("--performance-schema=OFF")
@@ -164,7 +164,7 @@ pub fn server() -> Result<Server, LabError> {
     Ok(Server::start(options)?)
 }
 
-/// The log of a workload: made when it is not there yet.
+/// The path of a workload's binlog, which is generated if it is not cached.
 ///
 /// # Errors
 /// See [`LabError`].
@@ -212,13 +212,13 @@ fn data_file(server: &Server, name: &str) -> PathBuf {
     server.data_dir().join(Path::new(name))
 }
 
-/// A session in the workload's database, compressed as the workload is.
+/// Opens a session in the workload's database, with the workload's binlog compression setting.
 async fn connect(server: &Server, workload: Workload) -> Result<Connection, LabError> {
     let compressed = u8::from(workload.is_compressed());
     connect_with(server, workload, &format!("binlog_transaction_compression = {compressed}")).await
 }
 
-/// The same, and nothing that it does comes into the log.
+/// Opens a session in the workload's database, with binary logging disabled.
 async fn connect_unlogged(server: &Server, workload: Workload) -> Result<Connection, LabError> {
     connect_with(server, workload, "sql_log_bin = 0").await
 }

@@ -1,4 +1,4 @@
-//! A and C: four tables as sysbench has them, small transactions from four sessions.
+//! Workloads A and C: four sysbench-style tables, with small transactions from four sessions.
 
 use std::fmt::Write as _;
 
@@ -78,7 +78,7 @@ pub(super) async fn prepare(server: &Server, workload: Workload) -> Result<(), L
     Ok(())
 }
 
-/// Four sessions, each in a table of its own: no locks are waited for.
+/// Writes from four sessions. Each has its own table, to avoid lock waits.
 pub(super) async fn write(server: &Server, workload: Workload, size: Size) -> Result<(), LabError> {
     let each = size.of(TRANSACTIONS).div_ceil(TABLES);
     let sessions: Vec<_> = (1..=TABLES).map(|table| one_session(server, workload, table, each)).collect();
@@ -88,7 +88,7 @@ pub(super) async fn write(server: &Server, workload: Workload, size: Size) -> Re
     Ok(())
 }
 
-/// Runs all at once on this task's thread.
+/// Polls all futures concurrently in the current task.
 async fn futures<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
     let mut running: Vec<_> = futures.into_iter().map(|f| (Box::pin(f), None)).collect();
     std::future::poll_fn(|context| {

@@ -1,5 +1,5 @@
-//! A server that sends a log of the lab: the log lies in its data directory as if it had written it itself, so that a
-//! measurement does not wait for minutes of small transactions each time.
+//! A server that serves a cached benchmark binlog from its data directory. This saves minutes of writing small
+//! transactions before each measurement.
 
 use std::fs::{self, File};
 use std::io::{Read as _, Seek as _, SeekFrom};
@@ -10,19 +10,19 @@ use millstream_wire::Connection;
 use super::{LabError, Size, Workload, connect_unlogged, narrow, wide};
 use crate::server::Server;
 
-/// A server whose log is that of one workload, and its tables, empty.
+/// A server with one workload's binlog and its empty tables.
 #[derive(Debug)]
 pub struct Stage {
     /// The server.
     pub server: Server,
-    /// The file of the log that holds the workload, and nothing else.
+    /// The binlog file that contains only the workload.
     pub file: String,
-    /// Its bytes.
+    /// The size of that file.
     pub bytes: u64,
 }
 
 impl Stage {
-    /// Makes the log if it is not there, and starts a server on it.
+    /// Generates the binlog if necessary, and starts a server with it.
     ///
     /// # Errors
     /// See [`LabError`].
@@ -54,7 +54,7 @@ impl Stage {
         Ok(stage)
     }
 
-    /// A server with one full table of the workload's kind, and nothing of it in its log.
+    /// Starts a server with one populated table of the workload. The rows are not in the binlog.
     ///
     /// # Errors
     /// See [`LabError`].
@@ -77,14 +77,14 @@ impl Stage {
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work)
     }
 
-    /// The server keeps a password that it has seen, so that a client without TLS may log in.
+    /// Logs in once so that the server caches the password, which lets clients log in without TLS.
     async fn remember_password(&self) -> Result<(), LabError> {
         Connection::connect(&self.server.connect_options("repl")).await?.close().await;
         Ok(())
     }
 }
 
-/// The name that a log's file had: the one before the file that its last event, a ROTATE, names.
+/// The original name of a binlog file, derived from the next file's name in its final ROTATE event.
 fn own_name(log: &Path) -> Result<String, LabError> {
     let mut file = File::open(log)?;
     file.seek(SeekFrom::End(-64))?;

@@ -37,7 +37,7 @@ impl Traffic {
         Ok(Self { runtime, session, next_id: first_id })
     }
 
-    /// Commits so many transactions as fast as possible.
+    /// Commits `count` transactions as fast as possible.
     ///
     /// # Errors
     /// See [`LabError`].

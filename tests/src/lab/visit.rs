@@ -1,4 +1,4 @@
-//! This project's client and decoder without its engine: every checksum computed, every value looked at.
+//! Runs this project's client and decoder without the engine, verifying every checksum and visiting every value.
 
 use std::collections::{HashMap, VecDeque};
 use std::hint::black_box;
@@ -14,13 +14,13 @@ use super::stage::Stage;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// The log on one thread. Gives the number of row changes.
+/// Decodes the binlog on one thread. Returns the number of row changes.
 ///
 /// # Errors
-/// The connection breaks, or an event.
+/// If the connection fails or an event is invalid.
 pub async fn log(stage: &Stage) -> Result<u64, Failure> {
     let mut stream = dump(stage).await?;
-    let (mut visitor, mut opener) = (Visitor::new(), Opener::new());
+    let (mut visitor, mut opener) = (Visitor::new(), Decompressor::new());
     while let Some(raw) = stream.next().await? {
         if visitor.logged(&raw, &stage.file)? {
             break;
@@ -30,22 +30,21 @@ pub async fn log(stage: &Stage) -> Result<u64, Failure> {
     Ok(visitor.rows)
 }
 
-/// Bytes of events that are opened by one task.
+/// Bytes of events per decompression task.
 const BATCH: usize = 256 << 10;
-/// So many batches are read ahead.
+/// The number of batches to read ahead.
 const AHEAD: usize = 16;
 
-/// The log with its compressed transactions opened beside what comes before them, by whichever thread of the runtime has nothing
-/// else to do. Everything is looked at by one task, in the order of the log.
+/// Decodes the binlog while idle runtime threads decompress later transactions. One task visits all events in order.
 ///
 /// # Errors
 /// As [`log`].
 pub async fn log_opened_beside(stage: Arc<Stage>) -> Result<u64, Failure> {
-    // A task of its own, so that it is on the runtime's threads as the others are.
+    // Spawn a task, so that this work shares the runtime's threads with decompression.
     tokio::spawn(async move {
         let mut stream = dump(&stage).await?;
         let openers = Arc::new(Mutex::new(Vec::new()));
-        let mut ahead: VecDeque<JoinHandle<Result<Vec<Opened>, Failure>>> = VecDeque::new();
+        let mut ahead: VecDeque<JoinHandle<Result<Vec<Decompressed>, Failure>>> = VecDeque::new();
         let mut visitor = Visitor::new();
         while let Some(first) = stream.next().await? {
             let mut events = vec![first];
@@ -57,7 +56,7 @@ pub async fn log_opened_beside(stage: Arc<Stage>) -> Result<u64, Failure> {
                 events.push(raw);
             }
             let openers = Arc::clone(&openers);
-            ahead.push_back(tokio::spawn(async move { open_all(events, &openers) }));
+            ahead.push_back(tokio::spawn(async move { decompress_all(events, &openers) }));
             if ahead.len() >= AHEAD
                 && let Some(batch) = ahead.pop_front()
                 && visitor.batch(&batch.await??, &stage.file)?
@@ -75,10 +74,10 @@ pub async fn log_opened_beside(stage: Arc<Stage>) -> Result<u64, Failure> {
     .await?
 }
 
-/// A table, by the binary protocol. Gives the number of rows.
+/// Reads a table with the binary protocol. Returns the number of rows.
 ///
 /// # Errors
-/// The connection breaks.
+/// If the connection fails.
 pub async fn table(stage: &Stage, name: &str) -> Result<u64, Failure> {
     let mut connection = Connection::connect(&options(stage)).await?;
     let statement = connection.prepare(&format!("SELECT * FROM {name}")).await?;
@@ -105,42 +104,43 @@ async fn dump(stage: &Stage) -> Result<BinlogStream, Failure> {
     Ok(connection.dump(dump).await?)
 }
 
-/// An event, and those of the compressed transaction that it may be.
-struct Opened {
+/// An event, with its inner events if it is a compressed transaction.
+struct Decompressed {
     raw: Bytes,
     inner: Vec<Bytes>,
 }
 
-/// Opens the compressed transactions of a batch. Openers are used again: to make one costs more than a small transaction.
-fn open_all(events: Vec<Bytes>, openers: &Mutex<Vec<Opener>>) -> Result<Vec<Opened>, Failure> {
+/// Decompresses the transactions of a batch. Decompressors are reused, because creating one costs more than a small
+/// transaction.
+fn decompress_all(events: Vec<Bytes>, openers: &Mutex<Vec<Decompressor>>) -> Result<Vec<Decompressed>, Failure> {
     let free = || openers.lock().unwrap_or_else(PoisonError::into_inner);
     let kept = free().pop();
-    let mut opener = kept.unwrap_or_else(Opener::new);
+    let mut opener = kept.unwrap_or_else(Decompressor::new);
     let mut open = |raw: Bytes| {
         let mut inner = Vec::new();
         opener.open(&raw, |event| {
             inner.push(event);
             Ok(())
         })?;
-        Ok(Opened { raw, inner })
+        Ok(Decompressed { raw, inner })
     };
     let opened = events.into_iter().map(&mut open).collect();
     free().push(opener);
     opened
 }
 
-/// Opens compressed transactions. Their checksums are left to whoever looks at them in their turn.
-struct Opener {
+/// Decompresses transactions. The visitor verifies their checksums later.
+struct Decompressor {
     decoder: EventDecoder,
     reader: PayloadReader,
 }
 
-impl Opener {
+impl Decompressor {
     fn new() -> Self {
         Self { decoder: decoder(), reader: PayloadReader::new(1 << 30, 1 << 30) }
     }
 
-    /// Gives `each` the events of the compressed transaction, if it is one.
+    /// If `raw` is a compressed transaction, calls `each` for its inner events.
     fn open(&mut self, raw: &[u8], mut each: impl FnMut(Bytes) -> Result<(), Failure>) -> Result<(), Failure> {
         if raw.get(4) != Some(&EventType::TRANSACTION_PAYLOAD.0) {
             return Ok(());
@@ -172,9 +172,9 @@ impl Visitor {
         Self { decoder: decoder(), tables: HashMap::new(), rows: 0 }
     }
 
-    /// Whether the log's file ends in the batch.
-    fn batch(&mut self, events: &[Opened], file: &str) -> Result<bool, Failure> {
-        for Opened { raw, inner } in events {
+    /// Visits a batch. Returns whether the binlog file ends in it.
+    fn batch(&mut self, events: &[Decompressed], file: &str) -> Result<bool, Failure> {
+        for Decompressed { raw, inner } in events {
             if self.logged(raw, file)? {
                 return Ok(true);
             }
@@ -185,7 +185,7 @@ impl Visitor {
         Ok(false)
     }
 
-    /// One event of the log. Whether the next file begins.
+    /// Visits a top-level event. Returns whether it rotates to the next file.
     fn logged(&mut self, raw: &[u8], file: &str) -> Result<bool, Failure> {
         let event = self.decoder.decode(raw)?;
         if let EventBody::Rotate(rotate) = event.body {
@@ -195,7 +195,7 @@ impl Visitor {
         Ok(false)
     }
 
-    /// One event out of a compressed transaction.
+    /// Visits an inner event of a compressed transaction.
     fn inner(&mut self, raw: &[u8]) -> Result<(), Failure> {
         let event = self.decoder.decode_inner(raw)?;
         self.event(&event)

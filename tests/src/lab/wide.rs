@@ -1,4 +1,4 @@
-//! B and D: one table of 31 columns of mixed types, 10,000 rows a transaction.
+//! Workloads B and D: one table of 31 columns of mixed types, 10,000 rows a transaction.
 
 use std::fmt::Write as _;
 
@@ -63,7 +63,7 @@ fn copy(transaction: u32) -> String {
     format!("INSERT INTO wide SELECT id + {first}, {rest} FROM base")
 }
 
-/// Words, so that it compresses as text does.
+/// Random words, which compress like real text.
 fn text(rng: &mut fastrand::Rng, lengths: std::ops::Range<usize>) -> String {
     const WORDS: [&str; 16] = [
         "order",

@@ -1,4 +1,4 @@
-//! Unpacked servers are kept under the target directory: made by one process while others wait, and never half there.
+//! Caches unpacked servers in the target directory. One process creates an entry atomically while the others wait.
 
 use std::fs;
 use std::io::Write as _;
@@ -10,8 +10,7 @@ use std::time::Duration;
 use super::error::StartError;
 use crate::paths::{self, FileLock};
 
-/// The folder `name` of the cache; when it is missing, what `make` leaves at the path it returns inside the scratch
-/// folder it is given.
+/// Returns the cache folder `name`. If it is missing, `make` builds it in a scratch folder and returns its path there.
 pub(super) fn folder(
     name: &str,
     make: impl FnOnce(&Path) -> Result<PathBuf, StartError>,
@@ -25,7 +24,7 @@ pub(super) fn folder(
     if folder.is_dir() {
         return Ok(folder);
     }
-    // Left by a killed run.
+    // Remove the scratch folder that a killed run may have left.
     let scratch = servers.join(format!("{name}.partial"));
     if scratch.exists() {
         fs::remove_dir_all(&scratch)?;
@@ -48,9 +47,9 @@ fn bytes_in(folder: &Path) -> u64 {
         .sum()
 }
 
-/// Runs a download into `folder`, and prints how much has arrived every few seconds.
+/// Runs a download into `folder`, and prints its size every few seconds.
 pub(super) fn with_progress<T>(what: &str, folder: &Path, download: impl FnOnce() -> T) -> T {
-    // The test runner captures standard error.
+    // Write to the terminal, because the test runner captures standard error.
     let print = |line: String| {
         let terminal = fs::File::options().write(true).open("/dev/tty");
         terminal.and_then(|mut terminal| writeln!(terminal, "{line}")).unwrap_or_else(|_| eprintln!("{line}"));

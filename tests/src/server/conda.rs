@@ -7,8 +7,8 @@ use super::cache;
 use super::error::StartError;
 use crate::paths;
 
-/// The root with `packages` (`name=version`) and all they depend on; cached under the target directory. Its programs find
-/// their libraries by where they are themselves.
+/// Returns a cached environment with `packages` (`name=version`) and their dependencies. Its programs find their
+/// libraries through relative paths.
 pub(super) fn root(packages: &[&str]) -> Result<PathBuf, StartError> {
     let name = format!("conda-{}", packages.join("-").replace('=', "-"));
     cache::folder(&name, |scratch| {

@@ -1,4 +1,4 @@
-//! Why a server could not be had.
+//! Errors from fetching or starting a server.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -6,10 +6,10 @@ use std::fmt;
 /// Why [`crate::server::Server::start`] failed.
 #[derive(Clone, Debug)]
 pub enum StartError {
-    /// A part is missing on this machine (no apt, no network, another processor): tests that need
-    /// the server are skipped, and the demo says what to install.
+    /// A prerequisite is missing on this machine (no apt, no network, unsupported CPU): tests that need the server are
+    /// skipped, and the demo says what to install.
     Unavailable(String),
-    /// Everything is there, and it still did not work: a test fails.
+    /// The start failed although all prerequisites are present. This fails the test.
     Failed(String),
 }
 
@@ -18,7 +18,7 @@ impl StartError {
         Self::Unavailable(what.to_string())
     }
 
-    /// Adds what to do about a missing part.
+    /// Adds advice on how to get a missing prerequisite.
     pub(super) fn with_hint(self, hint: &str) -> Self {
         match self {
             Self::Unavailable(what) => Self::Unavailable(format!("{what}; {hint}")),
@@ -35,7 +35,7 @@ impl StartError {
         text
     }
 
-    /// Whether a part is missing, so that a test may be skipped.
+    /// Whether a prerequisite is missing, so that a test may be skipped.
     pub fn is_unavailable(&self) -> bool {
         matches!(self, Self::Unavailable(_))
     }

@@ -1,8 +1,8 @@
-//! The servers that tests run against, and what each of them has.
+//! The server versions that tests run against, and their capabilities.
 
 use std::fmt;
 
-/// Which server.
+/// A server product and version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Flavor {
@@ -40,7 +40,7 @@ impl Flavor {
         Self::Mariadb118,
     ];
 
-    /// Such as `mysql-8.4`, for messages and for names of databases and files (with `-`).
+    /// A name such as `mysql-8.4`, for messages and for names of databases and files (with `-`).
     pub fn name(self) -> &'static str {
         match self {
             Self::Mysql9 => "mysql-9.6",
@@ -95,49 +95,51 @@ impl Flavor {
         self.is_mysql() && self.version() >= version
     }
 
-    /// gtid_mode, `@@gtid_executed`, COM_BINLOG_DUMP_GTID. MariaDB has GTIDs of its own kind, always on.
+    /// Whether it has MySQL GTIDs: `gtid_mode`, `@@gtid_executed` and `COM_BINLOG_DUMP_GTID`. MariaDB has its own
+    /// GTIDs, which are always on.
     pub fn has_gtid_mode(self) -> bool {
         self.is_mysql()
     }
 
-    /// binlog_row_metadata: columns described in the TABLE_MAP.
+    /// Whether it has `binlog_row_metadata`, which describes columns in `TABLE_MAP` events.
     pub fn has_row_metadata(self) -> bool {
         self.is_mariadb() || self.is_mysql_since((8, 0))
     }
 
-    /// GTIDs with tags: MySQL 8.3 and later.
+    /// Whether it supports tagged GTIDs (MySQL 8.3 and later).
     pub fn has_tagged_gtids(self) -> bool {
         self.is_mysql_since((8, 3))
     }
 
-    /// A JSON type of its own (MariaDB's is a LONGTEXT).
+    /// Whether it has a native JSON type (MariaDB's is a LONGTEXT).
     pub fn has_json_type(self) -> bool {
         self.is_mysql_since((5, 7))
     }
 
-    /// Offers TLS 1.2 or later: MySQL since 8.0 with certificates it makes when it is initialised, MariaDB 11.8 with one it
-    /// makes at each start, the older MariaDBs with the harness's. MySQL 5.6 and 5.7 are built with yaSSL, which ends at TLS
-    /// 1.1.
+    /// Whether it supports TLS 1.2 or later.
+    ///
+    /// MySQL 8.0 and later generate certificates at initialization, MariaDB 11.8 generates one at each start, and older
+    /// MariaDB uses the test fixtures. MySQL 5.6 and 5.7 are built with yaSSL, which supports at most TLS 1.1.
     pub fn has_tls(self) -> bool {
         self.is_mariadb() || self.is_mysql_since((8, 0))
     }
 
-    /// Proves by the password that its certificate is its own: MariaDB since 11.4.
+    /// Whether it authenticates its certificate with the user's password (MariaDB 11.4 and later).
     pub fn proves_certificate(self) -> bool {
         self == Self::Mariadb118
     }
 
-    /// Its `mysql` and `mysqlbinlog` programs are there too.
+    /// Whether the package includes `mysql` and `mysqlbinlog`.
     pub fn has_client_programs(self) -> bool {
         self.is_mysql_since((5, 7))
     }
 
-    /// The plugin that the users `repl` and `admin` have.
+    /// The authentication plugin of the users `repl` and `admin`.
     pub fn default_plugin(self) -> &'static str {
         if self.is_mysql_since((8, 0)) { "caching_sha2_password" } else { "mysql_native_password" }
     }
 
-    /// The statement that tells the binlog's end; columns `File` and `Position`.
+    /// The statement that returns the current binlog position, in the columns `File` and `Position`.
     pub fn position_statement(self) -> &'static str {
         if self.is_mysql_since((8, 4)) { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }
     }
@@ -147,12 +149,12 @@ impl Flavor {
         if self.is_mysql_since((8, 4)) { "RESET BINARY LOGS AND GTIDS" } else { "RESET MASTER" }
     }
 
-    /// How semi-synchronous replication speaks of the two sides, in names of its plugin and variables.
+    /// The words for source and replica in the names of semi-sync plugins and variables.
     pub fn semi_sync_words(self) -> (&'static str, &'static str) {
         if self.is_mysql_since((8, 4)) { ("source", "replica") } else { ("master", "slave") }
     }
 
-    /// Its place in [`Self::ALL`].
+    /// Its index in [`Self::ALL`].
     pub(super) fn index(self) -> usize {
         Self::ALL.iter().position(|flavor| *flavor == self).unwrap_or(0)
     }

@@ -28,9 +28,9 @@ pub struct Installation {
 enum Libraries {
     /// From the system.
     System,
-    /// From the unpacked root, through the root's own loader: another libc than the system's.
+    /// From the unpacked root, with its own loader, because it needs a different libc.
     Root(PathBuf),
-    /// From the system, and what it may lack from here.
+    /// From the system, with additional libraries in this directory.
     Beside(PathBuf),
 }
 
@@ -75,7 +75,7 @@ impl Installation {
 
     /// Finds or fetches a server of this flavor.
     pub fn locate(flavor: Flavor) -> Result<Self, StartError> {
-        // Asked once: without a network, each try takes seconds.
+        // Cache failures too: without a network, each attempt takes seconds.
         static FOUND: [OnceLock<Result<Installation, StartError>>; Flavor::ALL.len()] =
             [const { OnceLock::new() }; Flavor::ALL.len()];
         FOUND[flavor.index()].get_or_init(|| Self::search(flavor)).clone()
@@ -98,7 +98,7 @@ impl Installation {
             Flavor::Mysql8019 => return Self::of_conda(flavor, &["mysql-server=8.0.19", "mysql-client=8.0.19"]),
             Flavor::Mysql8033 => return Self::of_conda(flavor, &["mysql-server=8.0.33", "mysql-client=8.0.33"]),
             Flavor::Mysql84 => return Self::of_conda(flavor, &["mysql-server=8.4.2", "mysql-client=8.4.2"]),
-            // The plugins are in the package with the service files, which is taken without all it depends on.
+            // The plugins are in the package with the service files, which is fetched without its dependencies.
             Flavor::Mariadb105 => ("bullseye", &["mariadb-server-core-10.5"], &["mariadb-server-10.5"]),
             Flavor::Mariadb1011 => ("bookworm", &["mariadb-server-core"], &["mariadb-server"]),
             Flavor::Mariadb118 => ("trixie", &["mariadb-server-core"], &["mariadb-server"]),
@@ -122,7 +122,7 @@ impl Installation {
         let libraries = Libraries::Beside(basedir.clone());
         let installation =
             Self { flavor: Flavor::Mysql56, mysqld: basedir.join("mysqld"), basedir: basedir.clone(), libraries };
-        // It takes libc, libstdc++ and libcrypt from the system.
+        // Check that it runs, since it uses the system's libc, libstdc++ and libcrypt.
         let mut version = installation.command_for(&installation.mysqld);
         let output = version.arg("--version").stdin(Stdio::null()).output()?;
         if !output.status.success() {
@@ -167,7 +167,7 @@ impl Installation {
         Ok(installation)
     }
 
-    /// Which server it is.
+    /// The server's product and version.
     pub fn flavor(&self) -> Flavor {
         self.flavor
     }
@@ -205,7 +205,7 @@ impl Installation {
             command.arg(format!("--plugin-dir={}", plugins.display()));
         }
         if self.flavor.is_mysql_since((5, 7)) {
-            // Its default folder does not exist in an unpacked root.
+            // This option's default folder does not exist in an unpacked root.
             command.arg("--secure-file-priv=NULL");
         }
         // mysqld refuses to run as root without being told to.

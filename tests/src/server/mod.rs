@@ -1,5 +1,5 @@
-//! Real servers for tests and the demo: fetched once, started beside the system in a second or
-//! two, and gone with the test that started them.
+//! Real servers for tests and the demo. They are downloaded once, start in a second or two without being installed, and
+//! stop with the test.
 //!
 //! A server has a data directory, a unix socket and a log in a temporary directory of its own, a
 //! TCP port on the loopback address, `root` without a password on the socket, and the users
@@ -38,7 +38,7 @@ use millstream_wire::ConnectOptions;
 use crate::guard::{DirGuard, Guarded};
 use crate::paths;
 
-/// The password of `repl`: a server made for a test has no secrets.
+/// The password of `repl`.
 pub const REPL_PASSWORD: &str = "repl:pw@1";
 /// The password of `admin`.
 pub const ADMIN_PASSWORD: &str = "admin-pw";
@@ -60,12 +60,12 @@ impl Default for ServerOptions {
 }
 
 impl ServerOptions {
-    /// [`mysql`] with gtid_mode=ON and binlog_row_metadata=FULL. Another server has what it supports of these.
+    /// [`mysql`] with gtid_mode=ON and binlog_row_metadata=FULL. Other flavors use these settings if they support them.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Which server.
+    /// Selects the server's product and version.
     pub fn flavor(mut self, flavor: Flavor) -> Self {
         self.flavor = flavor;
         self
@@ -101,7 +101,7 @@ impl ServerOptions {
 /// removes the data.
 #[derive(Debug)]
 pub struct Server {
-    // Before the directory it writes into: fields are dropped in this order.
+    // Declared before `dir`, so that the process is killed before its directory is removed.
     process: Mutex<Option<Guarded>>,
     dir: DirGuard,
     port: PortLease,
@@ -125,8 +125,8 @@ pub fn shared() -> Option<&'static Server> {
     shared_of(mysql())
 }
 
-/// For tests: one server of a flavor with default options for the whole suite, or nothing when it is unavailable
-/// ([`or_skip`]). Tests that share it use databases of their own.
+/// The suite's shared server of this flavor, with default options, or `None` if it is unavailable ([`or_skip`]). Each
+/// test must use its own databases.
 pub fn shared_of(flavor: Flavor) -> Option<&'static Server> {
     static SHARED: [OnceLock<Result<Server, StartError>>; Flavor::ALL.len()] =
         [const { OnceLock::new() }; Flavor::ALL.len()];
@@ -139,18 +139,18 @@ pub fn database() -> &'static str {
     format!("db{:04}", NEXT.fetch_add(1, Ordering::Relaxed)).leak()
 }
 
-/// The size of the redo log in MiB, by the name that the server knows.
+/// The version-specific flags that set the redo log size in MiB.
 pub(crate) fn redo_flags(flavor: Flavor, mib: u32) -> Vec<String> {
     match flavor {
         Flavor::Mysql8033 | Flavor::Mysql84 | Flavor::Mysql9 => vec![format!("--innodb-redo-log-capacity={mib}M")],
-        // Two files.
+        // The redo log consists of two files.
         _ if flavor.is_mysql() => vec![format!("--innodb-log-file-size={}M", mib.div_ceil(2))],
         _ => vec![format!("--innodb-log-file-size={mib}M")],
     }
 }
 
-/// A test that fails shows the end of the log of each server of its own: a client only sees that a connection is gone, the
-/// log tells whether the server crashed.
+/// Prints the end of the server's log if the test is failing. A client only sees a lost connection, but the log shows
+/// whether the server crashed.
 impl Drop for Server {
     fn drop(&mut self) {
         if std::thread::panicking() {
@@ -184,7 +184,7 @@ impl Server {
         Err(StartError::failed("five ports in a row were taken by other programs"))
     }
 
-    /// Which server it is.
+    /// The server's product and version.
     pub fn flavor(&self) -> Flavor {
         self.options.flavor
     }
@@ -258,9 +258,11 @@ impl Server {
         self.session()?.sql(statements)
     }
 
-    /// Runs statements that prepare an XA transaction, as root in a session of their own, for another session to decide. MySQL 5.7 takes an
-    /// XA COMMIT that comes before the end of that session for done: it logs it, never shows the rows, and keeps them locked. There this
-    /// waits until InnoDB has parted the two.
+    /// Runs statements that prepare an XA transaction in a new root session, so that another session can commit or roll
+    /// it back.
+    ///
+    /// On MySQL 5.7, this waits until InnoDB has detached the transaction from the session. An earlier XA COMMIT would
+    /// succeed and be logged, but leave the rows invisible and locked.
     #[track_caller]
     pub fn prepare_xa(&self, statements: &str) {
         let mut session = self.session().expect("a session");
@@ -272,7 +274,7 @@ impl Server {
         let query = format!("SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = {id}");
         let deadline = Instant::now() + Duration::from_secs(60);
         while self.flavor() == Flavor::Mysql57 {
-            // The server looks again only if nobody has asked for 100 ms.
+            // The server refreshes this view only after 100 ms without a query.
             std::thread::sleep(Duration::from_millis(fastrand::u64(110..250)));
             if self.value(&query) == "0" {
                 return;
@@ -321,7 +323,7 @@ impl Server {
         }
     }
 
-    /// Ends the stream of every replica. No file of the log is kept for them then.
+    /// Kills all binlog dump threads, so that they no longer prevent purging.
     #[track_caller]
     pub fn end_dumps(&self) {
         let deadline = Instant::now() + Duration::from_secs(30);
@@ -332,7 +334,7 @@ impl Server {
             }
             assert!(Instant::now() < deadline, "streams that do not end: {dumps:?}");
             for id in dumps.iter().flatten() {
-                // It may have ended by itself.
+                // The thread may already have exited.
                 self.try_sql(&format!("KILL {id}")).ok();
             }
             std::thread::sleep(Duration::from_millis(10));
@@ -423,7 +425,7 @@ impl Server {
         let on_off = |on: bool| if on { "ON" } else { "OFF" };
         flag("datadir", &self.data_dir().display());
         flag("socket", &self.socket().display());
-        // A server that starts removes what others left in their common folder, also what another one uses.
+        // A starting server deletes temporary files in tmpdir, including those of other servers.
         flag("tmpdir", &self.dir.path().display());
         flag("pid-file", &self.dir.path().join("pid").display());
         flag("port", &self.port());
@@ -466,7 +468,7 @@ impl Server {
             Flavor::Mysql56 => {
                 flag("innodb-buffer-pool-size", &"24M");
                 flag("explicit-defaults-for-timestamp", &"ON");
-                // gtid_mode asks for it.
+                // Required by gtid_mode.
                 command.arg("--log-slave-updates");
             }
             _ => {

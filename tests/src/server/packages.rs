@@ -42,8 +42,8 @@ pub(super) fn own_release() -> Result<PathBuf, StartError> {
     })
 }
 
-/// The root into which `packages` of `suite` and all they depend on are unpacked, and the files of `alone` without
-/// what those depend on; cached under the target directory, fetched by one process while others wait.
+/// Unpacks `packages` of `suite` with their dependencies, and `alone` without dependencies. Returns the root, which is
+/// cached in the target directory. One process fetches it while the others wait.
 pub(super) fn root(suite: &str, packages: &[&str], alone: &[&str]) -> Result<PathBuf, StartError> {
     let names = [packages, alone].concat();
     cache::folder(&format!("{suite}-{}", names.join("-")), |scratch| {
@@ -89,7 +89,7 @@ fn fetch_and_unpack(packages: &[&str], alone: &[&str], scratch: &Path) -> Result
     Ok(root)
 }
 
-/// Read after the machine's own configuration, so that proxies and credentials stay in force.
+/// Settings that apt reads after the machine's own configuration, so that proxies and credentials stay in force.
 fn apt_conf(scratch: &Path) -> String {
     let mut conf = String::new();
     for (key, file) in [("Dir::State::Lists", "lists"), ("Dir::State::status", "status"), ("Dir::Cache", "cache")] {
@@ -158,7 +158,7 @@ fn machine_source() -> Result<Source, StartError> {
 fn choose(sources: &[Source]) -> Option<&Source> {
     let by_address = |source: &&Source| {
         let uri = source.uri.trim_end_matches('/');
-        // The second is a list of mirrors on the disk, as cloud images have it.
+        // The second form is a local mirror list, as used by cloud images.
         uri.ends_with("/debian") || uri.ends_with("/debian.list")
     };
     let by_keyring =
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn both_forms_of_sources_are_read() {
+    fn both_apt_source_formats_are_parsed() {
         let deb822 = "Types: deb\n# a comment: with a colon\nURIs: http://mirror.test/debian\n\
                       Suites: stable stable-updates\nComponents: main\n\
                       Signed-By: /usr/share/keyrings/a.gpg\n\nTypes: deb\n\
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn the_main_archive_is_taken() {
+    fn main_debian_archive_is_preferred() {
         let security = source("http://mirror.test/debian-security", Some("/k/debian-archive-keyring.gpg"));
         let vendor = source("https://vendor.test/apt", None);
         for uri in ["http://mirror.test/debian/", "mirror+file:///etc/apt/mirrors/debian.list"] {

@@ -1,4 +1,4 @@
-//! TCP ports that no other test process takes.
+//! Reserves TCP ports across test processes.
 
 use std::net::TcpListener;
 
@@ -9,8 +9,8 @@ use crate::paths::{self, FileLock};
 /// finds its port free again after a restart.
 const RANGE: std::ops::Range<u16> = 20_000..32_000;
 
-/// A port that is free now and promised to this process among all that use this harness. Programs
-/// outside it may still take it: a server that cannot bind is started again on another one.
+/// A port that is free now and reserved for this process among all that use this harness. Programs outside it may still
+/// take it: a server that cannot bind is started again on another one.
 #[derive(Debug)]
 pub(crate) struct PortLease {
     port: u16,
@@ -18,10 +18,9 @@ pub(crate) struct PortLease {
 }
 
 impl PortLease {
-    /// Takes a port.
+    /// Reserves a free port.
     pub(crate) fn take() -> Result<Self, StartError> {
-        // Per user: one cannot open another's files. Between users, a port that is taken shows
-        // when it is bound.
+        // Lock files are per user, because of file permissions. Conflicts between users are detected when binding.
         let dir = std::env::temp_dir().join(format!("millstream-ports-{}", paths::user_id()));
         let mut last = String::new();
         for _ in 0..200 {

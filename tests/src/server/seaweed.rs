@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::{PortLease, StartError, conda};
 use crate::guard::{DirGuard, Guarded};
 
-/// It has the bucket `states`, and checks signatures.
+/// A SeaweedFS server that has the bucket `states` and checks request signatures.
 #[derive(Debug)]
 pub struct Seaweed {
     _process: Guarded,
@@ -18,7 +18,7 @@ impl Seaweed {
     /// The access key and the secret key.
     pub const KEYS: (&str, &str) = ("millstream", "store-secret");
 
-    /// Starts that version.
+    /// Starts the given version.
     pub fn start(version: &str) -> Result<Self, StartError> {
         let root = conda::root(&[&format!("seaweedfs={version}"), "curl"])
             .map_err(|error| error.with_hint("this needs SeaweedFS"))?;
@@ -78,7 +78,7 @@ impl Seaweed {
         Ok(store)
     }
 
-    /// Where it speaks S3, on 127.0.0.1.
+    /// The S3 port on 127.0.0.1.
     pub fn port(&self) -> u16 {
         self.ports[0].port()
     }

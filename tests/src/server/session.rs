@@ -1,7 +1,7 @@
 //! A session with a server that stays open, as root over the unix socket.
 //!
-//! Where the server's own `mysql` program is there it is used, and not this project's client, so that what writes the
-//! data and what reads it for comparison is independent of the code under test. The other servers come without it.
+//! Sessions use the server's `mysql` program if the package includes it, so that writing and comparing data are
+//! independent of the code under test. Otherwise they use this project's client.
 
 mod program;
 mod wire;
@@ -57,7 +57,7 @@ enum Client {
 }
 
 impl Endpoint {
-    /// Which server it is.
+    /// The server's product and version.
     pub fn flavor(&self) -> Flavor {
         self.installation.flavor()
     }

@@ -40,10 +40,10 @@ fn template(installation: &Installation) -> Result<PathBuf, StartError> {
     })
 }
 
-/// Another server binary, or other contents, make another template.
+/// The template's cache key, which depends on the server binary and the template's contents.
 fn fingerprint(installation: &Installation) -> Result<String, StartError> {
     let path = installation.mysqld();
-    // Without links: target directories may share what is unpacked.
+    // Resolve symlinks, because target directories may share unpacked servers.
     let found = path.canonicalize().and_then(|path| Ok((fs::metadata(&path)?, path)));
     let (binary, path) = found.map_err(|error| StartError::failed(format!("{}: {error}", path.display())))?;
     let mut hasher = std::hash::DefaultHasher::new();
@@ -51,13 +51,13 @@ fn fingerprint(installation: &Installation) -> Result<String, StartError> {
     Ok(format!("{:016x}", hasher.finish()))
 }
 
-/// The users, one statement a line as `--init-file` wants it.
+/// SQL that creates the users, with one statement per line as `--init-file` requires.
 fn setup_sql(flavor: Flavor) -> String {
     let identified = |password: &str| match flavor.default_plugin() {
         "mysql_native_password" => format!("IDENTIFIED BY '{password}'"),
         plugin => format!("IDENTIFIED WITH {plugin} BY '{password}'"),
     };
-    // 5.6 comes with root from several hosts and MariaDB's script makes them; a server for tests has root on the socket.
+    // MySQL 5.6 and MariaDB have root accounts for several hosts. Keep only the one for the socket.
     let strangers = match flavor {
         _ if flavor.is_mysql_since((5, 7)) => "",
         Flavor::Mysql56 => "DELETE FROM mysql.user WHERE user <> 'root' OR host <> 'localhost';\nFLUSH PRIVILEGES;\n",
@@ -76,8 +76,8 @@ fn setup_sql(flavor: Flavor) -> String {
     )
 }
 
-/// Makes a data directory at `data`: the system tables, then a first start that adds the users and makes what a server
-/// makes once.
+/// Creates the system tables at `data`, then starts the server once to add the users and generate its first-start
+/// files.
 fn initialise(installation: &Installation, data: &Path) -> Result<(), StartError> {
     let dir = DirGuard::temp()?;
     match (installation.ready_data(), installation.flavor().is_mariadb()) {
@@ -90,7 +90,7 @@ fn initialise(installation: &Installation, data: &Path) -> Result<(), StartError
         }
     }
 
-    // MySQL since 8.0 makes certificates and RSA keys here, which takes longer than the rest of it.
+    // MySQL 8.0 and later generate certificates and RSA keys here, which takes most of the time.
     let (out, log) = (dir.path().join("out"), dir.path().join("log"));
     let init_file = dir.path().join("setup.sql");
     fs::write(&init_file, setup_sql(installation.flavor()))?;
@@ -116,13 +116,13 @@ fn initialise(installation: &Installation, data: &Path) -> Result<(), StartError
         let text = last_lines(&log);
         return Err(StartError::failed(format!("stopping after the first start: {text}")));
     }
-    // Holds the server's uuid: each copy makes its own.
+    // auto.cnf holds the server UUID, which each copy must generate itself.
     remove_if_there(&data.join("auto.cnf"))?;
     Ok(())
 }
 
-/// MariaDB has no `--initialize`: its system tables come from scripts, as its own mariadb-install-db feeds them.
-/// The help tables and the sys schema are left out: they take longer than all else.
+/// MariaDB has no `--initialize`: its system tables come from scripts, as its own mariadb-install-db feeds them. The
+/// help tables and the sys schema are skipped, because they would take most of the time.
 fn bootstrap(installation: &Installation, data: &Path, dir: &Path) -> Result<(), StartError> {
     let Some(share) = installation.share() else {
         return Err(StartError::failed("the server's scripts are not where they should be"));
@@ -147,7 +147,7 @@ fn bootstrap(installation: &Installation, data: &Path, dir: &Path) -> Result<(),
     run_to_end(&command, dir, Some(&input), "making the system tables")
 }
 
-/// Runs the server until it ends by itself.
+/// Runs the server and waits for it to exit.
 fn run_to_end(command: &Command, dir: &Path, input: Option<&Path>, what: &str) -> Result<(), StartError> {
     let (out, log) = (dir.join("out"), dir.join("log"));
     // A guarded process has no standard input of its own.

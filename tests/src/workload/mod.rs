@@ -36,7 +36,7 @@ impl Workload {
     /// The names of the tables.
     pub const TABLES: [&'static str; 3] = [TABLES[0].name, TABLES[1].name, TABLES[2].name];
 
-    /// A workload that does nothing yet. The same seed and number of writers do the same again.
+    /// Creates an idle workload. It is deterministic for a given seed and number of writers.
     pub fn new(database: &str, seed: u64, writers: usize) -> Self {
         let lanes = writers.max(1) as u64;
         let writers = (0..lanes).map(|lane| Writer::new(seed, lane, lanes)).collect();
@@ -61,8 +61,8 @@ impl Workload {
         Ok(())
     }
 
-    /// Loads `rows` rows, a third into each table, over as many connections as there are writers.
-    /// Once, before any transaction. `progress` counts the rows loaded so far.
+    /// Loads `rows` rows, a third into each table, over as many connections as there are writers. Call it once, before
+    /// any transaction. `progress` counts the rows loaded so far.
     pub fn load(&mut self, endpoint: &Endpoint, rows: u64, progress: &AtomicU64) -> Result<(), SessionError> {
         let tables = TABLES.len() as u64;
         let per_table: Vec<u64> = (0..tables).map(|n| rows / tables + u64::from(n < rows % tables)).collect();
@@ -83,7 +83,7 @@ impl Workload {
         Ok(())
     }
 
-    /// Takes batches off the common list; tables are loaded beside each other.
+    /// Loads batches from the shared queue, interleaving the tables.
     fn load_batches(
         &self,
         endpoint: &Endpoint,
@@ -107,7 +107,7 @@ impl Workload {
             if first > last {
                 continue;
             }
-            // Of the batch alone, so that it does not matter who loads it.
+            // Seed each batch separately, so that its rows do not depend on which connection loads it.
             let mut rng = Rng::with_seed(self.seed ^ (n << 20));
             sql.clear();
             TABLES[table].insert(&mut rng, first..=last, &mut sql);
@@ -116,7 +116,7 @@ impl Workload {
         }
     }
 
-    /// Runs so many transactions one after the other, the writers in turn: the same every time.
+    /// Runs `transactions` transactions sequentially and deterministically, rotating through the writers.
     pub fn run(&mut self, endpoint: &Endpoint, transactions: u64) -> Result<Counts, SessionError> {
         let mut session = endpoint.session()?;
         session.sql(&format!("USE `{}`", self.database))?;
@@ -152,7 +152,7 @@ impl Workload {
     }
 }
 
-/// A workload whose writers are at work. Dropping it stops them.
+/// A workload whose writers are running. Dropping it stops them.
 #[derive(Debug)]
 pub struct Running {
     database: String,
@@ -168,8 +168,7 @@ impl Running {
         self.counts.read()
     }
 
-    /// Lets each writer finish its transaction, and returns the workload, to be started again, and
-    /// what was committed.
+    /// Lets each writer finish its transaction. Returns the workload, which can be restarted, and the committed counts.
     pub fn stop(mut self) -> (Workload, Counts) {
         self.stop.store(true, Ordering::Relaxed);
         let writers = std::mem::take(&mut self.threads)

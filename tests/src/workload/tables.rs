@@ -4,28 +4,28 @@ use std::fmt::Write;
 
 use fastrand::Rng;
 
-/// What a column holds, and so how a value for it is made.
+/// The kind of a column, which determines how its values are generated.
 #[derive(Clone, Copy, Debug)]
 enum Kind {
-    /// Integers from the first to the second.
+    /// An integer in this inclusive range.
     Int(i64, i64),
     UnsignedBig,
     /// Digits before and after the point.
     Decimal(u32, u32),
     Float,
     Double,
-    /// Bits.
+    /// The width in bits.
     Bit(u32),
     Date,
-    /// Digits of the second's fraction.
+    /// The number of fractional-second digits.
     DateTime(usize),
     Timestamp(usize),
     Time(usize),
     Year,
-    /// Up to so many characters.
+    /// The maximum length in characters.
     Text(usize),
     Latin1(usize),
-    /// Up to so many bytes.
+    /// The maximum length in bytes.
     Bytes(usize),
     Labels(&'static [&'static str]),
     LabelSet(&'static [&'static str]),
@@ -218,7 +218,7 @@ impl Kind {
                 digits(rng, after, out);
                 Ok(())
             }
-            // Halves of integers, and numbers that need all bits of a float.
+            // Integers, halves, and values that need a float's full precision.
             Self::Float => write!(out, "{}", rng.i32(-16_777_216..16_777_216) as f32 * [1.0, 0.5, 0.1][rng.usize(..3)]),
             Self::Double => write!(out, "{:e}", (rng.f64() - 0.5) * 10f64.powi(rng.i32(-20..20))),
             Self::Bit(bits) => write!(out, "{}", rng.u64(..) >> (64 - bits)),
@@ -317,7 +317,7 @@ fn quoted(rng: &mut Rng, max: usize, words: &[&str], out: &mut String) {
             match c {
                 '\'' => out.push_str("''"),
                 '\\' => out.push_str("\\\\"),
-                // The client splits its input at line ends, for better or worse.
+                // Escape newlines, because the client splits its input at line ends.
                 '\n' => out.push_str("\\n"),
                 c => out.push(c),
             }

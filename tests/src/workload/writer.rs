@@ -1,4 +1,4 @@
-//! One writer: what it knows of its rows, and its random transactions.
+//! One writer, which tracks its own rows and generates random transactions.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -67,12 +67,12 @@ pub(super) struct Writer {
 #[derive(Debug, Default)]
 struct Rows {
     live: Vec<u64>,
-    /// Free to be inserted (again).
+    /// IDs that are free for inserts.
     dead: Vec<u64>,
     next: u64,
 }
 
-/// An id that a transaction holds: in neither list of [`Rows`] meanwhile.
+/// An ID that the current transaction has taken out of the lists in [`Rows`].
 #[derive(Clone, Copy, Debug)]
 struct Touched {
     table: usize,
@@ -94,7 +94,7 @@ impl Writer {
         Self { rng: Rng::with_seed(seed.wrapping_add(lane << 32)), lane, lanes, tables }
     }
 
-    /// The ids 1 to `per_table` are there now.
+    /// Records that the IDs 1 to `per_table` were bulk loaded.
     pub(super) fn loaded(&mut self, per_table: &[u64]) {
         for (rows, &count) in self.tables.iter_mut().zip(per_table) {
             let first = if self.lane == 0 { self.lanes } else { self.lane };
@@ -125,7 +125,7 @@ impl Writer {
                 session = None;
             }
             if let Some(pause) = pause {
-                // Behind its time it does not catch up in a burst.
+                // A writer that falls behind schedule does not catch up in a burst.
                 due = (due + pause).max(Instant::now());
                 while Instant::now() < due && !stop.load(Ordering::Relaxed) {
                     std::thread::sleep((due - Instant::now().min(due)).min(Duration::from_millis(20)));
@@ -134,7 +134,7 @@ impl Writer {
         }
     }
 
-    /// One transaction. After an error its rows are left alone for ever: nobody knows their state.
+    /// Runs one transaction. After an error its rows are never used again, because their state is unknown.
     pub(super) fn transaction(&mut self, session: &mut Session, counts: &SharedCounts) -> Result<(), SessionError> {
         let mut transaction = Transaction::default();
         transaction.sql.push_str("BEGIN;");
@@ -168,7 +168,7 @@ impl Writer {
         if live { &mut rows.live } else { &mut rows.dead }.push(touched.id);
     }
 
-    /// Statements between a savepoint and the return to it.
+    /// Adds statements that are rolled back to a savepoint.
     fn undone_part(&mut self, transaction: &mut Transaction) {
         let (before, counts) = (transaction.touched.clone(), transaction.counts);
         transaction.sql.push_str("SAVEPOINT here;");
@@ -239,7 +239,7 @@ impl Writer {
         transaction.counts.inserts += ids.len() as u64;
     }
 
-    /// Up to `most` rows that are there, now and then ones this transaction has written already.
+    /// Picks up to `most` existing rows, sometimes ones that this transaction has already written.
     fn take_live(&mut self, table: usize, most: usize, transaction: &mut Transaction) -> Vec<u64> {
         if self.rng.u8(..) < 64 {
             let written = |touched: &&Touched| touched.table == table && touched.live;

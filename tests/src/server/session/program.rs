@@ -59,7 +59,7 @@ impl Session {
         }
     }
 
-    /// What the program said when it gave up.
+    /// Waits for the program to exit and returns its error message.
     fn failure(&mut self) -> SessionError {
         self.input = None;
         self.program.wait().ok();

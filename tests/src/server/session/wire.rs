@@ -1,7 +1,7 @@
 //! A blocking session over this project's own sans-IO protocol core.
 //!
-//! Many statements in one call are the server's to split (it knows its own comments and strings), so the session turns
-//! multi-statements on, which the project's driver never does.
+//! The session enables multi-statements, which the project's driver never does. The server then splits the statements,
+//! by its own rules for comments and strings.
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
@@ -20,10 +20,10 @@ use super::SessionError;
 
 /// COM_SET_OPTION, MYSQL_OPTION_MULTI_STATEMENTS_ON (`page_protocol_com_set_option`).
 const MULTI_STATEMENTS_ON: [u8; 3] = [0x1b, 0, 0];
-/// ER_EMPTY_QUERY: what is behind the last semicolon is a comment or nothing.
+/// `ER_EMPTY_QUERY`: the text after the last semicolon is empty or only a comment.
 const EMPTY_QUERY: u16 = 1065;
-/// A statement that hangs fails the test instead of holding it for ever.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// Read timeout, so that a hanging statement fails the test.
+const READ_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[derive(Debug)]
 pub(super) struct Session {
@@ -68,7 +68,7 @@ impl Pipe {
 impl From<millstream_wire::Error> for SessionError {
     fn from(error: millstream_wire::Error) -> Self {
         Self::new(match error.server_error() {
-            // As the mysql program puts it.
+            // Same format as the mysql program.
             Some(server) => format!("ERROR {} ({}): {}", server.code, server.sqlstate(), server.message),
             None => error.to_string(),
         })
@@ -79,7 +79,7 @@ impl Session {
     /// Logs in as root, without a password.
     pub(super) fn open(socket: &Path) -> Result<Self, SessionError> {
         let stream = UnixStream::connect(socket)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(READ_TIMEOUT))?;
         let login = Login {
             user: "root".to_owned(),
             tls: connect::TlsUse::Never,
