@@ -1,7 +1,8 @@
-//! What decoding, filtering and encoding cost, against reading and checking alone in the same run:
-//! `cargo bench -p millstream-tests --bench decode`. `LAB_SIZE` is the share of the full logs (0.1), `ROUNDS` how often each
-//! way runs (3). One thread (its processor time), the logs from the page cache, CRCs checked,
-//! every value visited.
+//! Measures decoding, filtering and encoding against a baseline that only reads events and checks CRCs:
+//! `cargo bench -p millstream-tests --bench decode`.
+//!
+//! `LAB_SIZE` scales the binlogs (default 0.1), and `ROUNDS` is the number of runs per case (default 3). Times are the
+//! CPU time of one thread, which reads from the page cache, checks CRCs and visits every value.
 
 use std::error::Error;
 use std::fs::File;
@@ -25,12 +26,12 @@ use rustc_hash::FxHashMap;
 type Failure = Box<dyn Error>;
 
 const MAX_EVENT: usize = 1 << 30;
-/// A load is sealed and begun anew at this size.
+/// The size at which a load is sealed and the next one starts.
 const LOAD: usize = 16 << 20;
-/// Ranges that a key is looked up in.
+/// The number of key ranges to search for each key.
 const RANGES: i64 = 1000;
 
-/// What is done with every row.
+/// The work to perform on each row.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Work {
     Visit,
@@ -39,7 +40,7 @@ enum Work {
     Filter,
     Append,
     Csv,
-    /// As for an upsert target, every change kept.
+    /// Encode for an upsert target, without collapsing changes of the same key.
     Uncollapsed,
     Upsert,
 }
@@ -70,7 +71,7 @@ impl Table {
         let options = EncodeOptions { invalid_date: InvalidDate::Null, format, ..EncodeOptions::default() };
         let encoder = RowEncoder::new(&schema, &target, &options);
         let mut merge = Merge::new(SourceOffset::default(), None, Rules::default());
-        // Every other range is Done: the key decides.
+        // Every other range is Done, so the verdict depends on the key.
         let bound = |n: i64| -> Result<Key, Failure> {
             let mut key = Vec::new();
             let unsigned = schema.columns.first().is_some_and(|c| format!("{:?}", c.ty).contains("unsigned: true"));
@@ -97,7 +98,7 @@ struct Worker {
     work: Work,
     tables: FxHashMap<u64, Table>,
     batch: Batch,
-    /// Lines without a batch.
+    /// Output buffer for lines that are encoded without a batch.
     lines: Vec<u8>,
     key: Vec<u8>,
     seq: i64,
@@ -186,7 +187,7 @@ impl Worker {
         let mut decoder = EventDecoder::new(DecoderOptions::default());
         let mut payloads = PayloadReader::new(MAX_EVENT, u64::MAX);
         while let Some(raw) = file.next()? {
-            // The first event says how the others are to be read.
+            // The first event describes the format of the others.
             let event = if self.work == Work::Unchecked && raw.offset > 4 {
                 decoder.decode_again(raw.bytes)?
             } else {
@@ -210,7 +211,7 @@ fn visit(row: &Row<'_, '_>) {
     });
 }
 
-/// Reads the log in steps of a MiB and calls `each` with every event: not this project's reader.
+/// Reads the binlog in 1 MiB blocks and calls `each` for every event, without using this project's reader.
 fn events(path: &Path, mut each: impl FnMut(&[u8]) -> Result<(), Failure>) -> Result<(), Failure> {
     let mut file = File::open(path)?;
     let mut buffer = vec![0; 1 << 20];
@@ -239,7 +240,7 @@ fn events(path: &Path, mut each: impl FnMut(&[u8]) -> Result<(), Failure>) -> Re
     }
 }
 
-/// The limit: every event read and its checksum computed.
+/// The baseline: reads every event and computes its checksum.
 fn read_and_check(path: &Path) -> Result<(), Failure> {
     events(path, |event| {
         black_box(crc32fast::hash(&event[..event.len() - 4]));
@@ -247,7 +248,7 @@ fn read_and_check(path: &Path) -> Result<(), Failure> {
     })
 }
 
-/// The limit of a compressed log: its payloads through one zstd context, and nothing else.
+/// The baseline for a compressed binlog: only decompresses the payloads, with one zstd context.
 fn bare_zstd(path: &Path) -> Result<u64, Failure> {
     let mut context = zstd::bulk::Decompressor::new()?;
     let mut out = Vec::new();
@@ -289,7 +290,7 @@ fn main() -> Result<(), Failure> {
         print!("{peak}");
         return Ok(());
     }
-    // One way over one file, for a profiler: `--once csv target/lab/b-0.020.binlog`.
+    // Runs one case on one file, for a profiler: `--once csv target/lab/b-0.020.binlog`.
     if let [mode, work, path] = args.as_slice()
         && mode == "--once"
     {
@@ -328,7 +329,7 @@ fn main() -> Result<(), Failure> {
                 ("rows of JSON, upsert, all changes kept", Work::Uncollapsed),
                 ("rows of JSON, upsert and collapsed", Work::Upsert),
             ] {
-                // Warm: tables are known and buffers have their size, as in a long stream.
+                // Warm up, so that schemas are cached and buffers are allocated, as in a long stream.
                 let mut worker = Worker::new(work);
                 worker.pass(&path)?;
                 worker.rows = 0;

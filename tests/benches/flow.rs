@@ -1,6 +1,7 @@
-//! From a real MySQL to a simulated Doris, against what the server alone can send in the same run:
-//! `cargo bench -p millstream-tests --bench flow -- --size 0.5 A B C narrow wide`. The engine is the `millstream` binary
-//! in a process of its own, exactly-once; its processor time includes its start.
+//! Measures replication from a real MySQL to a simulated Doris, against the rate at which the server can send: `cargo
+//! bench -p millstream-tests --bench flow -- --size 0.5 A B C narrow wide`.
+//!
+//! The `millstream` binary runs as a separate process with exactly-once delivery. Its CPU time includes startup.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -51,7 +52,7 @@ fn size(text: &str) -> Result<Size, String> {
 fn main() -> Result<(), Failure> {
     let args = Args::parse();
     if !args.clients {
-        // Built before anything is measured.
+        // Build the binary before measuring.
         engine::try_binary()?;
     }
     for what in &args.what {
@@ -141,7 +142,7 @@ fn snapshot(name: &str, workload: Workload, args: &Args) -> Result<(), Failure> 
     Ok(())
 }
 
-/// How long it takes from a commit, one at a time, until its row is visible.
+/// Measures the time from each commit until its row is visible in Doris.
 fn latency(rounds: usize) -> Result<(), Failure> {
     const INTERVAL: Duration = Duration::from_secs(1);
     let server = Server::start(ServerOptions::new())?;
@@ -152,7 +153,7 @@ fn latency(rounds: usize) -> Result<(), Failure> {
     rig.wait_for_rows(&mut engine, "log_calm", "t", 1);
     let mut times = Vec::new();
     for id in 1..=10 * u64::try_from(rounds)? {
-        // Anywhere between two flushes.
+        // Commit at a random point between two flushes.
         std::thread::sleep(INTERVAL.mul_f64(fastrand::f64()));
         server.sql(&format!("INSERT INTO calm.t VALUES ({id})"));
         let committed = Instant::now();
@@ -171,7 +172,7 @@ fn mega(bytes: u64) -> f64 {
     bytes as f64 / 1e6
 }
 
-/// How an engine ran.
+/// Measurements of one engine run.
 struct Run {
     time: Duration,
     processor: Duration,
@@ -179,7 +180,7 @@ struct Run {
     peak: u64,
 }
 
-/// Processor time and memory of the engine's runs.
+/// CPU time and memory of the engine's runs.
 #[derive(Default)]
 struct Runs(Vec<(String, Run, Duration)>);
 
@@ -189,7 +190,7 @@ impl Runs {
         self.0.push((name.to_owned(), run, baseline));
     }
 
-    /// The median of each way.
+    /// Prints the medians of each case.
     #[allow(clippy::cast_precision_loss, reason = "for people")]
     fn print(&self) {
         if self.0.is_empty() {
@@ -211,16 +212,16 @@ impl Runs {
     }
 }
 
-/// What an engine has to do.
+/// The task of an engine run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Task {
-    /// The log from its start to its end.
+    /// Stream the whole binlog.
     Stream,
-    /// The rows that are there.
+    /// Snapshot the existing rows.
     Snapshot,
 }
 
-/// Runs the engine to its end. Its time is from where it says that it runs until everything is visible and it is gone.
+/// Runs the engine to completion. It is timed from its `running` log line until it exits with all rows visible.
 fn engine(stage: &Stage, workload: Workload, [mode, format]: [&str; 2], task: Task) -> Result<Run, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let sim = runtime.block_on(DorisSim::start(SimOptions { counting: true, ..SimOptions::default() }))?;
@@ -287,7 +288,7 @@ dir = "state"
     })
 }
 
-/// From the time that a line of the log begins with, in UTC, to `ended`.
+/// The time from a log line's UTC timestamp to `ended`.
 fn since_midnight(line: &str, ended: Duration) -> Result<Duration, Failure> {
     let clock = line.split(['T', 'Z']).nth(1).ok_or("a line of the log without a time")?;
     let parts: Vec<f64> = clock.split(':').map(str::parse).collect::<Result<_, _>>()?;

@@ -1,5 +1,7 @@
-//! What one huge row costs in memory, on each way that it can take: `cargo bench -p millstream-tests --bench huge`. The growth of
-//! the engine's peak, in times the bytes of the row's images; of a compressed transaction, in times those that it opens to.
+//! Measures the memory cost of one huge row on each code path: `cargo bench -p millstream-tests --bench huge`.
+//!
+//! The result is the growth of the engine's peak memory, as a multiple of the size of the row images. For a compressed
+//! transaction, the decompressed size is used.
 
 use millstream_tests::doris::SimOptions;
 use millstream_tests::engine::Home;
@@ -18,7 +20,7 @@ enum Way {
     Upsert,
     Lines,
     Snapshot,
-    /// Into JSON lines, behind the rows of a table that is being read in one piece.
+    /// Into JSON lines, deferred until a full table scan is complete.
     Waiting,
 }
 
@@ -135,7 +137,7 @@ fn measure(server: &Server, database: &str, case: &Case) -> f64 {
         sql(case.change);
         home.wait_for_counter(&engine, "changes", 1);
         let peak = engine.peak_rss();
-        // Its read holds the table.
+        // The engine's scan holds a lock on the table.
         drop(engine);
         return share(peak);
     }

@@ -1,4 +1,5 @@
-//! What it costs to follow live traffic, and how soon a change is visible: `cargo bench -p millstream-tests --bench live`.
+//! Measures the cost of replicating live traffic, and how soon a change is visible:
+//! `cargo bench -p millstream-tests --bench live`.
 //!
 //! One `millstream` process with default settings follows single-row transactions at each rate. It is then suspended
 //! while a backlog of the same transactions is written, which gives the cost of catching up in the same run.

@@ -9,7 +9,7 @@ use millstream_tests::rig::Rig;
 use millstream_tests::server::{Server, ServerOptions};
 
 const LIMIT: Duration = Duration::from_secs(900);
-/// Transactions of ten inserts in the backlog, and in one round of following the source.
+/// The number of ten-insert transactions in the backlog, and in one round of live traffic.
 const BACKLOG: u32 = 150_000;
 const FOLLOWED: u32 = 5000;
 const COLUMNS: &str = "(id INT PRIMARY KEY, a BIGINT, b INT, c DECIMAL(12,2), d DOUBLE, e DATETIME(6), f DATE, \

@@ -1,5 +1,7 @@
-//! What a table costs among few and among many, and what a sweep of `verify` costs: `cargo bench -p millstream-tests --bench tables -- 200 10000`.
-//! The engine is the `millstream` binary with its default settings; times of the processor are its own.
+//! Measures the cost per table with few and with many tables, and the cost of a `verify` sweep:
+//! `cargo bench -p millstream-tests --bench tables -- 200 10000`.
+//!
+//! CPU times are those of the `millstream` binary with its default settings.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +19,7 @@ fn cpu(engine: &Engine) -> f64 {
     Usage::of(engine.pid()).unwrap().time.as_secs_f64() * 1e3
 }
 
-/// Starts an engine with one upsert target for each table, and waits for its loop.
+/// Starts an engine with one upsert target for each table, and waits until it is running.
 fn start(rig: &Rig) -> Engine {
     let config = rig.config().replace("[[route]]\nmatch = \"*.*\"\nto = \"log_{db}.{table}\"\nmode = \"append\"\n", "");
     let mut engine = rig.home.spawn(Some(&config), &["run"]).unwrap();
@@ -32,8 +34,8 @@ fn stop(mut engine: Engine) -> f64 {
     began.elapsed().as_secs_f64()
 }
 
-/// A port that leads to this one, and answers 5 ms later.
-fn far(port: u16) -> Proxy {
+/// A proxy to `port` that adds 5 ms to each round trip.
+fn delaying_proxy(port: u16) -> Proxy {
     let proxy = Proxy::to_port(port).unwrap();
     proxy.delay(Duration::from_micros(2500));
     proxy
@@ -62,7 +64,7 @@ fn tables(server: &Server, count: u32) {
             assert!(began.elapsed() < LIMIT, "{}", engine.stderr());
             std::thread::sleep(Duration::from_millis(100));
         }
-        // The last loads are asked for once more.
+        // Include the final status queries for the last loads.
         std::thread::sleep(Duration::from_secs(1));
         cpu(&engine)
     };
@@ -77,7 +79,8 @@ fn tables(server: &Server, count: u32) {
     );
     let stopped = stop(engine);
 
-    let [source, front, sql] = [server.port(), port(&rig.cluster.fe_url), port(&rig.cluster.sql_addr)].map(far);
+    let [source, front, sql] =
+        [server.port(), port(&rig.cluster.fe_url), port(&rig.cluster.sql_addr)].map(delaying_proxy);
     rig.source_url = rig.source_url.replace(&format!(":{}", server.port()), &format!(":{}", source.port()));
     (rig.cluster.fe_url, rig.cluster.sql_addr) =
         (format!("http://127.0.0.1:{}", front.port()), format!("127.0.0.1:{}", sql.port()));
@@ -90,7 +93,7 @@ fn tables(server: &Server, count: u32) {
     );
 }
 
-/// The engine's processor time for a sweep of ten columns, beyond what it takes when idle.
+/// Measures the engine's CPU time for a sweep of a ten-column table, minus its idle usage.
 fn sweep(server: &Server) {
     server.sql("CREATE DATABASE swept; USE swept; CREATE TABLE t (id INT PRIMARY KEY, a BIGINT, b INT, c DECIMAL(12,2), d DOUBLE, e DATETIME(6),
          f DATE, g VARCHAR(40), h VARCHAR(80), i TINYINT);

@@ -58,7 +58,7 @@ fn flink(args: &Args, server: &Server, sim: &DorisSim, dir: &Path) -> Result<Com
         },
         "pipeline": {"name": "side", "parallelism": 2, "schema.change.behavior": "evolve"},
     });
-    // JSON is YAML.
+    // JSON is valid YAML.
     let file = dir.join("pipeline.yaml");
     fs::write(&file, format!("{pipeline:#}"))?;
     let mut java = Command::new("java");
@@ -109,7 +109,7 @@ fn transaction(n: u32, rows: u32) -> String {
     )
 }
 
-/// One program at work.
+/// A run of one of the two programs.
 struct Run<'r> {
     server: &'r Server,
     sim: DorisSim,
@@ -141,7 +141,7 @@ impl Run<'_> {
         self.until(&format!("equal {columns}"), |sim| sim.sql(&select).is_ok_and(|rows| rows == want)).map(drop)
     }
 
-    /// Waits until the target has so many rows, and returns the CPU seconds up to then. The comparison that follows
+    /// Waits until the target has `rows` rows, and returns the CPU seconds up to then. The comparison that follows
     /// takes long, and what the program uses while idle is not counted.
     fn until_rows(&mut self, rows: u32) -> Result<f64> {
         let used = self.until(&format!("{rows} rows"), |sim| sim.row_count("side", "t") == u64::from(rows))?;
@@ -168,7 +168,7 @@ fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, a
     let mut traffic = Traffic::create(server, "side", args.rows * 2)?;
     server.sql(&format!("SET cte_max_recursion_depth = {}; {}", args.rows, insert(1, args.rows)));
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-    // Its Doris connector cannot read what 4.0 says of a table's columns, which it asks before a MODIFY.
+    // Flink CDC's connector fetches the table schema before a MODIFY, and cannot parse the reply of Doris 4.0.
     let sim =
         runtime.block_on(DorisSim::start(SimOptions { user: "root".into(), ..SimOptions::profile(Profile::V2_1) }))?;
     let dir = DirGuard::temp()?;
@@ -178,7 +178,7 @@ fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, a
     // Flink creates the target when its job runs and has read the first rows.
     let started = if counts_start { 0.0 } else { run.until("the target", |sim| sim.schema("side", "t").is_some())? };
     let snapshot = run.until_rows(args.rows)? - started;
-    // From here on the program is surely in the stream.
+    // Once this delete arrives, the program is known to be streaming.
     server.sql("DELETE FROM side.t WHERE id = 10");
     run.until("the delete", |sim| sim.row_count("side", "t") < u64::from(args.rows))?;
 

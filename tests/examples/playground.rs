@@ -52,11 +52,11 @@ fn make_accounts(server: &Server, sim: &DorisSim) -> Result<(), String> {
 fn print_configuration(server: &Server, sim: &DorisSim) -> std::io::Result<()> {
     let out = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
     if out.metadata()?.is_file() {
-        // It will hold passwords.
+        // The output file will contain passwords.
         out.set_permissions(Permissions::from_mode(0o600))?;
     }
     let (port, fe, sql) = (server.port(), sim.fe_url(), sim.sql_addr());
-    // A state is of use with these servers alone, so it goes when they do.
+    // The state is only valid for these servers, so it is removed with them.
     let state = server.dir().join("state");
     println!(
         r#"name = "playground"

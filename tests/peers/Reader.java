@@ -9,7 +9,7 @@ import java.util.Map;
 
 /**
  * Reads the binlog files whose names come on standard input. Prints for each, on one line, its row changes, the values of all
- * images, and the nanoseconds of processor time that this thread took: neither the compiler nor the garbage collector counts.
+ * images, and the nanoseconds of CPU time of this thread, which excludes the JIT compiler and the garbage collector.
  */
 class Reader {
     private static volatile Serializable last;
@@ -31,7 +31,7 @@ class Reader {
         }
     }
 
-    /** The cheapest values that it has: no Date and no String is made. Inside compressed transactions it has its own defaults. */
+    /** Uses the cheapest value types, without Date or String. Compressed transactions still use the defaults. */
     private static EventDeserializer deserializer() {
         EventDeserializer deserializer = new EventDeserializer();
         deserializer.setCompatibilityMode(

@@ -1,5 +1,5 @@
-//! Writes a program that uses everything public of our crates: each name, function, method, field, variant and trait, with its
-//! types. Whatever breaks somebody's program later breaks this one, and the compiler says where.
+//! Generates a program that uses every public name, function, method, field, variant and trait of our crates, with its
+//! types. A breaking change then causes a compile error in that program.
 //!
 //! ```sh
 //! millstream-api TO FILE.json…    # FILE.json: what rustdoc says of a crate; `.ci/api` makes them
@@ -17,14 +17,14 @@ use serde_json::Value;
 /// The format of rustdoc's JSON that this reads.
 const FORMAT: u64 = 57;
 
-/// A crate as rustdoc describes it.
+/// A crate's rustdoc JSON.
 pub(crate) struct Crate {
     pub(crate) name: String,
-    /// What each id is.
+    /// Items by ID.
     pub(crate) index: Value,
-    /// Where each id is defined, in this crate or another.
+    /// The definition path of each item ID, in this crate or another.
     pub(crate) paths: Value,
-    /// By id: every path that leads to it from outside, the best first.
+    /// All public paths of each item ID, shortest first.
     pub(crate) public: BTreeMap<u64, Vec<Vec<String>>>,
 }
 

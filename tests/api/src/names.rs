@@ -1,4 +1,4 @@
-//! Which paths lead to an item from outside its crate, and what it is called in the program.
+//! Finds the public paths of each item, and chooses its name in the generated program.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::Crate;
 use crate::program::lines;
 
-/// The one key of a JSON object that stands for an enum, and its value.
+/// The variant name and payload of a JSON-encoded enum.
 pub(crate) fn variant(value: &Value) -> (&str, &Value) {
     match value {
         Value::String(name) => (name, &Value::Null),
@@ -96,7 +96,7 @@ const PRELUDE: &[&str] = &[
 /// The imports of one program.
 pub(crate) struct Names<'a> {
     crates: &'a [Crate],
-    /// By path: the short name.
+    /// The imported name of each path.
     short: BTreeMap<String, String>,
     taken: BTreeSet<String>,
 }
@@ -106,7 +106,7 @@ impl<'a> Names<'a> {
         Self { crates, short: BTreeMap::new(), taken: PRELUDE.iter().map(ToString::to_string).collect() }
     }
 
-    /// What an item of `from` is called.
+    /// The name that the generated program uses for an item of `from`.
     pub(crate) fn of(&mut self, from: &Crate, id: &Value) -> String {
         let id = id.as_u64().unwrap_or_default();
         if let Some(paths) = from.public.get(&id) {
@@ -118,7 +118,7 @@ impl<'a> Names<'a> {
         self.short(&path)
     }
 
-    /// How the user of a crate reaches what another crate defines there.
+    /// The public path of an item that another crate defines at `defined`.
     fn outside(&self, defined: &[String]) -> Vec<String> {
         let (Some(first), Some(last)) = (defined.first(), defined.last()) else { return Vec::new() };
         if let Some(ours) = self.crates.iter().find(|c| c.name == *first) {
@@ -130,7 +130,7 @@ impl<'a> Names<'a> {
         }
         let path: &[&str] = match first.as_str() {
             "core" if last.starts_with("Atomic") => &["std", "sync", "atomic", last],
-            // Public modules of std have private ones inside.
+            // The definition path may include private modules, so keep only the top-level one.
             "alloc" | "core" | "std" => &["std", &defined[1], last],
             "bitflags" | "tokio" => &[first, &defined[1], last],
             "rustls" if last == "ResolvesClientCert" => &["rustls", "client", last],
@@ -164,7 +164,7 @@ impl<'a> Names<'a> {
         short
     }
 
-    /// The lines that import what was named.
+    /// The `use` statements for all names used so far.
     pub(crate) fn imports(&self) -> String {
         let mut modules: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for (path, short) in &self.short {

@@ -1,4 +1,4 @@
-//! The program: what is done with each kind of item.
+//! Generates the code that exercises each kind of item.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,14 @@ use crate::Crate;
 use crate::names::{Names, list, text, variant};
 use crate::types::{Generics, Place, Types};
 
-/// Structs that have more fields where our own tests run (feature `mutants`): they cannot be built here, and are less `const`.
+/// Structs that gain fields with the `mutants` feature, which our tests enable. The generated program cannot construct
+/// them or rely on their functions being `const`.
 const WIDENED: &[&str] = &["Fence", "Rules", "RunOptions", "WatermarkReader"];
 
-/// Functions whose futures stay in their thread.
+/// Functions whose futures are not `Send`.
 const NOT_SEND: &[&str] = &["millstream_engine::pipeline::run", "millstream_engine::pipeline::run_over"];
 
-/// Traits that say nothing to a user, or that others imply.
+/// Traits that are irrelevant to users or implied by other traits.
 const UNCHECKED: &[&str] = &[
     "StructuralPartialEq",
     "Freeze",
@@ -29,7 +30,7 @@ const UNCHECKED: &[&str] = &[
     "PublicFlags",
 ];
 
-/// A trait, and what it implies.
+/// Pairs of a trait and a trait that it implies.
 const IMPLIED: &[(&str, &str)] = &[
     ("Copy", "Clone"),
     ("Eq", "PartialEq"),
@@ -55,7 +56,7 @@ pub(crate) fn write(from: &Crate, crates: &[Crate]) -> String {
     format!("// Written by .ci/api: do not edit.\n\nuse super::is;\n{}{}\n{out}", types.names.imports(), lines(&others))
 }
 
-/// The `use` of each module.
+/// One `use` statement per module.
 pub(crate) fn lines(names: &BTreeMap<String, Vec<String>>) -> String {
     names.iter().map(|(module, names)| format!("use {module}::{{{}}};\n", names.join(", "))).collect()
 }
@@ -65,7 +66,7 @@ struct Program<'a> {
     out: String,
 }
 
-/// Gives names to the lifetimes `'_` of an impl's head, so that a function can have them.
+/// Names the `'_` lifetimes in an impl header, so that a function can declare them.
 fn name_lifetimes(value: &Value, named: &mut Vec<String>) -> Value {
     match value {
         Value::String(s) if s == "'_" => {
@@ -105,14 +106,14 @@ impl Program<'_> {
                 let (parameters, arguments) = (generics.parameters(), generics.arguments());
                 self.line(&format!("fn alias{parameters}(x: {name}{arguments}) -> {to} {{ x }}"));
             }
-            // Something of another crate.
+            // A re-export from another crate.
             "" => self.line(&format!("use {whole} as _x;")),
             _ => panic!("a kind of item that is new here: {whole}: {kind}"),
         }
         self.out.push_str("};\n");
     }
 
-    /// A function that calls this one, with its parameters and its result. `own` is `Self`.
+    /// Generates a wrapper with the same signature that calls the function. `own` is the `Self` type.
     fn function(&mut self, call: &str, name: &str, of: &Value, outer: Generics, own: &str) {
         let (sig, header) = (&of["sig"], &of["header"]);
         let mut place = Place { own: own.to_owned(), elided: None };
@@ -135,7 +136,7 @@ impl Program<'_> {
         }
         if header["is_async"] == true {
             let future = self.types.names.short(&["std", "future", "Future"].map(str::to_owned));
-            // With a parameter that may stay in its thread the future may have to.
+            // An `impl Trait` parameter may not be `Send`, and then neither is the future.
             let send = !NOT_SEND.contains(&call) && !parameters.iter().any(|p| p.contains(": impl "));
             output = format!("impl {future}<Output = {output}>{}", if send { " + Send" } else { "" });
         }
@@ -187,8 +188,8 @@ impl Program<'_> {
         self.impls(of);
     }
 
-    /// How something with fields is taken apart and built again, each of its type. If some fields are not public: nothing, and
-    /// how the others are reached.
+    /// Code that destructures and rebuilds a struct or variant, checking each field's type. If some fields are private,
+    /// returns an empty string and code that accesses the public ones.
     fn shape(&mut self, name: &str, of: &Value, closed: bool) -> (String, String) {
         let (kind, fields) = variant(&of["kind"]);
         let ids = list(if kind == "plain" || kind == "struct" { &fields["fields"] } else { fields });
@@ -220,7 +221,7 @@ impl Program<'_> {
         (arm, reached)
     }
 
-    /// Methods and constants of a type, and which traits it has.
+    /// Generates uses of a type's methods, constants and trait implementations.
     fn impls(&mut self, of: &Value) {
         let mut traits: BTreeMap<(String, String, String), Vec<String>> = BTreeMap::new();
         let index = &self.types.from.index;
@@ -279,7 +280,7 @@ impl Program<'_> {
         }
     }
 
-    /// Calls of a trait's functions, and a type that has it.
+    /// Generates calls of a trait's functions, and a type that implements it.
     fn of_trait(&mut self, item: &Value, of: &Value, path: &[String]) {
         let name = self.types.names.short(path);
         let generics = self.types.generics(&of["generics"], &Place::default());

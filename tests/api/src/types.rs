@@ -5,12 +5,12 @@ use serde_json::Value;
 use crate::Crate;
 use crate::names::{Names, list, text, variant};
 
-/// Where a type stands.
+/// The context in which a type appears.
 #[derive(Clone, Default)]
 pub(crate) struct Place {
-    /// What `Self` is.
+    /// The `Self` type.
     pub(crate) own: String,
-    /// What a lifetime that is left out is, where the rules for it would say something else than at the original's place.
+    /// The name for elided lifetimes, if elision would resolve differently in the generated code.
     pub(crate) elided: Option<String>,
 }
 
@@ -19,7 +19,7 @@ pub(crate) struct Types<'a> {
     pub(crate) names: Names<'a>,
 }
 
-/// Parameters and conditions of a function, a type or an impl.
+/// Generic parameters and `where` clauses of a function, type or impl.
 #[derive(Clone, Default)]
 pub(crate) struct Generics {
     pub(crate) lifetimes: Vec<String>,
@@ -40,7 +40,7 @@ impl Generics {
         if all.is_empty() { String::new() } else { format!("<{}>", all.join(", ")) }
     }
 
-    /// The same as arguments: without bounds.
+    /// The parameters as an argument list, without bounds.
     pub(crate) fn arguments(&self) -> String {
         let name = |p: &String| p.trim_start_matches("const ").split(':').next().unwrap_or_default().to_owned();
         let all: Vec<String> = self.lifetimes.iter().chain(&self.types).map(name).collect();

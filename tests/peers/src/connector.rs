@@ -1,5 +1,5 @@
-//! mysql-binlog-connector-rust. It seeks past every checksum, which empties the buffer of a buffered file each time, so it reads
-//! from memory: its best case, and without the time that reading the file takes.
+//! Runs mysql-binlog-connector-rust. It seeks past every checksum, which would discard a file buffer each time, so it
+//! reads from memory. That is its best case, and excludes the time to read the file.
 
 use std::collections::HashMap;
 use std::hint::black_box;

@@ -1,4 +1,4 @@
-//! mysql-binlog-connector-java, which Debezium reads with: in a virtual machine that stays warm from round to round.
+//! Runs mysql-binlog-connector-java, which Debezium uses, in a JVM that stays warm between rounds.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
@@ -14,7 +14,7 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// Where `BINLOG_CONNECTOR_JAVA` says what its class path is.
+    /// Starts the JVM if `BINLOG_CONNECTOR_JAVA` is set to the connector's class path.
     pub(crate) fn from_env() -> Result<Option<Self>, Failure> {
         let Some(classes) = std::env::var_os("BINLOG_CONNECTOR_JAVA") else { return Ok(None) };
         let mut process = Command::new("java")
@@ -30,7 +30,7 @@ impl Reader {
         Ok(Some(Self { process, names, answers }))
     }
 
-    /// What it saw in a file, and the processor time of its thread.
+    /// Reads a file. Returns the counts and the CPU time of the reading thread.
     pub(crate) fn read(&mut self, path: &Path) -> Result<(Seen, Duration), Failure> {
         let names = self.names.as_mut().ok_or("a process without input")?;
         writeln!(names, "{}", path.display())?;
@@ -44,7 +44,7 @@ impl Reader {
 
 impl Drop for Reader {
     fn drop(&mut self) {
-        // It ends with its input.
+        // The JVM exits when its standard input closes.
         self.names = None;
         self.process.wait().ok();
     }

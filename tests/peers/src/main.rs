@@ -1,13 +1,12 @@
-//! How fast this project reads binlog files, and how fast others do:
-//! `cargo run --release --manifest-path tests/peers/Cargo.toml -- target/lab/*.binlog`.
+//! Compares the speed of this project's binlog reader with that of others: `cargo run --release --manifest-path
+//! tests/peers/Cargo.toml -- target/lab/*.binlog`.
 //!
-//! Each reader goes once through the same file in every round and looks at every value. One thread each, and its processor
-//! time is what counts. Whoever finds another number of rows or values than this project does stops the program, so that
-//! nobody is timed on rows that it skipped. Checksums are checked by this project alone: the others have no such check, or none
-//! that their users turn on.
+//! In every round, each reader reads the same file on one thread and visits every value. CPU time is measured. The
+//! program fails if row or value counts differ, so that no reader gains by skipping rows. Only this project verifies
+//! checksums: the others lack that check, or their users do not enable it.
 //!
-//! `ROUNDS` is how often each runs (3). `BINLOG_CONNECTOR_JAVA` is the class path of mysql-binlog-connector-java and, for
-//! compressed logs, of zstd-jni; without it that reader is left out.
+//! `ROUNDS` is the number of runs per reader (default 3). `BINLOG_CONNECTOR_JAVA` is the class path of
+//! mysql-binlog-connector-java and, for compressed logs, of zstd-jni; without it that reader is skipped.
 
 mod connector;
 mod java;
@@ -24,17 +23,17 @@ use measure::{Done, Rounds};
 
 type Failure = Box<dyn Error>;
 
-/// What a reader saw in a file.
+/// The counts that a reader reports for a file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Seen {
-    /// Row changes; an update is one.
+    /// Row changes; an update counts as one.
     rows: u64,
-    /// Values of all images of rows.
+    /// Values in all row images.
     values: u64,
 }
 
 impl Seen {
-    /// The same as `own`, or nothing that was timed counts.
+    /// Fails unless the counts equal `own`, because the timings would not be comparable.
     fn expect(self, own: Self, name: &str, path: &Path) -> Result<(), Failure> {
         if self == own {
             return Ok(());
@@ -64,7 +63,7 @@ fn main() -> Result<(), Failure> {
 fn compare(path: &Path, rounds: usize, mut java: Option<&mut java::Reader>) -> Result<(), Failure> {
     let size = std::fs::metadata(path)?.len();
     let done = |seen: Seen| Done { bytes: size, rows: seen.rows, allocations: None };
-    // The file comes into the page cache, and a virtual machine compiles what it runs.
+    // Warm up the page cache and the JVM's JIT compiler.
     let own = own::read(path)?;
     if own.rows == 0 {
         return Err(format!("{}: no rows", path.display()).into());

@@ -1,4 +1,4 @@
-//! mysql_common, which mysql_async and the crate mysql stand on.
+//! Runs `mysql_common`, on which the `mysql_async` and `mysql` crates are built.
 
 use std::fs::File;
 use std::hint::black_box;

@@ -32,7 +32,7 @@ pub(crate) fn read(path: &Path) -> Result<Seen, Failure> {
 
 #[derive(Default)]
 struct Visitor {
-    /// By id: the bytes that define a table, and what they mean.
+    /// The raw table definition and the parsed schema, by table ID.
     tables: FxHashMap<u64, (Vec<u8>, TableSchema)>,
     seen: Seen,
 }
