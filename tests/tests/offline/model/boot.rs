@@ -1,5 +1,5 @@
-//! A start: what the server says, the era, recovery from the last record, tables that are forgotten or read again, leftovers, and
-//! where the stream begins. Each is a step; a crash may come between any two.
+//! Models startup: querying the server, raising the era, recovering from the last checkpoint, removing and resyncing
+//! tables, cleaning up leftover loads and choosing the start position. A crash may occur between any two steps.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -20,25 +20,25 @@ use crate::model::flaws::Flaw;
 use crate::model::tables;
 use crate::model::world::{World, say};
 
-/// What is known when the stream begins.
+/// The information that startup collects for the stream.
 pub(crate) struct Begin {
     pub era: u32,
     pub epoch: u64,
-    /// The server that was asked, S0 of a pipeline that begins now, and the log's end after it.
+    /// The queried server, the start position of a new pipeline (S0), and the binlog end read after it.
     pub server: u8,
     s0: SourceOffset,
     pub end: Position,
-    /// S0 or where the last records leave the stream.
+    /// The stream's start position: S0, or the position from the last checkpoint.
     pub stream: SourceOffset,
     pub xa: XaCheckpoint,
     pub source: SourceState,
-    /// A broken start leaves out everything below.
+    /// Set by a mutant: the dump skips everything before this position.
     pub below: Option<Position>,
     pub states: BTreeMap<TargetNo, TargetState>,
-    /// What this start has left in Doris, and upsert targets that hold more than the state says.
+    /// The ownership mark that this start wrote to Doris, and the upsert targets that are ahead of the state.
     pub mark: Option<Mark>,
     pub more: BTreeSet<TargetNo>,
-    /// Another copy of the state was in use since, and these upsert targets were emptied.
+    /// Whether this state is an old copy, and which upsert targets were truncated since.
     pub behind: bool,
     pub emptied: BTreeSet<TargetNo>,
 }
@@ -58,15 +58,15 @@ pub(crate) enum Task {
     Connect,
 }
 
-/// Where a start is.
+/// The current step of startup.
 #[derive(Default)]
 pub(crate) enum Boot {
     #[default]
     Server,
-    /// S0 is read, the log's end is not.
+    /// S0 has been read; the binlog end is next.
     End(u8, SourceOffset),
     Era(Box<Begin>),
-    /// Broken order: the state was read, the era is still to be raised.
+    /// Mutant: the state was read before raising the era.
     ReadBeforeEra(Box<Begin>, Box<StoredState>),
     Take(Box<Begin>, Taking),
     Read(Box<Begin>),
@@ -129,7 +129,7 @@ impl Boot {
                 }
                 Some(task) => match task.run(world, &mut begin, &mut tasks) {
                     Ok(()) => Self::Tasks(begin, tasks),
-                    // Another start has come in between.
+                    // Another process has started in the meantime.
                     Err(StoreError::Superseded { .. }) => return Ok(Engine::Down),
                     Err(e) => return Err(e.to_string()),
                 },
@@ -199,7 +199,7 @@ fn act(
             LoadAction::Commit => world.doris.commit(txn),
             LoadAction::Abort => world.doris.abort(txn),
         };
-        // Refused: what was known of it is not true any more, look again.
+        // If Doris rejects the request, the load's state has changed, so read it again.
         return if done.is_ok() { Boot::Act(begin, record, plan, actions) } else { Boot::Read(begin) };
     }
     let state = world.store.read().unwrap().unwrap();
@@ -209,7 +209,7 @@ fn act(
     recovered(world, begin, &state, states)
 }
 
-/// Every load of the last record is done or lost: where the stream begins.
+/// Chooses the stream's start position, once every load of the last checkpoint is committed or lost.
 fn recovered(
     world: &World,
     mut begin: Box<Begin>,
@@ -225,7 +225,8 @@ fn recovered(
     }
     if state.source.is_none() {
         if world.cfg.flaw == Flaw::StartFromBothColumns {
-            // The position is of the same moment, and the dump begins there.
+            // The mutant assumes that the position and the GTID set are consistent, and starts the dump at the
+            // position.
             begin.source.fence = None;
             begin.below = Some(begin.end.clone());
         }

@@ -1,4 +1,4 @@
-//! What must be true: at a transaction boundary, and at the end.
+//! The invariants, checked at transaction boundaries and at the end.
 
 use millstream_engine::delivery::{TableMode, TargetNo};
 use millstream_engine::merge::RangeState;
@@ -31,7 +31,7 @@ impl World {
         loads.into_iter().flat_map(|(_, rows)| rows).chain(last)
     }
 
-    /// The output so far is the true state of every Done range.
+    /// Checks that the output so far matches the source in every Done range.
     pub(crate) fn check_boundary(&self, run: &Run) -> Result<(), String> {
         let truth = self.server.state_of(run.merge.judged());
         for group in &run.groups {
@@ -61,7 +61,7 @@ impl World {
         Ok(())
     }
 
-    /// The whole output is right.
+    /// Checks the final contents of all targets.
     pub(crate) fn check_end(&self) -> Result<(), String> {
         if self.is_stopped {
             return Ok(());
@@ -97,9 +97,9 @@ impl World {
         Ok(())
     }
 
-    /// A snapshot row or none, then exactly the later changes, each once, in order.
+    /// Checks that a key has at most one snapshot row, followed by each later change exactly once and in order.
     fn check_history(&self, table: usize, key: u8, rows: &[OutRow]) -> Result<(), String> {
-        // The key's changes in the binlog: where from, and what the key is after each.
+        // The key's changes in the binlog, each with its origin and the resulting value.
         let mut history: Vec<((usize, usize), Option<Val>)> = Vec::new();
         for event in &self.server.binlog {
             let What::Txn(t) = event.what else { continue };

@@ -1,4 +1,5 @@
-//! Chunk workers: mark and D, LW, SELECT, HW, each its own step.
+//! Models snapshot workers. Each of these is a step: marking the range and recording D (the transactions processed so
+//! far), reading LW, the SELECT, and reading HW.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,12 +14,12 @@ use crate::model::rng::Rng;
 use crate::model::server::{KEYS, Rows, Server, Val, WatermarkReader, spelling};
 use crate::model::world::{World, say};
 
-/// Where a worker is in the order of one chunk.
+/// A worker's progress in reading one chunk.
 #[derive(Debug, Default)]
 enum Stage {
     #[default]
     Idle,
-    /// Broken order: LW was read, the mark is still to come.
+    /// Mutant: LW was read before marking the range.
     LwBeforeMark {
         table: GroupId,
         source: usize,
@@ -27,7 +28,7 @@ enum Stage {
     },
     Opened(Chunk),
     Fenced(Chunk),
-    /// A locking read is on its way: its next key, and what it has.
+    /// A locking read in progress, with its next key and the rows so far.
     Locking(Chunk, u8, Vec<(Key, Val)>),
     Selected {
         chunk: Chunk,
@@ -45,11 +46,11 @@ struct Chunk {
     range: KeyRange,
     covers: SourceOffset,
     early_hw: Option<Position>,
-    /// LW, when the merge hears of it only together with the rows.
+    /// LW, if it is reported to the merge only together with the rows.
     late_lw: Option<SourceOffset>,
     /// A consistent snapshot that was taken with LW.
     view: Option<Rows>,
-    /// XA transactions that were decided in D and may not be visible yet. None: none is.
+    /// XA transactions that were committed or rolled back in D and may not be visible yet, if any.
     decided: Option<Arc<BTreeSet<Xid>>>,
     /// What XA RECOVER has listed between the SELECT and HW.
     unlogged: Option<BTreeSet<Xid>>,
@@ -66,7 +67,7 @@ impl Chunk {
 #[derive(Debug, Default)]
 pub(crate) struct Worker {
     stage: Stage,
-    /// A read view that is used for one chunk too many (broken).
+    /// Mutant: a read view that is reused for the next chunk.
     view: Option<Rows>,
 }
 
@@ -76,7 +77,8 @@ impl Worker {
     }
 }
 
-/// LW as the driver reads it, in steps that the merge refuses until it covers D. With it the view of a snapshot.
+/// Reads LW, and the consistent snapshot if there is one. The merge rejects LW until it covers D, so the driver
+/// retries.
 fn low_watermark(world: &mut World, covers: &SourceOffset) -> (SourceOffset, Option<Rows>) {
     let flaw = world.cfg.flaw;
     match world.cfg.server.fence {
@@ -87,7 +89,7 @@ fn low_watermark(world: &mut World, covers: &SourceOffset) -> (SourceOffset, Opt
         | WatermarkReader::ExecutedLocking => {
             let mut lw = world.server.gtid_executed.clone();
             if world.cfg.smaller_lw {
-                // Smaller than the truth, but not smaller than D: that would only be read again.
+                // Drop random GTIDs, but keep those in D: without them, LW would simply be read again.
                 let gtids = world.server.txns.iter().filter_map(|t| Some((t.gtid?, t.id.as_ref()?)));
                 let spare: Vec<_> = gtids.filter(|(_, id)| !covers.contains(id)).map(|(gtid, _)| gtid).collect();
                 let mut less = GtidSet::default();
@@ -98,7 +100,7 @@ fn low_watermark(world: &mut World, covers: &SourceOffset) -> (SourceOffset, Opt
         }
         WatermarkReader::EndLocking => (world.server.end().into(), None),
         WatermarkReader::LogStatus if world.server.is_quiet() => (world.server.end().into(), None),
-        // It waits.
+        // log_status waits for in-flight commits. Model that with the earliest position.
         WatermarkReader::LogStatus => (Server::beginning().into(), None),
         WatermarkReader::Snapshot => {
             let position = match flaw {
@@ -110,7 +112,7 @@ fn low_watermark(world: &mut World, covers: &SourceOffset) -> (SourceOffset, Opt
     }
 }
 
-/// A row's key as the SELECT brings it: with the text that names it as a bound.
+/// A key as the SELECT returns it, including the text that is used in chunk bounds.
 fn key(k: u8, val: Val, flaw: Flaw) -> Key {
     match flaw {
         Flaw::SpellingCounts => vec![k, spelling(val) as u8].into(),
@@ -118,13 +120,13 @@ fn key(k: u8, val: Val, flaw: Flaw) -> Key {
     }
 }
 
-/// Whether the server takes the key for one of the range. Spellings are equal to it.
+/// Whether the server considers the key to be in the range. Its collation ignores the spelling.
 fn selects(range: &KeyRange, k: u8) -> bool {
     let first = |key: &Key| key.first().copied().unwrap_or(0);
     range.lo.as_ref().is_none_or(|lo| k > first(lo)) && range.hi.as_ref().is_none_or(|hi| k <= first(hi))
 }
 
-/// Puts a bound at a random key of an Unread range (or, broken, of one that is being read).
+/// Splits an Unread range at a random key. A mutant also splits ranges that are being read.
 fn cut(run: &mut Run, rng: &mut Rng, table: GroupId) {
     run.merge.cut(table, &Key::from([rng.below(KEYS + 2) as u8]));
 }
@@ -149,7 +151,7 @@ impl World {
 impl Worker {
     fn step(&mut self, world: &mut World, run: &mut Run) {
         if run.server != world.server.number {
-            return; // @@server_uuid is not the stream's: wait for the stream to move.
+            return; // @@server_uuid differs from the stream's: wait for the stream to fail over.
         }
         let stage = std::mem::take(&mut self.stage);
         let id = match &stage {
@@ -166,7 +168,7 @@ impl Worker {
             return;
         }
         if id.is_some_and(|id| !run.merge.is_open(id)) {
-            return; // Given up meanwhile.
+            return; // The chunk was abandoned.
         }
         self.stage = match stage {
             Stage::Idle => self.open(world, run),
@@ -276,7 +278,7 @@ impl Worker {
         Stage::Opened(Chunk::new(opening, table, source, range, run))
     }
 
-    /// A consistent read; with HW read before it in a broken driver.
+    /// Performs a consistent read. A mutant reads HW first.
     fn select(&mut self, world: &mut World, run: &Run, mut chunk: Chunk) -> Stage {
         if world.cfg.flaw == Flaw::HwBeforeSelect && chunk.early_hw.is_none() {
             chunk.early_hw = Some(world.server.end());
@@ -300,7 +302,7 @@ impl Worker {
     }
 }
 
-/// Rows of a chunk at most.
+/// The row limit of a chunk.
 fn limit(world: &World, run: &Run, chunk: &Chunk) -> usize {
     run.rows.get(&chunk.table).copied().unwrap_or(world.cfg.chunk_rows)
 }
@@ -324,7 +326,7 @@ fn selected(world: &mut World, run: &Run, chunk: Chunk, mut rows: Vec<(Key, Val)
     // The limit may have become smaller since the read began.
     let mut cut = rows.len() >= limit;
     if rows.len() > 1 && world.rng.percent(15) {
-        rows.pop(); // Cut by bytes.
+        rows.pop(); // Simulate the byte limit.
         cut = true;
     }
     let short = !cut && !rows.is_empty() && world.cfg.flaw == Flaw::ShortChunkEndsAtLastRow;
@@ -333,7 +335,7 @@ fn selected(world: &mut World, run: &Run, chunk: Chunk, mut rows: Vec<(Key, Val)
         _ => Covered::ToEnd,
     };
     if world.cfg.at_once {
-        // Until the stream has passed that, rows may be newer than the rest.
+        // Until the stream passes this position, the chunk's rows may be ahead of it.
         let seen = world.server.all_flushed();
         for target in run.groups.iter().filter(|g| g.table == chunk.table).flat_map(|g| &g.targets) {
             world.beyond.entry(*target).or_insert_with(|| seen.clone()).union(&seen);

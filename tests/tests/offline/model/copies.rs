@@ -1,5 +1,5 @@
-//! Copies of the durable state: an old one is put back, or an engine goes on with one while another still runs. What a start does
-//! about it, each thing a step of its own.
+//! Models old copies of the state, which are restored or used by a second engine, and the steps by which startup
+//! detects them.
 
 use std::collections::BTreeSet;
 
@@ -14,27 +14,27 @@ use crate::model::driver::{Engine, Zombie};
 use crate::model::flaws::Flaw;
 use crate::model::world::{World, say};
 
-/// How a start takes the pipeline over.
+/// The steps of a takeover.
 pub(crate) enum Taking {
-    /// It looks whether the state is an old copy.
+    /// Check whether the state is an old copy.
     Look,
-    /// It claims the next era.
+    /// Claim the next era.
     Claim(Claims, Option<Mark>),
-    /// And leaves its mark where it saw another one.
+    /// Replace the ownership mark in Doris, if it is unchanged.
     Mark(Option<Mark>, Mark),
-    /// It ends what others have open,
+    /// Abort the open transactions of other runs.
     Abort,
-    /// waits for what they have committed,
+    /// Wait until their committed transactions are visible.
     Visible,
-    /// and looks again.
+    /// Check the targets again.
     LookAgain,
 }
 
-/// What a look at the targets finds.
+/// Differences between the targets and the state.
 struct Unknown {
-    /// Append targets that are not as the state has them.
+    /// Append targets that do not match the state.
     append: Vec<StoredTarget>,
-    /// Upsert targets with rows that it does not know of, and those that were emptied.
+    /// Upsert targets that are ahead of the state, and those that were truncated.
     more: BTreeSet<TargetNo>,
     emptied: BTreeSet<TargetNo>,
 }
@@ -128,7 +128,7 @@ impl Taking {
 }
 
 impl World {
-    /// What the targets hold that the state does not know of. Those that are emptied do not matter.
+    /// Compares the targets with the state, ignoring those that are about to be truncated.
     fn unknown(&self, behind: bool) -> Unknown {
         let state = self.store.read().unwrap().unwrap();
         let reached = self.store.reached().unwrap();
@@ -153,7 +153,7 @@ impl World {
         unknown
     }
 
-    /// A target is about to be emptied, which is durable: older copies of the state must not take it for what it was.
+    /// Writes a new mark before a target is truncated, so that older copies of the state are recognized as stale.
     pub(crate) fn will_empty(&mut self, era: u32, own: &mut Option<Mark>) -> Result<(), StoreError> {
         if self.cfg.flaw == Flaw::EmptiedUnmarked || self.doris.mark != *own {
             return Ok(());
@@ -164,7 +164,8 @@ impl World {
         Ok(())
     }
 
-    /// Whether rows would come twice. Then somebody has these tables read again into emptied targets.
+    /// Whether the start is rejected because it would duplicate rows. The user may then request a resync with
+    /// truncation.
     fn refuses(&mut self, begin: &Begin) -> bool {
         let unknown = self.unknown(begin.behind).append;
         if unknown.is_empty() || self.cfg.flaw == Flaw::CopyIsTaken {
@@ -185,7 +186,7 @@ impl World {
         true
     }
 
-    /// Somebody copies the state, puts a copy back, or starts an engine on one beside the one that runs.
+    /// The user copies the state, restores a copy, or starts a second engine on a copy.
     pub(crate) fn copy(&mut self) {
         let Some(shelved) = self.shelf.take() else {
             if self.store.read().unwrap().unwrap().targets.len() == self.cfg.targets.len() {
@@ -195,7 +196,7 @@ impl World {
             return;
         };
         self.copies_left -= 1;
-        // What either has judged by now may come again.
+        // Everything that either copy has processed may be replayed.
         let places = [self.backend(), shelved.clone()].map(|backend| Store::new(backend).read().unwrap().unwrap());
         let running = if let Engine::Run(run) = &self.engine { Some(run.merge.judged().clone()) } else { None };
         let records = places.iter().flat_map(|state| &state.record).map(|record| record.next.passed.clone());
@@ -225,7 +226,7 @@ impl World {
         backend
     }
 
-    /// The engine on the other copy goes on.
+    /// Runs one step of the engine that uses the other copy.
     pub(crate) fn other_step(&mut self) {
         let Some((zombie, store)) = self.other.take() else { return };
         let (ours, dead) = (std::mem::replace(&mut self.store, store), self.zombie.replace(zombie));
@@ -233,12 +234,12 @@ impl World {
         let theirs = std::mem::replace(&mut self.store, ours);
         match std::mem::replace(&mut self.zombie, dead) {
             Some(zombie) => self.other = Some((zombie, theirs)),
-            // It has stopped, and may be started again.
+            // That engine has stopped, and its copy may be used again.
             None => self.shelf = Some(theirs.into_backend()),
         }
     }
 
-    /// Whether an engine that has left `mark` may commit.
+    /// Whether an engine that wrote `mark` may commit.
     pub(crate) fn is_owned(&mut self, mark: Option<Mark>) -> bool {
         let owned = self.doris.mark == mark || self.cfg.flaw == Flaw::CommitsUnasked;
         if !owned {

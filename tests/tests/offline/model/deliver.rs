@@ -1,4 +1,4 @@
-//! Loads, records, commits, marks; and a dead engine's requests.
+//! Models uploads, checkpoints and commits, including requests still in flight from a crashed engine.
 
 use millstream_engine::checkpoint::Mark;
 use millstream_engine::delivery::{Delivery, Step};
@@ -8,7 +8,7 @@ use crate::model::flaws::Flaw;
 use crate::model::world::{World, say};
 
 impl World {
-    /// One step of uploading, recording or committing.
+    /// One step of uploading, checkpointing or committing.
     pub(crate) fn delivery_step(&mut self) -> Result<(), String> {
         self.with_run(|world, run| {
             if !run.late_commits.is_empty() && world.rng.percent(30) {

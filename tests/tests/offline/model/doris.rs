@@ -1,4 +1,4 @@
-//! Doris as delivery sees it: loads of one table, in two phases, and a memory that forgets.
+//! Models Doris: single-table loads with two-phase commit, and transaction records that expire.
 
 use millstream_engine::checkpoint::Mark;
 use millstream_engine::delivery::{LoadId, TableMode, TargetNo, TxnFact};
@@ -46,12 +46,12 @@ pub(crate) struct Refused;
 
 #[derive(Debug, Default)]
 pub(crate) struct Doris {
-    /// By transaction id.
+    /// All transactions, indexed by ID.
     pub txns: Vec<LoadTxn>,
     /// Committed, not yet published; versions of a table are published in the order of their commits.
     queue: Vec<usize>,
     commits: usize,
-    /// What the last start has left.
+    /// The ownership mark of the last start.
     pub mark: Option<Mark>,
 }
 
@@ -118,7 +118,7 @@ impl Doris {
         self.txns[txn].state = State::Visible;
     }
 
-    /// TRUNCATE TABLE: what is visible is gone.
+    /// Models TRUNCATE TABLE, which removes only visible rows.
     pub(crate) fn truncate(&mut self, target: TargetNo) {
         for txn in self.txns.iter_mut().filter(|t| t.target == target && t.state == State::Visible) {
             txn.rows.clear();
@@ -164,17 +164,17 @@ pub(crate) const fn slot(val: Val, partition: u8) -> usize {
 }
 
 impl OutRow {
-    /// The key's bytes: what the sink knows a row by.
+    /// The row's identity in the sink, which compares keys bytewise.
     pub(crate) const fn identity(&self) -> (u8, usize) {
         (self.key, slot(self.val, self.partition))
     }
 }
 
-/// The table that `rows` make in the order in which they come, by source key.
+/// Applies `rows` in order and returns the resulting table, by source key.
 pub(crate) fn fold<'a>(mode: TableMode, rows: impl Iterator<Item = &'a OutRow>) -> [Slots; KEYS + 1] {
-    // Both modes: the greatest sequence number of a key says what it is. In an upsert table a change replaces what has
-    // a sequence number not above its own, and a deleted row may be forgotten with its number; in an append table the history is
-    // read in the order of the numbers.
+    // In both modes, the highest sequence number of a key wins. In an upsert table, a change replaces a row with a
+    // lower or equal number, and Doris may discard a delete marker with its number. An append table is read in sequence
+    // number order.
     let mut last = [[(i64::MIN, None); 4]; KEYS + 1];
     for row in rows {
         let (key, slot) = row.identity();

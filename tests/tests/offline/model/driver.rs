@@ -1,4 +1,4 @@
-//! The engine around the real merge and delivery: its stream, its targets and their loads.
+//! A model engine that drives the real merge and delivery code.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ pub(crate) enum Engine {
 }
 
 impl Engine {
-    /// What is still on its way when the process is gone.
+    /// The requests that remain in flight when the process dies.
     pub(crate) fn into_zombie(self) -> Option<Zombie> {
         match self {
             Self::Run(run) => Some(Zombie {
@@ -44,7 +44,7 @@ impl Engine {
     }
 }
 
-/// Targets of one source table that stand at the same place.
+/// Targets of one source table that are at the same position.
 #[derive(Debug)]
 pub(crate) struct Group {
     pub table: GroupId,
@@ -52,7 +52,7 @@ pub(crate) struct Group {
     pub targets: Vec<TargetNo>,
 }
 
-/// A load on its way to Doris.
+/// A load that is being uploaded.
 #[derive(Debug)]
 pub(crate) struct Upload {
     pub id: LoadId,
@@ -66,7 +66,7 @@ pub(crate) struct Upload {
 #[derive(Debug)]
 pub(crate) enum OnWay {
     Nothing,
-    /// Whether the pipeline is still its own.
+    /// The ownership check before a checkpoint.
     Ask(Box<EpochRecord>),
     Write(Box<EpochRecord>),
     Mark(u64),
@@ -75,7 +75,7 @@ pub(crate) enum OnWay {
 /// A dead engine's requests.
 pub(crate) struct Zombie {
     pub era: u32,
-    /// What it has left in Doris, if the process is alive and looks whether that is still there.
+    /// The engine's ownership mark, if the process is still alive and checks it.
     pub mark: Option<Option<Mark>>,
     pub delivery: Delivery,
     pub uploads: Vec<Upload>,
@@ -94,19 +94,19 @@ pub(crate) struct Run {
     pub dump: Dump,
     pub half: Option<Half>,
     pub xa: Xa,
-    /// Tables that are to be read again, one that is to be added, and how far that is.
+    /// Requested resyncs, a table to add, and the progress of these changes.
     pub asked: Vec<ResyncRequest>,
     pub adding: Option<usize>,
     pub changing: Changing,
     pub buffers: BTreeMap<TargetNo, Vec<OutRow>>,
-    /// A table that is read in one piece, and changes that wait for its rows.
+    /// The full table scan in progress, and its deferred changes.
     pub reading: Option<Reading>,
     pub late: BTreeMap<TargetNo, Vec<OutRow>>,
     pub uploads: Vec<Upload>,
     pub on_way: OnWay,
-    /// Commits reported before they happen (broken).
+    /// Mutant: commits that were reported as done before they happened.
     pub late_commits: Vec<u64>,
-    /// Targets' states and the stream's place as of the last closed epoch.
+    /// Targets' states and the stream's position as of the last closed epoch.
     pub last: BTreeMap<TargetNo, TargetState>,
     pub place: TargetOffset,
     n: i64,
@@ -114,11 +114,11 @@ pub(crate) struct Run {
     next_table: u32,
     /// The tables of the chunks that were opened.
     pub chunks: BTreeMap<ChunkId, GroupId>,
-    /// Chunks that wait for XA transactions which the SELECT may have seen and the log may not have at HW.
+    /// Chunks waiting for XA commits that the SELECT may have seen, but that may be logged after HW.
     pub unlogged: BTreeMap<ChunkId, (Position, BTreeSet<Xid>)>,
     /// Rows per chunk of tables whose held changes forced smaller ones.
     pub rows: BTreeMap<GroupId, usize>,
-    /// Ranges that a broken walk takes for finished.
+    /// Ranges that a mutant wrongly considers finished.
     pub finished: Vec<(GroupId, KeyRange)>,
 }
 
@@ -181,7 +181,7 @@ impl Run {
         run
     }
 
-    /// Captures targets of one table that stand at the same place.
+    /// Captures targets of one table that are at the same position.
     pub(crate) fn add_group(
         &mut self,
         source: usize,
@@ -197,13 +197,13 @@ impl Run {
         table
     }
 
-    /// Loads that are not in a Doris transaction yet, and rows that are in none.
+    /// Loads that have no Doris transaction yet, and buffered rows.
     pub(crate) fn pending(&self, target: TargetNo) -> (impl Iterator<Item = &Upload>, &[OutRow]) {
         let uploads = self.uploads.iter().filter(move |u| u.id.target == target && u.txn.is_none());
         (uploads, self.buffers.get(&target).map_or(&[], Vec::as_slice))
     }
 
-    /// The stream's place between transactions.
+    /// The stream's position at the last transaction boundary.
     pub(crate) fn here(&self) -> TargetOffset {
         TargetOffset::boundary(self.merge.judged().clone())
     }
@@ -213,7 +213,7 @@ impl Run {
         (i64::from(self.era) << 44) | self.n
     }
 
-    /// Below those of all changes of this era, and above those of earlier ones.
+    /// The next sequence number for a full scan row: below all changes of this era, and above those of earlier eras.
     pub(crate) fn sequence_below(&mut self) -> i64 {
         self.below += 1;
         (i64::from(self.era) << 44) + self.below - (1 << 43)
@@ -232,7 +232,7 @@ impl Run {
         self.finished.iter().any(|(t, r)| *t == table && lo(r) <= lo(range) && hi(range) <= hi(r))
     }
 
-    /// Cuts a load from a target's buffer.
+    /// Seals a target's buffer into a load.
     pub(crate) fn seal(&mut self, world: &mut World, target: TargetNo, coordinate: TargetOffset, done: Vec<KeyRange>) {
         let mut rows = std::mem::take(self.buffers.entry(target).or_default());
         let seqs = || rows.iter().map(|row| row.seq);
@@ -262,7 +262,7 @@ impl Run {
         self.uploads.push(Upload { id, label, rows, txn: None });
     }
 
-    /// Cuts the loads of one group here, if they can be.
+    /// Seals the loads of one group at the current position, if the merge allows it.
     pub(crate) fn seal_group(&mut self, world: &mut World, group: usize, inside: Option<PartialTxn>) {
         let table = self.groups[group].table;
         if !self.merge.may_cut(table) {
@@ -281,13 +281,13 @@ impl Run {
         }
     }
 
-    /// Whether one of these is prepared, as far as the stream tells, and has changed the table.
+    /// Whether the stream has seen any of `xids` prepared with changes to the table.
     pub(crate) fn is_prepared<'x>(&self, table: GroupId, mut xids: impl Iterator<Item = &'x Xid>) -> bool {
         let source = self.groups.iter().find(|g| g.table == table).map(|g| g.source);
         xids.any(|xid| self.xa.kept(xid).iter().any(|unit| Some(unit.table) == source))
     }
 
-    /// Chunks enter once the log has said all that they may have seen.
+    /// Releases chunks once the stream has passed every XA commit that they may have seen.
     pub(crate) fn let_chunks_in(&mut self, world: &mut World) {
         for (chunk, (hw, seen)) in std::mem::take(&mut self.unlogged) {
             let reached = self.merge.position().is_some_and(|at| *at >= hw);
@@ -305,7 +305,7 @@ impl Run {
         }
     }
 
-    /// Chunks that are due enter.
+    /// Emits the chunks that are due.
     pub(crate) fn enter(&mut self, world: &mut World) {
         while let Some(table) = self.merge.entry_due() {
             let before = self.merge.durable_ranges(table);
@@ -319,7 +319,7 @@ impl Run {
                     self.buffers.entry(*target).or_default().extend(row);
                 }
                 if world.rng.percent(world.cfg.cut_load) {
-                    // A load may end inside a chunk: what is Done then ends at the last row.
+                    // A load may end inside a chunk: the Done range then ends at the last row.
                     let mut ranges = RangeSet::with_done(&before);
                     ranges.assign(&KeyRange { lo: entry.range.lo.clone(), hi: Some(key) }, RangeState::Done(None));
                     let place = self.merge.place(entry.table, self.here());
@@ -377,7 +377,7 @@ impl World {
         matches!(&self.engine, Engine::Run(run) if run.is_done(self))
     }
 
-    /// Takes the running engine out, so that a step may use both.
+    /// Temporarily takes the running engine out of the world, so that `step` can borrow both mutably.
     pub(crate) fn with_run(
         &mut self,
         step: impl FnOnce(&mut Self, &mut Run) -> Result<Alive, String>,
@@ -439,7 +439,7 @@ impl Run {
                 let last = self.last.get(&target).cloned().unwrap_or_default();
                 let loaded = self.delivery.next_load(target).is_some_and(|id| id.part > 0);
                 if is_late && !loaded && (world.draining || world.rng.percent(70)) {
-                    // Its rows wait.
+                    // A postponed target's rows stay in its buffer.
                     continue;
                 }
                 self.seal(world, target, place.clone(), next.done.clone());
@@ -463,7 +463,7 @@ impl Run {
         self.delivery.close(previous, next, changes, Extra { xa, ..Extra::default() });
     }
 
-    /// The closed epoch goes on without a target whose loads are not through.
+    /// Lets the closed epoch continue without a target whose loads are unfinished.
     pub(crate) fn put_off(&mut self, world: &mut World) {
         let target = TargetNo(world.rng.below(world.cfg.targets.len()) as u32 + 1);
         if let Some(off) = self.delivery.put_off(target) {

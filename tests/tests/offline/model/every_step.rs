@@ -1,10 +1,10 @@
-//! Something goes wrong at every step of a history in turn, not only where chance has it.
+//! Injects a fault at every step of a history in turn, instead of at random steps.
 
 use crate::model::server::WatermarkReader;
 use crate::model::world::{Config, Fault, World};
 use crate::model::{number, violating};
 
-/// A short history in which nothing else goes wrong.
+/// Configures a short history without other faults.
 fn short(c: &mut Config, fault: Fault) {
     if fault == Fault::Failover {
         c.serve(WatermarkReader::Executed);

@@ -1,14 +1,14 @@
-//! Rules of the driver and of the server that a run can break (those inside the engine: `merge::Broken`).
+//! Mutants of the model's driver and server. `merge::Broken` has those inside the engine.
 
 /// One broken rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flaw {
     None,
-    /// LW is what the binlog end position stands for.
+    /// LW is the binlog end position.
     LwIsPosition,
     /// A server that needs locking reads is read without locks.
     PlainRead,
-    /// The position beside a consistent snapshot is the binlog's end, not the snapshot's own.
+    /// A consistent snapshot is paired with the binlog end instead of its own position.
     PositionBesideSnapshot,
     /// HW is gtid_executed, read after the SELECT.
     HwIsGtidSet,
@@ -18,65 +18,66 @@ pub(crate) enum Flaw {
     MarkAfterLw,
     /// A second chunk is read in the read view of the first.
     OneReadView,
-    /// S0 is both columns of one status row: the set for D, the position for the dump.
+    /// The start uses the GTID set and the position of one status row as if they were consistent.
     StartFromBothColumns,
     /// (max, inf) is Done without a chunk.
     AboveMaxIsLive,
-    /// A key-changing update is judged by its old key alone.
+    /// A key-changing update is handled according to its old key alone.
     OldKeyOnly,
-    /// A key-changing update is judged by its new key alone.
+    /// A key-changing update is handled according to its new key alone.
     NewKeyOnly,
-    /// A chunk with fewer rows than asked for covers only up to its last row, and the gap is nobody's.
+    /// A chunk with fewer rows than asked for covers only up to its last row, and the rest of its range is never read.
     ShortChunkEndsAtLastRow,
-    /// Bounds and changes are compared with their key's spelling.
+    /// Bounds and changes are compared bytewise instead of by collation.
     SpellingCounts,
-    /// An update that changes a key's spelling alone is an update of one row.
+    /// An update of only a key's spelling is not treated as a key change.
     SpellingIsNoChange,
     /// After a lost load the target resumes with the ranges of the lost epoch.
     ReplayWithNewRanges,
     /// After a lost load the target's later loads are committed.
     CommitAfterLost,
-    /// A restart takes a load whose transaction is forgotten for lost without asking the data.
+    /// Recovery assumes that a load unknown to Doris was lost, without checking the rows.
     ForgottenIsLost,
-    /// A restart takes a load whose transaction is forgotten for committed.
+    /// Recovery assumes that a load unknown to Doris was committed.
     ForgottenIsDone,
-    /// A table's adding is lost along with the epoch of its first load.
+    /// The addition of a table is lost together with the epoch of its first load.
     AddingNotDurable,
-    /// P0 of the old server is the fence on the new one.
+    /// The start fence, a position on the old server, is still used after a failover.
     FenceOutlivesFailover,
-    /// Rows of an XA transaction are judged at its PREPARE.
+    /// Rows of an XA transaction are processed at its PREPARE.
     RowsAtPrepare,
-    /// Chunks do not wait for what was prepared before the start.
+    /// Chunks do not wait for XA transactions that were prepared before the start.
     UndecidedAtStart,
-    /// XA RECOVER is read before the log's end alone, not after it too.
+    /// XA RECOVER runs only before the binlog end is read, and not again afterwards.
     ListedOnce,
-    /// Chunks of a table that is added do not wait for what is prepared then.
+    /// Chunks of an added table do not wait for XA transactions that are prepared at that time.
     UndecidedAtAdding,
-    /// A restart goes on at its place, whatever is prepared.
+    /// A restart resumes at the checkpoint without rereading prepared XA transactions.
     PreparedIsForgotten,
     /// Where LW says nothing about XA decisions, a chunk does not wait until those in D are visible.
     DecidedIsVisible,
-    /// The same of those that an earlier run saw decided.
+    /// A chunk does not wait until XA commits that an earlier run processed are visible.
     DecidedBeforeStart,
-    /// Where XA decisions are visible before they are in the log, nothing waits for those that a SELECT may have seen.
+    /// On servers where XA commits are visible before they are logged, a chunk does not wait for those it may have
+    /// seen.
     UnloggedEnters,
-    /// A table is added or read again while an epoch is on its way.
+    /// A table is added or resynced while an epoch is in flight.
     ChangeAtOnce,
-    /// That a target is to be emptied is not durable.
+    /// The intent to truncate a target is not persisted.
     EmptyingNotDurable,
     /// A target is emptied before everything committed is visible.
     EmptiedBeforeVisible,
-    /// A table in one piece: without its lock.
+    /// A full table scan starts without the table lock.
     WholeWithoutLock,
-    /// The log's end is read when the lock is gone.
+    /// A full table scan reads the binlog end after unlocking.
     WholeEndAfterUnlock,
-    /// The merge hears of it when the lock is gone.
+    /// A full table scan notifies the merge after unlocking.
     WholeNotedLate,
-    /// Its rows are numbered as changes are.
+    /// Rows of a full table scan get the same kind of sequence numbers as changes.
     WholeRowsAbove,
-    /// A start goes on with a target that was filled in part.
+    /// A start keeps the rows of an interrupted full table scan.
     WholePartStays,
-    /// The record is marked committed (and the next one written) while its commits are on their way.
+    /// The checkpoint is marked committed, and the next one written, while its commits are in flight.
     MarkBeforeCommits,
     /// Loads are committed as soon as they are precommitted.
     CommitBeforeRecord,
@@ -84,38 +85,38 @@ pub(crate) enum Flaw {
     EraStays,
     /// A new start reads the state before it raises the era.
     ReadBeforeEra,
-    /// A record is written whatever the stored era.
+    /// A checkpoint is written without checking the stored era.
     NoEraCheck,
-    /// A start takes the era above its own last one, whatever another copy of the state has used.
+    /// A start chooses its era without regard to eras used by other copies of the state.
     OwnErasAlone,
     /// A start does not look for rows that its state does not know of.
     CopyIsTaken,
-    /// A start that was refused counts as one that was let go on.
+    /// A rejected start is recorded as accepted.
     RefusedOnce,
-    /// It looks before it has taken the pipeline over, and not again.
+    /// The targets are checked before the takeover, but not after it.
     LookedOnce,
-    /// It leaves open what another engine has.
+    /// A takeover does not abort the other engine's open transactions.
     OthersStayOpen,
-    /// It looks before everything committed is visible.
+    /// A takeover checks the targets before all committed loads are visible.
     LookedBeforeVisible,
-    /// Upsert targets that hold more than the state says count as others.
+    /// Upsert targets that are ahead of the state are not detected.
     HoldsNoMore,
-    /// Those that another run has emptied count as others.
+    /// Upsert targets that another run has truncated are not detected.
     EmptiedUnnoticed,
-    /// A target is emptied without another mark before.
+    /// A target is truncated without first writing a new ownership mark.
     EmptiedUnmarked,
-    /// That what they hold is known is durable before they are marked so.
+    /// An old copy is recorded as accepted before the affected targets are flagged.
     AcceptedEarly,
-    /// A record is written without a look at who owns the pipeline.
+    /// A checkpoint is written without checking who owns the pipeline.
     CommitsUnasked,
-    /// A restart goes on where the stream stood, although a target stands before that.
+    /// A restart resumes at the stream's position, although a target is behind it.
     RestartAtStream,
-    /// A target that is ahead of the stream does not drop what it has.
+    /// A target that is ahead of the stream does not skip the changes it already has.
     AheadIsForgotten,
-    /// A load that is cut inside a transaction ends before it.
+    /// A load sealed inside a transaction records the position before that transaction.
     PartialIsForgotten,
     /// An update is filtered and partitioned by its after image alone.
     BeforeIsIgnored,
-    /// A load is cut between the delete and the insert that an update has become.
+    /// A load is sealed between the delete and the insert that an update has become.
     CutBetweenHalves,
 }

@@ -1,23 +1,24 @@
-//! The model test: random histories of a server, an engine and a Doris around the engine's real merge and delivery.
+//! The model test: runs the real merge and delivery code through random histories of a modeled server, engine and
+//! Doris.
 //!
-//! **Server**: MySQL with GTIDs, 5.6, MySQL and MariaDB known by positions; transactions of one to three row operations over
-//! two tables of seven keys, row locks until the engine commit, and flush, sync (from then on the dump may send), engine commit
-//! (visible) and gtid_executed each a step of its own, the last two in binlog order or in any; XA in two phases; keys in two
-//! spellings that are equal to it; rollbacks, rotations, failover to a server with other positions.
-//! **Engine**: one stream, one to three chunk workers, chunks given up where held changes take too much, chunks that wait for HW or
-//! do not, epochs with loads cut anywhere (inside a transaction, inside a chunk), targets in append and upsert mode that part and
-//! meet again, tables that are read in one piece, tables added, read again and forgotten, lost connections, crashes between any two
-//! steps, requests of a dead engine that arrive late. **Doris**: loads in two phases; a crash may cost loads that were not committed,
-//! and the memory of those that were.
+//! - **Server**: MySQL with GTIDs, MySQL 5.6, and MySQL or MariaDB with file positions. Transactions have one to three
+//!   row operations on two tables of seven keys, and hold row locks until the storage engine commits. Flush, sync
+//!   (after which the dump may send), storage engine commit (visibility) and the `gtid_executed` update are separate
+//!   steps; the last two may be out of binlog order. It also has two-phase XA, keys with two spellings that collate
+//!   equal, rollbacks, rotations and failovers that change positions.
+//! - **Engine**: one stream and one to three chunk workers. Chunks may be abandoned for memory, and may or may not wait
+//!   for HW. Loads are sealed anywhere, even inside a transaction or chunk. The positions of append and upsert targets
+//!   diverge and converge. It also has full table scans, added, resynced and removed tables, lost connections, crashes
+//!   between any two steps, and late requests from a crashed engine.
+//! - **Doris**: two-phase loads. A crash may lose uncommitted loads and the transaction records of committed ones.
 //!
-//! The targets of some tables have a filter and a partition column: `shape`.
-//! Two engines on one object store, with requests that arrive late or never: `standby`.
-//! Schema changes have a model of their own, beside their private code: `crates/engine/src/sink/evolve/model_tests.rs`.
-//! Not in either: weights of key text, rows that are not logged whole, quarantined targets.
+//! `shape` adds filters and partition columns. `standby` models two engines on one object store. Schema changes have
+//! their own model in `crates/engine/src/sink/evolve/model_tests.rs`. Collation weights, partial row images and
+//! quarantine are not modeled.
 //!
-//! A violation prints its seed; `MODEL_SEED=n [MODEL_MUTANT=name] cargo test -p millstream-tests --test offline model::replay --
-//! --nocapture` tells the story. `MILLSTREAM_LONG=1` runs a million histories. `MODEL_MEASURE=n` counts the violations of
-//! each broken rule in n histories.
+//! A violation prints its seed; `MODEL_SEED=n [MODEL_MUTANT=name] cargo test -p millstream-tests --test offline
+//! model::replay -- --nocapture` prints its trace. `MILLSTREAM_LONG=1` runs a million histories. `MODEL_MEASURE=n`
+//! counts the violations of each broken rule in n histories.
 
 #![allow(
     clippy::cast_possible_truncation,
@@ -56,12 +57,12 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// The violating seeds among `seeds`, in order; at most `enough` (then not always the first ones).
+/// Returns the seeds that violate an invariant, sorted. It stops after `enough`, which need not be the lowest ones.
 fn violations(seeds: Range<u64>, tune: impl Fn(&mut Config) + Sync, enough: usize) -> Vec<(u64, Violation)> {
     violating(seeds, |seed| World::new(seed, &tune, false), enough)
 }
 
-/// The same for histories that are made in another way.
+/// Like [`violations`], with a custom constructor for the world.
 fn violating(seeds: Range<u64>, world: impl Fn(u64) -> World + Sync, enough: usize) -> Vec<(u64, Violation)> {
     let next = AtomicU64::new(seeds.start);
     let found = Mutex::new(Vec::new());
@@ -86,7 +87,7 @@ fn violating(seeds: Range<u64>, world: impl Fn(u64) -> World + Sync, enough: usi
     found
 }
 
-/// A mutant's settings: a MySQL with GTIDs, unless it says otherwise.
+/// A mutant's settings: a MySQL with GTIDs, unless `tune` changes that.
 fn mutated(tune: fn(&mut Config)) -> impl Fn(&mut Config) + Sync {
     move |c| {
         c.serve(WatermarkReader::Executed);
@@ -105,14 +106,14 @@ fn assert_none(seeds: Range<u64>, tune: impl Fn(&mut Config) + Sync) {
 }
 
 #[test]
-fn with_every_rule_the_output_is_exact() {
+fn output_is_exact_without_mutants() {
     let histories = if number("MILLSTREAM_LONG").is_some() { 1_000_000 } else { 6_000 };
     assert_none(1..1 + histories, |_| {});
 }
 
-/// MySQL before 8.0.30, where a commit by another session than the one that prepared has an order of its own.
+/// Before MySQL 8.0.30, an XA COMMIT from another session runs its commit stages in a different order.
 #[test]
-fn xa_that_others_decide_is_exact() {
+fn xa_commits_from_other_sessions_are_exact() {
     let histories = if number("MILLSTREAM_LONG").is_some() { 100_000 } else { 1_000 };
     for fence in [WatermarkReader::ListedEarly, WatermarkReader::LoggedLate] {
         assert_none(1..1 + histories, |c| {
@@ -123,7 +124,7 @@ fn xa_that_others_decide_is_exact() {
 }
 
 #[test]
-fn a_low_watermark_smaller_than_the_truth_is_safe() {
+fn underestimated_low_watermark_is_safe() {
     let histories = if number("MILLSTREAM_LONG").is_some() { 100_000 } else { 2_000 };
     assert_none(1..1 + histories, |c| {
         c.serve(WatermarkReader::Executed);
@@ -144,7 +145,7 @@ fn filtered_and_partitioned_targets_are_exact_when_loads_are_lost() {
     }
 }
 
-/// Copies of the state directory that are put back, or used beside each other.
+/// Copies of the state directory are restored or used concurrently.
 #[test]
 fn old_copies() {
     assert_none(1..2_000, |c| {
@@ -154,10 +155,10 @@ fn old_copies() {
     });
 }
 
-/// Each of these two covers for the other in GTID mode: a chunk of a table that is ahead of the stream may only lose
-/// what is dropped as delivered outside of Done ranges (and `behind_and_delivered` breaks both).
+/// In GTID mode, two rules are redundant with each other: reading no chunk while a table is ahead of the stream, and
+/// the handling of already delivered changes outside Done ranges. `behind_and_delivered` breaks both.
 #[test]
-fn either_of_two_rules_that_cover_for_each_other_is_enough() {
+fn either_of_two_redundant_rules_is_enough() {
     use millstream_engine::merge::{Broken, Rules};
     assert_none(1..1_000, |c| {
         c.serve(WatermarkReader::Executed);
@@ -172,7 +173,7 @@ fn either_of_two_rules_that_cover_for_each_other_is_enough() {
 }
 
 #[test]
-fn each_broken_rule_is_noticed() {
+fn every_mutant_is_detected() {
     let measure = number("MODEL_MEASURE");
     let only = std::env::var("MODEL_MUTANT").ok();
     let mut missed = Vec::new();
@@ -203,7 +204,7 @@ fn every_mutant_is_explained_and_every_explained_mutant_exists() {
     assert_eq!(explained, names);
 }
 
-/// Tells the history of `MODEL_SEED`, with the rule `MODEL_MUTANT` broken. A history is a function of its seed alone.
+/// Prints the history of `MODEL_SEED`, with the rule `MODEL_MUTANT` broken. A history is a function of its seed alone.
 #[test]
 fn replay() {
     let name = std::env::var("MODEL_MUTANT").ok();

@@ -79,7 +79,7 @@ fn slow_stream(c: &mut Config) {
 }
 
 /// Every table is read with a full table scan.
-const fn in_one_piece(c: &mut Config) {
+const fn full_scans(c: &mut Config) {
     c.whole = [true; TABLES];
 }
 
@@ -498,7 +498,7 @@ pub(crate) const MUTANTS: &[Mutant] = &[
         calm(c);
         c.serve(WatermarkReader::LoggedLate);
         prepared(c);
-        in_one_piece(c);
+        full_scans(c);
         flaw(c, Flaw::UnloggedEnters)
     }),
     mutant("xa_in_d_of_an_earlier_run", 40_000, |c| {
@@ -538,33 +538,33 @@ pub(crate) const MUTANTS: &[Mutant] = &[
     }),
     mutant("whole_without_lock", 2_000, |c| {
         calm(c);
-        in_one_piece(c);
+        full_scans(c);
         flaw(c, Flaw::WholeWithoutLock)
     }),
     mutant("whole_end_after_unlock", 2_000, |c| {
         calm(c);
-        in_one_piece(c);
+        full_scans(c);
         flaw(c, Flaw::WholeEndAfterUnlock)
     }),
     mutant("whole_noted_late", 2_000, |c| {
         calm(c);
-        in_one_piece(c);
+        full_scans(c);
         flaw(c, Flaw::WholeNotedLate)
     }),
     mutant("whole_rows_above", 2_000, |c| {
         calm(c);
-        in_one_piece(c);
+        full_scans(c);
         flaw(c, Flaw::WholeRowsAbove)
     }),
     mutant("whole_deletes_wait", 5_000, |c| {
         calm(c);
-        in_one_piece(c);
+        full_scans(c);
         all(c, Upsert);
         rule(c, Broken::DeletesWait)
     }),
     mutant("whole_part_stays", 5_000, |c| {
         c.crashes = 3;
-        in_one_piece(c);
+        full_scans(c);
         flaw(c, Flaw::WholePartStays)
     }),
     mutant("change_at_once", 5_000, |c| {

@@ -27,7 +27,7 @@ impl Rng {
         self.below(100) < percent
     }
 
-    /// An index, each as often as its weight says.
+    /// A random index, with probability proportional to its weight.
     pub(crate) fn weighted(&mut self, weights: &[usize]) -> usize {
         let mut at = self.below(weights.iter().sum());
         for (i, w) in weights.iter().enumerate() {

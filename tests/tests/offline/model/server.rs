@@ -1,4 +1,4 @@
-//! A MySQL server as the fences see it: row locks, and a commit in stages that are each their own step.
+//! Models the parts of MySQL that matter for watermarks: row locks, and a commit in separate stages.
 
 mod commit;
 
@@ -11,10 +11,10 @@ use millstream_engine::merge::Xid;
 
 use crate::model::rng::Rng;
 
-/// A row's content. It also tells in which of two [`spelling`]s the row's key is written.
+/// A row's value. It also determines the [`spelling`] of the row's key.
 pub(crate) type Val = u32;
 
-/// `a` or `A`: the server takes both for one key, the sink for two.
+/// Which of two spellings, such as `a` and `A`, a key has. They are one key to the server and two keys to the sink.
 pub(crate) const fn spelling(val: Val) -> usize {
     (val % 2) as usize
 }
@@ -43,7 +43,7 @@ impl Change {
         }
     }
 
-    /// Whether the row stays what it is to the sink: its key has the same bytes.
+    /// Whether the key is unchanged bytewise, which is how the sink compares keys.
     pub(crate) fn keeps_key(&self) -> bool {
         matches!((self.before, self.after), (Some((k, v)), Some((l, w))) if k == l && spelling(v) == spelling(w))
     }
@@ -53,7 +53,7 @@ impl Change {
     }
 }
 
-/// A value that no row had, with the key written in either spelling.
+/// A new unique value, with a random spelling of the key.
 fn new_value(last: Val, spellings: bool, rng: &mut Rng) -> Val {
     (last | 1) + if spellings && rng.percent(40) { 2 } else { 1 }
 }
@@ -64,14 +64,14 @@ pub(crate) enum Phase {
     Running,
     Flushed,
     Synced,
-    /// Of an XA decision: those behind it go on, and it becomes visible later.
+    /// An XA COMMIT or ROLLBACK that no longer blocks later commits, but is not visible yet.
     Passed,
-    /// Its changes can be read; those of an XA PREPARE cannot, and are locked.
+    /// The changes are visible. After an XA PREPARE they stay invisible and locked.
     Visible,
     RolledBack,
 }
 
-/// A transaction of the log.
+/// The kind of a binlog transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Plain,
@@ -86,10 +86,10 @@ pub(crate) enum Kind {
 #[derive(Clone, Debug)]
 pub(crate) struct Txn {
     pub gtid: Option<Gtid>,
-    /// By what the engine knows it, once it is flushed.
+    /// The ID by which the engine knows the transaction, assigned at flush.
     pub id: Option<TxnId>,
     pub kind: Kind,
-    /// Changes that are true once it is visible.
+    /// Changes that take effect when the transaction becomes visible.
     pub changes: Vec<Change>,
     /// Changes that an XA PREPARE has written.
     pub prepared: Vec<Change>,
@@ -101,7 +101,7 @@ pub(crate) struct Txn {
     rolls_back: bool,
     /// An XA COMMIT or XA ROLLBACK of it has begun.
     is_decided: bool,
-    /// An XA decision that everybody sees, whatever its phase in the log.
+    /// Whether this XA COMMIT or ROLLBACK is already visible, regardless of its phase.
     shown: bool,
 }
 
@@ -143,27 +143,27 @@ pub(crate) struct Event {
     pub end: Position,
 }
 
-/// What says which transactions a chunk's SELECT sees.
+/// The method of determining which transactions a chunk's SELECT sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WatermarkReader {
     /// `@@gtid_executed`, then a consistent read (MySQL 5.7 and later with GTIDs).
     Executed,
-    /// The same where XA decisions are listed before they are visible (MySQL 8.0.19 to 8.0.29).
+    /// Like `Executed`, but XA commits enter the GTID set before they are visible (MySQL 8.0.19 to 8.0.29).
     ListedEarly,
-    /// The same where they are visible before they are flushed (MySQL 5.7).
+    /// Like `Executed`, but XA commits are visible before they are flushed (MySQL 5.7).
     LoggedLate,
     /// `@@gtid_executed`, which has a transaction from its flush on, then a locking read (5.6).
     ExecutedLocking,
     /// The binlog's end, then a locking read (MySQL without GTIDs).
     EndLocking,
-    /// The position of performance_schema.log_status, which waits for commits that are on their way, then a consistent read.
+    /// The position of performance_schema.log_status, which waits for in-flight commits, then a consistent read.
     LogStatus,
     /// The position of a consistent snapshot, which is LW and HW (MariaDB).
     Snapshot,
 }
 
 impl WatermarkReader {
-    /// By what transactions are known.
+    /// Whether transactions are identified by GTID or by position.
     pub(crate) const fn kind(self) -> SourceKind {
         match self {
             Self::Executed | Self::ListedEarly | Self::LoggedLate | Self::ExecutedLocking => SourceKind::Gtid,
@@ -195,7 +195,7 @@ pub(crate) struct ServerConfig {
     pub spellings: bool,
     /// gtid_executed is set at flush (MySQL 5.6).
     pub listed_at_flush: bool,
-    /// Percent of transactions that are XA in two phases; of the steps at which a prepared one is decided.
+    /// The percentage of two-phase XA transactions, and the chance per step that a prepared one commits or rolls back.
     pub xa: usize,
     pub xa_decides: usize,
 }
@@ -263,12 +263,12 @@ impl Server {
         Position { file: self.file.clone(), offset: self.offset }
     }
 
-    /// Every transaction that is flushed (what a position stands for).
+    /// The GTIDs of all flushed transactions, which correspond to the binlog end position.
     fn flushed(&self) -> GtidSet {
         self.txns.iter().filter_map(|t| t.gtid).collect()
     }
 
-    /// What the binlog's end stands for.
+    /// The binlog end, as a GTID set or a position.
     pub(crate) fn all_flushed(&self) -> SourceOffset {
         match self.cfg.fence.kind() {
             SourceKind::Gtid => self.flushed().into(),
@@ -276,7 +276,7 @@ impl Server {
         }
     }
 
-    /// Where a stream begins that is to bring all that is not visible now.
+    /// The start position of a new pipeline's stream.
     pub(crate) fn start(&self) -> SourceOffset {
         match self.cfg.fence.kind() {
             SourceKind::Gtid => self.gtid_executed.clone().into(),
@@ -284,13 +284,13 @@ impl Server {
         }
     }
 
-    /// Whether no commit is on its way, as far as log_status waits for it.
+    /// Whether there is no in-flight commit that `log_status` would wait for.
     pub(crate) fn is_quiet(&self) -> bool {
         self.txns.iter().all(|t| !matches!(t.phase, Phase::Flushed | Phase::Synced))
     }
 
-    /// The position of a consistent snapshot taken now: visible are all that end there or before it, as commits are in order,
-    /// but for XA decisions.
+    /// The position of a consistent snapshot taken now. Commits are ordered, so everything up to it is visible, except
+    /// possibly XA commits.
     pub(crate) fn snapshot_position(&self) -> Position {
         self.end_of(|t| matches!(t.phase, Phase::Passed | Phase::Visible))
     }
@@ -302,7 +302,7 @@ impl Server {
         (0..self.txns.len()).filter(is).map(|t| self.xid(t)).collect()
     }
 
-    /// Transactions that S0 has, as it is a place in the log, while XA RECOVER does not list them yet.
+    /// XA transactions whose PREPARE is before the start position S0, but that XA RECOVER does not list yet.
     pub(crate) fn in_flight(&self) -> BTreeSet<Xid> {
         let is = |t: &usize| {
             let t = &self.txns[*t];
@@ -311,13 +311,13 @@ impl Server {
         (0..self.txns.len()).filter(is).map(|t| self.xid(t)).collect()
     }
 
-    /// The id of an XA transaction, by any of its two transactions in the log.
+    /// The XID of an XA transaction, given either of its two binlog transactions.
     pub(crate) fn xid(&self, t: usize) -> Xid {
         let prepare = self.txns[t].decides().unwrap_or(t);
         Xid::new(1, &[self.txns[prepare].xid], b"")
     }
 
-    /// Prepared transactions that nobody has decided.
+    /// Prepared transactions with no XA COMMIT or XA ROLLBACK yet.
     fn undecided(&self) -> Vec<usize> {
         let is = |t: &usize| {
             let t = &self.txns[*t];
@@ -349,7 +349,7 @@ impl Server {
         last.map_or_else(Self::beginning, |e| e.end.clone())
     }
 
-    /// The tables as the transactions that were passed make them, in binlog order.
+    /// The table contents after applying the transactions in `passed`, in binlog order.
     pub(crate) fn state_of(&self, passed: &SourceOffset) -> Rows {
         let mut rows = self.base;
         for event in &self.binlog {
@@ -361,7 +361,7 @@ impl Server {
         rows
     }
 
-    /// Nothing is left to do.
+    /// Whether all transactions are finished and synced.
     pub(crate) fn is_idle(&self) -> bool {
         self.synced == self.binlog.len()
             && self.txns.iter().all(|t| t.phase == Phase::RolledBack || (t.phase == Phase::Visible && t.listed))
@@ -373,7 +373,7 @@ impl Server {
         self.txns.len() >= self.cfg.txns
     }
 
-    /// One random step; says what happened.
+    /// Runs one random step and returns its description.
     pub(crate) fn step(&mut self, rng: &mut Rng, may_begin: bool) -> Option<String> {
         match rng.weighted(&self.cfg.speed) {
             0 if may_begin => self.begin(rng),
@@ -468,9 +468,10 @@ impl Server {
         self.locked_table != Some(table) && self.locks[table][key].is_none_or(|holder| holder == t)
     }
 
-    /// Whether nobody writes to the table, and from now on nobody can.
+    /// Tries to lock the table against writes. Fails if a transaction is writing to it.
     pub(crate) fn lock_table(&mut self, table: usize) -> bool {
-        // What everybody sees is locked by nobody; only so that the log has the order in which rows were changed.
+        // A visible XA commit holds no real locks. The model keeps them only to preserve the order of changes in the
+        // binlog.
         let shown = |t: usize| self.txns.iter().any(|d| d.shown && d.decides() == Some(t));
         let is_free = self.locks[table].iter().all(|lock| lock.is_none_or(shown));
         if is_free {
@@ -489,7 +490,7 @@ impl Server {
         if !self.free(t, table, key) {
             return None;
         }
-        // The locked keys are as committed, but for this transaction's own changes.
+        // The transaction sees the committed rows plus its own changes.
         let mut rows = self.visible;
         self.txns[t].changes.iter().for_each(|c| c.apply(&mut rows));
         self.next_val = new_value(self.next_val, self.cfg.spellings, rng);

@@ -1,4 +1,4 @@
-//! The engine's stream: what the dump sends, and what becomes of it.
+//! Models the binlog dump and the processing of its events.
 
 use millstream_binlog::Position;
 use millstream_engine::delivery::{PartialTxn, TxnId};
@@ -22,19 +22,19 @@ pub(crate) struct Unit {
     pub number: usize,
 }
 
-/// A transaction that a lost connection has cut off: how many changes of each table are judged.
+/// A transaction interrupted by a disconnect, with the number of changes already processed per table.
 #[derive(Clone, Debug)]
 pub(crate) struct Half {
     txn: TxnId,
     judged: [u32; TABLES],
 }
 
-/// Where the dump is.
+/// The position of the binlog dump.
 #[derive(Debug)]
 pub(crate) struct Dump {
     /// The next event.
     pub next: usize,
-    /// What it leaves out, and (broken) the position below which it leaves out everything.
+    /// The transactions to skip, and for a mutant, a position before which everything is skipped.
     exclude: millstream_engine::delivery::SourceOffset,
     below: Option<Position>,
     passed: Position,
@@ -64,7 +64,7 @@ pub(crate) fn units(changes: &[Change], flaw: Flaw) -> Vec<Unit> {
 }
 
 impl World {
-    /// The stream: an event, a heartbeat, or the end of its connection.
+    /// Runs one step of the stream: an event, a heartbeat or a disconnect.
     pub(crate) fn stream_step(&mut self) -> Result<(), String> {
         self.with_run(|world, run| {
             if run.server != world.server.number {
@@ -94,14 +94,14 @@ impl World {
 }
 
 impl Run {
-    /// The stream begins again after what was judged, or earlier for the rows of prepared transactions.
+    /// Reconnects after the last processed transaction, or earlier to reread prepared XA transactions.
     pub(crate) fn connection_lost(&mut self, world: &mut World) {
         self.xa.connection_lost();
         self.dump = Dump::new(self.xa.book.read_from(self.merge.judged()), self.dump.below.clone());
         if world.rng.percent(50) {
             self.merge.abandon_all();
         }
-        // The server may have forgotten what a snapshot has seen.
+        // The server may have lost transactions that a full table scan has seen.
         let ahead: Vec<GroupId> = self.merge.whole_ahead().collect();
         self.begin_anew(world, &ahead);
     }
@@ -137,7 +137,7 @@ impl Run {
             }
             self.pulled(event.end);
         };
-        // Judged before: it comes again for the sake of what it says of XA.
+        // An already processed transaction is reread only to rebuild the XA state.
         let known = self.merge.judged().contains(&id);
         if !known {
             if let Some(half) = self.half.as_ref().filter(|half| half.txn != id) {
@@ -177,7 +177,7 @@ impl Run {
                     self.xa.decided(&xid);
                 }
                 XaCommit::Missing(table) if !world.cfg.xa_listed || world.in_flight.contains(&xid) => {
-                    // Nobody can say that it was prepared before the start.
+                    // The engine could not have known that this transaction was prepared before the start.
                     say!(world, "engine: stops at XA COMMIT {xid}, whose rows nothing shows ({table:?})");
                     world.is_stopped = true;
                     return world.check_boundary(self);
@@ -214,7 +214,7 @@ impl Run {
         self.merge.advance(position);
     }
 
-    /// Judges the changes of a transaction; `false` if the connection is lost before its end.
+    /// Processes the changes of a transaction; `false` if the connection is lost before its end.
     fn judge_all(&mut self, world: &mut World, (t, end): (usize, &Position), id: &TxnId, units: &[Unit]) -> bool {
         let before = self.half.as_ref().map_or([0; TABLES], |half| half.judged);
         let mut ordinals = [0u32; TABLES];
@@ -245,7 +245,7 @@ impl Run {
     fn change(&mut self, world: &mut World, (t, end): (usize, &Position), units: &[Unit], i: usize, ordinal: u32) {
         let unit = units[i];
         let flaw = world.cfg.flaw;
-        // The other half of a key-changing update, for drivers that judge both by one key.
+        // The other half of a key-changing update, for mutants that check only one of the keys.
         let pair = |j: usize| units.get(j).is_some_and(|u| u.number == unit.number);
         let other = match (flaw, unit.op) {
             (Flaw::OldKeyOnly, b'c') if i > 0 && pair(i - 1) => Some(units[i - 1]),
@@ -258,7 +258,7 @@ impl Run {
                 continue;
             }
             let whole = self.merge.judge_whole(group.table, end);
-            // The second judgement of the same key has no effect of its own.
+            // Asking twice for the verdict of the same key has no further effect.
             let verdict = match whole {
                 Some(verdict) => verdict,
                 None => self.judge(group.table, other.as_ref().unwrap_or(&unit), flaw, ordinal),
@@ -299,7 +299,7 @@ impl Run {
         self.merge.change(table, order, ordinal, kind, || (unit.val, 1))
     }
 
-    /// Held changes take too much: the youngest chunk that holds any is given up, and the next ones are smaller.
+    /// While held changes exceed their limit, abandons the youngest chunk that holds any and shrinks later chunks.
     fn make_room(&mut self, world: &mut World) {
         while self.merge.held_bytes() > world.cfg.held_limit
             && let Some(chunk) = self.merge.youngest_holding()

@@ -1,4 +1,4 @@
-//! Tables that are added and read again while the engine runs. Each thing that is done is a step of its own.
+//! Models adding and resyncing tables while the engine runs, one action per step.
 
 use std::collections::BTreeMap;
 
@@ -10,16 +10,16 @@ use crate::model::driver::{Alive, Engine, Run};
 use crate::model::flaws::Flaw;
 use crate::model::world::{World, say};
 
-/// Where reading tables again is, once that is durable.
+/// The progress of a resync after it has been persisted.
 #[derive(Debug, Default)]
 pub(crate) enum Changing {
     #[default]
     Nothing,
     /// Waits until what is committed is visible.
     Visible(Vec<TargetNo>, Vec<ResyncRequest>),
-    /// Empties targets, all of them (second) in turn.
+    /// Truncates targets one by one. The fields are the remaining targets, all targets and the requests.
     Emptying(Vec<TargetNo>, Vec<TargetNo>, Vec<ResyncRequest>),
-    /// Every range is still to become Unread.
+    /// Resets every range to Unread.
     Restart(Vec<ResyncRequest>),
 }
 
@@ -47,7 +47,7 @@ pub(crate) fn stored(world: &World, target: TargetNo, state: TargetState) -> Sto
 }
 
 impl World {
-    /// Someone wants a table to be read again, while the engine runs or while it is down.
+    /// The user requests a resync, while the engine is running or stopped.
     pub(crate) fn ask_for_resync(&mut self) {
         if matches!(self.engine, Engine::Boot(_)) || self.store.read().unwrap().unwrap().source.is_none() {
             return;
@@ -71,7 +71,7 @@ impl World {
 }
 
 impl Run {
-    /// Whether the stream pauses until everything judged is committed.
+    /// Whether the stream pauses until everything processed is committed.
     pub(crate) fn is_pausing(&self, world: &World) -> bool {
         world.cfg.flaw != Flaw::ChangeAtOnce && (!self.asked.is_empty() || self.adding.is_some())
     }
@@ -80,7 +80,7 @@ impl Run {
         !matches!(self.changing, Changing::Nothing)
     }
 
-    /// Between transactions.
+    /// Starts pending table additions and resyncs. Called between transactions.
     pub(crate) fn consider_changes(&mut self, world: &mut World) -> Result<(), String> {
         let chance = if world.draining { 100 } else { 5 };
         if self.adding.is_none()
@@ -177,7 +177,7 @@ impl Run {
     }
 }
 
-/// What is read again, and what is emptied.
+/// Plans which targets to resync and which to truncate.
 pub(crate) fn plan(
     world: &World,
     targets: &[StoredTarget],

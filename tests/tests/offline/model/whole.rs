@@ -1,4 +1,5 @@
-//! Tables that are read in one piece: the lock, the snapshot, the log's end, the note, the lock's end, and rows, each its own step.
+//! Models full table scans. The steps are: lock, open a snapshot, read the binlog end, notify the merge, unlock, and
+//! read rows.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -14,19 +15,19 @@ use crate::model::server::{KEYS, Val, WatermarkReader};
 use crate::model::tables::name;
 use crate::model::world::{World, say};
 
-/// Half of an era's sequence numbers: rows have the upper half of those of the era before.
+/// Half of an era's sequence numbers. Scanned rows use the upper half of the previous era.
 const HALF: i64 = 1 << 43;
 
-/// What is done before the rows come.
+/// A step before the rows are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Act {
-    /// Waits until nobody writes to the table, and keeps it so.
+    /// Waits for the table's read lock.
     Lock,
     /// XA RECOVER.
     List,
     Snapshot,
     LogEnd,
-    /// The merge hears of it.
+    /// Notifies the merge.
     Note,
     Unlock,
 }
@@ -55,7 +56,7 @@ impl Reading {
     }
 }
 
-/// Whether two rows may be in one load.
+/// Whether two rows may share a load: both must be scanned rows, or neither.
 pub(crate) const fn is_one_kind(a: &OutRow, b: &OutRow) -> bool {
     a.seq & HALF == b.seq & HALF
 }
@@ -69,7 +70,7 @@ impl World {
             }
             run.reading = match run.reading.take() {
                 None => run.begin_whole(world),
-                // It is to be read again, or is not wanted any more.
+                // The table has been resynced or removed in the meantime.
                 Some(reading) if reading.acts.is_empty() && !run.merge.reads_whole(reading.table) => None,
                 Some(reading) if !world.draining && world.rng.percent(3) => {
                     world.server.unlock_table();
@@ -84,7 +85,7 @@ impl World {
         })
     }
 
-    /// What a target's changes wait for.
+    /// Which of a target's changes are deferred during a scan.
     pub(crate) fn waits(&self, target: TargetNo) -> DeferPolicy {
         use millstream_engine::delivery::TableMode;
         match self.target(target).mode {
@@ -136,7 +137,7 @@ impl Run {
         Some(reading)
     }
 
-    /// Rows enter between transactions.
+    /// Emits scanned rows, only between transactions.
     fn rows_of_whole(&mut self, world: &mut World, mut reading: Reading) -> Option<Reading> {
         if self.half.is_some() || self.is_pausing(world) || self.is_changing() {
             return Some(reading);
@@ -160,7 +161,8 @@ impl Run {
         Some(reading)
     }
 
-    /// Adds a row to a target's buffer. A load has rows of one kind, as it is found by its range of numbers.
+    /// Adds a row to a target's buffer. Scanned rows and changes never share a load, because recovery finds a load by
+    /// its range of sequence numbers.
     pub(crate) fn push(&mut self, world: &mut World, table: GroupId, target: TargetNo, row: OutRow) {
         let last = self.buffers.get(&target).and_then(|rows| rows.last());
         if last.is_some_and(|last| !is_one_kind(last, &row)) {
@@ -174,20 +176,20 @@ impl Run {
         self.seal(world, target, place, self.merge.durable_ranges(table));
     }
 
-    /// Reading tables in one piece was interrupted: they are read again, with empty targets.
+    /// Requests a resync with truncation for tables whose full scan was interrupted.
     pub(crate) fn begin_anew(&mut self, world: &mut World, tables: &[GroupId]) {
         for group in self.groups.iter().filter(|g| tables.contains(&g.table)) {
             say!(world, "engine: reading table {} in one piece was interrupted", group.source);
             let (database, table) = name(group.source);
             let request = ResyncRequest { database, table, truncate: true };
-            // Superseded: the next start finds that it was read in part.
+            // If this fails because the run was superseded, the next start detects the partial scan.
             if world.store.request_resync(std::slice::from_ref(&request)).is_ok() {
                 self.asked.push(request);
             }
         }
     }
 
-    /// Tables whose last row is in the output are Done, with what waited for it, in one epoch.
+    /// Marks fully scanned tables as Done and emits their deferred changes, in one epoch.
     pub(crate) fn finish_whole(&mut self, world: &mut World) {
         if self.is_pausing(world) || self.is_changing() {
             return;

@@ -24,24 +24,24 @@ pub(crate) struct TargetConfig {
 pub(crate) struct Config {
     pub server: ServerConfig,
     pub targets: Vec<TargetConfig>,
-    /// The second source table is captured only while the engine runs.
+    /// The second source table is added after the engine has started.
     pub add_later: bool,
-    /// Tables that no key leads through: they are read in one piece.
+    /// Tables without a usable key, which need a full table scan.
     pub whole: [bool; TABLES],
-    /// Of those, every change waits for the rows, not deletes alone.
+    /// Whether a full table scan defers all changes, not only deletes.
     pub all_wait: bool,
     /// Tables whose targets have a filter, and a partition column in upsert mode.
     pub shaped: [bool; TABLES],
     /// Bytes of held changes beyond which the youngest chunk that holds any is given up.
     pub held_limit: usize,
-    /// How often someone has a table read again, and how often one is taken out of the configuration.
+    /// The number of resync requests, and of table removals from the configuration.
     pub resyncs: usize,
     pub forgets: usize,
     /// How often an old copy of the state is used.
     pub copies: usize,
     /// `snapshot.backfill = "skip"`: at least once.
     pub at_once: bool,
-    /// XA RECOVER may be asked.
+    /// Whether the engine may run XA RECOVER.
     pub xa_listed: bool,
     /// Steps of the server before the engine starts.
     pub warm_up: usize,
@@ -52,17 +52,17 @@ pub(crate) struct Config {
     /// Percent of the precommitted loads that a crash loses, and of the finished ones that it lets Doris forget.
     pub lose: usize,
     pub forget: usize,
-    /// A dead engine's requests may still be on their way; percent of the steps at which one arrives, beside chance.
+    /// Whether a crashed engine's requests may still arrive, and the extra chance per step, in percent, that one does.
     pub zombies: bool,
     pub hurry: usize,
     /// LW is made smaller at random.
     pub smaller_lw: bool,
-    /// The merge hears of LW only together with the rows.
+    /// LW is reported to the merge only together with the rows.
     pub late_lw: bool,
-    /// Percent, after each change, of loads that are cut there; of connections lost there.
+    /// The chance after each change, in percent, of sealing a load and of losing the connection.
     pub cut_load: usize,
     pub cut_connection: usize,
-    /// Percent of delivery's steps at which the closed epoch is to go on without some target.
+    /// The chance per delivery step, in percent, that the closed epoch postpones a target.
     pub put_off: usize,
     /// Weights of: server, stream, chunk workers, delivery (of the whole history's steps).
     pub speed: [usize; 4],
@@ -73,7 +73,7 @@ pub(crate) struct Config {
 impl Config {
     /// Settings of the history with this seed.
     pub(crate) fn random(rng: &mut Rng) -> Self {
-        // Numbers of its own.
+        // Use a separate generator, which leaves the main random sequence unchanged.
         let mut other = Rng::new(rng.clone().next());
         let whole = std::array::from_fn(|_| other.percent(15));
         let mut targets = Vec::new();
@@ -142,7 +142,7 @@ impl Config {
         cfg
     }
 
-    /// Without what only some rules are about.
+    /// Disables the features that only some mutants need.
     pub(crate) const fn plain(&mut self) {
         self.server.xa = 0;
         self.xa_listed = true;
@@ -156,7 +156,7 @@ impl Config {
         self.shaped = [false; TABLES];
     }
 
-    /// Makes the server one whose visible transactions are told by `fence`.
+    /// Configures the server for the watermark method `fence`.
     pub(crate) fn serve(&mut self, fence: WatermarkReader) {
         self.server.fence = fence;
         self.server.listed_at_flush = fence == WatermarkReader::ExecutedLocking;
@@ -165,7 +165,8 @@ impl Config {
         // Where prepared transactions cannot be listed, the engine reads with locks instead.
         self.xa_listed |= !fence.covers_xa();
         if matches!(fence, WatermarkReader::LoggedLate) {
-            // Chunks that do not wait may have what no place in the log says; and a server that takes over knows nothing of it.
+            // A chunk may contain commits that are not logged yet. That is unsafe if it does not wait for HW, or after
+            // a failover.
             self.at_once = false;
             self.failovers = 0;
         }
@@ -174,18 +175,18 @@ impl Config {
             self.server.xa = 0;
         }
         if fence.kind() == SourceKind::Position {
-            // Another server has other positions: stopped by name.
+            // Positions are not valid on another server, so the real engine stops with an error.
             self.failovers = 0;
         }
     }
 }
 
-/// What may go wrong at a chosen step.
+/// A fault to inject at a chosen step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
     /// The engine is killed.
     Crash,
-    /// And Doris loses what is not committed, and forgets the rest.
+    /// The engine is killed, and Doris loses uncommitted loads and the transaction records of the others.
     CrashAndLoss,
     /// The connection of the stream is lost.
     ConnectionLost,
@@ -193,7 +194,7 @@ pub(crate) enum Fault {
     Failover,
 }
 
-/// A rule was broken, and what happened until then.
+/// A violated invariant, with the trace that led to it.
 #[derive(Clone, Debug)]
 pub(crate) struct Violation {
     pub what: String,
@@ -210,7 +211,7 @@ pub(crate) struct World {
     pub zombie: Option<Zombie>,
     pub crashes_left: usize,
     pub failovers_left: usize,
-    /// Nothing goes wrong any more; the engine has to finish.
+    /// No more faults are injected, and the engine must finish.
     pub draining: bool,
     /// Targets that are captured.
     pub captured: Vec<bool>,
@@ -220,7 +221,7 @@ pub(crate) struct World {
     /// Another copy of the state, and an engine that runs on one.
     pub shelf: Option<MemoryBackend>,
     pub other: Option<(Zombie, Store<MemoryBackend>)>,
-    /// The engine's process has left its mark, and knows what the targets hold.
+    /// Whether the process has written its ownership mark, and whether it has checked the targets against its state.
     pub holds: bool,
     pub is_known: bool,
     /// Tables that the configuration names, and targets that the engine has forgotten.
@@ -228,17 +229,17 @@ pub(crate) struct World {
     gone: Vec<bool>,
     /// XA transactions that were being prepared when S0 was read.
     pub in_flight: BTreeSet<Xid>,
-    /// The engine has stopped by name, as it must.
+    /// Whether the engine has stopped with an expected error.
     pub is_stopped: bool,
-    /// Steps so far, and what goes wrong at one of them.
+    /// The number of steps so far, and the fault to inject at a given step.
     pub steps: usize,
     pub fault: Option<(usize, Fault)>,
-    /// Up to where an upsert target may hold what its stream has not replayed yet.
+    /// The position up to which each upsert target may be ahead of the stream.
     pub beyond: BTreeMap<TargetNo, SourceOffset>,
     story: Option<String>,
 }
 
-/// Adds a line to the story, when one is told.
+/// Adds a line to the trace, if tracing is enabled.
 macro_rules! say {
     ($world:expr, $($arg:tt)*) => {
         if $world.is_told() {
@@ -255,7 +256,7 @@ impl World {
         let mut cfg = Config::random(&mut rng);
         tune(&mut cfg);
         if cfg.copies > 0 {
-            // Another copy would know other tables.
+            // Keep the tables fixed, or the copies of the state would have different tables.
             cfg.forgets = 0;
             cfg.add_later = false;
         }
@@ -310,7 +311,7 @@ impl World {
         self.cfg.targets[no.0 as usize - 1]
     }
 
-    /// The whole history.
+    /// Runs the whole history.
     pub(crate) fn run(self) -> Result<(), Violation> {
         match self.play() {
             (_, Ok(())) => Ok(()),
@@ -324,7 +325,7 @@ impl World {
         self.steps
     }
 
-    /// The history's story, if it is told, and its end.
+    /// Runs the history. Returns its trace, if enabled, and its result.
     pub(crate) fn play(mut self) -> (String, Result<(), String>) {
         let end = self.steps();
         (self.story.take().unwrap_or_default(), end)
@@ -373,7 +374,7 @@ impl World {
             return Ok(());
         }
         if !matches!(self.engine, Engine::Run(_)) {
-            // Its session has ended.
+            // The table lock ends with the engine's session.
             self.server.unlock_table();
         }
         let [server, stream, chunks, delivery] = if self.draining { [8, 2, 4, 12] } else { self.cfg.speed };
@@ -394,7 +395,7 @@ impl World {
         }
     }
 
-    /// What comes from outside: publishing, a dead engine's last requests, a crash, a failover, a user.
+    /// Runs an external event: a publish, a crashed engine's request, a crash, a failover or a user action.
     fn misfortune(&mut self) -> Result<(), String> {
         if self.copies_left > 0 && !self.draining && self.rng.percent(25) {
             if self.other.is_some() && self.rng.percent(80) {
@@ -445,12 +446,12 @@ impl World {
         self.wanted[source]
     }
 
-    /// Whether the engine has to keep a target as its table is.
+    /// Whether the engine must keep this target in sync with its source.
     pub(crate) fn is_kept(&self, target: usize) -> bool {
         !self.gone[target] && self.wanted[self.cfg.targets[target].source]
     }
 
-    /// A table is taken out of the configuration, and later named again, each with another start.
+    /// Removes a table from the configuration or adds it back, and restarts the engine.
     fn configure(&mut self) {
         let source = TABLES - 1;
         if matches!(self.engine, Engine::Boot(_)) || !self.captured.iter().all(|c| *c) {
@@ -461,7 +462,7 @@ impl World {
         say!(self, "USER: table {source} is {}", if self.wanted[source] { "named again" } else { "named no more" });
         if self.wanted[source] {
             self.forgets_left -= 1;
-            // To the engine they are new ones, whose tables it empties.
+            // The engine treats re-added targets as new, and truncates them.
             for i in 0..self.cfg.targets.len() {
                 if self.cfg.targets[i].source == source && self.gone[i] {
                     self.cfg.targets.push(self.cfg.targets[i]);
@@ -472,7 +473,7 @@ impl World {
         }
     }
 
-    /// Targets are not in the state any more.
+    /// Records that targets were removed from the state.
     pub(crate) fn forgotten(&mut self, targets: &[TargetNo]) {
         for target in targets {
             say!(self, "engine: forgets target {}", target.0);

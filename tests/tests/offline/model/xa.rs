@@ -1,4 +1,4 @@
-//! What the engine keeps of XA transactions, around the real book.
+//! Models XA handling around the engine's real bookkeeping.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ pub(crate) struct Xa {
     pub places: XaPlaces,
     pub recent: RecentXaDecisions,
     kept: BTreeMap<Xid, Vec<Unit>>,
-    /// XA RECOVER has answered; the end of the log after it, and what it answers then, are still to be read.
+    /// The first XA RECOVER result, and the binlog end once it is read. A second XA RECOVER follows.
     recovered: Option<(BTreeSet<Xid>, Option<Position>)>,
 }
 

@@ -1,4 +1,4 @@
-//! The server's commits, in stages that are each their own step, and another server that takes over.
+//! Models the stages of a commit, and failover.
 
 use millstream_binlog::{Gtid, Tag, Tsid, Uuid};
 use millstream_engine::delivery::{SourceKind, TxnId};
@@ -124,8 +124,8 @@ impl Server {
         Some(format!("server: T{t} in gtid_executed"))
     }
 
-    /// Another server takes over: what was flushed is there, what was running is not; independent neighbours may have
-    /// changed places, and positions are others.
+    /// Fails over to another server. Flushed transactions survive and running ones roll back. Independent adjacent
+    /// transactions may be reordered, and all positions change.
     pub(crate) fn fail_over(&mut self, rng: &mut Rng) {
         for t in 0..self.txns.len() {
             match self.txns[t].phase {
@@ -138,7 +138,7 @@ impl Server {
                 Phase::RolledBack => {}
             }
         }
-        // What is prepared stays prepared, and locked.
+        // Prepared XA transactions survive, with their locks.
         let undecided = self.undecided();
         (0..self.txns.len()).filter(|t| !undecided.contains(t)).for_each(|t| self.unlock(t));
         self.gtid_executed = self.flushed();
@@ -172,7 +172,7 @@ impl Server {
     }
 
     fn independent(&self, a: usize, b: usize) -> bool {
-        // An XA id is prepared again once it was decided, on a replica too.
+        // Transactions that reuse an XID keep their order, on a replica too.
         let xid = |t: usize| match self.txns[t].kind {
             Kind::Prepare => Some(self.txns[t].xid),
             _ => self.txns[t].decides().map(|of| self.txns[of].xid),

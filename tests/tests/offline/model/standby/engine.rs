@@ -1,4 +1,4 @@
-//! One engine: take the object, finish its record, go through the log.
+//! One engine: takes over the state object, recovers its checkpoint, and processes the binlog.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -18,7 +18,7 @@ use super::world::{Case, Event, Label, Object, Shared, World, ask};
 #[derive(PartialEq, Eq)]
 enum End {
     Superseded,
-    /// It begins again from its last record.
+    /// The engine restarts from its last checkpoint.
     Again,
 }
 
@@ -60,7 +60,7 @@ impl Engine {
         }
     }
 
-    /// Takes the pipeline so many times.
+    /// Takes over the pipeline `terms` times.
     pub(super) async fn run(mut self, terms: usize) {
         for _ in 0..terms {
             self.state = self.read().await;
@@ -89,7 +89,7 @@ impl Engine {
                 if fits {
                     world.object = new;
                 }
-                // The numbered object that would have been in the way is gone.
+                // In this mutant, the numbered object that would have made the write fail has been deleted.
                 fits || broken == "log_is_cleaned"
             });
             match put.await {
@@ -106,7 +106,7 @@ impl Engine {
         }
     }
 
-    /// The look at one's own clock as a request leaves. Only loads in one phase and ALTERs rest on it.
+    /// Models the lease check just before a request is sent. Only single-phase loads and ALTERs depend on it.
     fn is_fresh(&self, mutant: &str) -> Result<(), End> {
         if self.breaks(mutant) || self.world.borrow().object.owner == self.name { Ok(()) } else { Err(End::Superseded) }
     }
@@ -135,7 +135,7 @@ impl Engine {
         self.write().await
     }
 
-    /// Up to two loads. Its mark travels with the next write.
+    /// Runs an epoch of up to two loads. Its committed flag is saved with the next write.
     async fn epoch(&mut self) -> Result<(), End> {
         let (era, first, log, target) = (self.state.era, self.state.place, self.case.log, TargetNo(1));
         let (epoch, mode) = (first as u64, if self.case.append { TableMode::Append } else { TableMode::Upsert });
@@ -207,7 +207,7 @@ impl Engine {
         .await
     }
 
-    /// Gives the place to go on from.
+    /// Recovers a checkpoint and returns the position to resume from.
     async fn recover(&self, record: &EpochRecord) -> Result<usize, End> {
         if self.breaks("replay_only") {
             return Ok(place_of(&record.previous));
@@ -221,7 +221,7 @@ impl Engine {
                 fates.insert(load.txn, fate(load.mode, fact, Some(has_row.await?)));
                 continue;
             }
-            // A label outlives the moment between a look and the load that follows it.
+            // Assume that no label expires between checking for a row and resending its load.
             self.world.borrow_mut().looking += 1;
             let has_row = has_row.await;
             self.world.borrow_mut().looking -= 1;
@@ -278,7 +278,7 @@ impl Engine {
         let statement =
             TableStatement { table: "t".to_owned(), sql: add.to_string(), scope: Scope::Columns(vec!["c".to_owned()]) };
         while self.state.unanswered.admit(&statement, Duration::ZERO).is_err() {
-            // The wait is longer than any statement is on the wire.
+            // The real wait is longer than any statement can be in flight.
             if self.ask("wait", |world| world.wire.iter().all(|request| request.what != "alter")).await? {
                 self.state.unanswered.expire(Duration::MAX);
             }

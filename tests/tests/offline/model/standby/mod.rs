@@ -1,6 +1,8 @@
-//! Two engines, one object store and one Doris. Either engine may take the pipeline at any moment and sleep at any step; a request may
-//! arrive after its sender has given up, or never. The engine's own code settles writes, plans recoveries and holds ALTERs back; the
-//! order of steps around it is written out in `engine.rs`.
+//! Models two engines that share an object store and a Doris.
+//!
+//! Either engine may take over at any time or stall at any step. A request may arrive after its sender has given up, or
+//! never. The real code resolves ambiguous writes, plans recovery and delays ALTERs; `engine.rs` models the steps
+//! around it.
 
 mod engine;
 mod world;
@@ -36,7 +38,7 @@ const MUTANTS: [(&str, Case); 19] = [
 ];
 
 #[test]
-fn with_every_rule_every_row_is_there_once() {
+fn every_row_arrives_exactly_once_without_mutants() {
     let histories = if crate::model::number("MILLSTREAM_LONG").is_some() { 100_000 } else { 2_000 };
     for case in [ROWS, LABELS, EMPTYING, COLUMNS].into_iter().flat_map(|case| [case, Case { append: false, ..case }]) {
         for seed in 0..histories {
@@ -46,7 +48,7 @@ fn with_every_rule_every_row_is_there_once() {
 }
 
 #[test]
-fn each_broken_rule_is_noticed_and_explained() {
+fn every_mutant_is_detected_and_documented() {
     let page = std::fs::read_to_string(millstream_tests::paths::repo_root().join("docs/internals/standby.md")).unwrap();
     let missed = MUTANTS.into_iter().filter(|&(broken, case)| {
         let first = (0..100_000).find(|seed| history(Case { broken, ..case }, *seed).is_err());

@@ -1,4 +1,4 @@
-//! The store, Doris, the network between them and the engines, and who takes the next step.
+//! Models the object store, Doris, the network and the scheduler.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use millstream_engine::delivery::{EpochRecord, TxnFact};
 use super::engine::Engine;
 use crate::model::rng::Rng;
 
-/// What the source has logged. A row is known by its place; in an upsert target all have one key.
+/// A binlog event. A row is identified by its position; in an upsert target, all rows have the same key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Event {
     Row,
@@ -35,13 +35,13 @@ pub(super) struct Object {
     pub write: String,
     pub owner: char,
     pub era: u32,
-    /// Events that are done, or in the record.
+    /// The number of events that are committed or covered by the checkpoint.
     pub place: usize,
     pub record: Option<EpochRecord>,
     pub unanswered: Unanswered,
 }
 
-/// Era and place of a load's one row: its label, and its sequence number.
+/// The era and position of a load's only row, used as its label and its sequence number.
 pub(super) type Label = (u32, usize);
 
 pub(super) struct Txn {
@@ -52,7 +52,7 @@ pub(super) struct Txn {
 pub(super) struct Request {
     pub what: &'static str,
     from: char,
-    /// Nobody waits for its answer.
+    /// Whether the sender has stopped waiting for the reply.
     is_late: bool,
     arrive: Box<dyn FnOnce(&mut World)>,
 }
@@ -63,12 +63,12 @@ pub(super) struct World {
     /// The target's rows, each with whether it has its value.
     pub rows: Vec<(Label, bool)>,
     pub has_column: bool,
-    /// Empty tables that are to take its place.
+    /// Empty tables that are ready to replace the target.
     pub spares: BTreeSet<String>,
     pub wire: Vec<Request>,
     /// Engines that are about to send a load again.
     pub looking: usize,
-    /// Answers that may still be lost.
+    /// The number of replies that may still be lost.
     losses: usize,
     rng: Rng,
     story: Vec<(char, &'static str)>,
@@ -86,7 +86,7 @@ impl World {
         })
     }
 
-    /// Commits or aborts; whether it is so now.
+    /// Commits or aborts a transaction. Returns whether it is now in the state `end`.
     pub(super) fn finish(&mut self, txn: usize, end: TxnFact) -> bool {
         let txn = &mut self.txns[txn];
         if txn.fact == TxnFact::PreCommitted {
@@ -96,7 +96,7 @@ impl World {
         txn.fact == end
     }
 
-    /// Doris aborts a transaction, or forgets one: no label, though, while a load in one phase is on the wire.
+    /// Aborts or expires a random transaction. No label expires while a single-phase load is in flight.
     fn age(&mut self) {
         let any = self.rng.below(self.txns.len());
         if let Some(txn) = self
@@ -109,7 +109,7 @@ impl World {
         }
     }
 
-    /// A request arrives that an engine waits for; without one, a request that was given up, unless it is lost.
+    /// Delivers the request that engine `from` waits for. With `None`, delivers or loses an abandoned request.
     fn deliver(&mut self, from: Option<char>) -> bool {
         let Some(at) = self.wire.iter().position(|request| (!request.is_late).then_some(request.from) == from) else {
             return false;
@@ -158,7 +158,7 @@ pub(super) async fn ask<T: 'static>(
     answer.take()
 }
 
-/// Plays one history; an error tells it, with late requests in small letters.
+/// Runs one history. The error contains its trace, with late requests in lowercase.
 pub(super) fn history(case: Case, seed: u64) -> Result<(), String> {
     let mut rng = Rng::new(seed);
     let world = Rc::new(RefCell::new(World {
