@@ -1,4 +1,4 @@
-//! The way of a change whose key decides: its key out of the borrowed row, and the verdict for it among 1,000 ranges.
+//! The per-change work during a snapshot: encoding the key of a borrowed row, and looking it up among 1,000 ranges.
 
 use std::sync::Arc;
 
@@ -15,14 +15,14 @@ const RANGES: u32 = 1_000;
 const TABLE: GroupId = GroupId(1);
 
 pub(super) fn integer(passes: u64) -> u64 {
-    judged(&orders(&[1]), passes)
+    filter_by_key(&orders(&[1]), passes)
 }
 
 pub(super) fn composite(passes: u64) -> u64 {
-    judged(&orders(&[0, 1, 2]), passes)
+    filter_by_key(&orders(&[0, 1, 2]), passes)
 }
 
-/// Every change is emitted, and no key is made.
+/// For a live table, every change is emitted without encoding its key.
 pub(super) fn live(passes: u64) -> u64 {
     let mut merge: Merge<()> = Merge::new(SourceOffset::default(), None, Rules::default());
     merge.add_table(TABLE, &[KeyRange::default()], false, None);
@@ -38,7 +38,7 @@ pub(super) fn live(passes: u64) -> u64 {
     emitted
 }
 
-/// A table of orders: a shop's name, a number and a time can be its key.
+/// A table of orders, whose key can include a shop name, a number and a time.
 fn orders(key: &[usize]) -> Arc<TableSchema> {
     let column =
         |name: &str, ty, charset, collation| Column { name: name.into(), ty, nullable: false, charset, collation };
@@ -74,8 +74,8 @@ fn begin(merge: &mut Merge<()>) {
     merge.begin("3e11fa47-71ca-11e1-9e33-c80aa9429562:1".parse::<Gtid>().unwrap().into());
 }
 
-/// Judges every row by its key. Every other range is Done, the others are Unread.
-fn judged(schema: &Arc<TableSchema>, passes: u64) -> u64 {
+/// Computes each row's verdict from its key. Every other range is Done, the others are Unread.
+fn filter_by_key(schema: &Arc<TableSchema>, passes: u64) -> u64 {
     let raw = event();
     let mut decoder = EventDecoder::new(DecoderOptions::default());
     let EventBody::Rows(event) = decoder.decode(&raw).unwrap().body else { panic!("no rows") };

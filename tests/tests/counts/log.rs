@@ -1,4 +1,4 @@
-//! Logs that a MySQL 9.7.4 wrote for the bench lab, their beginnings: every event decoded and every CRC checked.
+//! Decodes the first part of the benchmark binlogs (written by MySQL 9.7.4), checking every CRC.
 
 use millstream_binlog::event::{EventBody, PayloadReader};
 use millstream_binlog::{BinlogFile, DecoderOptions, EventDecoder, Row, RowChange, TableSchema};
@@ -19,7 +19,7 @@ pub(super) fn packed(passes: u64) -> u64 {
     Log::open(PACKED).visit(passes)
 }
 
-/// Events of tables that are not captured: their rows are not looked at.
+/// Decodes events without their rows, as for tables that are not captured.
 pub(super) fn passed_over(passes: u64) -> u64 {
     let mut log = Log::open(WIDE);
     let mut events = 0;
@@ -33,7 +33,7 @@ pub(super) fn passed_over(passes: u64) -> u64 {
 
 struct Log {
     decoder: EventDecoder,
-    /// All but the first, which the decoder has seen.
+    /// All events except the first, which has already initialized the decoder.
     events: Vec<Vec<u8>>,
 }
 
@@ -49,7 +49,7 @@ impl Log {
         Self { decoder, events }
     }
 
-    /// Looks at every value of every row.
+    /// Visits every value of every row.
     fn visit(&mut self, passes: u64) -> u64 {
         let mut visitor = Visitor::default();
         let mut payloads = PayloadReader::new(1 << 20, 1 << 20);
@@ -71,7 +71,7 @@ impl Log {
 
 #[derive(Default)]
 struct Visitor {
-    /// By id: the bytes that define a table, and what they mean.
+    /// Each table's ID, raw definition and parsed schema.
     tables: Vec<(u64, Vec<u8>, TableSchema)>,
     rows: u64,
 }

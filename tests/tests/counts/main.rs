@@ -1,5 +1,4 @@
-//! What a row costs on its way from the log to its verdict, in numbers that are the same each time, whatever else the machine
-//! does: no allocation.
+//! Checks that processing a row does not allocate. Unlike timings, allocation counts do not depend on machine load.
 
 mod filter;
 mod log;
@@ -7,10 +6,10 @@ mod log;
 use allocation_counter::measure;
 use millstream_engine::cost::Jobs;
 
-/// Work that is counted: how much of it to do. Gives the number of its rows or events.
+/// A workload that runs `passes` times and returns the number of rows or events processed.
 type Work = fn(passes: u64) -> u64;
 
-/// What is counted.
+/// The workloads to measure.
 const WORKS: [(&str, Work); 7] = [
     ("key and look-up, an integer", filter::integer),
     ("key and look-up, three columns", filter::composite),
@@ -22,7 +21,7 @@ const WORKS: [(&str, Work); 7] = [
 ];
 
 #[test]
-fn rows_take_no_allocation() {
+fn processing_rows_does_not_allocate() {
     for (name, work) in WORKS {
         let (few, many) = (measure(|| assert!(work(1) > 0)), measure(|| assert!(work(3) > 0)));
         assert_eq!(many.count_total - few.count_total, 0, "{name}: allocations of two more passes");
@@ -30,7 +29,7 @@ fn rows_take_no_allocation() {
 }
 
 #[test]
-fn filtered_and_masked_rows_take_no_allocation() {
+fn filtering_and_masking_rows_does_not_allocate() {
     let settings = &["filter=s <> 1 AND v1 <> 'draft'", "v1=mask(v1, 3, 4)"];
     for updates in [false, true] {
         let mut jobs = Jobs::new(include_bytes!("wide.bin"), settings, updates).unwrap();

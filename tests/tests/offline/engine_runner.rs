@@ -1,4 +1,4 @@
-//! The engine runner: the binary is this source's, and runs leave nothing behind.
+//! Tests that the harness runs the binary of this checkout and cleans up after it.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ fn the_binary_is_built_in_this_profile() {
 }
 
 #[test]
-fn a_run_is_captured() {
+fn run_output_is_captured() {
     let home = Home::new().unwrap();
     let path = home.path().to_path_buf();
     let output = home.finish(None, &["--version"], Duration::from_secs(20));

@@ -343,7 +343,7 @@ fn comments_strings_tests_and_unused_exports_are_not_imports() {
 
 /// New decisions belong in `planner` and `topology`, not in the loop.
 #[test]
-fn the_loop_gets_no_more_methods() {
+fn driver_method_count_does_not_grow() {
     let (mut paths, mut methods) = (vec![repo_root().join("crates/engine/src/pipeline/driver")], 0);
     while let Some(path) = paths.pop() {
         if path.is_dir() {

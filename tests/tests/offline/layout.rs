@@ -1,4 +1,4 @@
-//! No test is left out of the test programs by mistake.
+//! Checks that no test is accidentally omitted from the test programs.
 
 use std::fs;
 use std::path::{Path, PathBuf};

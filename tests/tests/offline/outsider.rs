@@ -1,6 +1,6 @@
-//! What somebody may have written with our crates, and on our command line, as they were at 44d15e7: names, fields, variants,
-//! configuration keys, flags and what the control socket says. It is not touched when something is renamed. (`public_api` has all names; here
-//! they also do what they did.)
+//! Compatibility tests, written as an external user of commit 44d15e7 would use the crates, configuration keys, flags
+//! and control socket. Do not update them after a rename. `public_api` checks that all names exist; these check
+//! behavior.
 
 #![allow(deprecated)]
 
@@ -24,7 +24,7 @@ use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, Compression, DumpStart, Flavor, ServerVersion, server};
 
 #[test]
-fn a_login_without_a_socket_and_what_a_replica_asks() {
+fn sans_io_login_and_replica_commands_stay_compatible() {
     let login = Login {
         user: "repl".into(),
         password: "pw".into(),
@@ -54,7 +54,7 @@ fn a_login_without_a_socket_and_what_a_replica_asks() {
     assert!(!dump.request(old).unwrap().is_empty());
 }
 
-/// The lines that a log's rows become in Doris.
+/// Encodes the rows of a binlog as Stream Load lines.
 fn lines(log: &[u8]) -> Result<Vec<String>, Box<dyn std::error::Error>> {
     let mut file = BinlogFile::new(log, 1 << 30)?;
     let mut decoder = EventDecoder::new(DecoderOptions { max_event: 1 << 30, ..DecoderOptions::default() });
@@ -95,11 +95,11 @@ fn lines(log: &[u8]) -> Result<Vec<String>, Box<dyn std::error::Error>> {
 }
 
 #[test]
-fn a_log_becomes_lines_for_doris() {
+fn binlog_rows_encode_to_stream_load_lines() {
     let lines = lines(include_bytes!("../../../crates/binlog/tests/fixtures/metadata-full.bin")).unwrap();
     assert!(lines.len() > 1 && lines.iter().any(|line| line.contains(r#""a":"abcdefgh""#)), "{lines:?}");
 
-    // A schema by hand, as from a catalog, and a load of one row.
+    // Build a schema manually, as from a catalog, and a load with one row.
     let id = Column { name: "id".into(), ty: ColumnType::Int { unsigned: false }, nullable: false, ..lend() };
     let schema = TableSchema { database: "shop".into(), table: "orders".into(), columns: vec![id], key: vec![0] };
     let target = TargetTable::plan(&schema, "ods", "orders", Mode::Upsert).unwrap();
@@ -114,13 +114,13 @@ fn a_log_becomes_lines_for_doris() {
     assert!(matches!(TxnFact::Visible(8), TxnFact::Visible(txn) | TxnFact::Committed(txn) if txn == 8));
 }
 
-/// A column to take the rest of another from.
+/// A base column for struct update syntax.
 fn lend() -> Column {
     let charset = millstream_binlog::Charset::from_name("utf8mb4").unwrap();
     Column { name: String::new(), ty: ColumnType::Json, nullable: true, charset, collation: 45 }
 }
 
-/// Every key that a file could have.
+/// A configuration with every key of that commit.
 const DORIS: &str = r#"
 name = "shop"
 memory = "256MiB"
@@ -189,7 +189,7 @@ fn parse(text: &str) -> Config {
 }
 
 #[test]
-fn a_configuration_means_what_it_meant() {
+fn old_configuration_keeps_its_meaning() {
     let config = parse(DORIS);
     assert_eq!((config.name.as_str(), config.memory, config.guarantee()), ("shop", 256 << 20, "at-least-once"));
     let source = &config.source;
@@ -218,7 +218,7 @@ fn cli(args: &str) -> Command {
 }
 
 #[test]
-fn commands_take_the_flags_they_took() {
+fn old_command_line_flags_are_accepted() {
     let Command::Run(run) = cli("millstream run --config a.toml --until current --json --log-format json") else {
         panic!()
     };
@@ -241,7 +241,7 @@ fn commands_take_the_flags_they_took() {
 }
 
 #[test]
-fn the_control_socket_says_what_it_said() {
+fn control_socket_messages_stay_compatible() {
     let table = TableStatus {
         table: "shop.orders".into(),
         state: TableState::Live,

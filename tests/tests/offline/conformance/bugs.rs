@@ -4,13 +4,13 @@ use crate::conformance::lines::Reason;
 
 /// One row of the catalogue.
 pub(crate) struct Bug {
-    /// From 1, without gaps; tests name it by `Bug: N`.
+    /// The number that tests cite as `Bug: N`. Numbers start at 1 and have no gaps.
     pub(crate) number: u32,
-    /// What went wrong elsewhere.
+    /// The symptom in the other implementation.
     pub(crate) symptom: &'static str,
     /// The smallest input that shows it.
     pub(crate) input: &'static str,
-    /// What millstream must give.
+    /// The expected result.
     pub(crate) right: &'static str,
 }
 

@@ -18,7 +18,7 @@ pub(crate) struct Reason {
     pub(crate) why: &'static str,
 }
 
-/// Lines that are not done.
+/// Requirements that are not fully implemented.
 pub(crate) const NOT_DONE: &[Reason] = &[
     Reason {
         id: "W7",

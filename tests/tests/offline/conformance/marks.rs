@@ -3,14 +3,14 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A test that says what it proves.
+/// A test, with the requirements and bugs that it covers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Mark {
-    /// From the repository's root, with `/`.
+    /// The path relative to the repository root, with `/` separators.
     pub(crate) file: String,
     /// The test function.
     pub(crate) test: String,
-    /// Ids of lines of the matrix.
+    /// IDs of the requirements in the matrix.
     pub(crate) lines: Vec<String>,
     /// Numbers of bugs.
     pub(crate) bugs: Vec<u32>,
@@ -19,7 +19,7 @@ pub(crate) struct Mark {
 /// All marks in the Rust files of `crates` and `tests`, in the order of files and lines.
 ///
 /// # Errors
-/// A mark that cannot be read or stands above something that is not a test: file, line and what is wrong.
+/// If a mark is malformed or not above a test. The message includes the file and line.
 pub(crate) fn of_repository(root: &Path) -> Result<Vec<Mark>, String> {
     let mut files = Vec::new();
     for folder in ["crates", "tests"] {

@@ -22,7 +22,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests is a folder of the repository").to_path_buf()
 }
 
-/// `file.rs` test, test; other.rs: test.
+/// Formats test names, grouped by file.
 fn tests_of<'a>(marks: impl Iterator<Item = &'a Mark>) -> String {
     let mut text = String::new();
     let mut last = "";
@@ -52,7 +52,7 @@ fn cell(tests: &str, why: Option<&str>) -> Option<String> {
     }
 }
 
-/// A table cell cannot hold a bar.
+/// Escapes text for a Markdown table cell.
 fn escaped(text: &str) -> String {
     text.replace('|', "\\|").replace('<', "&lt;")
 }
@@ -184,7 +184,7 @@ fn every_line_and_every_bug_has_a_test_or_a_reason() {
 }
 
 #[test]
-fn every_mark_and_every_reason_names_something() {
+fn marks_and_reasons_refer_to_existing_ids() {
     let marks = marks::of_repository(&root()).unwrap();
     let ids = || LINES.iter().map(|line| line.id).chain(CHECKS.iter().map(|check| check.id));
     let lines: BTreeSet<&str> = ids().collect();
@@ -213,7 +213,7 @@ fn every_mark_and_every_reason_names_something() {
 
 #[test]
 fn marks_are_found_above_tests_and_nowhere_else() {
-    // Built of pieces, so that this file holds no mark of its own.
+    // Assembled at run time, so that the scan finds no marks in this file.
     let mark = |kind: &str, rest: &str| format!("/// {kind}: {rest}\n");
     let text = format!(
         "/// Reads.\n{}{}#[test]\nfn reads() {{}}\n\n{}#[tokio::test]\nasync fn waits() {{}}\nevery! {{\n{}ends;\n}}\n",

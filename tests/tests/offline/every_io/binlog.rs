@@ -3,7 +3,7 @@
 use crate::every_io::source::{Change, Row, TABLES, UUID};
 
 pub(crate) const FILE: &str = "binlog.000001";
-/// When everything happened, in seconds of Unix time.
+/// The Unix timestamp of all events.
 const TIME: u32 = 1_765_000_000;
 
 const QUERY: u8 = 2;
@@ -16,7 +16,7 @@ const WRITE_ROWS: u8 = 30;
 const UPDATE_ROWS: u8 = 31;
 const DELETE_ROWS: u8 = 32;
 const GTID: u8 = 33;
-/// The event is not in the log: made for this dump.
+/// Flag of an event that is generated for the dump and is not in the binlog.
 const ARTIFICIAL: u16 = 0x20;
 
 /// An event that ends at `end`, or is in no file if that is 0.
@@ -36,7 +36,7 @@ fn event(ty: u8, flags: u16, end: u32, body: &[u8]) -> Vec<u8> {
     event
 }
 
-/// What every dump begins with.
+/// The ROTATE and format description events that start every dump.
 pub(crate) fn beginning() -> [Vec<u8>; 2] {
     let rotate = [&4u64.to_le_bytes()[..], FILE.as_bytes()].concat();
     let mut format = vec![4, 0];
@@ -44,18 +44,18 @@ pub(crate) fn beginning() -> [Vec<u8>; 2] {
     format.resize(52, 0);
     format.extend_from_slice(&TIME.to_le_bytes());
     format.push(19);
-    // Lengths that say nothing new; checksums are CRC32.
+    // Zeroed post-header lengths, then the checksum algorithm (CRC32).
     format.extend_from_slice(&[0; 41]);
     format.push(1);
     [event(ROTATE, ARTIFICIAL, 0, &rotate), event(FORMAT_DESCRIPTION, 0, 126, &format)]
 }
 
-/// Nothing happened beyond `end`.
+/// A heartbeat at the offset `end`.
 pub(crate) fn heartbeat(end: u32) -> Vec<u8> {
     event(HEARTBEAT, 0, end, FILE.as_bytes())
 }
 
-/// A transaction that begins at `at`, and where it ends.
+/// The events of a transaction that begins at `at`, and its end offset.
 pub(crate) fn transaction(number: u64, changes: &[Change], mut at: u32) -> (Vec<Vec<u8>>, u32) {
     let mut events = Vec::new();
     let mut put = |ty, body: &[u8]| {
@@ -76,7 +76,7 @@ pub(crate) fn transaction(number: u64, changes: &[Change], mut at: u32) -> (Vec<
         };
         put(TABLE_MAP, &table_map(table));
         let mut body = table_id(table);
-        // The statement's end; no extra data; two columns, all of them in each image.
+        // End-of-statement flag; no extra data; two columns, all of them in each image.
         body.extend_from_slice(&[1, 0, 2, 0, 2]);
         body.extend(images.iter().map(|_| 3));
         images.into_iter().for_each(|row| image(row, &mut body));

@@ -1,4 +1,4 @@
-//! Whether the targets are what the source is: the upsert table equal, the append table each change once and in order.
+//! Checks that each upsert table equals its source, and that each append table has every change once and in order.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use millstream_tests::doris::{DorisSim, TxnState};
 
 use crate::every_io::source::{Rows, Source, TABLES};
 
-/// What is wrong; empty when all is well.
+/// Returns the differences found.
 pub(crate) fn faults(source: &Source, doris: &DorisSim) -> Vec<String> {
     let mut faults = Vec::new();
     for (at, table) in TABLES.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! The file of the state, in memory: what was written, and what would be left of it without power.
+//! An in-memory state file that simulates power loss.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -9,11 +9,11 @@ use crate::every_io::outside::{Call, Fault, Outside, Part};
 
 #[derive(Debug, Default)]
 struct File {
-    /// As every process sees it.
+    /// The current contents.
     now: Vec<u8>,
-    /// As it was when it was synced last.
+    /// The contents at the last sync.
     synced: Vec<u8>,
-    /// What was done since.
+    /// The operations since the last sync.
     since: Vec<Step>,
 }
 
@@ -38,17 +38,17 @@ impl Step {
     }
 }
 
-/// Outlives the processes that use it.
+/// The simulated disk, which outlives each engine run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disk(Arc<Mutex<File>>);
 
 impl Disk {
-    /// The power fails: of what was not synced any part may be there, in any order.
+    /// Simulates a power failure, which keeps a random subset of the unsynced writes.
     pub(crate) fn lose_power(&self, rng: &mut fastrand::Rng) {
         let mut file = self.0.lock().unwrap();
         let mut left = std::mem::take(&mut file.synced);
         for step in std::mem::take(&mut file.since) {
-            // Lengths are kept with the data that needs them.
+            // Length changes always survive, because surviving writes may depend on them.
             if rng.bool() || matches!(step, Step::Length(_)) {
                 step.apply(&mut left);
             }
@@ -57,7 +57,7 @@ impl Disk {
         file.synced = left;
     }
 
-    /// The file as one process uses it.
+    /// Opens the file for one run.
     pub(crate) fn open(&self, outside: &Arc<Outside>) -> OpenFile {
         OpenFile { disk: self.clone(), outside: Arc::clone(outside) }
     }

@@ -1,4 +1,4 @@
-//! Connections of an engine: pipes to the source and to the cluster, on which the chosen call goes wrong.
+//! In-memory connections to the source and to Doris, with fault injection.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use crate::every_io::source::Source;
 /// The name that the configuration gives the source.
 pub(crate) const SOURCE: &str = "source";
 
-/// Opens connections during one life of an engine.
+/// Opens the connections of one engine run.
 pub(crate) struct Exchange {
     pub(crate) outside: Arc<Outside>,
     pub(crate) source: Arc<Source>,
@@ -45,7 +45,7 @@ impl Dial for Exchange {
                 Some(Fault::Hangs(time)) => tokio::time::sleep(time).await,
                 Some(fault @ (Fault::Fails(part) | Fault::Dies(part) | Fault::PowerFails(part))) => {
                     if part != Part::Nothing {
-                        // The other side saw somebody come and go.
+                        // The peer sees a connection that closes immediately.
                         drop(self.connect(host, port)?);
                     }
                     return Err(self.outside.fail(fault));
@@ -61,12 +61,12 @@ impl Dial for Exchange {
 
 /// One connection.
 struct Line {
-    /// Gone once it broke.
+    /// `None` inside once the connection is broken.
     pipe: Pipe,
     outside: Arc<Outside>,
     /// What was received and not read.
     input: BytesMut,
-    /// A receive and a send that hang.
+    /// Timers for a hanging receive and a hanging send.
     waits: [Option<Pin<Box<Sleep>>>; 2],
 }
 
@@ -74,7 +74,7 @@ const RECEIVE: usize = 0;
 const SEND: usize = 1;
 
 impl Line {
-    /// Whether the call may go on that hung.
+    /// Ready once an injected hang has elapsed.
     fn waited(&mut self, which: usize, cx: &mut Context<'_>) -> Poll<()> {
         if let Some(wait) = &mut self.waits[which] {
             ready!(wait.as_mut().poll(cx));
@@ -83,7 +83,7 @@ impl Line {
         Poll::Ready(())
     }
 
-    /// Ends the connection, as far as the caller is there to see it.
+    /// Breaks the connection. Returns an error, or stays pending if the fault killed the process.
     fn breaks<T>(&self, fault: Fault) -> Poll<io::Result<T>> {
         drop(self.pipe.lock().unwrap().take());
         let error = self.outside.fail(fault);
@@ -99,7 +99,7 @@ impl Line {
     }
 }
 
-/// As many bytes of `length` as take effect.
+/// How many of `length` bytes are transferred before the fault.
 const fn part_of(length: usize, part: Part) -> usize {
     match part {
         Part::Nothing => 0,
@@ -129,7 +129,7 @@ impl AsyncRead for Line {
                     ready!(line.waited(RECEIVE, cx));
                 }
                 Ok(Some(fault @ (Fault::Fails(part) | Fault::Dies(part) | Fault::PowerFails(part)))) => {
-                    // What came before the connection broke is read first.
+                    // Deliver the bytes received before the break first.
                     line.input.extend_from_slice(&received[..part_of(received.len(), part)]);
                     let broken = line.breaks(fault);
                     if line.input.is_empty() || broken.is_pending() {
@@ -162,7 +162,7 @@ impl AsyncWrite for Line {
             Ok(Some(fault @ (Fault::Fails(part) | Fault::Dies(part) | Fault::PowerFails(part)))) => {
                 let count = part_of(bytes.len(), part);
                 if count > 0 {
-                    // The pipe has room for far more than is ever on its way.
+                    // The pipe's buffer is much larger than the data in flight, so this never blocks.
                     let sent = line.with_pipe(|pipe| pipe.poll_write(cx, &bytes[..count]));
                     assert!(matches!(sent, Poll::Ready(Ok(n)) if n == count) || matches!(sent, Poll::Ready(Err(_))));
                 }

@@ -1,11 +1,11 @@
-//! Every call to the outside goes wrong once: each connect, each packet and request that is sent or received, each write and
-//! sync of the state. The engine runs as it is, in this process: the source is a small MySQL over pipes, the cluster is the
-//! simulator over pipes, the state is a file in memory, and time is virtual. A first run counts the calls; then each of them
-//! fails, hangs, or is where the process dies or the power goes, before, in the middle of and after its effect. Runs are begun
-//! again as long as they end early, and in the end both targets of every table are exact.
+//! Injects a fault into every I/O call in turn: each connect, send and receive, and each write and sync of the state.
 //!
-//! `MILLSTREAM_LONG=1` tries every part of every fault, and cuts the lives after the first one too, at random calls;
-//! `MILLSTREAM_CALL=n` tries the n-th call alone.
+//! The real engine runs in this process, in virtual time, with a mock MySQL, the Doris simulator and an in-memory state
+//! file. A clean run counts the calls. Each call then meets an error, a hang, a crash or a power failure, before,
+//! during or after its effect. The engine restarts until it finishes, and both targets of every table must be exact.
+//!
+//! `MILLSTREAM_LONG=1` tries every variant of each fault, and also injects random faults after restarts.
+//! `MILLSTREAM_CALL=n` tests only call number n.
 
 mod binlog;
 mod check;
@@ -32,18 +32,18 @@ use line::{Exchange, SOURCE};
 use outside::{Call, Fault, Outside, Part};
 use source::{Change, PASSWORD, Source};
 
-/// Longer than every time limit of a request, shorter than the lives of transactions.
+/// Duration of a hang: longer than any request timeout, and shorter than the transaction timeout.
 const HANG: Duration = Duration::from_secs(90);
-/// All of one life, in virtual time.
+/// Time limit for one engine run, in virtual time.
 const LIFE: Duration = Duration::from_secs(2 * 3600);
-/// Transactions that are there before the engine is.
+/// The number of transactions committed before the engine starts.
 const BEFORE: usize = 2;
 
 fn row(id: i64, note: &str) -> (i64, Option<String>) {
     (id, Some(note.to_owned()).filter(|note| !note.is_empty()))
 }
 
-/// Rows come, change, move, go and come back, in one table and in both at once.
+/// Inserts, updates, key changes, deletes and re-inserts, in single-table and multi-table transactions.
 fn history() -> Vec<Vec<Change>> {
     use Change::{Delete, Insert, Update};
     vec![
@@ -103,18 +103,18 @@ dir = "target/none"
     config
 }
 
-/// What came of a pipeline whose lives were cut.
+/// The result of a pipeline with injected faults.
 #[derive(Debug)]
 struct Outcome {
-    /// Calls of the first life.
+    /// The I/O calls of the first run, in total and by kind.
     calls: (u64, BTreeMap<Call, u64>),
-    /// The calls that went wrong.
+    /// The calls at which a fault was injected.
     fired: Vec<Call>,
-    /// How lives ended before the last one; `None` where they were killed.
+    /// The error of each run before the last one; `None` if it was killed.
     ends: Vec<Option<String>>,
 }
 
-/// Runs a pipeline to the end of the history. The calls of `cuts` go wrong, one in each life.
+/// Runs a pipeline to the end of the history. Each entry of `cuts` injects a fault into one engine run.
 fn run(cuts: &[(u64, Fault)], seed: u64) -> Result<Outcome, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
     runtime.block_on(lives(cuts, &mut Rng::with_seed(seed)))
@@ -124,7 +124,7 @@ async fn lives(cuts: &[(u64, Fault)], rng: &mut Rng) -> Result<Outcome, String> 
     let source = Source::start(history(), BEFORE);
     let doris = Arc::new(DorisSim::in_memory(SimOptions::default()));
     let disk = Disk::default();
-    // An empty state file is made beside its place, and comes there as a whole.
+    // Create the empty state file without faults: the real one is renamed into place atomically.
     drop(FileBackend::over(disk.open(&Outside::new(None)), "the state").unwrap());
     let until = Until::Gtids(source.everything().parse().unwrap());
     let options = RunOptions { until: Some(until), ..RunOptions::default() };
@@ -166,14 +166,14 @@ async fn lives(cuts: &[(u64, Fault)], rng: &mut Rng) -> Result<Outcome, String> 
     if faults.is_empty() { Ok(outcome) } else { Err(format!("{faults:#?}\nlives ended so: {:?}", outcome.ends)) }
 }
 
-/// Each kind of fault, with each share of the call's effect.
+/// The faults by kind, with variants for how much of the call takes effect.
 const FAULTS: [[Fault; 3]; 3] = [
     [Fault::Fails(Part::Nothing), Fault::Fails(Part::Half), Fault::Fails(Part::All)],
     [Fault::Dies(Part::Nothing), Fault::Dies(Part::Half), Fault::Dies(Part::All)],
     [Fault::PowerFails(Part::Nothing), Fault::Hangs(HANG), Fault::PowerFails(Part::All)],
 ];
 
-/// What is tried with the call `number`: each kind, and all of each in the long form.
+/// The faults for call `number`: one variant of each kind, or all variants if `long`.
 fn faults(number: u64, long: bool) -> Vec<Fault> {
     if long {
         return FAULTS.concat();
@@ -183,7 +183,7 @@ fn faults(number: u64, long: bool) -> Vec<Fault> {
 }
 
 #[test]
-fn every_call_to_the_outside_goes_wrong_once() {
+fn targets_are_exact_after_a_fault_in_any_io_call() {
     let long = std::env::var_os("MILLSTREAM_LONG").is_some();
     let clean = run(&[], 1).unwrap();
     assert_eq!(clean.ends, Vec::<Option<String>>::new());
@@ -200,7 +200,7 @@ fn every_call_to_the_outside_goes_wrong_once() {
             let mut rng = Rng::with_seed(*number);
             let mut cuts = vec![(*number, *fault)];
             if long {
-                // The lives after it are cut too.
+                // Also inject faults into the next two runs.
                 cuts.extend((0..2).map(|_| (rng.u64(1..calls), *rng.choice(FAULTS.as_flattened()).unwrap())));
             }
             let ended = run(&cuts, *number);
@@ -216,7 +216,7 @@ fn every_call_to_the_outside_goes_wrong_once() {
 
 #[derive(Default)]
 struct Sum {
-    /// Calls that went wrong, by what they were.
+    /// The number of injected faults, by kind of call.
     fired: BTreeMap<Call, usize>,
     ends: BTreeMap<String, usize>,
     bad: Vec<String>,

@@ -1,4 +1,4 @@
-//! All that an engine does to the world goes through here, call by call: each has a number, and one of them goes wrong.
+//! Numbers every I/O call of the engine, and injects a fault into a chosen one.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -17,20 +17,20 @@ pub(crate) enum Part {
     All,
 }
 
-/// What goes wrong.
+/// A fault to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fault {
-    /// The call fails; a connection is gone with it.
+    /// The call fails, and its connection, if any, is closed.
     Fails(Part),
     /// The process is killed. What it wrote to files stays.
     Dies(Part),
-    /// The machine loses its power: of what was written and not synced, some stays.
+    /// A power failure, in which only some unsynced writes survive.
     PowerFails(Part),
-    /// It takes so long.
+    /// The call hangs for this duration.
     Hangs(Duration),
 }
 
-/// What is called.
+/// The kind of I/O call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Call {
     Connect,
@@ -40,7 +40,7 @@ pub(crate) enum Call {
     Sync,
 }
 
-/// The connections of a life, so that they end with it.
+/// A connection, shared so that the end of a run can close it.
 pub(crate) type Pipe = Arc<Mutex<Option<DuplexStream>>>;
 
 #[derive(Debug, Default)]
@@ -54,7 +54,7 @@ struct State {
     pipes: Vec<Pipe>,
 }
 
-/// What an engine sees of the world during one life.
+/// The fault injector of one engine run.
 #[derive(Debug, Default)]
 pub(crate) struct Outside {
     state: Mutex<State>,
@@ -62,7 +62,7 @@ pub(crate) struct Outside {
 }
 
 impl Outside {
-    /// Where the call with this number goes wrong.
+    /// `fault` is the number of a call and the fault to inject there.
     pub(crate) fn new(fault: Option<(u64, Fault)>) -> Arc<Self> {
         Arc::new(Self { state: Mutex::new(State { fault, ..State::default() }), died: Notify::new() })
     }
@@ -71,7 +71,7 @@ impl Outside {
         self.state.lock().unwrap()
     }
 
-    /// A call begins. An error: the process is dead, and nothing it does has an effect.
+    /// Counts a call and returns its fault, if any. Fails if the process is dead, so that its calls have no effect.
     pub(crate) fn call(&self, call: Call) -> io::Result<Option<Fault>> {
         let mut state = self.state();
         if state.dead {
@@ -84,7 +84,7 @@ impl Outside {
         Ok(fault)
     }
 
-    /// A call went wrong after it took effect as far as it does: what the caller hears, if it is there to hear it.
+    /// Applies a fault after the call's partial effect, and returns the error for the caller.
     pub(crate) fn fail(&self, fault: Fault) -> io::Error {
         match fault {
             Fault::Fails(_) | Fault::Hangs(_) => io::Error::new(io::ErrorKind::ConnectionReset, "it broke here"),
@@ -96,14 +96,14 @@ impl Outside {
         }
     }
 
-    /// The process is gone, whatever is left of its tasks.
+    /// Marks the process as dead, even if some of its tasks still exist.
     pub(crate) fn end(&self) {
         let pipes = {
             let mut state = self.state();
             state.dead = true;
             std::mem::take(&mut state.pipes)
         };
-        // The other sides notice.
+        // Close the connections, so that the peers notice.
         pipes.iter().for_each(|pipe| drop(pipe.lock().unwrap().take()));
         self.died.notify_one();
     }
@@ -125,7 +125,7 @@ impl Outside {
         self.state().pipes.push(Arc::clone(pipe));
     }
 
-    /// The call that went wrong.
+    /// The call at which the fault was injected.
     pub(crate) fn fired(&self) -> Option<Call> {
         self.state().fired
     }
@@ -141,7 +141,7 @@ fn gone() -> io::Error {
     io::Error::other("the process is gone")
 }
 
-/// Never returns: a dead process does not go on.
+/// Never returns: a dead process does not continue.
 pub(crate) async fn never<T>() -> T {
     poll_fn(|_| std::task::Poll::Pending).await
 }

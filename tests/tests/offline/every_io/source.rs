@@ -1,4 +1,4 @@
-//! A MySQL 8.0 with two small tables and a history that it goes through while it is read, over pipes.
+//! A mock MySQL 8.0 on in-memory pipes. It has two small tables, and commits a fixed history while the engine reads.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -20,7 +20,7 @@ pub(crate) const TABLES: [&str; 2] = ["orders", "stock"];
 pub(crate) const UUID: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
 pub(crate) const PASSWORD: &str = "secret";
 const NONCE: [u8; 20] = *b"01234567890123456789";
-/// Between two transactions.
+/// The interval between transactions.
 const PACE: Duration = Duration::from_millis(40);
 /// Where the first transaction begins: after the head of the file.
 const FIRST: u32 = 157;
@@ -36,7 +36,7 @@ pub(crate) enum Change {
     Delete(usize, Row),
 }
 
-/// What was committed.
+/// The committed data.
 #[derive(Debug)]
 struct State {
     tables: [Rows; 2],
@@ -55,7 +55,7 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// The first `before` transactions of `history` are there already; the others come one by one.
+    /// Commits the first `before` transactions of `history` immediately, and the others at intervals.
     pub(crate) fn start(history: Vec<Vec<Change>>, before: usize) -> Arc<Self> {
         let state = State { tables: Default::default(), log: Vec::new(), end: FIRST };
         let source = Arc::new(Self { history, state: Mutex::new(state), committed: watch::Sender::new(0) });
@@ -74,7 +74,7 @@ impl Source {
         self.state.lock().unwrap()
     }
 
-    /// The next transaction is logged and visible.
+    /// Commits the next transaction.
     fn commit(&self) {
         let mut state = self.state();
         let changes = &self.history[state.log.len()];
@@ -102,7 +102,7 @@ impl Source {
         self.state().tables[table].clone()
     }
 
-    /// The whole history, as a set.
+    /// The GTID set of the whole history.
     pub(crate) fn everything(&self) -> String {
         format!("{UUID}:1-{}", self.history.len())
     }
@@ -117,7 +117,7 @@ impl Source {
             statements: Vec::new(),
         };
         tokio::spawn(async move {
-            // A client that is gone is nobody's problem here.
+            // Client disconnects are expected.
             session.work().await.ok();
         });
     }
@@ -201,7 +201,7 @@ impl Source {
         }
     }
 
-    /// The rows that a chunk's statement selects: of one table, between bounds of `id`, in its order, some of them.
+    /// Evaluates a chunk query: one table, bounds on `id`, key order and a limit.
     fn select(&self, sql: &str) -> Vec<Row> {
         let table = TABLES.iter().position(|table| sql.contains(&format!("`shop`.`{table}`"))).unwrap();
         let number = |before: &str| {
@@ -219,7 +219,7 @@ impl Source {
     }
 }
 
-/// A name as the engine writes it into statements on the catalog.
+/// Hex-encodes a name, as the engine does in catalog queries.
 fn hex(text: &str) -> String {
     text.bytes().map(|b| format!("{b:02x}")).collect()
 }
@@ -336,7 +336,7 @@ impl Session {
         if whole { vec![id_column, note] } else { vec![id_column] }
     }
 
-    /// Sends what is not in `known`, and goes on for ever.
+    /// Streams all transactions that are not in `known`, including future ones.
     async fn dump(mut self, known: GtidSet) -> Done {
         let mut committed = self.source.committed.subscribe();
         let event = |bytes: &Vec<u8>| [&[0][..], bytes].concat();
@@ -358,13 +358,13 @@ impl Session {
                 self.send(&[event(&binlog::heartbeat(end))]).await?;
             }
             let next = committed.wait_for(|count| *count > sent);
-            // The second that heartbeats are asked for; a client that is gone is noticed by the next.
+            // Wait for one heartbeat interval. The next send detects a disconnected client.
             drop(tokio::time::timeout(Duration::from_secs(1), next).await);
         }
     }
 }
 
-/// A row of the binary protocol, of its first `columns` values.
+/// Encodes the first `columns` values of a row in the binary protocol.
 fn binary((id, note): &Row, columns: usize) -> Vec<u8> {
     let null = columns > 1 && note.is_none();
     let mut row = vec![0, if null { 1 << 3 } else { 0 }];
