@@ -11,7 +11,7 @@ async fn root(server: &Server) -> Connection {
     Connection::connect(&server.connect_options("root")).await.unwrap()
 }
 
-/// A user of the test's own: what is cached of its password is then known.
+/// Creates a fresh user, so that the server has not cached its password.
 async fn user(server: &Server, name: &str, identified: &str) -> ConnectOptions {
     let mut root = root(server).await;
     root.execute(&format!("DROP USER IF EXISTS {name}")).await.unwrap();
@@ -25,17 +25,17 @@ async fn refused(options: &ConnectOptions) -> Error {
 }
 
 #[test]
-async fn caching_sha2_in_full_and_fast_on_every_transport() {
+async fn caching_sha2_full_and_fast_authentication_work_on_every_transport() {
     let Some(server) = server::shared() else { return };
     let by = format!("BY '{PASSWORD}'");
     let plain = user(server, "wire_sha2", &by).await.ssl_mode(SslMode::Disabled);
 
-    // Nothing is cached: the whole password is asked for, and not given to a plain connection.
+    // Nothing is cached, so the server requests full authentication, which the client refuses on a plain connection.
     let e = refused(&plain).await;
     assert!(e.is_auth() && e.to_string().contains("allow_public_key_retrieval"), "{e}");
     let c = Connection::connect(&plain.clone().allow_public_key_retrieval(true)).await.unwrap();
     assert!(!c.tls());
-    // Now it is cached.
+    // Now the password is cached, and fast authentication succeeds.
     Connection::connect(&plain).await.unwrap();
 
     let tls = user(server, "wire_sha2", &by).await;
@@ -49,7 +49,7 @@ async fn caching_sha2_in_full_and_fast_on_every_transport() {
 }
 
 #[test]
-async fn other_plugins_by_auth_switch() {
+async fn auth_switch_logs_in_with_other_plugins() {
     let Some(server) = server::shared() else { return };
     let o = user(server, "wire_sha256", &format!("WITH sha256_password BY '{PASSWORD}'")).await;
     assert!(Connection::connect(&o).await.unwrap().tls());
@@ -66,11 +66,11 @@ async fn other_plugins_by_auth_switch() {
 }
 
 #[test]
-async fn tls_is_verified_when_asked_for_and_never_given_up() {
+async fn tls_is_verified_on_request_and_never_downgraded() {
     let Some(server) = server::shared() else { return };
     let o = server.connect_options("repl").ssl_mode(SslMode::VerifyCa);
     assert!(Connection::connect(&o.clone().ssl_ca(server.data_dir().join("ca.pem"))).await.unwrap().tls());
-    // A certificate of this CA, but no CA itself.
+    // A certificate signed by this CA is not a CA certificate.
     let e = refused(&o.clone().ssl_ca(server.data_dir().join("client-cert.pem"))).await;
     assert!(e.is_tls() && !e.is_retryable(), "{e}");
     let e = refused(&o.clone().ssl_ca(server.data_dir().join("public_key.pem"))).await;
@@ -91,7 +91,7 @@ async fn tls_is_verified_when_asked_for_and_never_given_up() {
 }
 
 #[test]
-async fn refusals_say_what_is_wrong() {
+async fn connection_errors_name_their_cause() {
     let Some(server) = server::shared() else { return };
     let o = server.connect_options("repl");
     let e = refused(&o.clone().password("wrong")).await;
@@ -105,7 +105,7 @@ async fn refusals_say_what_is_wrong() {
 }
 
 #[test]
-async fn forty_mebibytes_in_one_row_both_ways() {
+async fn forty_mebibyte_row_round_trips() {
     let Some(server) = server::shared() else { return };
     let mut root = root(server).await;
     root.execute("CREATE DATABASE IF NOT EXISTS wire_big").await.unwrap();
@@ -126,7 +126,7 @@ async fn forty_mebibytes_in_one_row_both_ways() {
         let values: Vec<_> = row.values().map(Result::unwrap).collect();
         assert!(values == [Value::Bytes(&big), Value::Int(-7)]);
         assert!(rows.next().await.unwrap().is_none());
-        // As text, twice in one row, its first byte that of an EOF packet.
+        // With the text protocol, such a row starts with the same byte as an EOF packet.
         let mut rows = c.query("SELECT b, b FROM wire_big.t").await.unwrap();
         let row = rows.next().await.unwrap().unwrap();
         assert!(row.values().all(|v| v.unwrap() == Value::Bytes(&big)));
@@ -135,7 +135,7 @@ async fn forty_mebibytes_in_one_row_both_ways() {
 }
 
 #[test]
-async fn parameters_of_every_kind_come_back() {
+async fn parameters_of_every_type_round_trip() {
     let Some(server) = server::shared() else { return };
     let mut c = root(server).await;
     let statement = c.prepare("SELECT ?, ?, ?, ?, ?, ?, ?, ?").await.unwrap();
@@ -160,7 +160,7 @@ async fn parameters_of_every_kind_come_back() {
 }
 
 #[test]
-async fn several_results_errors_and_unread_rows_leave_the_session_in_order() {
+async fn session_stays_usable_after_multiple_results_errors_and_unread_rows() {
     let Some(server) = server::shared() else { return };
     let mut c = root(server).await;
     c.execute("CREATE DATABASE IF NOT EXISTS wire_proc").await.unwrap();
@@ -192,7 +192,7 @@ async fn several_results_errors_and_unread_rows_leave_the_session_in_order() {
 }
 
 #[test]
-async fn a_killed_or_idle_session_is_told_as_retryable() {
+async fn killed_or_timed_out_session_is_a_retryable_error() {
     let Some(server) = server::shared() else { return };
     let mut root = root(server).await;
     let mut c = Connection::connect(&server.connect_options("repl")).await.unwrap();
@@ -208,8 +208,8 @@ async fn a_killed_or_idle_session_is_told_as_retryable() {
     let mut c = Connection::connect(&server.connect_options("repl")).await.unwrap();
     c.execute("SET wait_timeout = 1").await.unwrap();
     let id = c.connection_id();
-    // Harmless to an idle session, and refused with "unknown thread" once it is gone. (The process list cannot be asked: it
-    // fails on the bytes of other tests' statements.)
+    // KILL QUERY is harmless to an idle session, and fails with "unknown thread" once the session is gone. Querying the
+    // process list would fail on binary data in other tests' statements.
     let gone = loop {
         match root.execute(&format!("KILL QUERY {id}")).await {
             Ok(_) => tokio::time::sleep(Duration::from_millis(20)).await,

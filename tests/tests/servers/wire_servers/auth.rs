@@ -28,13 +28,13 @@ async fn the_harness_users_log_in_everywhere() {
     }
 }
 
-/// How a client comes to a server.
+/// The transport and TLS mode of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
     Socket,
     SocketTls,
     Plain,
-    /// Plain, and a key that the server sends is believed.
+    /// No TLS; the client trusts the RSA key that the server sends.
     PlainRetrieval,
     /// Plain, with the server's key known beforehand.
     PlainPinned,
@@ -42,7 +42,7 @@ enum Way {
     Required,
     VerifyCa,
     VerifyIdentity,
-    /// Verified without a CA.
+    /// TLS verified through the password, without a CA.
     Proof,
 }
 
@@ -84,7 +84,7 @@ impl Way {
         options.ssl_mode(mode).user(user).password(PASSWORD)
     }
 
-    /// Whether the session is then inside TLS and who says which server it is, or a part of the refusal.
+    /// Whether the session should use TLS and how the server is authenticated, or part of the expected error.
     fn expected(self, flavor: Flavor, plugin: &str) -> Result<(bool, Identity), &'static str> {
         let tls = match self {
             Self::Socket | Self::Plain | Self::PlainRetrieval | Self::PlainPinned => false,
@@ -103,7 +103,7 @@ impl Way {
             // The certificates that MySQL makes for itself name no host.
             Self::VerifyIdentity if flavor.is_mysql() => return Err("verify-ca to skip the host name check"),
             Self::VerifyCa | Self::VerifyIdentity => return Ok((true, Identity::Certificate)),
-            // Nobody asked, and yet the server proved itself.
+            // The server authenticates its certificate even if the client does not require it.
             _ if tls && flavor.proves_certificate() => return Ok((true, Identity::Password)),
             _ => {}
         }
@@ -128,11 +128,11 @@ fn create(server: &Server, user: &str, plugin: &str) {
     server.sql(&format!("CREATE USER {user} IDENTIFIED {identified}"));
 }
 
-/// One plugin of one server on every way. Each login has a user of its own, so that nothing is cached of the password.
-async fn every_way(server: &Server, plugin: &str) {
+/// Tests one plugin on every transport. Each login has its own user, so that no password is cached.
+async fn every_transport(server: &Server, plugin: &str) {
     let flavor = server.flavor();
     for (number, way) in Way::ALL.into_iter().enumerate() {
-        // At most 16 bytes on 5.6.
+        // User names have at most 16 bytes on 5.6.
         let user = format!("w{number}_{plugin:.12}");
         create(server, &user, plugin);
         let options = way.options(server, &user);
@@ -167,12 +167,12 @@ async fn every_way(server: &Server, plugin: &str) {
 #[test]
 async fn mysql_9() {
     let Some(server) = server::shared_of(Flavor::Mysql9) else { return };
-    // Native passwords are gone from the server; its plugin of that name is for clients.
+    // MySQL 9 has mysql_native_password only as a client plugin.
     for plugin in ["caching_sha2_password", "sha256_password"] {
-        every_way(server, plugin).await;
+        every_transport(server, plugin).await;
     }
 
-    // What the server has cached of a password by a whole login, it checks without one.
+    // After one full authentication, the cached password allows a login without TLS or RSA.
     create(server, "w_cached", "caching_sha2_password");
     assert!(refused(&Way::Plain.options(server, "w_cached")).await.to_string().contains("server_public_key"));
     login(&Way::Socket.options(server, "w_cached")).await.unwrap();
@@ -180,7 +180,7 @@ async fn mysql_9() {
     let wrong = Way::Plain.options(server, "w_cached").password(WRONG);
     assert!(refused(&wrong).await.to_string().contains("server_public_key"), "asked for the whole of a wrong one");
 
-    // A key that is not the server's encrypts what the server cannot read.
+    // With the wrong public key, the server cannot decrypt the password.
     create(server, "w_other_key", "caching_sha2_password");
     let dir = tempfile::tempdir().unwrap();
     let key = dir.path().join("key.pem");
@@ -190,7 +190,7 @@ async fn mysql_9() {
     std::fs::write(&key, "not a key").unwrap();
     assert!(refused(&options).await.to_string().contains("server_public_key"));
 
-    // A second factor that asks the client for nothing: the user of the system at the other end of the socket.
+    // A second factor that needs no client response: the OS user of the unix socket.
     server.sql("INSTALL PLUGIN auth_socket SONAME 'auth_socket.so'");
     for (user, system) in [("w_two_factors", system_user()), ("w_two_strangers", "nobody_at_all".to_owned())] {
         server.sql(&format!(
@@ -211,7 +211,7 @@ async fn mysql_9() {
 #[test]
 async fn mysql_5_6() {
     let Some(server) = server::shared_of(Flavor::Mysql56) else { return };
-    every_way(server, "mysql_native_password").await;
+    every_transport(server, "mysql_native_password").await;
     empty_passwords(server, &["mysql_native_password"]).await;
 
     // This build has no RSA: it takes sha256_password inside TLS only, and its TLS ends at 1.1.
@@ -235,18 +235,18 @@ async fn mysql_5_6() {
     assert!(error.is_auth() && !error.is_retryable(), "{error}");
 }
 
-/// What every MariaDB has.
+/// The checks common to all MariaDB versions.
 async fn mariadb(flavor: Flavor, ed25519_and: &[&str]) {
     let Some(server) = server::shared_of(flavor) else { return };
     server.sql("INSTALL PLUGIN IF NOT EXISTS ed25519 SONAME 'auth_ed25519'");
     let plugins = [&["mysql_native_password", "ed25519"], ed25519_and].concat();
     for plugin in &plugins {
-        every_way(server, plugin).await;
+        every_transport(server, plugin).await;
     }
-    // Before 11.x nobody gets into an ed25519 account whose password is empty: a signature is checked against no key.
+    // Before 11.x, an ed25519 account with an empty password has no key, so every login fails.
     empty_passwords(server, if flavor == Flavor::Mariadb118 { &plugins } else { &["mysql_native_password"] }).await;
 
-    // An account with two ways in: the server goes on to the second, with another switch.
+    // With two authentication methods, the server falls back to the second with another auth switch.
     for (user, first, second) in [
         ("w_two_a", "ed25519 USING PASSWORD('other')", "mysql_native_password USING PASSWORD"),
         ("w_two_b", "mysql_native_password USING PASSWORD('other')", "ed25519 USING PASSWORD"),
@@ -259,8 +259,8 @@ async fn mariadb(flavor: Flavor, ed25519_and: &[&str]) {
         }
     }
 
-    // The system's user, which needs no password and works on the socket only.
-    // (The harness's root has no password and may be this user: its account is left as it is.)
+    // unix_socket needs no password and works only on the socket. If the OS user is root, leave the harness's existing
+    // root account unchanged.
     let me = system_user();
     if me == "root" {
         server.sql("CREATE USER root@'127.0.0.1' IDENTIFIED VIA unix_socket");
@@ -307,13 +307,13 @@ async fn mariadb_11_8() {
     mariadb(Flavor::Mariadb118, &["parsec"]).await;
 }
 
-/// Whom the operating system takes this process for.
+/// The OS user of this process.
 fn system_user() -> String {
     let output = std::process::Command::new("id").arg("-un").output().unwrap();
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
-/// Accounts without a password: in without one, and not with one.
+/// An account without a password accepts only an empty password.
 async fn empty_passwords(server: &Server, plugins: &[&str]) {
     for plugin in plugins {
         let user = format!("w_empty_{plugin:.8}");
@@ -334,7 +334,7 @@ async fn empty_passwords(server: &Server, plugins: &[&str]) {
     }
 }
 
-/// Accounts that are locked, or whose password has expired: told as refused logins, not as faults of the network.
+/// Locked accounts and expired passwords are reported as login errors, not network errors.
 async fn closed_accounts(server: &Server) {
     let flavor = server.flavor();
     create(server, "w_locked", flavor.default_plugin());
@@ -343,7 +343,7 @@ async fn closed_accounts(server: &Server) {
     server.sql("ALTER USER w_expired PASSWORD EXPIRE");
     let error = refused(&Way::Preferred.options(server, "w_locked")).await;
     assert!(error.is_auth() && !error.is_retryable(), "{flavor}: {error}");
-    // MySQL refuses the login; MariaDB lets in, and refuses what is asked for then.
+    // MySQL rejects the login. MariaDB accepts it, but rejects queries.
     let error = match login(&Way::Preferred.options(server, "w_expired")).await {
         Ok(mut connection) => {
             assert!(flavor.is_mariadb());
@@ -359,7 +359,7 @@ async fn closed_accounts(server: &Server) {
     assert!(!error.is_retryable() && error.to_string().to_lowercase().contains("password"), "{flavor}: {error}");
 }
 
-/// A public key whose private key is nobody's.
+/// A public key that does not belong to the server.
 const OTHER_KEY: &str = "-----BEGIN PUBLIC KEY-----
 MIIBIjANBgkqhkiG9w0BAQEFAAOCAQ8AMIIBCgKCAQEA3NypNpWL4x2mvoFTrrfv
 Y0H7r3acy3V9ooeN42MeropY6Qkw7vSH95KeUsnNR+B9+TzD4Jeyo6un/ipdHq8x

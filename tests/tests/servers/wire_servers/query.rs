@@ -1,4 +1,4 @@
-//! Statements: values, parameters, results, errors, cursors, session changes, words by version, large packets.
+//! Statements: values, parameters, results, errors, cursors, session changes, version-specific syntax, large packets.
 
 mod large;
 mod values;
@@ -8,7 +8,7 @@ use millstream_wire::flags::StatusFlags;
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{Connection, Error, OkPacket, Rows, SessionChange, TransactionStart, Value};
 
-/// A session on the socket of each server that is there, in an empty database of the test's own.
+/// Runs `test` on each available server, with a socket connection and an empty database.
 async fn on_every_server(name: &str, test: impl AsyncFn(&'static Server, Connection)) {
     for flavor in Flavor::ALL {
         let Some(server) = server::shared_of(flavor) else { continue };
@@ -41,7 +41,7 @@ async fn table_of(c: &mut Connection, n: u32) {
     }
 }
 
-/// The first values of rows up to their end or an error.
+/// Reads the first column of each row, until the end or an error.
 async fn ids(rows: &mut Rows<'_>) -> (Vec<i64>, Option<Error>) {
     let mut ids = Vec::new();
     loop {
@@ -58,7 +58,7 @@ async fn ids(rows: &mut Rows<'_>) -> (Vec<i64>, Option<Error>) {
 
 /// Conformance: W10
 #[test]
-async fn errors_leave_the_session_in_order() {
+async fn session_stays_usable_after_errors() {
     on_every_server("wire_q_errors", async |server, mut c| {
         let e = c.execute("SELEC 1").await.unwrap_err();
         assert_eq!((e.server_error().unwrap().code, e.server_error().unwrap().sqlstate()), (1064, "42000"));
@@ -67,7 +67,7 @@ async fn errors_leave_the_session_in_order() {
         let select = c.prepare("SELECT ?, ?").await.unwrap();
         assert!(c.execute_statement(&select, &[Value::Null]).await.unwrap_err().to_string().contains("number of"));
 
-        // In the middle of the rows: the subquery has two rows where the 900th is made.
+        // An error in the middle of a result: the subquery returns two rows at row 900.
         table_of(&mut c, 1000).await;
         let sql = "SELECT id, pad, IF(id < 900, 0, (SELECT b.id FROM t b WHERE b.id < t.id LIMIT 2)) FROM t";
         let flavor = server.flavor();
@@ -104,7 +104,7 @@ async fn a_call_gives_every_result_and_its_out_parameters() {
         .await;
         let flavor = server.flavor();
 
-        // As text the OUT parameters are variables.
+        // With the text protocol, OUT parameters are user variables.
         execute(&mut c, "SET @n = 21").await;
         let mut rows = c.query("CALL p(1, @n, @name)").await.unwrap();
         assert_eq!(ids(&mut rows).await.0, [2, 3]);
@@ -115,7 +115,7 @@ async fn a_call_gives_every_result_and_its_out_parameters() {
         let out = c.query_all("SELECT @n AS n, @name AS name").await.unwrap();
         assert_eq!((out.text(0, "n"), out.text(0, "name")), (Some("42"), Some("ümlaut")), "{flavor}");
 
-        // Prepared, they are a result of their own.
+        // With a prepared statement, they are an extra result set.
         let call = c.prepare("CALL p(?, ?, ?)").await.unwrap();
         let params = [Value::Int(2), Value::Int(4), Value::Null];
         let mut rows = c.execute_statement(&call, &params).await.unwrap();
@@ -130,7 +130,7 @@ async fn a_call_gives_every_result_and_its_out_parameters() {
         assert!(rows.end().unwrap().status.contains(StatusFlags::PS_OUT_PARAMS), "{flavor}");
         assert!(rows.next_result().await.unwrap() && rows.columns().is_empty());
         assert!(!rows.next_result().await.unwrap());
-        // Results that nobody reads.
+        // Unread results must not disturb the next command.
         drop(c.execute_statement(&call, &params).await.unwrap());
         c.ping().await.unwrap();
     })
@@ -143,7 +143,7 @@ async fn cursors_give_the_rows_in_batches() {
         let flavor = server.flavor();
         table_of(&mut c, 100).await;
         let select = c.prepare("SELECT id, pad FROM t WHERE id > ? ORDER BY id").await.unwrap();
-        // Batches that end with the rows, before them and after them.
+        // Batch sizes that divide the row count, leave a remainder, or exceed it.
         for batch in [0, 7, 50, 100, 101] {
             let mut cursor = c.open_cursor(&select, &[Value::Int(0)], batch).await.unwrap();
             assert_eq!(cursor.columns().len(), 2);
@@ -154,7 +154,7 @@ async fn cursors_give_the_rows_in_batches() {
             }
             assert!(cursor.next().await.unwrap().is_none() && cursor.next().await.unwrap().is_none());
         }
-        // Left early: closed, dropped, reset, opened again, forgotten.
+        // Abandon a cursor early in each possible way.
         let mut cursor = c.open_cursor(&select, &[Value::Int(0)], 10).await.unwrap();
         assert!(cursor.next().await.unwrap().is_some());
         cursor.close().await.unwrap();
@@ -172,7 +172,7 @@ async fn cursors_give_the_rows_in_batches() {
         let e = c.execute_statement(&select, &[Value::Int(0)]).await.unwrap_err();
         assert!(e.to_string().contains("was used with a cursor") && e.is_connection_usable(), "{e}");
         c.close_statement(select).await.unwrap();
-        // First without one, then with one.
+        // Execute without a cursor, then with one.
         let select = c.prepare("SELECT id FROM t WHERE id > ? ORDER BY id").await.unwrap();
         assert_eq!(ids(&mut c.execute_statement(&select, &[Value::Int(99)]).await.unwrap()).await.0, [100]);
         let mut cursor = c.open_cursor(&select, &[Value::Int(99)], 3).await.unwrap();
@@ -199,7 +199,8 @@ async fn no_local_file_is_read() {
     on_every_server("wire_q_infile", async |server, mut c| {
         execute(&mut c, "CREATE TABLE t (line TEXT)").await;
         let e = c.execute("LOAD DATA LOCAL INFILE '/etc/hostname' INTO TABLE t").await.unwrap_err();
-        // The capability was not agreed on, so the server does not even ask: the number is its own.
+        // The capability is not negotiated, so the server never requests the file. The error code depends on its
+        // version.
         let code = e.server_error().unwrap().code;
         assert!(matches!(code, 1148 | 3948 | 4166), "{}: {e}", server.flavor());
         assert_eq!(c.query_all("SELECT COUNT(*) FROM t").await.unwrap().scalar(), Some("0"));
@@ -209,14 +210,14 @@ async fn no_local_file_is_read() {
 
 /// Conformance: W10
 #[test]
-async fn the_session_tells_what_changed_in_it() {
+async fn session_tracking_reports_state_changes() {
     on_every_server("wire_q_track", async |server, c| {
         drop(c);
         let flavor = server.flavor();
         let options = server.connect_options("root").session_tracking(true);
         let mut c = Connection::connect(&options).await.unwrap();
         if flavor == Flavor::Mysql56 {
-            // Came with 5.7.
+            // Session tracking was added in 5.7.
             assert!(execute(&mut c, "USE wire_q_track").await.changes.is_empty());
             return;
         }
@@ -238,7 +239,7 @@ async fn the_session_tells_what_changed_in_it() {
         let begun = "START TRANSACTION WITH CONSISTENT SNAPSHOT;";
         let begun = SessionChange::TransactionCharacteristics(begun.into());
         assert!(ok.changes.iter().any(|change| change == begun), "{flavor}: {ok:?}");
-        // The end of rows tells too, and so does an OK with a remark in front of the changes.
+        // Changes are also reported at the end of a result set, and after the info text of an OK packet.
         let mut rows = c.query("SELECT COUNT(*) FROM t").await.unwrap();
         while rows.next().await.unwrap().is_some() {}
         let ends = [rows.end().unwrap().clone(), execute(&mut c, "INSERT INTO t VALUES (1), (2)").await];
@@ -268,7 +269,7 @@ async fn the_session_tells_what_changed_in_it() {
 /// Conformance: W14
 /// Bug: 113
 #[test]
-async fn every_server_knows_the_words_of_its_version() {
+async fn every_server_accepts_its_version_specific_statements() {
     on_every_server("wire_q_words", async |server, mut c| {
         let (flavor, version) = (server.flavor(), c.version());
         let number = (u16::from(flavor.version().0), u16::from(flavor.version().1));
@@ -285,10 +286,10 @@ async fn every_server_knows_the_words_of_its_version() {
         let gtids = c.query_all(statement(Ask::GtidPosition, version)).await.unwrap();
         let (mark, text) = if flavor.is_mysql() { (':', gtids.scalar()) } else { ('-', gtids.scalar()) };
         assert!(text.unwrap().contains(mark), "{flavor}: {text:?}");
-        // Emptying the log would disturb other tests: it is only prepared.
+        // Only prepare the statement, because resetting the binlog would disturb other tests.
         let reset = c.prepare(statement(Ask::ResetBinlog, version)).await.unwrap();
         c.close_statement(reset).await.unwrap();
-        // What the others say is not understood here.
+        // The syntax of other versions is rejected.
         let others: &[&str] = match flavor {
             _ if flavor.is_mysql_since((8, 4)) => {
                 &["SHOW MASTER STATUS", "SHOW SLAVE HOSTS", "RESET MASTER", "SHOW BINLOG STATUS"]

@@ -1,4 +1,4 @@
-//! TLS with somebody in between, with other names, and with servers that are too old for it.
+//! TLS with a man in the middle, with mismatched host names, and with outdated servers.
 
 use std::sync::Arc;
 
@@ -18,11 +18,11 @@ use super::auth::{PASSWORD, login, refused};
 
 /// Conformance: W2
 #[test]
-async fn names_are_compared_when_asked_for() {
+async fn verify_identity_checks_the_host_name() {
     let Some(server) = server::shared_of(Flavor::Mariadb105) else { return };
     let ca = server.ca().unwrap();
     let as_host = async |host: &str, mode| {
-        // The name that is dialled decides, not the address behind it.
+        // The configured host name is verified, not the address.
         let stream = TcpStream::connect(("127.0.0.1", server.port())).await.unwrap();
         let options = ConnectOptions::tcp(host, server.port()).user("repl").password(server::REPL_PASSWORD);
         Connection::login(stream, &options.ssl_mode(mode).ssl_ca(&ca), false).await
@@ -44,7 +44,7 @@ async fn names_are_compared_when_asked_for() {
     let connection = login(&socket.ssl_mode(SslMode::VerifyIdentity)).await.unwrap();
     assert!(connection.tls());
 
-    // Another CA; a certificate that is no CA.
+    // A different CA, and a certificate that is not a CA.
     for other in ["stranger.pem", "server.pem"] {
         let options = server.connect_options("repl").ssl_mode(SslMode::VerifyCa).ssl_ca(fixture(other));
         let error = refused(&options).await;
@@ -54,13 +54,13 @@ async fn names_are_compared_when_asked_for() {
 
 /// Conformance: W2
 #[test]
-async fn somebody_in_between_is_refused() {
+async fn man_in_the_middle_is_rejected() {
     let Some(server) = server::shared_of(Flavor::Mariadb118) else { return };
     server.sql(
         "INSTALL PLUGIN IF NOT EXISTS ed25519 SONAME 'auth_ed25519';
          INSTALL PLUGIN IF NOT EXISTS parsec SONAME 'auth_parsec'",
     );
-    let port = stand_in_between(server).await;
+    let port = man_in_the_middle(server).await;
     for plugin in ["mysql_native_password", "ed25519", "parsec"] {
         let user = format!("tls_{plugin}");
         server.sql(&format!("CREATE USER {user} IDENTIFIED VIA {plugin} USING PASSWORD('{PASSWORD}')"));
@@ -69,14 +69,14 @@ async fn somebody_in_between_is_refused() {
             let connection = login(&at(server.port()).ssl_mode(mode)).await.unwrap();
             assert_eq!(connection.identity(), Identity::Password);
         }
-        // Also where nobody asked: the server itself says that the certificate is not its own.
+        // Even modes without verification fail, because the server's proof does not match the certificate.
         for mode in [SslMode::VerifyCa, SslMode::VerifyIdentity, SslMode::Required, SslMode::Preferred] {
             let error = refused(&at(port).ssl_mode(mode)).await;
             assert!(error.is_tls() && error.to_string().contains("may be intercepted"), "{plugin}, {mode:?}: {error}");
         }
     }
 
-    // Without a password nothing can be proved.
+    // Without a password, the server cannot authenticate its certificate.
     server.sql("CREATE USER tls_nobody");
     let nobody = ConnectOptions::tcp("127.0.0.1", server.port()).user("tls_nobody");
     let error = refused(&nobody.clone().ssl_mode(SslMode::VerifyCa)).await;
@@ -86,7 +86,7 @@ async fn somebody_in_between_is_refused() {
 
 /// Conformance: W2
 #[test]
-async fn a_tls_that_is_too_old_is_named() {
+async fn outdated_tls_version_is_reported() {
     let options = ServerOptions::new().flavor(Flavor::Mysql56);
     let file = |name| fixture(name).display().to_string();
     let options = options
@@ -102,9 +102,8 @@ async fn a_tls_that_is_too_old_is_named() {
     login(&server.connect_options("repl").ssl_mode(SslMode::Disabled)).await.unwrap();
 }
 
-/// Ends the client's TLS with a certificate of its own, and speaks TLS to the server: it reads and could change everything.
-/// Returns its port.
-async fn stand_in_between(server: &Server) -> u16 {
+/// Starts a man-in-the-middle proxy that terminates TLS with its own certificate. Returns its port.
+async fn man_in_the_middle(server: &Server) -> u16 {
     let target = server.port();
     let provider = Arc::new(aws_lc_rs::default_provider());
     let certificate = CertificateDer::from_pem_file(fixture("stranger.pem")).unwrap();
@@ -119,7 +118,7 @@ async fn stand_in_between(server: &Server) -> u16 {
         .with_safe_default_protocol_versions()
         .unwrap()
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Anybody(provider.signature_verification_algorithms)))
+        .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider.signature_verification_algorithms)))
         .with_no_client_auth();
     let (acceptor, connector) = (TlsAcceptor::from(Arc::new(acceptor)), TlsConnector::from(Arc::new(connector)));
 
@@ -129,7 +128,7 @@ async fn stand_in_between(server: &Server) -> u16 {
         while let Ok((client, _)) = listener.accept().await {
             let (acceptor, connector) = (acceptor.clone(), connector.clone());
             tokio::spawn(async move {
-                // The client hangs up when it finds out.
+                // The client disconnects when it detects the proxy.
                 relay(client, target, acceptor, connector).await.ok();
             });
         }
@@ -164,11 +163,11 @@ async fn packet(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Believes every certificate.
+/// Accepts every certificate.
 #[derive(Debug)]
-struct Anybody(rustls::crypto::WebPkiSupportedAlgorithms);
+struct AcceptAnyCertificate(rustls::crypto::WebPkiSupportedAlgorithms);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _end_entity: &CertificateDer<'_>,

@@ -1,5 +1,5 @@
-//! `millstream binlog` reading the log of each server: it shows what the server's file holds. And the wire crate's
-//! examples, which read the same.
+//! `millstream binlog` shows the same events from each live server as from its file. Also runs the wire crate's
+//! examples.
 
 #[path = "../../../../crates/wire/examples/handshake.rs"]
 mod handshake;
@@ -29,7 +29,7 @@ fn lines(output: &Output) -> Vec<Value> {
     output.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
-/// Changes of a table of its own and where the log stood before them.
+/// Creates and changes a table. Returns the binlog position before the changes.
 fn changes(server: &Server, database: &str) -> (String, u64) {
     server
         .sql(&format!("CREATE DATABASE {database}; CREATE TABLE {database}.t (id BIGINT PRIMARY KEY, v VARCHAR(20))"));
@@ -52,7 +52,7 @@ fn shows_what_the_file_holds(flavor: Flavor) {
     let start = position.to_string();
     let args = ["binlog", path.to_str().unwrap(), "--start-pos", &start];
     let mut of_file = lines(&home.finish(None, &[&args, &filter[..]].concat(), LIMIT));
-    // A server clears nothing that a table filter shows.
+    // The live dump and the file must give the same filtered events.
     of_file.retain(|line| line["file"] == file.as_str());
     assert_eq!(live, of_file);
     let ops: Vec<&str> = live.iter().filter_map(|line| line["op"].as_str()).collect();
@@ -66,7 +66,7 @@ fn shows_what_the_file_holds(flavor: Flavor) {
         assert_eq!((&update["before"]["v"], &update["after"]["v"]), (&"b".into(), &"ü".into()));
     }
 
-    // The same transaction by its GTID: from the state before it on.
+    // Select the same transaction by its GTID.
     let last = live.last().unwrap()["gtid"].as_str().unwrap();
     let by_gtid = home.finish(
         None,
@@ -107,7 +107,7 @@ mod shows_what_the_file_holds {
 }
 
 #[test]
-fn a_dump_by_gtid_begins_behind_the_set() {
+fn a_dump_by_gtid_begins_after_the_set() {
     for (flavor, state) in
         [(Flavor::Mysql9, "SELECT @@GLOBAL.gtid_executed"), (Flavor::Mariadb118, "SELECT @@GLOBAL.gtid_binlog_pos")]
     {
@@ -126,7 +126,7 @@ fn a_dump_by_gtid_begins_behind_the_set() {
 }
 
 #[test]
-fn following_shows_changes_as_they_come_and_ends_in_order_when_interrupted() {
+fn follow_prints_live_changes_and_exits_cleanly_on_interrupt() {
     let Some(server) = server::shared() else { return };
     server.sql("CREATE DATABASE tool_follow; CREATE TABLE tool_follow.t (id INT PRIMARY KEY)");
     let home = home();
@@ -138,7 +138,7 @@ fn following_shows_changes_as_they_come_and_ends_in_order_when_interrupted() {
             std::thread::sleep(Duration::from_millis(20));
         }
     };
-    // The stream stands: what comes now is after its start.
+    // Wait until the stream is open, so that it includes the insert.
     wait(&run, "FORMAT_DESCRIPTION");
     server.sql("INSERT INTO tool_follow.t VALUES (4711)");
     wait(&run, "\t+ id=4711\n");
@@ -150,7 +150,7 @@ fn following_shows_changes_as_they_come_and_ends_in_order_when_interrupted() {
 }
 
 #[test]
-fn passwords_stay_out_of_sight_and_refusals_are_told() {
+fn errors_are_reported_without_passwords() {
     let Some(server) = server::shared() else { return };
     let at = format!("127.0.0.1:{}", server.port());
     let run = |args: &[&str]| home().env("WRONG", "hunter2").finish(None, &[&["binlog"], args].concat(), LIMIT);
@@ -182,7 +182,6 @@ fn passwords_stay_out_of_sight_and_refusals_are_told() {
     assert!(output.stdout.contains("# read: "), "{output:?}");
 }
 
-/// The examples of the wire crate.
 #[test]
 async fn the_examples_of_the_wire_crate_run() {
     // A login without TLS and RSA: mysql_native_password.
@@ -199,7 +198,7 @@ async fn the_examples_of_the_wire_crate_run() {
     let mut out = Vec::new();
     const WRITE_ROWS: u8 = 30;
     let writing = async {
-        // Again and again: the example begins at the end of the log, whenever that is.
+        // Keep inserting, because the example starts at the binlog end at an unknown time.
         tokio::task::spawn_blocking(|| {
             server.sql("CREATE DATABASE example_tail; CREATE TABLE example_tail.t (id INT)")
         })

@@ -1,4 +1,4 @@
-//! How dumps end that were not meant to.
+//! Errors that end a binlog dump.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use super::log::{Log, dump, everything, root, table, uuid};
 super::on_every_server! {
     /// Conformance: D8
     /// Bug: 95
-    the_same_replica_twice;
+    duplicate_replica_identity_is_reported;
     /// Conformance: D8
-    positions_that_are_none;
+    invalid_start_positions_are_rejected;
     /// Conformance: D8, P3
-    a_place_inside_an_event_is_told_or_refused_by_the_decoder;
+    position_inside_an_event_is_rejected_by_server_or_decoder;
     /// Conformance: D8
-    a_killed_dump_and_a_missing_right_say_so;
+    killed_dump_and_missing_privilege_are_reported;
 }
 
 fn waiting(server_id: u32, uuid: &str) -> BinlogDump {
@@ -27,7 +27,7 @@ fn waiting(server_id: u32, uuid: &str) -> BinlogDump {
     dump
 }
 
-async fn the_same_replica_twice(flavor: Flavor) {
+async fn duplicate_replica_identity_is_reported(flavor: Flavor) {
     let Some(server) = server::shared_of(flavor) else { return };
     let mut next = 5100;
     for (same_id, same_uuid) in [(true, true), (false, true), (true, false)] {
@@ -41,7 +41,7 @@ async fn the_same_replica_twice(flavor: Flavor) {
             let e = old.failure().await;
             assert!(e.is_retryable() && !e.is_position_lost(), "{flavor}: {e}");
             if flavor == Flavor::Mysql56 {
-                // It says nothing, and ends the stream in good order.
+                // This server ends the stream normally, without an error packet.
                 assert!(e.to_string().contains("another replica has the same UUID or server id"), "{flavor}: {e}");
             } else {
                 assert!(
@@ -57,9 +57,9 @@ async fn the_same_replica_twice(flavor: Flavor) {
     }
 }
 
-async fn positions_that_are_none(flavor: Flavor) {
+async fn invalid_start_positions_are_rejected(flavor: Flavor) {
     let Some(server) = server::shared_of(flavor) else { return };
-    // MariaDB asks for a GTID only in a domain that its log has something of.
+    // MariaDB validates a GTID only if its domain occurs in the binlog.
     table(server, server::database()).await;
     let (file, _) = server.position();
     let at = |file: &str, position| DumpStart::Position { file: file.into(), position };
@@ -86,12 +86,12 @@ async fn positions_that_are_none(flavor: Flavor) {
     }
 }
 
-/// A server does not know where events begin: it takes what lies at the place for one, and sends it if the bytes allow.
-async fn a_place_inside_an_event_is_told_or_refused_by_the_decoder(flavor: Flavor) {
+/// The server does not validate event boundaries. It sends the bytes at the position if they look like an event.
+async fn position_inside_an_event_is_rejected_by_server_or_decoder(flavor: Flavor) {
     let Some(server) = server::shared_of(flavor) else { return };
     let (file, _) = server.position();
     let mut told = 0;
-    // All of these are inside FORMAT_DESCRIPTION, and behind the time and the server id, which are others each time.
+    // These offsets are inside FORMAT_DESCRIPTION, after the timestamp and server ID, which vary between runs.
     for position in 9..60 {
         let start = DumpStart::Position { file: file.clone(), position };
         let connection = Connection::connect(&server.connect_options("root")).await.unwrap();
@@ -117,7 +117,7 @@ async fn a_place_inside_an_event_is_told_or_refused_by_the_decoder(flavor: Flavo
     assert!(told > 40, "{flavor}: {told}");
 }
 
-async fn a_killed_dump_and_a_missing_right_say_so(flavor: Flavor) {
+async fn killed_dump_and_missing_privilege_are_reported(flavor: Flavor) {
     let Some(server) = server::shared_of(flavor) else { return };
     let mut c = root(server).await;
     let connection = Connection::connect(&server.connect_options("repl")).await.unwrap();

@@ -10,7 +10,7 @@ pub(super) async fn root(server: &Server) -> Connection {
     Connection::connect(&server.connect_options("root")).await.unwrap()
 }
 
-/// A dump that ends at the end of the log, by a replica of its own.
+/// A non-blocking dump with its own replica identity.
 pub(super) fn dump(start: DumpStart, server_id: u32) -> BinlogDump {
     let mut dump = BinlogDump::new(start, server_id, uuid(server_id));
     dump.non_blocking = true;
@@ -21,7 +21,7 @@ pub(super) fn uuid(n: u32) -> String {
     format!("{n:08x}-2222-3333-4444-555555555555")
 }
 
-/// A table of the test's own: rows are found again by their texts.
+/// Creates a table for one test. Its rows are recognized in the binlog by their text.
 pub(super) async fn table(server: &Server, name: &str) -> Connection {
     let mut c = root(server).await;
     c.execute(&format!("DROP DATABASE IF EXISTS {name}")).await.unwrap();
@@ -31,12 +31,12 @@ pub(super) async fn table(server: &Server, name: &str) -> Connection {
     c
 }
 
-/// One transaction.
+/// Inserts one row in its own transaction.
 pub(super) async fn insert(c: &mut Connection, text: &str) {
     c.execute(&format!("INSERT INTO t (v) VALUES ('{text}')")).await.unwrap();
 }
 
-/// GTIDs of either kind that a replica has.
+/// A replica's GTID position on MySQL or MariaDB.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Place {
     MySql(GtidSet),
@@ -44,7 +44,7 @@ pub(super) enum Place {
 }
 
 impl Place {
-    /// All that the server has.
+    /// The server's current position.
     pub(super) async fn now(c: &mut Connection) -> Self {
         let maria = c.version().is_mariadb();
         let query = if maria { "SELECT @@GLOBAL.gtid_binlog_pos" } else { "SELECT @@GLOBAL.gtid_executed" };
@@ -71,7 +71,7 @@ impl Place {
     }
 }
 
-/// From the server's first log on.
+/// A start at the beginning of the binlog.
 pub(super) fn everything(flavor: Flavor) -> DumpStart {
     if flavor.is_mariadb() { DumpStart::MariaGtid(String::new()) } else { DumpStart::Gtid(vec![0; 8]) }
 }
@@ -82,12 +82,12 @@ pub(super) enum Id {
     Maria(MariaGtid),
 }
 
-/// What an event was.
+/// A received event.
 #[derive(Debug)]
 pub(super) struct Seen {
     pub(super) event_type: EventType,
     pub(super) artificial: bool,
-    /// Of the event that begins a group.
+    /// The GTID, if the event starts a transaction.
     pub(super) id: Option<Id>,
     pub(super) wants_ack: bool,
     pub(super) bytes: Bytes,
@@ -119,7 +119,7 @@ impl Seen {
 pub(super) struct Log {
     pub(super) stream: BinlogStream,
     decoder: EventDecoder,
-    /// Where the log is: the end of the last event that has a place.
+    /// The current position: the end of the last event that has one.
     pub(super) file: String,
     pub(super) position: u64,
 }
@@ -161,7 +161,7 @@ impl Log {
         Ok(Some(Seen { event_type, artificial, id, wants_ack: self.stream.wants_ack(), bytes }))
     }
 
-    /// Everything to the end.
+    /// Reads all remaining events.
     pub(super) async fn rest(&mut self) -> Vec<Seen> {
         let mut all = Vec::new();
         while let Some(seen) = self.next().await.unwrap() {
@@ -170,7 +170,7 @@ impl Log {
         all
     }
 
-    /// Everything up to the rows with a text.
+    /// Reads up to and including the rows event that contains `text`.
     pub(super) async fn up_to(&mut self, text: &str) -> Vec<Seen> {
         let mut all = Vec::new();
         loop {
@@ -181,7 +181,7 @@ impl Log {
         }
     }
 
-    /// How the dump fails.
+    /// Reads until the dump fails, and returns the error.
     pub(super) async fn failure(&mut self) -> Error {
         loop {
             match self.next().await {

@@ -5,7 +5,7 @@ mod log;
 mod own;
 mod starts;
 
-/// The same test on each server, side by side.
+/// Generates one test per server for each function.
 macro_rules! on_every_server {
     ($($(#[$doc:meta])* $name:ident;)*) => {$(
         mod $name {

@@ -1,4 +1,4 @@
-//! Dumps from servers of the test's own: what changes a server for everybody on it.
+//! Dump tests that change global state, and therefore need their own servers.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use super::log::{Log, Place, dump, everything, insert, root, table, texts, uuid}
 
 super::on_every_server! {
     /// Conformance: D4, D6, D8
-    a_server_of_its_own;
+    dumps_handle_changes_of_global_server_state;
 }
 
-async fn a_server_of_its_own(flavor: Flavor) {
+async fn dumps_handle_changes_of_global_server_state(flavor: Flavor) {
     let Some(server) = or_skip(Server::start(ServerOptions::new().flavor(flavor))) else { return };
     if flavor.is_mariadb() {
         binlog_state(&server).await;
@@ -26,14 +26,14 @@ async fn a_server_of_its_own(flavor: Flavor) {
     killed(&server).await;
 }
 
-/// A log of several domains and servers, as the server sums it up.
+/// Compares the GTID state of a binlog with several domains and server IDs with the server's own summary.
 async fn binlog_state(server: &Server) {
     let mut c = table(server, server::database()).await;
     for (domain, id, sequence) in [(0, 5, 100), (7, 1, 1), (7, 5, 2), (0, 1, 101), (7, 1, 3), (9, 9, 9)] {
         c.execute(&format!("SET gtid_domain_id = {domain}, server_id = {id}, gtid_seq_no = {sequence}")).await.unwrap();
         insert(&mut c, "state-00").await;
         if domain == 7 {
-            // The next file begins with what this one holds.
+            // The next file starts with a GTID list that summarizes the earlier ones.
             c.execute("FLUSH BINARY LOGS").await.unwrap();
         }
     }
@@ -58,7 +58,7 @@ async fn binlog_state(server: &Server) {
             EventBody::MariaGtid(event) => list.insert(event.gtid),
             EventBody::GtidList(head) => {
                 heads += 1;
-                // An artificial one comes at the end, when the place that was asked for is reached.
+                // An artificial GTID list comes later, when the requested position is reached.
                 let head: MariaGtidList = head.iter().collect();
                 assert_eq!(head, list, "{}", server.flavor());
             }
@@ -75,7 +75,8 @@ async fn binlog_state(server: &Server) {
     assert_eq!(sorted(&list.to_string()), sorted(state), "{}", server.flavor());
     assert_eq!(sorted(&list.pos().to_string()), sorted(pos), "{}", server.flavor());
 
-    // A number that was left out, and one of another server: what is behind it is sent, unless the replica is strict.
+    // Start at a skipped sequence number, and at one of another server. Later events are sent unless the replica is
+    // strict.
     for gtid in ["0-5-50", "7-5-1"] {
         for gtid_strict in [false, true] {
             let hole = BinlogDump { gtid_strict, ..dump(DumpStart::MariaGtid(gtid.into()), 6000) };
@@ -114,7 +115,7 @@ async fn semi_sync(server: &Server) {
     if let Some(plugin) = plugin {
         c.execute(&format!("INSTALL PLUGIN {prefix} SONAME '{plugin}'")).await.unwrap();
     }
-    // Ten minutes: a commit that nobody acknowledges fails the test by its absence.
+    // With a ten-minute timeout, an unacknowledged commit blocks and fails the test.
     c.execute(&format!("SET GLOBAL {prefix}_timeout = 600000")).await.unwrap();
     c.execute(&format!("SET GLOBAL {prefix}_enabled = 1")).await.unwrap();
     let status = format!("SHOW GLOBAL STATUS LIKE '{prefix}_%_tx'");
@@ -125,7 +126,7 @@ async fn semi_sync(server: &Server) {
         ["_yes_tx", "_no_tx"].map(|what| rows.text(find(what), "Value").unwrap().parse::<u64>().unwrap())
     };
     let before = counts(&mut c).await;
-    // MariaDB is connected to once: its thread for acknowledgements may not notice a replica that comes after another left.
+    // Connect to MariaDB only once: its acknowledgement thread may not notice a replica that replaces another.
     let by_compression = match server.flavor() {
         Flavor::Mysql9 => vec![Compression::None, Compression::Zlib],
         Flavor::Mariadb1011 => vec![Compression::Zlib],
@@ -138,7 +139,7 @@ async fn semi_sync(server: &Server) {
         asking.replica_uuid = uuid(asking.server_id);
         let options = server.connect_options("repl").compression(compression);
         let mut log = Log::open_at(&options, asking.clone()).await.unwrap();
-        // Nobody waits for what is there already.
+        // Events that were already committed need no acknowledgement.
         let old = log.up_to(&last).await;
         assert!(old.iter().all(|s| !s.wants_ack), "{}", server.flavor());
         for n in 0..3 {
@@ -171,7 +172,7 @@ async fn purged(server: &Server) {
     let (file, position) = server.position();
     c.execute("FLUSH BINARY LOGS").await.unwrap();
     insert(&mut c, "purged-01").await;
-    // Files that may be needed to recover stay until a checkpoint is written: MariaDB's purge takes them a moment later.
+    // MariaDB keeps files needed for crash recovery until its next binlog checkpoint, so retry the purge.
     let last = server.position().0;
     wait::until_async("all but one file are purged", async || {
         c.execute(&format!("PURGE BINARY LOGS TO '{last}'")).await.unwrap();
@@ -200,7 +201,7 @@ async fn without_checksums(server: &Server) {
     }
     c.execute("SET GLOBAL binlog_checksum = CRC32").await.unwrap();
     insert(&mut c, "plain-01").await;
-    // From one kind of log into the other.
+    // Read across files with and without checksums.
     let all = Log::open(server, dump(place.start(), 6003)).await.unwrap().rest().await;
     assert_eq!(texts(&all, "plain-"), ["plain-00", "plain-01"], "{}", server.flavor());
 }

@@ -44,12 +44,12 @@ async fn starts_by_position_and_by_gtid(flavor: Flavor) {
         (second_place.start(), None, &all[2..]),
     ] {
         let mut log = Log::open(server, dump(start.clone(), 5001)).await.unwrap();
-        // The artificial ROTATE names the place where the dump begins.
+        // The artificial ROTATE names the position where the dump begins.
         let rotate = log.next().await.unwrap().unwrap();
         assert!(rotate.event_type == EventType::ROTATE && rotate.artificial, "{start:?}");
         match asked {
             Some(asked) => assert_eq!((log.file.clone(), log.position), asked),
-            // MariaDB finds the place in the file by an index.
+            // MariaDB 11.8 seeks within the file using its GTID index.
             None => assert!(log.position == 4 || flavor == Flavor::Mariadb118, "{flavor} {}", log.position),
         }
         let seen = log.rest().await;
@@ -58,7 +58,7 @@ async fn starts_by_position_and_by_gtid(flavor: Flavor) {
         assert!(log.next().await.unwrap().is_none());
     }
 
-    // On with what was read to its end: the first transaction.
+    // Resume after the first transaction, which was read completely.
     let mut log = Log::open(server, dump(first_place.start(), 5001)).await.unwrap();
     let mut id = None;
     loop {
@@ -88,7 +88,7 @@ async fn starts_by_position_and_by_gtid(flavor: Flavor) {
     }
 }
 
-/// A dump that has transactions with tags.
+/// Tests a dump with tagged GTIDs.
 async fn tagged(c: &mut Connection, server: &server::Server) {
     c.execute("SET gtid_next = 'AUTOMATIC:millstream_1'").await.unwrap();
     let mut place = Place::now(c).await;
@@ -110,8 +110,8 @@ async fn checksums_are_as_declared(flavor: Flavor) {
     let place = Place::now(&mut c).await;
     insert(&mut c, "checksum-00").await;
     for checksum in [DumpChecksum::Crc32, DumpChecksum::None] {
-        // The log verifies each checksum. `None` says nothing about events that have one already: only the first
-        // artificial ROTATE differs.
+        // `Log` verifies each checksum. `None` does not remove stored checksums, so only the first artificial ROTATE
+        // differs.
         let mut log = Log::open(server, BinlogDump { checksum, ..dump(place.start(), 5002) }).await.unwrap();
         let first = log.next().await.unwrap().unwrap();
         let crc = if checksum == DumpChecksum::Crc32 { 4 } else { 0 };
@@ -135,7 +135,7 @@ async fn heartbeats_come_while_nothing_happens(flavor: Flavor) {
         assert_eq!(beat.event_type, version, "{flavor}");
         assert!(beat.has(&log.file), "{flavor}");
     }
-    // It shows up among the replicas.
+    // The client appears in the server's list of replicas.
     let mut c = root(server).await;
     let ask = statement(Ask::Replicas, c.version());
     let replicas = c.query_all(ask).await.unwrap();
@@ -152,7 +152,7 @@ async fn forty_mebibytes_in_one_event(flavor: Flavor) {
         "SET GLOBAL max_allowed_packet = 128 * 1024 * 1024",
         "CREATE DATABASE IF NOT EXISTS dump_big",
         "DROP TABLE IF EXISTS dump_big.t",
-        // Other engines would log it once more, or (5.6) refuse what is larger than a tenth of their log.
+        // InnoDB would also write the row to its redo log, and on 5.6 rejects rows above a tenth of that log's size.
         "CREATE TABLE dump_big.t (b LONGBLOB) ENGINE=MyISAM",
     ] {
         c.execute(sql).await.unwrap();
@@ -163,9 +163,9 @@ async fn forty_mebibytes_in_one_event(flavor: Flavor) {
     c.execute(&format!("INSERT INTO dump_big.t VALUES (REPEAT('x', {}))", big.len())).await.unwrap();
     let mut log = Log::open(server, dump(place.start(), 5004)).await.unwrap();
     let rows = log.until(|s| s.is_rows() && s.bytes.len() > big.len()).await;
-    // Behind it is the checksum.
+    // The last four bytes are the checksum.
     assert!(rows.bytes[..rows.bytes.len() - 4].ends_with(&big), "{flavor}");
-    // The next one is in order again.
+    // The following events still decode correctly.
     log.rest().await;
     c.execute("DROP TABLE dump_big.t").await.unwrap();
 }
@@ -192,7 +192,7 @@ async fn a_cut_in_the_middle_of_a_group_loses_and_repeats_nothing(flavor: Flavor
     'again: loop {
         let connection = Connection::connect(&through).await.unwrap();
         if cuts < 12 {
-            // Wherever this many bytes end: mostly between the rows of a group, and often inside an event.
+            // The cut usually falls inside a transaction, and often inside an event.
             proxy.cut_after(Direction::ToClient, 450 + 61 * cuts);
         }
         let mut log = match Log::over(connection, dump(place.start(), 5005)).await {
@@ -233,12 +233,12 @@ async fn a_cut_in_the_middle_of_a_group_loses_and_repeats_nothing(flavor: Flavor
     assert_eq!(cuts, 12, "{flavor}");
 }
 
-/// The server's own arithmetic, on sets that have everything: UUIDs, tags, gaps.
+/// Compares GTID set operations with the server's, on sets with several UUIDs, tags and gaps.
 ///
 /// Conformance: D2
 /// Bug: 90, 91
 #[test]
-async fn gtid_sets_are_what_mysql_says() {
+async fn gtid_set_operations_match_the_server() {
     for flavor in [Flavor::Mysql9, Flavor::Mysql56] {
         let Some(server) = server::shared_of(flavor) else { continue };
         let mut c = root(server).await;
@@ -256,7 +256,7 @@ async fn gtid_sets_are_what_mysql_says() {
             }
             text
         };
-        // Every other one is a part of the one it is compared with.
+        // In every second pair, the first set is a subset of the second.
         let pairs: Vec<_> = (0..40)
             .map(|i| {
                 let (a, b) = (set(), set());

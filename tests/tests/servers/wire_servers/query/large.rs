@@ -9,12 +9,12 @@ const MIB: usize = 1024 * 1024;
 /// The longest payload of a frame.
 const FRAME: usize = 0xff_ffff;
 
-/// New sessions may send and get packets of this size.
+/// Raises the packet size limit for new sessions.
 async fn allow_large(c: &mut Connection) {
     execute(c, "SET GLOBAL max_allowed_packet = 128 * 1024 * 1024").await;
 }
 
-/// Text of that length that shrinks, but not to nothing.
+/// Moderately compressible text of `len` bytes.
 fn text(len: usize) -> String {
     let line: String = (0..600u32).map(|n| n.wrapping_mul(n).to_string()).collect();
     line.chars().cycle().take(len).collect()
@@ -28,12 +28,12 @@ async fn frames_are_split_at_sixteen_mebibytes_both_ways() {
         allow_large(&mut c).await;
         let flavor = server.flavor();
         let mut c = Connection::connect(&server.connect_options("root")).await.unwrap();
-        // One frame that is full and an empty one behind it. The command byte is one of the payload.
+        // One full frame followed by an empty one. The command byte counts as payload.
         let sql = format!("SELECT LENGTH('{}')", "x".repeat(FRAME - 1 - "SELECT LENGTH('')".len()));
         let answer = c.query_all(&sql).await.unwrap();
         assert_eq!(answer.scalar(), Some(&*(sql.len() - "SELECT LENGTH('')".len()).to_string()), "{flavor}");
-        // The same the other way, with one and with two full frames. A row is its value behind a length of 4 bytes, of 9
-        // bytes from 16 MiB on: then its first byte is that of an EOF or of the OK that ends rows.
+        // The same from the server, with one and two full frames. The value's length prefix has 4 bytes, or 9 from 16
+        // MiB on. The longer prefix starts with the same byte as the EOF or OK packet that ends a result.
         for len in [FRAME - 4, FRAME + 1, 2 * FRAME - 9] {
             let answer = c.query_all(&format!("SELECT REPEAT('x', {len})")).await.unwrap();
             assert!(answer.len() == 1 && answer.scalar().unwrap().len() == len, "{flavor} {len}");
@@ -55,7 +55,7 @@ async fn frames_are_split_at_sixteen_mebibytes_both_ways() {
 fn ways(server: &'static Server) -> Vec<(Compression, ConnectOptions)> {
     let mut all = vec![(Compression::Zlib, server.connect_options("root"))];
     if server.flavor().is_mysql_since((8, 0)) {
-        // The default level, and over TLS.
+        // Also test zstd at its default level, and zlib over TLS.
         let tls = server.connect_options("admin").ssl_mode(SslMode::Required);
         all.push((Compression::Zstd { level: 3 }, server.connect_options("root")));
         all.push((Compression::Zlib, tls));
@@ -78,7 +78,7 @@ async fn compressed_sessions_carry_what_plain_ones_do() {
             let status = c.query_all("SHOW STATUS LIKE 'Compression'").await.unwrap();
             assert_eq!(status.text(0, "Value"), Some("ON"), "{flavor}");
 
-            // 20 MiB there and back; text; many small rows; commands of a few bytes.
+            // A 20 MiB round trip, text, many small rows, and short commands.
             let large = text(20 * MIB);
             let echo = c.prepare("SELECT ?").await.unwrap();
             let mut rows = c.execute_statement(&echo, &[Value::Text(&large)]).await.unwrap();
@@ -98,7 +98,7 @@ async fn compressed_sessions_carry_what_plain_ones_do() {
             execute(&mut c, "COMMIT").await;
             let answer = c.query_all("SELECT id, v FROM t ORDER BY id").await.unwrap();
             assert!(answer.len() == 300 && (0..300).all(|id| answer.text(id, "v") == Some(&*text(id % 200))));
-            // An error, a goodbye.
+            // An error, a ping and a clean close.
             assert_eq!(c.execute("SELEC 1").await.unwrap_err().server_error().unwrap().code, 1064);
             c.ping().await.unwrap();
             c.close().await;

@@ -207,7 +207,7 @@ async fn store_and_compare(c: &mut Connection, cases: &[Case], flavor: Flavor) {
 /// Conformance: W11, W12
 /// Bug: 1, 2, 4, 5, 7, 9, 10, 12, 16, 17, 19, 22, 25, 108
 #[test]
-async fn every_type_comes_back_the_same_by_both_protocols() {
+async fn every_type_round_trips_in_both_protocols() {
     on_every_server("wire_q_values", async |server, mut c| {
         let flavor = server.flavor();
         let cases: Vec<_> = numbers().into_iter().chain(times()).chain(strings(flavor)).collect();
@@ -222,7 +222,7 @@ async fn every_type_comes_back_the_same_by_both_protocols() {
         let row = c.query("SELECT v FROM f").await.unwrap().next().await.unwrap().unwrap();
         assert!(row.values().eq([Ok(Value::Float(16_777_200.0))]), "{flavor}");
 
-        // Expressions, whose columns are no table's.
+        // Result columns that are expressions.
         let sql = "SELECT 1 + 1, -1, 1.50, 1e0, NULL, 'é', X'FF', DATE '2024-01-02', CAST(-1 AS UNSIGNED), 1 = 1";
         let select = c.prepare(sql).await.unwrap();
         let text_row = c.query(sql).await.unwrap().next().await.unwrap().unwrap();
@@ -237,7 +237,7 @@ async fn every_type_comes_back_the_same_by_both_protocols() {
 
 /// Conformance: W11, W12
 #[test]
-async fn times_in_the_formats_before_5_6_come_back_the_same() {
+async fn pre_5_6_temporal_formats_round_trip() {
     let options = ServerOptions::new().flavor(Flavor::Mariadb105).flag("--mysql56-temporal-format=OFF");
     let Some(server) = or_skip(Server::start(options)) else { return };
     let mut c = Connection::connect(&server.connect_options("root")).await.unwrap();
@@ -245,14 +245,14 @@ async fn times_in_the_formats_before_5_6_come_back_the_same() {
         execute(&mut c, sql).await;
     }
     store_and_compare(&mut c, &times(), Flavor::Mariadb105).await;
-    // They are stored in the old format indeed.
+    // Confirm that the old storage format is in use.
     let old = c.query_all("SHOW CREATE TABLE t").await.unwrap();
     assert!(old.text(0, "Create Table").unwrap().contains("mariadb-5.3"), "{old:?}");
 }
 
 /// Conformance: W12
 #[test]
-async fn parameters_of_every_kind_come_back() {
+async fn parameters_of_every_type_round_trip() {
     on_every_server("wire_q_params", async |server, mut c| {
         let flavor = server.flavor();
         execute(
@@ -319,12 +319,12 @@ async fn parameters_of_every_kind_come_back() {
             let got = c.execute_statement(&select, &row[..1]).await.unwrap().next().await.unwrap().unwrap();
             assert!(got.values().eq(want.map(Ok)), "{flavor} {:?}", got.values().collect::<Vec<_>>());
         }
-        // By the server's own word.
+        // Let the server compare the stored values with literals.
         let sql = "SELECT COUNT(*) FROM t WHERE i = -9223372036854775808 AND u = 18446744073709551615 AND f = -1.25 \
                    AND n = -12345678901234.5678 AND b = REPEAT(X'FF', 600) AND s = REPEAT('ü', 150) \
                    AND dt = '9999-12-31' AND ts = '2024-02-29 23:59:59.999999' AND ti = '-837:59:58.000001'";
         assert_eq!(c.query_all(sql).await.unwrap().scalar(), Some("1"), "{flavor}");
-        // A number for a text and a text for a number.
+        // The server converts parameters of other types.
         let compare = c.prepare("SELECT id FROM t WHERE id = ?").await.unwrap();
         for param in [Value::Text("1"), Value::Double(1.0), Value::Bytes(b"1"), Value::UInt(1)] {
             let row = c.execute_statement(&compare, &[param]).await.unwrap().next().await.unwrap().unwrap();
