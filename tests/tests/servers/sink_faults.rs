@@ -1,4 +1,4 @@
-//! What the sink does with tables that Doris will not fill, and with secrets, end to end.
+//! End-to-end tests of loads that Doris rejects, and of password redaction.
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -32,10 +32,10 @@ fn assert_nothing_pending(rig: &Rig, databases: &[&str]) {
     }
 }
 
-/// A dropped table, rows that Doris filters, a column that is gone, a value that no date can be: each is left out by name,
-/// stays so over restarts, and the others are exact all the time.
+/// A dropped table, filtered rows, a missing column and an invalid date each quarantine their target. The quarantine
+/// survives restarts, and the other targets stay exact.
 #[test]
-fn a_poisoned_table_is_left_out_and_the_others_go_on() {
+fn poisoned_target_is_quarantined_and_others_continue() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
     server.sql(
@@ -60,7 +60,7 @@ fn a_poisoned_table_is_left_out_and_the_others_go_on() {
     rig.run_well();
     rig.assert_exact(&endpoint, "sf_q", &all);
 
-    // While it is away a table is dropped; another one refuses rows; a value comes that cannot be stored.
+    // While the engine is stopped, one target is dropped, one starts rejecting rows, and one gets an invalid date.
     let sim = rig.sim();
     sim.sql("DROP TABLE up_sf_q.dropped").unwrap();
     sim.set(Knob::always(Fault::FilterRows { rows: 1 }).table("log_sf_q.filtered"));
@@ -80,11 +80,11 @@ fn a_poisoned_table_is_left_out_and_the_others_go_on() {
     rig.assert_exact(&endpoint, "sf_q", &["altered", "fine"]);
     rig.assert_upsert_equal(&endpoint, "sf_q", &["filtered"]);
     assert_eq!(rig.append_faults(&endpoint, "sf_q", "dropped"), Vec::<String>::new());
-    // What is left out stays as it was: at a place that was committed.
+    // A quarantined target stays at its last committed position.
     assert_eq!(rig.row_count("log_sf_q", "filtered"), 50);
     assert_eq!(rig.row_count("up_sf_q", "dates"), 50);
 
-    // The cause is gone, the quarantine is not; its source table may do what it likes; a table is altered under a run.
+    // The quarantine outlasts its cause and ignores DDL on its source table. Another target is altered during the run.
     sim.clear_knobs();
     server.sql("ALTER TABLE sf_q.dates ADD COLUMN w INT");
     let mut engine = rig.spawn();
@@ -113,9 +113,9 @@ fn a_poisoned_table_is_left_out_and_the_others_go_on() {
     assert_nothing_pending(&rig, &["up_sf_q", "log_sf_q"]);
 }
 
-/// With `on_poison = "stop"` nothing is left out: the run ends, and goes on when the cause is gone.
+/// With `on_poison = "stop"`, the run stops instead of quarantining, and resumes once the cause is fixed.
 #[test]
-fn a_poisoned_table_stops_the_run_where_that_is_asked_for() {
+fn on_poison_stop_ends_the_run() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
     server.sql(
@@ -135,9 +135,9 @@ fn a_poisoned_table_stops_the_run_where_that_is_asked_for() {
     assert_nothing_pending(&rig, &["up_sf_s", "log_sf_s"]);
 }
 
-/// The password is in no output at any level, whatever goes wrong, and in no list of processes.
+/// The password never appears in the output, at any log level or after any error, or in the process list.
 #[test]
-fn the_password_is_nowhere_at_any_level() {
+fn password_is_never_printed_at_any_log_level() {
     if !millstream_tests::paths::has_proc() {
         return;
     }
@@ -173,7 +173,7 @@ fn the_password_is_nowhere_at_any_level() {
             }
         }
     };
-    // All is well, with every redirect carrying the credentials, a reply that is lost, and a load that fails.
+    // A successful run, despite credentials in redirect URLs and a failed load.
     rig.home = home();
     rig.sim().set(
         Knob::always(Fault::RedirectForm { userinfo: Some(userinfo.to_owned()), trailing_question: true, host: None })
@@ -185,7 +185,7 @@ fn the_password_is_nowhere_at_any_level() {
     clean("a run", &output);
     let output = rig.home.finish(Some(&rig.config()), &["check"], PATIENCE);
     clean("check", &output);
-    // The list of processes, which has nothing of a program that is only just being loaded.
+    // Check the process list. Wait for the start first, because the command line is empty during exec.
     let mut engine = rig.spawn();
     engine.wait_for_log("the run", PATIENCE / 4, |log| log.contains("running"));
     let shown = std::fs::read(format!("/proc/{}/cmdline", engine.pid())).unwrap();
@@ -193,7 +193,7 @@ fn the_password_is_nowhere_at_any_level() {
     assert!(shown.contains("run") && all.iter().all(|secret| !shown.contains(secret.as_str())), "{shown}");
     engine.sigterm().unwrap();
     clean("a stopped run", &engine.finish(PATIENCE));
-    // Doris refuses the login; then everything is misconfigured.
+    // A rejected login, then various configuration errors.
     let config = rig.config();
     for (what, from, to) in [
         ("a wrong password", right.as_str(), wrong.as_str()),
@@ -210,9 +210,9 @@ fn the_password_is_nowhere_at_any_level() {
     }
 }
 
-/// A table with too many versions is loaded later, one whose loads have too many segments in halves; both arrive.
+/// After "too many versions" a load is retried later, and after "too many segments" its size is halved.
 #[test]
-fn versions_are_waited_for_and_segments_halved() {
+fn too_many_versions_is_retried_and_too_many_segments_halves_the_load() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
     // Half of any load that is rejected must be above the smallest load limit.
@@ -230,7 +230,7 @@ fn versions_are_waited_for_and_segments_halved() {
     let output = rig.run_well();
     assert!(output.stderr.contains("retrying with loads of at most"), "{}", output.stderr);
     rig.assert_exact(&endpoint, "sf_v", &["wide", "other"]);
-    // By the stream too: one transaction that is more than such a load takes.
+    // The same for the stream, with a transaction that is too large for one such load.
     server.sql("UPDATE sf_v.wide SET v = REPEAT('w', 900)");
     rig.run_well();
     rig.assert_exact(&endpoint, "sf_v", &["wide", "other"]);
@@ -246,8 +246,8 @@ fn killed_again_and_again(rig: &Rig, seed: u64, times: usize) {
     }
 }
 
-/// A cluster that has no two-phase commit for upsert tables: said by name, and with `delivery = "label"` every change is
-/// there once, whatever is killed or lost.
+/// A cluster without two-phase commit for upsert tables causes a specific error. With `delivery = "label"`, every
+/// change arrives once despite kills and lost replies.
 #[test]
 fn delivery_by_label_is_exact_where_two_phases_are_refused() {
     let Some(server) = server::shared() else { return };
@@ -258,7 +258,7 @@ fn delivery_by_label_is_exact_where_two_phases_are_refused() {
     let Some(mut rig) = Rig::simulated(server, &["sf_l.*"]) else { return };
     rig.sim().set(Knob::always(Fault::Cloud));
     let output = rig.run();
-    // From 4.0 on the cluster's version tells it before anything is made; before, the first load does.
+    // Since 4.0, the preflight check detects this from the version. On older versions, the first load fails.
     let code = if Profile::from_env().release() < Release::V4_0 { 3 } else { 2 };
     assert_eq!(output.exit.code, code, "{}", output.stderr);
     assert!(output.stderr.contains("delivery = \"label\""), "{}", output.stderr);
@@ -278,7 +278,8 @@ fn delivery_by_label_is_exact_where_two_phases_are_refused() {
     assert_eq!(kept, 0, "what was written ahead is forgotten when it is in");
 }
 
-/// At least once says so, refuses append targets that nobody allowed, and its upsert tables equal the source all the same.
+/// At-least-once delivery reports its guarantee and rejects append targets unless duplicates are allowed. Upsert
+/// targets still equal the source.
 #[test]
 fn delivery_at_least_once_ends_equal() {
     let Some(server) = server::shared() else { return };
@@ -300,10 +301,10 @@ fn delivery_at_least_once_ends_equal() {
     rig.assert_upsert_equal(&endpoint, "sf_a", &Workload::TABLES);
 }
 
-/// Doris loads rows without the values of a column that is not there, and says nothing. So the columns are looked at when the loads of
-/// an epoch are there and nothing of them can be seen.
+/// Doris silently ignores the values of a missing column. The engine therefore checks the columns before an epoch's
+/// loads become visible.
 #[test]
-fn a_column_that_somebody_drops_is_noticed_before_rows_are_shown_without_it() {
+fn externally_dropped_column_is_detected_before_commit() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
     for (database, delivery) in [("sf_c2", "exactly-once"), ("sf_c1", "label"), ("sf_c0", "at-least-once")] {
@@ -339,7 +340,7 @@ fn a_column_that_somebody_drops_is_noticed_before_rows_are_shown_without_it() {
             assert!(output.stderr.contains(&text), "{text}\n{}", output.stderr);
         }
         assert!(output.stderr.contains(&format!("resync -c millstream.toml {database}.renamed")), "{}", output.stderr);
-        // With at least once they are there when it can be noticed.
+        // With at-least-once delivery, the rows are visible before the check can run.
         let shown = if delivery == "at-least-once" { 2 } else { 1 };
         assert_eq!(rig.row_count(&format!("up_{database}"), "dropped"), shown, "{delivery}");
         assert_eq!(rig.row_count(&format!("log_{database}"), "renamed"), shown, "{delivery}");

@@ -1,4 +1,4 @@
-//! What an account with least rights can do, on every version.
+//! Tests accounts with minimal privileges on every Doris version.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use millstream_tests::doris::{Profile, SimOptions};
 
 use crate::sink_conformance::bed::{Bed, PIPELINE, Target, column, label, text};
 
-/// A client of an account with these rights on the check's database alone.
-async fn with_rights(bed: &Bed, profile: Profile, user: &str, rights: &str) -> DorisClient {
+/// A client whose account has these privileges, on the test database only.
+async fn with_privileges(bed: &Bed, profile: Profile, user: &str, rights: &str) -> DorisClient {
     bed.sql(&format!("CREATE USER '{user}' IDENTIFIED BY 'pw'")).await;
     bed.sql(&format!("GRANT {rights} ON internal.{}.* TO '{user}'", bed.database)).await;
     if profile == Profile::Cloud {
@@ -23,7 +23,8 @@ async fn with_rights(bed: &Bed, profile: Profile, user: &str, rights: &str) -> D
     if profile == Profile::Cloud { client.in_compute_group("default_compute_group").unwrap() } else { client }
 }
 
-/// Names with a dot and of another alphabet. (What 3.1 makes of dots in lists of columns was not seen.)
+/// A schema with dotted and non-ASCII column names. The dot is omitted on 3.1, whose handling of it has not been
+/// observed.
 fn schema(profile: Profile) -> TableSchema {
     let dotted = if profile == Profile::V3_1 { "ab" } else { "a.b" };
     TableSchema {
@@ -44,14 +45,14 @@ async fn an_ordinary_account_is_enough_on_every_version() {
         let check = format!("accounts_{profile:?}").to_lowercase();
         let Some(bed) = Bed::simulated_with(&check, SimOptions::profile(profile)).await else { return };
         let rights = "SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV, DROP_PRIV";
-        let client = with_rights(&bed, profile, "one", rights).await;
+        let client = with_privileges(&bed, profile, "one", rights).await;
         client.ensure_database(&bed.database).await.unwrap();
         for (part, mode) in [(0, Mode::Append), (1, Mode::Upsert)] {
             let what = format!("{profile:?} {mode}");
             let mut t = Target::of(&schema(profile), &bed.database, "größen", mode);
             t.target.table = format!("größen_{mode}");
             client.create_table(&t.target, Some(1), Some(1)).await.unwrap_or_else(|e| panic!("{what}: {e}"));
-            // It is what it was when somebody looks again.
+            // The created table matches its definition when it is read back.
             let there = client.find_table(&bed.database, &t.target.table).await.unwrap().unwrap();
             assert_eq!(t.target.compare_found(&there), Vec::<String>::new(), "{what}");
 
@@ -68,7 +69,7 @@ async fn an_ordinary_account_is_enough_on_every_version() {
             assert!(client.wait_visible(&bed.database, txn, Duration::from_secs(10)).await.unwrap(), "{what}");
             let all = format!("SELECT * FROM `{}`.`{}`", bed.database, t.target.table);
             let mut rows = bed.sql(&all).await;
-            // The change's own columns come first in an append table.
+            // An append table starts with the metadata columns.
             rows.iter_mut().for_each(|row| drop(row.drain(..row.len() - 3)));
             rows.sort();
             assert_eq!(
@@ -77,14 +78,14 @@ async fn an_ordinary_account_is_enough_on_every_version() {
                 "{what}"
             );
         }
-        // What a run that died has left is found without its transactions' ids, with gaps between the parts.
+        // A crashed run's leftover loads are found without transaction IDs, even with gaps in the part numbers.
         let mut t = Target::of(&schema(profile), &bed.database, "größen_append", Mode::Append);
         for part in [2, 7, 12] {
             let row = (vec![ColumnValue::Int(1), text("x"), ColumnValue::Null], i64::from(part), Op::Create);
             let body = t.body(&[row]);
             t.load(&client, &body, label(part), TwoPhase::Yes).await.unwrap();
         }
-        let another = with_rights(&bed, profile, "another", rights).await;
+        let another = with_privileges(&bed, profile, "another", rights).await;
         let mut open = another.open_labels(&bed.database, PIPELINE, &[label(0)]).await.unwrap();
         open.sort_unstable();
         assert_eq!(open, [2, 7, 12].map(label), "{profile:?}");
@@ -95,15 +96,14 @@ async fn an_ordinary_account_is_enough_on_every_version() {
     }
 }
 
-/// It is said which right is missing, and with which statement it comes.
 #[test]
-async fn a_missing_right_is_named_with_its_grant() {
+async fn missing_privilege_is_reported_with_its_grant() {
     for profile in Profile::ALL {
         let check = format!("rights_{profile:?}").to_lowercase();
         let Some(bed) = Bed::simulated_with(&check, SimOptions::profile(profile)).await else { return };
         let mut t = bed.table(&schema(profile), "t", Mode::Append).await;
         let body = t.body(&[(vec![ColumnValue::Int(1), text("x"), ColumnValue::Null], 1, Op::Create)]);
-        let reader = with_rights(&bed, profile, "reader", "SELECT_PRIV").await;
+        let reader = with_privileges(&bed, profile, "reader", "SELECT_PRIV").await;
         let other = Target::of(&schema(profile), &bed.database, "other", Mode::Append);
         let errors = [
             ("LOAD_PRIV", t.load(&reader, &body, label(0), TwoPhase::Yes).await.unwrap_err()),
@@ -122,9 +122,9 @@ async fn a_missing_right_is_named_with_its_grant() {
     }
 }
 
-/// Each right is proven, or named with its grant, and nothing is changed.
+/// Each privilege is either confirmed, or reported as missing with its GRANT statement.
 #[test]
-async fn rights_are_proven_by_what_changes_nothing() {
+async fn privilege_checks_have_no_side_effects() {
     let all = [Right::Select, Right::Load, Right::Create, Right::Alter, Right::Drop];
     let names = ["SELECT_PRIV", "LOAD_PRIV", "CREATE_PRIV", "ALTER_PRIV", "DROP_PRIV"];
     for profile in Profile::ALL {
@@ -134,9 +134,9 @@ async fn rights_are_proven_by_what_changes_nothing() {
         for lacks in names {
             let others: Vec<&str> = names.into_iter().filter(|name| *name != lacks).collect();
             let user = format!("no_{lacks}");
-            let client = with_rights(&bed, profile, &user, &others.join(", ")).await;
+            let client = with_privileges(&bed, profile, &user, &others.join(", ")).await;
             let missing = client.missing_grant(&bed.database, &all).await.unwrap();
-            // With this right GRANT takes a database that is not there yet.
+            // With CREATE_PRIV, GRANT accepts a database that does not exist yet.
             let more = if lacks == "CREATE_PRIV" { "" } else { ", CREATE_PRIV" };
             let grant = format!("GRANT {lacks}{more} ON internal.{}.* TO '{user}'", bed.database);
             assert_eq!(missing.as_deref(), Some(&*grant), "{profile:?}");

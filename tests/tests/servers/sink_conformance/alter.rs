@@ -11,9 +11,10 @@ use crate::sink_conformance::bed::{Bed, PIPELINE, column, label, small_schema};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Light changes are done at once, whatever is open; heavy ones are jobs that are waited for. One that would wait for this
-/// pipeline's own PRECOMMITTED load is not begun, so that neither waits for the other; one that waits for somebody else's is
-/// waited for. What is done is not done again; a cancelled job is an error, and a slow one may be waited for again.
+/// Light schema changes finish immediately, even with open loads. Heavy ones are jobs that the client waits for.
+///
+/// To avoid a deadlock, no job starts while this pipeline has a PRECOMMITTED load; another client's load only delays
+/// it. Finished changes are not repeated, a cancelled job is an error, and waiting for a slow job can be resumed.
 /// Conformance: T26
 #[test]
 async fn t26_schema_changes_are_waited_for_and_hold_nothing_up() {
@@ -31,7 +32,7 @@ async fn t26_schema_changes_are_waited_for_and_hold_nothing_up() {
     let select = async || bed.sql(&format!("SELECT * FROM {}.orders", bed.database)).await;
     let text = |text: &str| Some(text.to_owned());
 
-    // Light: a load that was planned before and is committed after it finds its place.
+    // Light change: a load that began before it can still commit afterwards.
     let body = table.body(&rows(1));
     let open = table.load(&bed.client, &body, label(1), TwoPhase::Yes).await.unwrap();
     let add = ColumnChange::Add { name: "extra".into(), doris_type: DorisType::VarChar(40) };
@@ -42,7 +43,7 @@ async fn t26_schema_changes_are_waited_for_and_hold_nothing_up() {
     let newest = async || bed.client.schema_change(name.0, name.1).await.unwrap();
     assert_eq!(newest().await.as_deref(), Some("FINISHED"), "light changes are listed as done");
 
-    // Heavy: not while a load of ours is open.
+    // Heavy change: rejected while one of our loads is open.
     bed.set(Knob::always(Fault::HeavyJob { ms: 300 }));
     let wider = ColumnChange::Modify { name: "n".into(), doris_type: DorisType::BigInt };
     let error = alter(&wider, PATIENCE).await.unwrap_err();
@@ -51,11 +52,11 @@ async fn t26_schema_changes_are_waited_for_and_hold_nothing_up() {
     bed.commit(open).await;
     assert_eq!(select().await, [[text("1"), None, text("7"), None]]);
 
-    // Somebody else's load is waited for, and loads of ours go on meanwhile.
+    // The job waits for another client's load, and our loads continue meanwhile.
     let theirs = Label::new(PIPELINE + 1, 1, 1, 1, 1).unwrap();
     let body = table.body(&rows(2));
     let foreign = table.load(&bed.client, &body, theirs, TwoPhase::Yes).await.unwrap();
-    // A job waits from the front end's next look at it on.
+    // The job enters WAITING_TXN the next time the FE schedules it.
     let error = alter(&wider, Duration::from_millis(1500)).await.unwrap_err();
     assert!(error.is_retryable() && error.to_string().contains("WAITING_TXN"), "{error}");
     let body = table.body(&rows(3));
@@ -69,7 +70,7 @@ async fn t26_schema_changes_are_waited_for_and_hold_nothing_up() {
     assert_eq!(alter(&wider, PATIENCE).await.unwrap(), Altered::Before);
     assert_eq!(select().await.len(), 3);
 
-    // Cancelled by somebody; nothing has changed, and it can be asked for again.
+    // A cancelled job changes nothing, and can be requested again.
     bed.set(Knob::always(Fault::HeavyJob { ms: 3_600_000 }));
     let widest = ColumnChange::Modify { name: "n".into(), doris_type: DorisType::LargeInt };
     let (altered, _) = tokio::join!(alter(&widest, PATIENCE), async {
@@ -89,7 +90,7 @@ async fn t26_schema_changes_are_waited_for_and_hold_nothing_up() {
     assert_eq!(alter(&drop, PATIENCE).await.unwrap(), Altered::AtOnce);
     assert_eq!(alter(&drop, PATIENCE).await.unwrap(), Altered::Before);
     assert_eq!(select().await[0], [text("1"), None, text("7")]);
-    // What Doris cannot cast is refused in its words.
+    // An unsupported conversion fails with Doris' own message.
     let narrow = ColumnChange::Modify { name: "n".into(), doris_type: DorisType::Date };
     let error = alter(&narrow, PATIENCE).await.unwrap_err();
     let why = std::error::Error::source(&error).unwrap().to_string();

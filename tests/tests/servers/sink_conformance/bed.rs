@@ -1,5 +1,4 @@
-//! What the checks share: a cluster (simulated, or the real one that the environment names), a client of it, and tables to
-//! fill.
+//! The shared fixture: a simulated or real cluster, a client, and tables to load.
 
 use std::cell::RefCell;
 use std::sync::Once;
@@ -12,7 +11,7 @@ use millstream_doris_sink::{
 };
 use millstream_tests::doris::{DorisSim, DorisTarget, Knob, SeenRequest, SimOptions};
 
-/// The pipeline of every label here.
+/// The pipeline ID in all labels of these tests.
 pub(crate) const PIPELINE: u64 = 0xfeed;
 
 /// The label of load `part`.
@@ -20,7 +19,7 @@ pub(crate) fn label(part: u16) -> Label {
     Label::new(PIPELINE, 1, 1, 1, part).unwrap()
 }
 
-/// Options of an impatient client.
+/// Client options with short timeouts.
 pub(crate) fn options(sim: &DorisSim) -> ClientOptions {
     quick(ClientOptions::new(vec![sim.fe_url()], sim.sql_addr().to_string(), sim.user(), sim.password()))
 }
@@ -64,7 +63,7 @@ pub(crate) fn small_schema() -> TableSchema {
     }
 }
 
-/// A table and what is needed to fill it.
+/// A target table and its row encoder.
 pub(crate) struct Target {
     pub(crate) target: TargetTable,
     encoder: RowEncoder,
@@ -81,7 +80,7 @@ impl Target {
         Self { target, encoder }
     }
 
-    /// One whose rows are loaded into the staging table `staging` first, which is made too.
+    /// Creates a target and the staging table `staging`, into which its rows are loaded first.
     pub(crate) async fn staged(table: &str, staging: &str, mode: Mode, client: &DorisClient) -> Self {
         let schema = small_schema();
         let Self { mut target, .. } = Self::create(&schema, table, mode, client).await;
@@ -167,12 +166,12 @@ fn database(check: &str) -> String {
     format!("conformance_{check}")
 }
 
-/// A cluster whose account has rights in the check's database alone.
+/// Simulator options that give the account privileges on the test database only.
 fn of(check: &str, options: SimOptions) -> SimOptions {
     SimOptions { databases: vec![database(check)], ..options }
 }
 
-/// A cluster, a client of it, and a database of the check's own.
+/// A cluster, a client, and the test's own database.
 pub(crate) struct Bed {
     cluster: DorisTarget,
     pub(crate) client: DorisClient,
@@ -180,17 +179,17 @@ pub(crate) struct Bed {
 }
 
 impl Bed {
-    /// For a check that a real cluster can be put to as well.
+    /// A fixture for a test that can also run on a real cluster.
     pub(crate) async fn new(check: &str) -> Self {
         Self::on(DorisTarget::from_env_or_sim_with(of(check, SimOptions::default())).await.unwrap(), check).await
     }
 
-    /// For a check that needs the simulator's faults, clock or log: on a real cluster it says that it is skipped.
+    /// A fixture for a test that needs the simulator's faults, clock or request log. Skips the test on a real cluster.
     pub(crate) async fn simulated(check: &str) -> Option<Self> {
         Self::simulated_with(check, SimOptions::default()).await
     }
 
-    /// The same with options for the simulator.
+    /// Like [`Self::simulated`], with options for the simulator.
     pub(crate) async fn simulated_with(check: &str, options: SimOptions) -> Option<Self> {
         let cluster = DorisTarget::from_env_or_sim_with(of(check, options)).await.unwrap();
         cluster.sim_or_skip(check)?;
@@ -219,7 +218,7 @@ impl Bed {
         self.cluster.sim_or_skip("this").expect("a simulated cluster")
     }
 
-    /// Options of an impatient client of the cluster.
+    /// Client options for this cluster, with short timeouts.
     pub(crate) fn options(&self) -> ClientOptions {
         let (fe, sql) = (self.cluster.fe_url.clone(), self.cluster.sql_addr.clone());
         quick(ClientOptions::new(vec![fe], sql, self.cluster.user.as_str(), self.cluster.password.as_str()))
@@ -250,7 +249,7 @@ impl Bed {
         this
     }
 
-    /// An append table `log`, and an upsert table `orders`.
+    /// Creates the append table `log`.
     pub(crate) async fn log(&self) -> Target {
         self.table(&small_schema(), "log", Mode::Append).await
     }
@@ -272,7 +271,7 @@ impl Bed {
         numbers
     }
 
-    /// Loads that reached the simulator: those of the front end, and those of the back ends.
+    /// The load requests received by the FE, and those received by the BEs.
     pub(crate) fn loads(&self) -> (Vec<SeenRequest>, Vec<SeenRequest>) {
         let requests = self.sim().requests().into_iter().filter(|r| r.path.ends_with("/_stream_load"));
         requests.partition(|r| r.port == millstream_tests::doris::Port::Fe)
@@ -282,7 +281,7 @@ impl Bed {
         self.sim().set(knob);
     }
 
-    /// Waits until the simulator says so.
+    /// Waits until `reached` returns true.
     pub(crate) async fn until(&self, what: &str, reached: impl Fn(&DorisSim) -> bool) {
         millstream_tests::wait::until_async(what, async || reached(self.sim())).await;
     }
@@ -292,8 +291,10 @@ thread_local! {
     static LOG: RefCell<Option<Vec<u8>>> = const { RefCell::new(None) };
 }
 
-/// Takes down what this thread logs from now on. (One subscriber for all threads: with one for each, what a thread without any
-/// logs first would be logged by none.)
+/// Starts capturing this thread's log output.
+///
+/// The subscriber is global. With per-thread subscribers, a call site first reached on a thread without one would be
+/// disabled for all threads.
 pub(crate) fn log_begins() {
     struct ToThread;
     impl std::io::Write for ToThread {
@@ -315,7 +316,7 @@ pub(crate) fn log_begins() {
     LOG.set(Some(Vec::new()));
 }
 
-/// What was logged.
+/// Stops capturing and returns the log output.
 pub(crate) fn log_ends() -> String {
     String::from_utf8_lossy(&LOG.take().unwrap_or_default()).into_owned()
 }

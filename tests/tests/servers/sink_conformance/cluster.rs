@@ -1,4 +1,4 @@
-//! The client against what a production cluster does: errors that it does not know, a lost master, and load balancers.
+//! The client against production failures: unknown errors, a lost master, and load balancers.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ async fn an_unknown_error_is_retried_until_it_ends() {
 }
 
 #[test]
-async fn a_value_that_is_quoted_in_part_of_a_character_is_a_data_error() {
+async fn error_text_cut_inside_a_character_is_still_a_data_error() {
     let Some(bed) = Bed::simulated_with("cut", SimOptions::profile(Profile::V4_0)).await else { return };
     let mut schema = small_schema();
     bed.table(&schema, "orders", Mode::Upsert).await;

@@ -1,4 +1,4 @@
-//! What is loaded: T22 to T24.
+//! Checks T22 to T24: the loaded data.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use millstream_doris_sink::{
 
 use crate::sink_conformance::bed::{Bed, column, label, small_schema, text};
 
-/// Inserts, updates, deletes and changes of keys in any number of loads that are committed in any order: the last event of each
-/// key stands, and no sequence number comes with two contents.
+/// Random inserts, updates, deletes and key changes are split into loads and committed in any order. The last change of
+/// each key must win, and no sequence number may have two different contents.
 /// Conformance: T22
 #[test]
 async fn t22_the_last_event_of_a_key_wins_whatever_the_order_of_loads() {
@@ -71,7 +71,7 @@ async fn t22_the_last_event_of_a_key_wins_whatever_the_order_of_loads() {
         rows.into_iter().map(|row| (row[0].as_deref().unwrap().parse().unwrap(), row[1].clone().unwrap())).collect();
     assert_eq!(seen, model);
     assert!(!model.is_empty());
-    // Only the simulator counts it: a row that came with the sequence of a live row of other content.
+    // Only the simulator counts rows that have the sequence number of a stored row but different content.
     let Some(bed) = Bed::simulated("t22").await else { return };
     let t = bed.table(&small_schema(), "orders", Mode::Upsert).await;
     for (part, body) in (0_u16..).zip(&loads) {
@@ -80,7 +80,7 @@ async fn t22_the_last_event_of_a_key_wins_whatever_the_order_of_loads() {
     assert_eq!(bed.sim().sequence_conflicts(&bed.database, "orders"), 0);
 }
 
-/// `id`, a date and a time.
+/// The small schema, with an added DATE and DATETIME column.
 fn dated() -> TableSchema {
     let mut schema = small_schema();
     schema.columns.push(column("d", ColumnType::Date, true));
@@ -108,11 +108,11 @@ fn one_row(
     }
 }
 
-/// Dates that Doris does not have become NULL or 1970-01-01, or are refused by their column's name, as configured; the first and
-/// the last date that it has arrive as they are.
+/// Invalid dates become NULL or 1970-01-01, or fail with the column's name, as configured. The first and last valid
+/// dates arrive unchanged.
 /// Conformance: T23
 #[test]
-async fn t23_dates_that_are_none() {
+async fn t23_invalid_dates_follow_the_configured_policy() {
     let bed = Bed::new("t23").await;
     let schema = dated();
     let t = bed.table(&schema, "dates", Mode::Upsert).await;
@@ -151,11 +151,11 @@ async fn t23_dates_that_are_none() {
     assert_eq!(seen, wanted);
 }
 
-/// A VARCHAR holds four bytes for each character: 16383 of them fit, 16384 make it a STRING. A text that is a key stays a VARCHAR,
-/// and what does not fit there is refused by its column's name. So is a text over a MiB.
+/// A VARCHAR needs four bytes per character, so 16383 characters fit and 16384 need a STRING. Key columns stay VARCHAR.
+/// An oversized key, or a text over 1 MiB, fails with the column's name.
 /// Conformance: T24
 #[test]
-async fn t24_lengths_of_text() {
+async fn t24_text_lengths_are_mapped_and_enforced() {
     let bed = Bed::new("t24").await;
     let varchar = |chars: u32| ColumnType::VarChar { max_bytes: chars * 4 };
     let mut schema = small_schema();
@@ -175,7 +175,7 @@ async fn t24_lengths_of_text() {
     let seen = bed.sql(&format!("SELECT `fits`, `grows` FROM `{}`.`texts`", bed.database)).await;
     assert_eq!(seen, [[Some(fits), Some(grows)]]);
 
-    // A key may be no STRING.
+    // A key column cannot be a STRING.
     for (length_bytes, longest) in [(1, 256), (4, 65_533)] {
         let mut schema = small_schema();
         schema.columns[1] = column("id", ColumnType::Text { length_bytes }, false);
@@ -192,7 +192,7 @@ async fn t24_lengths_of_text() {
         assert!(error.is_too_long() && error.column() == "id", "{error}");
     }
 
-    // Longer than a STRING of the cluster.
+    // A value that exceeds the cluster's STRING limit.
     let mut schema = small_schema();
     schema.columns.push(column("letter", ColumnType::Text { length_bytes: 4 }, true));
     let target = TargetTable::plan(&schema, &bed.database, "letters", Mode::Upsert).unwrap();
@@ -208,9 +208,9 @@ async fn t24_lengths_of_text() {
     assert_eq!(Charset::Utf8mb4, schema.columns[2].charset);
 }
 
-/// Loads that the release before this one wrote ahead name the hidden sequence column: whole rows, and some columns of them.
+/// Full and partial loads saved by the previous release name the hidden sequence column directly.
 #[test]
-async fn loads_of_the_release_before_are_taken() {
+async fn loads_saved_by_the_previous_release_are_accepted() {
     let bed = Bed::new("before").await;
     bed.table(&small_schema(), "orders", Mode::Upsert).await;
     let send = async |part: u16, columns: &str, partial: bool, format: Format, body: String| {
@@ -234,7 +234,7 @@ async fn loads_of_the_release_before_are_taken() {
     };
     send(0, &all, false, Format::Json, line(1, ",\"note\":\"a\"", 5)).await;
     send(1, &some, true, Format::Json, line(1, "", 7)).await;
-    // Older than the change of some columns, so it comes too late.
+    // This row has a lower sequence number than the partial update, so it is ignored.
     send(2, &all, false, Format::Json, line(1, ",\"note\":\"b\"", 6)).await;
     let csv = "`__DORIS_DELETE_SIGN__`,`id`,`note`,`__DORIS_SEQUENCE_COL__`";
     send(3, csv, false, Format::Csv, "0\u{1}2\u{1}c\u{1}8\u{2}".to_owned()).await;

@@ -1,5 +1,4 @@
-//! The sink's client against the simulator: every fault that can hit a load or its second phase, and the rows are there
-//! exactly once.
+//! Injects every simulated fault into loads and commits. Each row must arrive exactly once.
 
 use std::time::Duration;
 
@@ -141,7 +140,7 @@ async fn t21_every_type_arrives_in_both_modes() {
             assert_eq!(head, ["100", "c", "g:1", "b.1", "4", "0", "1970-01-01 00:00:01.000000"]);
         }
     }
-    // Another mode's table is refused, with every reason.
+    // A table of the other mode is rejected, with all differences listed.
     let existing = client.describe_table("ods", "types_append").await.unwrap().unwrap();
     let upsert = TargetTable::plan(&schema, "ods", "types_append", Mode::Upsert).unwrap();
     let differences = upsert.compare(&existing).join("; ");
@@ -150,8 +149,8 @@ async fn t21_every_type_arrives_in_both_modes() {
     assert_eq!(client.describe_table("absent", "absent").await.unwrap(), None);
 }
 
-/// Every fault of a load, in one phase and two, in each dialect of the texts: exactly once, and the same label. (That the bytes
-/// are the same too is tried in `crates/doris-sink/tests/client.rs`.)
+/// Tests every load fault with one and two phases, in each dialect of Doris' messages. Rows arrive exactly once, under
+/// the same label. `crates/doris-sink/tests/client.rs` checks that retries send the same bytes.
 /// Conformance: T8
 #[test]
 async fn t08_no_fault_loses_or_doubles_a_row() {
@@ -309,7 +308,7 @@ async fn a_commit_survives_lost_and_false_replies() {
 }
 
 #[test]
-async fn recovery_can_tell_every_state() {
+async fn recovery_distinguishes_every_transaction_state() {
     let sim = sim().await;
     let client = client(&sim);
     let mut t = Target::create(&small_schema(), "log", Mode::Append, &client).await;
@@ -334,7 +333,7 @@ async fn recovery_can_tell_every_state() {
     assert_eq!(fact(99).await, TxnFact::Unknown);
     assert_eq!(client.transaction("absent", TxnRef::Id(1)).await.unwrap(), TxnFact::Unknown);
 
-    // An FE restart leaves what is PRECOMMITTED; the SQL session comes back by itself.
+    // PRECOMMITTED transactions survive an FE restart, and the SQL session reconnects automatically.
     sim.restart_fe();
     let ours = client.list_ours("ods", &Label::prefix(PIPELINE)).await.unwrap();
     let mut states: Vec<_> = ours.iter().map(|row| (row.label.parse::<Label>().unwrap().part(), row.status)).collect();
@@ -344,11 +343,11 @@ async fn recovery_can_tell_every_state() {
     assert_eq!(client.list_ours("ods", &Label::prefix(PIPELINE + 1)).await.unwrap(), []);
     assert_eq!(client.list_ours("absent", &Label::prefix(PIPELINE)).await.unwrap(), []);
 
-    // Leftovers go by label too.
+    // Leftover transactions can also be aborted by label.
     assert_eq!(client.abort_label("ods", label(2)).await.unwrap(), AbortOutcome::Done);
     assert_eq!(client.abort_label("ods", label(2)).await.unwrap(), AbortOutcome::NotFound);
 
-    // Forgotten transactions: the data itself tells.
+    // Once transaction records have expired, the rows show what was committed.
     client.commit("ods", ids[3]).await.unwrap();
     sim.purge();
     assert_eq!(client.commit("ods", ids[3]).await.unwrap(), CommitOutcome::NotFound);
@@ -360,7 +359,7 @@ async fn recovery_can_tell_every_state() {
 }
 
 #[test]
-async fn what_precommitted_too_long_ago_is_gone() {
+async fn expired_precommitted_load_can_be_resent() {
     let sim = sim().await;
     let client = client(&sim);
     let mut t = Target::create(&small_schema(), "log", Mode::Append, &client).await;
@@ -375,7 +374,8 @@ async fn what_precommitted_too_long_ago_is_gone() {
     assert_eq!(sim.row_count("ods", "log"), 10);
 }
 
-/// Any filtered row, and any row that is not counted: aborted in two phases, an error in one, with the first lines of the page.
+/// A filtered row or a wrong row count fails the load, and aborts it if it has two phases. The error quotes the first
+/// lines of Doris' error page.
 /// Conformance: T20
 #[test]
 async fn t20_filtered_rows_fail_the_load_and_leave_nothing() {
@@ -388,7 +388,7 @@ async fn t20_filtered_rows_fail_the_load_and_leave_nothing() {
     assert!(error.fatal_cause() == Some(FatalCause::DataQuality) || error.is_row_count(), "{error}");
     assert!(!error.is_retryable() && error.to_string().contains("Reason"), "the page is quoted: {error}");
     assert!(sim.transactions("ods").iter().all(|t| t.state == TxnState::Aborted));
-    // A real one: more bytes than the column takes, as if the source's column had grown.
+    // A row filtered without fault injection: the value is too long, as if the source column had been widened.
     let line = format!("{{\"_ms_seq\":1,\"note\":\"{}\",\"id\":1}}\n", "x".repeat(401));
     let columns = t.target.columns_header();
     let body = Bytes::from(line);
@@ -405,7 +405,8 @@ async fn t20_filtered_rows_fail_the_load_and_leave_nothing() {
     let error = client.load(&load).await.unwrap_err();
     assert!(!error.is_retryable() && error.to_string().contains("note"), "{error}");
     assert_eq!(sim.row_count("ods", "log"), 0);
-    // Every row is loaded, but they are not as many as were sent: two phases are aborted, one phase says so.
+    // Nothing is filtered, but the row count differs. A two-phase load is aborted, and a single-phase load reports an
+    // error.
     for (part, two_phase) in [(2, TwoPhase::Yes), (3, TwoPhase::No)] {
         let mut body = t.numbered(0..10);
         body.rows += 1;
@@ -418,7 +419,7 @@ async fn t20_filtered_rows_fail_the_load_and_leave_nothing() {
 }
 
 #[test]
-async fn wrong_credentials_and_missing_tables_are_told() {
+async fn wrong_credentials_and_missing_tables_are_reported() {
     let sim = sim().await;
     let good = client(&sim);
     let t = Target::create(&small_schema(), "log", Mode::Append, &good).await;
@@ -438,7 +439,7 @@ async fn wrong_credentials_and_missing_tables_are_told() {
     let error = absent.load(&good, &body, label(0), TwoPhase::Yes).await.unwrap_err();
     assert_eq!(error.fatal_cause(), Some(FatalCause::UnknownTable), "{error}");
 
-    // An FE that is gone is passed over on the SQL port too.
+    // An unreachable FE is also skipped on the SQL port.
     let sql = format!("127.0.0.1:1,{}", sim.sql_addr());
     let two = DorisClient::new(ClientOptions::new(vec![sim.fe_url()], sql, sim.user(), sim.password())).unwrap();
     assert_eq!(two.count("ods", "log").await.unwrap(), 0);
@@ -456,7 +457,7 @@ async fn wrong_credentials_and_missing_tables_are_told() {
 }
 
 #[test]
-async fn loads_beside_each_other_do_not_disturb_one_another() {
+async fn concurrent_loads_do_not_interfere() {
     let sim = DorisSim::start(SimOptions { be_ports: vec![0, 0, 0], ..SimOptions::default() }).await.unwrap();
     let client = client(&sim);
     let mut t = Target::create(&small_schema(), "log", Mode::Append, &client).await;
@@ -481,10 +482,10 @@ async fn loads_beside_each_other_do_not_disturb_one_another() {
     assert!(sim.knobs_fired() >= 12);
 }
 
-/// A table that is dropped between the phases: the commit is refused for good and not tried again, the abort works.
+/// If the table is dropped between the phases, the commit fails without retries and the abort succeeds.
 /// Conformance: T14
 #[test]
-async fn t14_a_table_dropped_between_the_phases_is_told_and_can_be_aborted() {
+async fn t14_table_dropped_between_phases_fails_the_commit_and_allows_abort() {
     let sim = sim().await;
     let client = client(&sim);
     let mut t = Target::create(&small_schema(), "log", Mode::Append, &client).await;
@@ -497,7 +498,7 @@ async fn t14_a_table_dropped_between_the_phases_is_told_and_can_be_aborted() {
     assert_eq!(client.abort("ods", id).await.unwrap(), AbortOutcome::Done);
 }
 
-/// Whatever is restarted whenever: the loads that a client says are committed are there, once.
+/// Despite restarts at any time, every load that the client reports as committed is present exactly once.
 #[test]
 async fn restarts_in_the_middle_lose_and_double_nothing() {
     let sim = sim().await;
@@ -528,7 +529,7 @@ async fn restarts_in_the_middle_lose_and_double_nothing() {
     assert_eq!(seqs, (0..300).collect::<Vec<_>>());
 }
 
-/// Group commit is asked for by name alone, and carries no label.
+/// Group commit is used only on explicit request, and has no label.
 #[test]
 async fn group_commit_loads_without_a_label() {
     let options = SimOptions { group_commit_interval_ms: 20, ..SimOptions::default() };

@@ -1,4 +1,4 @@
-//! The engine's lives between the phases: T12, T13, T15, and what else a restart may find.
+//! Checks T12, T13 and T15, and other cases in which the engine stops between pre-commit and commit.
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use millstream_tests::workload::Workload;
 
 use crate::sink_conformance::bed::{Bed, label};
 
-/// A source with three tables, whose rows an engine has brought over before, and changes that none has seen yet.
-struct Life {
+/// A pipeline with three live tables, and source changes that are not replicated yet.
+struct Fixture {
     rig: Rig,
     endpoint: Endpoint,
     workload: Workload,
     database: &'static str,
 }
 
-impl Life {
+impl Fixture {
     fn new(database: &'static str) -> Option<Self> {
         let server = server::shared()?;
         let endpoint = server.endpoint();
@@ -53,7 +53,7 @@ impl Life {
         self.transactions().iter().find(|t| t.id == id).map(|t| t.state)
     }
 
-    /// Transactions that a second phase was asked for.
+    /// The IDs of the transactions for which `operation` (commit or abort) was requested.
     fn asked(&self, operation: &str) -> Vec<i64> {
         let requests = self.sim().requests();
         let asked = requests.iter().filter(|r| r.header("txn_operation") == Some(operation));
@@ -74,7 +74,7 @@ impl Life {
         engine.wait_until(what, || reached(self));
     }
 
-    /// Everything is exact after another run, and nothing is left open.
+    /// Runs again, and asserts exact targets and no open transactions.
     fn ends_exactly(&self) {
         self.rig.run_well();
         self.rig.assert_exact(&self.endpoint, self.database, &Workload::TABLES);
@@ -82,22 +82,22 @@ impl Life {
     }
 }
 
-/// Commits are lost before Doris does them.
+/// Drops commit requests before Doris executes them.
 fn commits_held(table: &str) -> Knob {
     Knob::always(Fault::ReplyLost { op: Op::Commit, state: LostAt::PreCommitted }).table(table)
 }
 
-/// Doris commits, but nobody hears of it.
-fn commits_unheard(table: &str) -> Knob {
+/// Drops the replies to successful commits.
+fn commit_replies_lost(table: &str) -> Knob {
     Knob::always(Fault::ReplyLost { op: Op::Commit, state: LostAt::Visible }).table(table)
 }
 
-/// Killed with some tables of an epoch PRECOMMITTED and no record: they are aborted. Killed with a durable record: its
-/// transactions are committed, those of the next epoch are not. No PRECOMMITTED remains.
+/// After a kill, PRECOMMITTED loads without a checkpoint are aborted. Those in a durable checkpoint are committed, and
+/// those of the next epoch are not. None stays PRECOMMITTED.
 /// Conformance: T12
 #[test]
-fn t12_what_the_record_knows_is_committed_and_nothing_else() {
-    let Some(mut life) = Life::new("conf12") else { return };
+fn t12_recovery_commits_only_checkpointed_loads() {
+    let Some(mut life) = Fixture::new("conf12") else { return };
     // One table's loads never get through, so the epoch never has all of its loads.
     life.sim().set(Knob::always(Fault::NotMaster { op: Op::Load, text: None }).table("events"));
     life.killed_at("loads precommitted", |l| l.ids(TxnState::PreCommitted).len() >= 2);
@@ -115,17 +115,17 @@ fn t12_what_the_record_knows_is_committed_and_nothing_else() {
     assert!(recorded.iter().all(|id| life.state_of(*id) == Some(TxnState::Visible)), "{recorded:?}");
 }
 
-/// A stop that comes while commits are on their way waits for them: what was handed to the committer is never aborted.
+/// A shutdown waits for in-flight commits, and never aborts a load that is being committed.
 /// Conformance: T13
 #[test]
 fn t13_a_stop_aborts_nothing_that_is_being_committed() {
-    let Some(life) = Life::new("conf13") else { return };
+    let Some(life) = Fixture::new("conf13") else { return };
     life.sim().set(Knob::always(Fault::NotMaster { op: Op::Commit, text: None }));
     let mut engine = life.rig.spawn();
     life.wait("a commit", &mut engine, |l| !l.asked("commit").is_empty());
     let handed_over = life.asked("commit");
     engine.sigterm().unwrap();
-    life.wait("the stop", &mut engine, |_| engine_said(&life, "stopping"));
+    life.wait("the stop", &mut engine, |_| engine_logged(&life, "stopping"));
     assert!(engine.try_wait().unwrap().is_none(), "it waits for its commits");
     life.sim().clear_knobs();
     let exit = engine.wait(PATIENCE).unwrap().expect("it ends");
@@ -135,8 +135,8 @@ fn t13_a_stop_aborts_nothing_that_is_being_committed() {
     life.ends_exactly();
 }
 
-/// Whether the newest run of a home has logged this.
-fn engine_said(life: &Life, text: &str) -> bool {
+/// Whether the latest run has logged `text`.
+fn engine_logged(life: &Fixture, text: &str) -> bool {
     let mut logs: Vec<_> = std::fs::read_dir(life.rig.home.path())
         .unwrap()
         .filter_map(|entry| entry.ok().map(|e| e.path()))
@@ -146,12 +146,12 @@ fn engine_said(life: &Life, text: &str) -> bool {
     logs.last().is_some_and(|path| std::fs::read_to_string(path).is_ok_and(|log| log.contains(text)))
 }
 
-/// `transaction not found` at the commit: an upsert table takes the same rows again; an append table is asked for its last
-/// sequence (design 4.3; where the notes say that it stops, the design has it stop only if the table cannot be read). A start
-/// warns when the cluster forgets too soon.
+/// After `transaction not found` at commit, an upsert table gets the same rows again, and an append table is queried
+/// for its last sequence number. The run stops only if that table cannot be read. Startup warns if the cluster expires
+/// transaction records too soon.
 /// Conformance: T15
 #[test]
-fn t15_forgotten_transactions_are_found_out_from_the_data() {
+fn t15_expired_transactions_are_resolved_from_the_data() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         let Some(bed) = Bed::simulated("t15").await else { return };
@@ -177,12 +177,12 @@ fn t15_forgotten_transactions_are_found_out_from_the_data() {
             assert!(warnings.contains(name), "{warnings}");
         }
     });
-    // The engine is down while more than 2000 transactions of others finish in its databases, and longer than a PRECOMMITTED
-    // transaction lives: of its own, some were committed unheard, others are lost, and none is known any more.
-    let Some(mut life) = Life::new("conf15") else { return };
+    // During the downtime, over 2000 other transactions finish and the PRECOMMITTED timeout passes. Some of the
+    // engine's loads were committed without a reply, others are lost, and Doris has no record of either.
+    let Some(mut life) = Fixture::new("conf15") else { return };
     life.sim().set(commits_held("orders"));
-    life.sim().set(commits_unheard("stock"));
-    life.sim().set(commits_unheard("events"));
+    life.sim().set(commit_replies_lost("stock"));
+    life.sim().set(commit_replies_lost("events"));
     life.killed_at("commits", |l| l.asked("commit").len() >= 4);
     life.sim().clear_knobs();
     assert!(!life.ids(TxnState::PreCommitted).is_empty());
@@ -196,11 +196,11 @@ fn t15_forgotten_transactions_are_found_out_from_the_data() {
     life.ends_exactly();
 }
 
-/// Half of an epoch's tables are committed when the engine dies and the front end restarts: the other half is committed by the
-/// next start, from the same record.
+/// The engine dies and the FE restarts with half of an epoch's tables committed. The next start commits the rest from
+/// the same checkpoint.
 #[test]
-fn half_of_the_tables_are_committed() {
-    let Some(mut life) = Life::new(server::database()) else { return };
+fn half_committed_epoch_is_completed_at_restart() {
+    let Some(mut life) = Fixture::new(server::database()) else { return };
     life.sim().set(commits_held("up_"));
     life.killed_at("commits of both halves", |l| {
         let asked = l.asked("commit");
@@ -219,11 +219,11 @@ fn half_of_the_tables_are_committed() {
     assert!(held.iter().all(|id| again.contains(id) && life.state_of(*id) == Some(TxnState::Visible)), "{held:?}");
 }
 
-/// A table is dropped in Doris while its PRECOMMITTED load waits for the next start: the table is left out by name and its
-/// transaction aborted, once and not for ever; the other tables of the epoch are committed.
+/// A target is dropped while its PRECOMMITTED load waits for the next start. It is quarantined and its transaction
+/// aborted, without endless retries. The epoch's other tables are committed.
 #[test]
-fn a_table_is_dropped_while_its_load_waits() {
-    let Some(mut life) = Life::new("conf_drop") else { return };
+fn target_dropped_with_a_precommitted_load_is_quarantined() {
+    let Some(mut life) = Fixture::new("conf_drop") else { return };
     life.sim().set(commits_held("stock"));
     life.killed_at("commits of every table", |l| {
         let asked = l.asked("commit");

@@ -1,6 +1,8 @@
-//! The thirty checks of a Stream Load client (`t01_…` to `t30_…`), against the Doris simulator, or against the real cluster that
-//! `MILLSTREAM_DORIS_FE` names: there, checks that need a fault, the clock or the log of the simulator say that they are
-//! skipped. docs/internals/doris-conformance.md lists them; a test keeps the list whole.
+//! The thirty conformance checks of the Stream Load client (`t01_…` to `t30_…`), listed in
+//! docs/internals/doris-conformance.md.
+//!
+//! They run against the simulator, or against the real cluster in `MILLSTREAM_DORIS_FE`. On a real cluster, checks that
+//! need the simulator's faults, clock or request log are skipped.
 
 mod accounts;
 mod alter;

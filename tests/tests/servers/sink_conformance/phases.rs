@@ -1,4 +1,4 @@
-//! The client over time: T17, T18, T25, T27, T29.
+//! Checks T17, T18, T25, T27 and T29: retries, timeouts and clusters without two-phase commit.
 
 use std::time::{Duration, Instant};
 
@@ -11,11 +11,11 @@ use millstream_tests::proxy::{Direction, Proxy};
 
 use crate::sink_conformance::bed::{Bed, label, log_begins, log_ends, small_schema};
 
-/// A quota, a front end that is not the master, a quorum or a lock that is not there, a proxy's 429 and 503: tried again with
-/// waits that grow and jitter, without a loss, and each try is in the log.
+/// Quota errors, a non-master FE, a missing quorum, lock timeouts and a proxy's 429 or 503 are retried with jittered
+/// backoff. No row is lost, and each attempt is logged.
 /// Conformance: T17
 #[test]
-async fn t17_what_passes_is_waited_for() {
+async fn t17_temporary_errors_are_retried_with_backoff() {
     let Some(bed) = Bed::simulated("t17").await else { return };
     let mut t = bed.log().await;
     let text = |text: &str| Fault::NotMaster { op: Op::Load, text: Some(text.into()) };
@@ -45,7 +45,7 @@ async fn t17_what_passes_is_waited_for() {
         assert!(log.matches("retrying the load").count() >= 4, "{fault:?}: {log}");
         bed.commit(loaded).await;
     }
-    // The second phase waits as well.
+    // Commits are retried too.
     for text in [None, Some("get tableList write lock timeout, tableList=(log)".to_owned())] {
         let body = t.numbered(seq..seq + 5);
         seq += 5;
@@ -66,11 +66,11 @@ async fn t17_what_passes_is_waited_for() {
     assert!(one[9] > one[0] * 10 && one.iter().all(|w| *w <= Duration::from_secs(5)), "{one:?}");
 }
 
-/// -235 is waited out under the same label, and counted, so that the engine loads the table less often; -238 asks for smaller
-/// loads, which go through. (What the engine makes of both: `sink_faults`, `versions_are_waited_for_and_segments_halved`.)
+/// Error -235 is retried under the same label and counted, so that the engine loads the table less often. Error -238
+/// requires smaller loads. `sink_faults` tests the engine's reaction to both.
 /// Conformance: T18
 #[test]
-async fn t18_too_many_versions_and_segments() {
+async fn t18_too_many_versions_is_retried_and_too_many_segments_needs_smaller_loads() {
     let Some(bed) = Bed::simulated("t18").await else { return };
     let mut t = bed.log().await;
     bed.set(Knob::once(Fault::TabletError { err: -235, above_rows: 0 }).times(2));
@@ -101,9 +101,8 @@ async fn t18_too_many_versions_and_segments() {
     assert_eq!(bed.sequences("log").await, (0..42).collect::<Vec<_>>());
 }
 
-/// Transactions that are PRECOMMITTED for long are warned of, and given up after half an hour (where the notes have a forced
-/// commit, the design has the epoch aborted and uploaded again: 4.2). At that time all of it can still be aborted or committed; an
-/// hour after the phase nothing can.
+/// Old PRECOMMITTED transactions cause a warning. After half an hour, the epoch is aborted and uploaded again instead
+/// of being committed by force. At that age Doris still accepts an abort or a commit; after an hour it accepts neither.
 /// Conformance: T27
 #[test]
 async fn t27_precommitted_transactions_do_not_get_old() {
@@ -124,7 +123,7 @@ async fn t27_precommitted_transactions_do_not_get_old() {
     let minute = 60_000;
     delivery.precommitted(ids[0], 10, 5 * minute);
     delivery.precommitted(ids[1], 11, 25 * minute);
-    // The oldest counts, and age is that of the clock the engine gives.
+    // The oldest load determines the age, measured by the clock that the engine passes in.
     for (at, want) in [
         (5, PrecommitAge::Fine),
         (14, PrecommitAge::Fine),
@@ -154,12 +153,12 @@ async fn t27_precommitted_transactions_do_not_get_old() {
     assert_eq!(bed.sequences("log").await, (0..10).collect::<Vec<_>>());
 }
 
-/// Storage apart from compute: the refusal of two phases on a merge-on-write table is told at the first load, with the way out;
-/// in one phase the label alone keeps the rows exact, whatever reply is lost. (The engine with `delivery = "label"`:
-/// `sink_faults`.)
+/// In compute-storage decoupled mode, the first two-phase load into a merge-on-write table fails with a suggested fix.
+/// With one phase, labels keep the rows exact despite lost replies. `sink_faults` tests the engine with
+/// `delivery = "label"`.
 /// Conformance: T29
 #[test]
-async fn t29_no_two_phases_in_the_cloud() {
+async fn t29_decoupled_mode_rejects_two_phases_and_works_with_labels() {
     let Some(bed) = Bed::simulated("t29").await else { return };
     bed.set(Knob::always(Fault::Cloud));
     let mut t = bed.table(&small_schema(), "orders", Mode::Upsert).await;
@@ -185,9 +184,8 @@ async fn t29_no_two_phases_in_the_cloud() {
     assert_eq!(visible, 3, "each load once");
 }
 
-/// The connection to the server is cut at any byte, in both directions: every call ends within its time, and the same load goes
-/// through afterwards, once. (That the engine's accounts of bytes on their way return to zero is a condition of the good end of
-/// every run, `Driver::is_finished`.)
+/// The connection is cut at any byte, in either direction. Every call must end within its timeout, and a retry must
+/// load the rows once. `Driver::is_finished` checks in every run that the count of in-flight bytes returns to zero.
 /// Conformance: T25
 #[test]
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
@@ -223,7 +221,7 @@ async fn t25_nothing_hangs_wherever_the_server_dies() {
                     t.load(&patient, &body, label(part), TwoPhase::Yes).await.unwrap().txn_id.unwrap()
                 }
             };
-            // The second phase over the same cuts.
+            // Cut the commit request at the same offsets.
             proxy.cut_each_after(direction, bytes);
             let started = Instant::now();
             let commit = client.commit(&bed.database, txn).await;

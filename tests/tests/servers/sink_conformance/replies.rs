@@ -1,4 +1,4 @@
-//! What replies mean: T7, T9 to T11.
+//! Checks T7, T9 to T11, T16 and T28: interpreting Doris' replies.
 
 use std::time::{Duration, Instant};
 
@@ -8,16 +8,17 @@ use millstream_tests::doris::{Dialect, Fault, Garbage, Knob, LostAt, Op, Side, S
 
 use crate::sink_conformance::bed::{Bed, label, small_schema};
 
-/// A taken label: RUNNING is waited for and then aborted, PRECOMMITTED is this load if this call has sent it and aborted if not,
-/// FINISHED is this load in one phase and an error in two. The `TxnId: -1` of such replies is never used.
+/// If a label already exists, the client acts on its state. RUNNING: wait, then abort. PRECOMMITTED: adopt it if this
+/// call sent it, otherwise abort. FINISHED: success with one phase, an error with two. The `TxnId: -1` of such replies
+/// is never used.
 /// Conformance: T7
 #[test]
-async fn t07_labels_that_are_taken() {
+async fn t07_existing_labels_are_resolved_by_their_state() {
     let Some(bed) = Bed::simulated("t07").await else { return };
     let mut t = bed.log().await;
     let (a, b) = (t.numbered(0..10), t.numbered(10..20));
     let (c, d, e) = (t.numbered(20..30), t.numbered(30..40), t.numbered(40..50));
-    // RUNNING: an earlier request goes on in the back end, and is aborted when it takes too long.
+    // RUNNING: an earlier request is still running on the BE, and is aborted when it takes too long.
     bed.set(Knob::once(Fault::HoldRunning { ms: 3_600_000, cut: true }));
     bed.commit(t.load(&bed.client, &a, label(0), TwoPhase::Yes).await.unwrap()).await;
     // PRECOMMITTED by this very call: adopted, not sent again.
@@ -30,11 +31,11 @@ async fn t07_labels_that_are_taken() {
     let again = t.load(&bed.client, &c, label(2), TwoPhase::Yes).await.unwrap();
     assert_ne!(earlier.txn_id, again.txn_id);
     bed.commit(again).await;
-    // FINISHED in one phase: this load.
+    // FINISHED with one phase: this load has already succeeded.
     bed.set(Knob::once(Fault::ReplyLost { op: Op::Load, state: LostAt::Visible }));
     t.load(&bed.client, &d, label(3), TwoPhase::No).await.unwrap();
     t.load(&bed.client, &d, label(3), TwoPhase::No).await.unwrap();
-    // FINISHED in two phases: nobody can have committed what was never handed over.
+    // FINISHED with two phases: an error, because a load cannot have been committed before its upload returned.
     bed.commit(t.load(&bed.client, &e, label(4), TwoPhase::Yes).await.unwrap()).await;
     let error = t.load(&bed.client, &e, label(4), TwoPhase::Yes).await.unwrap_err();
     assert_eq!(error.fatal_cause(), Some(FatalCause::LabelFinished), "{error}");
@@ -43,10 +44,10 @@ async fn t07_labels_that_are_taken() {
     assert!(!ids.is_empty() && ids.iter().all(|id| id.parse::<u64>().is_ok()), "{ids:?}");
 }
 
-/// `Publish Timeout` is a success, once; waiting for the rows to be seen is bounded.
+/// `Publish Timeout` counts as success and is not resent. The wait for visibility has a timeout.
 /// Conformance: T9
 #[test]
-async fn t09_committed_and_not_visible_yet() {
+async fn t09_publish_timeout_counts_as_committed() {
     let options = SimOptions { publish_wait: Duration::from_millis(20), ..SimOptions::default() };
     let Some(bed) = Bed::simulated_with("t09", options).await else { return };
     let mut t = bed.log().await;
@@ -70,17 +71,17 @@ async fn t09_committed_and_not_visible_yet() {
     assert_eq!(bed.loads().1.len(), 2, "nothing was loaded again");
 }
 
-/// Status 200 without `Status`, pages, nothing, half a reply, and every other status: an error, or something to look into, and
-/// never a success by itself.
+/// A 200 without `Status`, an HTML page, an empty or truncated body, or any other HTTP status never counts as success.
+/// It is an error, or the client queries the load's state.
 /// Conformance: T10
 #[test]
-async fn t10_what_is_no_reply_is_no_success() {
+async fn t10_malformed_reply_is_not_a_success() {
     let Some(bed) = Bed::simulated("t10").await else { return };
     let mut t = bed.log().await;
     let mut options = bed.options();
     options.give_up = Duration::from_millis(120);
     let impatient = DorisClient::new(options).unwrap();
-    // Whatever comes back, nothing was done: nothing may count as done.
+    // These loads were never executed, so none may be reported as successful.
     let at_front = [Garbage::Html, Garbage::Empty, Garbage::Truncated, Garbage::NoStatus].map(|body| Fault::Garbage {
         body,
         at: Side::Fe,
@@ -100,7 +101,7 @@ async fn t10_what_is_no_reply_is_no_success() {
         bed.sim().clear_knobs();
     }
     assert!(bed.sequences("log").await.is_empty() && bed.sim().transactions(&bed.database).is_empty());
-    // The reply is useless, but the load was done: what became of it is found out, and it is there once.
+    // The load succeeded but its reply is unusable. The client must find out the result, without duplicating rows.
     let mut seq = 0;
     for body in [Garbage::Html, Garbage::Empty, Garbage::Truncated, Garbage::NoStatus] {
         for two in [TwoPhase::Yes, TwoPhase::No] {
@@ -119,10 +120,10 @@ async fn t10_what_is_no_reply_is_no_success() {
     assert_eq!(bed.sequences("log").await, (0..seq).collect::<Vec<_>>());
 }
 
-/// Doubled and unknown members are read over; the three dialects of texts mean the same.
+/// Duplicate and unknown JSON fields are ignored, and the three message dialects are equivalent.
 /// Conformance: T11
 #[test]
-async fn t11_records_and_dialects() {
+async fn t11_extra_fields_and_all_dialects_are_parsed() {
     for dialect in [Dialect::Plain, Dialect::ErrCode, Dialect::TStatus] {
         let Some(bed) = Bed::simulated("t11").await else { return };
         bed.set(Knob::always(Fault::Dialect { dialect }));
@@ -142,7 +143,7 @@ async fn t11_records_and_dialects() {
             "{dialect:?}"
         );
         assert_eq!(bed.client.commit(&bed.database, 7).await.unwrap(), CommitOutcome::NotFound, "{dialect:?}");
-        // For a moment, and for good.
+        // Temporary errors, then a permanent one.
         bed.set(Knob::once(Fault::Quota { data: false }));
         bed.set(Knob::once(Fault::NotMaster { op: Op::Load, text: None }));
         let body = t.numbered(10..20);
@@ -156,11 +157,11 @@ async fn t11_records_and_dialects() {
     }
 }
 
-/// Stuck in PREPARE, a back end that restarts, a transaction that begins after its client has given up: a deadline, an abort, the
-/// same bytes again, and the rows once.
+/// Covers a load stuck in PREPARE, a BE restart, and a transaction that begins after the client gave up. The client
+/// times out, aborts and resends, and the rows arrive once.
 /// Conformance: T16
 #[test]
-async fn t16_deadlines_end_what_hangs() {
+async fn t16_hanging_loads_time_out_and_are_resent() {
     let Some(bed) = Bed::simulated("t16").await else { return };
     let mut t = bed.log().await;
     let mut options = bed.options();
@@ -183,7 +184,7 @@ async fn t16_deadlines_end_what_hangs() {
         let loaded =
             t.load(&hasty, &body, label(part), TwoPhase::Yes).await.unwrap_or_else(|e| panic!("{fault:?}: {e}"));
         if matches!(fault, Fault::LateBegin { .. }) {
-            // The late one wakes up beside this load's transaction, and must not take its place.
+            // The delayed request resumes while the retry's transaction exists, and must not replace it.
             bed.until("the late begin", |sim| {
                 sim.requests().iter().filter(|r| r.header("label") == Some(&label(part).to_string())).count() > 2
             })
@@ -192,7 +193,7 @@ async fn t16_deadlines_end_what_hangs() {
         bed.commit(loaded).await;
     }
     assert!(started.elapsed() < Duration::from_secs(60));
-    // Those that were held find their transaction gone.
+    // The held requests resume and find their transactions aborted.
     bed.sim().advance(Duration::from_secs(3601));
     let left = |sim: &millstream_tests::doris::DorisSim| {
         let txns = sim.transactions(&bed.database);
@@ -202,11 +203,11 @@ async fn t16_deadlines_end_what_hangs() {
     assert_eq!(bed.sequences("log").await, (0..60).collect::<Vec<_>>());
 }
 
-/// A label has at most 99 aborted transactions, for the cloud's meta-service takes no more; then the load needs a label of a new
-/// epoch (or era).
+/// The meta-service of decoupled mode allows at most 99 aborted transactions per label. After that, the load needs a
+/// label from a new epoch or era.
 /// Conformance: T28
 #[test]
-async fn t28_a_label_wears_out() {
+async fn t28_label_is_abandoned_after_too_many_aborts() {
     let mut options = SimOptions::profile(millstream_tests::doris::Profile::Cloud);
     options.rollback_on_client_gone = true;
     let Some(bed) = Bed::simulated_with("t28", options).await else { return };
@@ -221,7 +222,7 @@ async fn t28_a_label_wears_out() {
     let aborted = bed.sim().transactions(&bed.database).len();
     assert!((80..100).contains(&aborted), "{aborted}");
     bed.sim().clear_knobs();
-    // The next epoch's label is another.
+    // The next epoch has a new label.
     bed.commit(t.load(&bed.client, &body, label(1), TwoPhase::Yes).await.unwrap()).await;
     assert_eq!(bed.sequences("log").await.len(), 10);
 }

@@ -1,4 +1,4 @@
-//! What a load asks, of whom, and with which words: T1 to T6, T19.
+//! Checks T1 to T6 and T19: the routing, headers and labels of load requests.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -15,15 +15,15 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::sink_conformance::bed::{Bed, label, log_begins, log_ends, small_schema};
 
-/// Dead back ends are named and left, loads try again with back-off until they meet a live one; a port that does not speak HTTP
-/// is told so.
+/// Dead BEs are reported and skipped, and loads retry with backoff until they reach a live one. A port that does not
+/// speak HTTP is reported.
 /// Conformance: T1
 #[test]
-async fn t01_probes_the_cluster_and_skips_what_is_dead() {
+async fn t01_probes_the_cluster_and_skips_dead_bes() {
     let bed = Bed::new("t01").await;
     let probe = bed.client.probe().await.unwrap();
     assert!(!probe.backends.is_empty() && probe.warnings.iter().all(|w| !w.contains("reachable")), "{probe:?}");
-    // The SQL port is none of HTTP.
+    // Use the SQL port as the HTTP port.
     let mut wrong = bed.options();
     wrong.fe = vec![format!("http://{}", wrong.sql)];
     let error = DorisClient::new(wrong).unwrap().probe().await.unwrap_err();
@@ -48,7 +48,7 @@ async fn t01_probes_the_cluster_and_skips_what_is_dead() {
     bed.commit(loaded).await;
     assert_eq!(bed.loads().0.len(), 4, "three redirects led to the dead one");
     assert_eq!(bed.sequences("log").await, (0..10).collect::<Vec<_>>());
-    // With every back end dead the call ends, and may be made again.
+    // With every BE dead, the call fails with a retryable error.
     bed.set(Knob::always(Fault::DeadBackend));
     let mut options = bed.options();
     options.give_up = Duration::from_millis(100);
@@ -58,17 +58,17 @@ async fn t01_probes_the_cluster_and_skips_what_is_dead() {
     assert!(error.is_retryable() && error.domain() == Domain::External, "{error}");
 }
 
-/// No byte of a body reaches the front end, however slow it is, and what its redirect carries is in no line of the log.
+/// The FE never receives the body, however slowly it redirects. Credentials in the redirect URL are never logged.
 /// Conformance: T2
 #[test]
-async fn t02_a_load_is_two_steps() {
+async fn t02_body_is_sent_only_after_the_redirect() {
     let Some(bed) = Bed::simulated("t02").await else { return };
     log_begins();
     let mut t = bed.log().await;
     let body = t.numbered(0..10);
     let defaults = millstream_doris_sink::ClientOptions::new(Vec::new(), "", "", "");
     assert!(defaults.reply_timeout > Duration::from_secs(30), "a front end in a collection of garbage is waited for");
-    // Thirty seconds of the cluster's clock.
+    // Delay the redirect by thirty seconds of simulated time.
     bed.set(Knob::once(Fault::SlowRedirect { ms: 30_000 }));
     let userinfo = Some("root:hunter2-in-the-url".to_owned());
     bed.set(Knob::once(Fault::RedirectForm { userinfo, trailing_question: true, host: None }));
@@ -97,7 +97,7 @@ async fn t02_a_load_is_two_steps() {
 /// One framing header, no empty load, and a batch over the size that `flush.bytes` allows is several loads.
 /// Conformance: T3
 #[test]
-async fn t03_one_framing_no_empty_loads() {
+async fn t03_requests_have_one_framing_header_and_are_never_empty() {
     let Some(bed) = Bed::simulated("t03").await else { return };
     let mut t = bed.log().await;
     let body = t.numbered(0..10);
@@ -122,14 +122,14 @@ async fn t03_one_framing_no_empty_loads() {
     };
     assert!(bed.client.load(&load).await.is_err());
     assert!(bed.sim().requests().is_empty());
-    // A batch whose rows cancel each other out is still a load of a delete; one without a row is none.
+    // If a batch's rows cancel out, it still loads a delete. An empty batch produces no load.
     assert!(millstream_doris_sink::Batch::new(Mode::Upsert).seal().is_none());
 }
 
-/// Every header of the first leg is on the second too; booleans are in lower case.
+/// The BE receives every header that the FE did. Booleans are lowercase.
 /// Conformance: T4
 #[test]
-async fn t04_the_back_end_gets_every_header() {
+async fn t04_the_be_gets_every_header() {
     let Some(bed) = Bed::simulated("t04").await else { return };
     let mut t = bed.log().await;
     for (part, two) in [(0, TwoPhase::Yes), (1, TwoPhase::No)] {
@@ -163,7 +163,7 @@ async fn t04_the_back_end_gets_every_header() {
         assert!(value("timeout").is_some() && value("authorization").is_some_and(|v| v.starts_with("Basic ")));
         assert_eq!(value("function_column.sequence_col"), None);
     }
-    // Doris wants to be told where an upsert target's sequence numbers are.
+    // A load into an upsert target must name its sequence column.
     bed.sim().clear_requests();
     let mut t = bed.table(&small_schema(), "orders", Mode::Upsert).await;
     let body = t.numbered(0..1);
@@ -175,7 +175,7 @@ async fn t04_the_back_end_gets_every_header() {
     assert_eq!(back[0].header("columns"), Some("`id`,`note`,`__DORIS_DELETE_SIGN__`,`_ms_seq`"));
 }
 
-/// A front end that speaks TLS: what it sends on is the plain simulator's.
+/// Starts a TLS proxy in front of the simulator's FE.
 async fn tls_in_front_of(plain: &str) -> String {
     let fixture = |name: &str| {
         std::fs::read(format!("{}/../crates/doris-sink/tests/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
@@ -206,10 +206,11 @@ async fn tls_in_front_of(plain: &str) -> String {
     url
 }
 
-/// The password crosses the redirect whatever is in it; redirects end, stay within TLS, and within the hosts that are allowed.
+/// A password with any characters survives the redirect. Redirects are limited in number, keep TLS, and go only to
+/// allowed hosts.
 /// Conformance: T5
 #[test]
-async fn t05_credentials_and_redirects() {
+async fn t05_redirects_keep_credentials_and_are_restricted() {
     let options = SimOptions { password: "a:@%/é b?#".into(), ..SimOptions::default() };
     let Some(bed) = Bed::simulated_with("t05", options).await else { return };
     let mut t = bed.log().await;
@@ -234,14 +235,14 @@ async fn t05_credentials_and_redirects() {
         assert!(bed.sim().requests().len() < 10);
         bed.sim().clear_knobs();
     }
-    // Hosts.
+    // Redirects must stay within `allow_hosts`.
     let mut listed = bed.options();
     listed.allow_hosts = vec!["be1.example".into()];
     let error = t.load(&DorisClient::new(listed.clone()).unwrap(), &body, label(6), TwoPhase::Yes).await.unwrap_err();
     assert!(!error.is_retryable() && error.to_string().contains("not in sink.allow_hosts"), "{error}");
     listed.allow_hosts.push("127.0.0.1".into());
     t.load(&DorisClient::new(listed).unwrap(), &body, label(6), TwoPhase::Yes).await.unwrap();
-    // TLS: the front end names back ends by http, whatever it speaks itself.
+    // The FE redirects to http URLs even when it is reached over TLS.
     let mut secure = bed.options();
     secure.fe = vec![tls_in_front_of(&bed.sim().fe_url()).await];
     let ca = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/doris-sink/tests/fixtures/tls/ca.pem");
@@ -257,8 +258,8 @@ async fn t05_credentials_and_redirects() {
     }
 }
 
-/// Where this check of the notes speaks of labels made of database and table, the design has them made of numbers (design 4.2:
-/// pipeline, target, era, epoch, part): names of tables, unicode or not, are not in them.
+/// Labels consist only of numbers (pipeline, target, era, epoch and part), so database and table names cannot make them
+/// invalid or ambiguous.
 /// Conformance: T6
 #[test]
 fn t06_labels_are_safe_and_injective() {
@@ -266,7 +267,7 @@ fn t06_labels_are_safe_and_injective() {
     let mut seen = HashSet::new();
     let mut fields = HashSet::new();
     for i in 0..100_000_u32 {
-        // Neighbours and extremes, not only what is far apart.
+        // Include adjacent and extreme values.
         let near = |rng: &mut fastrand::Rng, max: u64| if rng.bool() { rng.u64(0..3) } else { rng.u64(0..=max) };
         let pipeline = near(&mut rng, u64::MAX);
         let target = if i % 7 == 0 { u32::MAX } else { u32::try_from(near(&mut rng, u64::from(u32::MAX))).unwrap() };
@@ -279,7 +280,7 @@ fn t06_labels_are_safe_and_injective() {
         assert!(text.len() <= 128 && text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_'), "{text}");
         assert_eq!(text.parse::<Label>().unwrap(), of());
         assert!(text.starts_with(&Label::prefix(pipeline)));
-        // As many labels as tuples.
+        // Distinct tuples give distinct labels.
         assert_eq!(seen.insert(text), fields.insert((pipeline, target, era, epoch, part)));
     }
     assert!(seen.len() > 90_000);
@@ -290,7 +291,7 @@ fn t06_labels_are_safe_and_injective() {
 /// that says GroupCommit is an error. This holds for every delivery but at-least-once with Group Commit.
 /// Conformance: T19
 #[test]
-async fn t19_no_group_commit() {
+async fn t19_group_commit_is_off_by_default() {
     let Some(bed) = Bed::simulated("t19").await else { return };
     let mut t = bed.log().await;
     let body = t.numbered(0..10);
@@ -302,7 +303,7 @@ async fn t19_no_group_commit() {
     for request in front.iter().chain(&back) {
         assert_eq!(request.header("group_commit"), Some("off_mode"));
     }
-    // What the cluster says to one that does not send the header.
+    // The reply that a client would get without the header.
     let said = r#"{"TxnId":7,"Label":"group_commit_1","GroupCommit":true,"Status":"Success","Message":"OK",
         "NumberTotalRows":10,"NumberLoadedRows":10,"NumberFilteredRows":0,"NumberUnselectedRows":0}"#;
     let outcome = classify_load(parse_load(200, said.as_bytes()), 10, TwoPhase::No);

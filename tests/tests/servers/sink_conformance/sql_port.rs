@@ -1,4 +1,4 @@
-//! The front end's SQL port.
+//! Tests of the FE's SQL port.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use millstream_engine::config::{Config, Sink};
 use millstream_tests::doris::{DorisSim, SimOptions};
 use millstream_tests::server::fixture;
 
-/// What the configuration makes of these lines in `[sink]`.
+/// The client options that result from these lines in `[sink]`.
 fn configured(sim: &DorisSim, lines: &str) -> ClientOptions {
     let text = format!(
         "name = \"x\"\n[source]\nurl = \"mysql://r@h\"\ntables = [\"a.b\"]\n[sink]\ntype = \"doris\"\nfe = [{:?}]\n\
@@ -23,8 +23,8 @@ fn configured(sim: &DorisSim, lines: &str) -> ClientOptions {
     ClientOptions { give_up: Duration::from_secs(1), ..doris.client_options() }
 }
 
-/// Everything that is said of an error.
-fn whole(error: &SinkError) -> String {
+/// An error's message with all its causes.
+fn error_chain(error: &SinkError) -> String {
     let mut text = error.to_string();
     let mut cause = std::error::Error::source(error);
     while let Some(error) = cause {
@@ -34,9 +34,9 @@ fn whole(error: &SinkError) -> String {
     text
 }
 
-/// `sink.sql_ssl_mode`: an own CA, a wrong one, another name, and a server that offers none of it.
+/// Tests `sink.sql_ssl_mode` with a private CA, a wrong CA, a wrong host name, and a server without TLS.
 #[test]
-async fn tls_to_the_sql_port() {
+async fn sql_port_enforces_the_tls_mode() {
     let file = |name: &str| fixture(name).display().to_string();
     let sql_tls = Some((fixture("server.pem"), fixture("server.key")));
     let secret = DorisSim::start(SimOptions { sql_tls, ..SimOptions::default() }).await.unwrap();
@@ -52,25 +52,25 @@ async fn tls_to_the_sql_port() {
     for mode in ["verify-ca", "verify-identity"] {
         hello(&secret, &with(mode, "ca.pem")).await.unwrap();
         let error = hello(&secret, &with(mode, "stranger.pem")).await.unwrap_err();
-        let text = whole(&error);
+        let text = error_chain(&error);
         assert!(!error.is_retryable() && text.contains("is not signed by a CA"), "{mode}: {text}");
     }
-    // A server without TLS, or somebody in between who says so: no password is sent.
+    // If the server offers no TLS, possibly because of a downgrade attack, the strict modes send no password.
     hello(&plain, "sql_ssl_mode = \"preferred\"").await.unwrap();
     for lines in
         ["sql_ssl_mode = \"required\"".to_owned(), with("verify-ca", "ca.pem"), with("verify-identity", "ca.pem")]
     {
         let error = hello(&plain, &lines).await.unwrap_err();
-        let text = whole(&error);
+        let text = error_chain(&error);
         assert!(!error.is_retryable() && text.contains("TLS"), "{lines}: {text}");
     }
 }
 
-/// The port answers every other command than those it knows with an error, and takes no other proof of a password.
+/// The SQL port rejects unknown commands, and accepts only `mysql_native_password`.
 ///
 /// Conformance: T30
 #[test]
-async fn t30_the_password_is_native_and_the_commands_are_known_ones() {
+async fn t30_sql_client_uses_native_password_and_supported_commands() {
     let sim = DorisSim::start(SimOptions::default()).await.unwrap();
     let client = DorisClient::new(configured(&sim, "")).unwrap();
     client.ensure_database("d").await.unwrap();
@@ -79,7 +79,7 @@ async fn t30_the_password_is_native_and_the_commands_are_known_ones() {
 
     let wrong = ClientOptions { password: "not this one".into(), ..configured(&sim, "") };
     let error = DorisClient::new(wrong).unwrap().ensure_database("d").await.unwrap_err();
-    let text = whole(&error);
+    let text = error_chain(&error);
     assert!(!error.is_retryable() && text.contains("Access denied"), "{text}");
     assert!(!text.contains("not this one") && !text.contains(sim.password()), "{text}");
 }

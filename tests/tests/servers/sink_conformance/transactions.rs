@@ -27,7 +27,7 @@ async fn open(client: &DorisClient, epoch: u64, rows: &[StagedRows]) -> SqlTrans
     txn
 }
 
-/// Two tables with four staged rows each: of these the second takes back the first, and the last deletes the third.
+/// Two tables with four staged rows each: two inserts, an update of the first key and a delete of the second.
 async fn staged(sim: &DorisSim, client: &DorisClient) -> Vec<StagedRows> {
     let mut all = Vec::new();
     for (i, mode) in [(0, Mode::Upsert), (1, Mode::Append)] {
@@ -35,7 +35,7 @@ async fn staged(sim: &DorisSim, client: &DorisClient) -> Vec<StagedRows> {
         let mut target = Target::staged(&table, &staging, mode, client).await;
         client.create_positions("ods", 1).await.unwrap();
         let row = |id, seq, op| (vec![text("n"), ColumnValue::Int(id)], seq, op);
-        // In two loads, so that the rows of a key meet only in Doris.
+        // Use two loads, so that the changes of a key are not collapsed before they reach Doris.
         for (part, rows) in [
             (0, vec![row(1, 1, Op::Create), row(2, 2, Op::Create)]),
             (1, vec![row(1, 3, Op::Update), row(2, 4, Op::Delete)]),
@@ -50,7 +50,7 @@ async fn staged(sim: &DorisSim, client: &DorisClient) -> Vec<StagedRows> {
     all
 }
 
-/// Rows of both tables at one look.
+/// The row counts of both tables, read atomically.
 fn shown(sim: &DorisSim) -> (usize, usize) {
     let seen = sim.visible_together("ods", &["orders", "log"]);
     let count = |i: usize| seen[i].as_ref().map_or(0, |table| table.rows().count());
@@ -59,7 +59,7 @@ fn shown(sim: &DorisSim) -> (usize, usize) {
 
 /// Conformance: T30
 #[test]
-async fn t30_a_transaction_over_several_tables() {
+async fn t30_multi_table_transaction_is_atomic() {
     // 3.0 shows transactions to administrators alone.
     let options = SimOptions { user: "root".into(), ..SimOptions::profile(Profile::V3_0) };
     let sim = DorisSim::start(options).await.unwrap();
@@ -67,7 +67,7 @@ async fn t30_a_transaction_over_several_tables() {
     let rows = staged(&sim, &client).await;
     assert_eq!(client.shown_epoch("ods", PIPELINE).await.unwrap(), None);
 
-    // While it is open nobody else gets its label; what is rolled back frees it.
+    // An open transaction holds its label, and a rollback frees it.
     let txn = open(&client, 7, &rows).await;
     let id = txn.txn_id().unwrap();
     assert!(matches!(begin(&client, 7, &rows[0]).await, Begun::Taken { txn_id: Some(other) } if other == id));
@@ -75,7 +75,7 @@ async fn t30_a_transaction_over_several_tables() {
     txn.rollback().await;
     assert_eq!((shown(&sim), client.shown_epoch("ods", PIPELINE).await.unwrap()), ((0, 0), None));
 
-    // An answer that is lost before the commit is done leaves nothing; one that is lost after it leaves all.
+    // A disconnect before the commit leaves no rows, and one after it leaves all.
     for (state, after) in [(LostAt::PreCommitted, (0, 0)), (LostAt::Committed, (1, 4))] {
         let txn = open(&client, 7, &rows).await;
         sim.set(Knob::once(Fault::ReplyLost { op: Operation::Commit, state }));
@@ -85,17 +85,17 @@ async fn t30_a_transaction_over_several_tables() {
     }
     assert!(matches!(begin(&client, 7, &rows[0]).await, Begun::Taken { .. }));
     assert_eq!(client.shown_epoch("ods", PIPELINE).await.unwrap(), Some(7));
-    // Of key 1 the later row stands, and key 2 is deleted.
+    // Key 1 has its later row, and key 2 is deleted.
     assert_eq!(sim.rows("ods", "orders"), [["1", "n"].map(|s| Some(s.to_owned()))]);
     assert_eq!(sim.sequence_conflicts("ods", "orders"), 0);
 
-    // Forgotten, the label is free, and the position tells.
+    // After the record expires, the label is free again, but the stored position shows the commit.
     sim.purge();
     let Begun::Open(txn) = begin(&client, 7, &rows[0]).await else { panic!("it is forgotten") };
     assert_eq!(client.shown_epoch("ods", PIPELINE).await.unwrap(), Some(7));
     txn.rollback().await;
 
-    // Staged rows go when they are moved.
+    // Staged rows are deleted after they have been moved.
     client.empty_staging("ods", &rows[1].staging, (0, 3)).await.unwrap();
     let Begun::Open(mut txn) = begin(&client, 8, &rows[0]).await else { panic!("the label is free") };
     assert_eq!(txn.insert(&client, &rows[1]).await.unwrap(), 1);
@@ -122,7 +122,7 @@ async fn t30_a_commit_that_is_visible_later_is_a_commit() {
 
 /// Conformance: T30
 #[test]
-async fn t30_clusters_without_such_transactions_say_so() {
+async fn t30_missing_transaction_support_is_reported() {
     for profile in [Profile::V2_1, Profile::Cloud] {
         let sim = DorisSim::start(SimOptions::profile(profile)).await.unwrap();
         let client = client(&sim);
