@@ -1,5 +1,5 @@
-//! Money moves between two tables in every transaction of the source, and a reader looks at both targets all the time: in an
-//! atomic database the sum is the same at each look, whatever dies or is lost.
+//! Every source transaction moves money between two tables while a reader polls both targets. In an atomic database,
+//! the total must stay constant despite crashes and lost replies.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,12 +14,12 @@ use millstream_tests::server::{self, Server};
 use crate::hooks::script::Run;
 
 const ACCOUNTS: u32 = 12;
-/// Of each account at first.
+/// The initial balance of each account.
 const BALANCE: i64 = 1000;
 const TOTAL: i64 = 2 * ACCOUNTS as i64 * BALANCE;
 const TABLES: [&str; 2] = ["a", "b"];
 
-/// Who moves the money.
+/// Writes transfers to the source.
 struct Writer {
     server: &'static Server,
     database: &'static str,
@@ -89,7 +89,7 @@ impl Writer {
     }
 }
 
-/// The sum of both upsert tables at one look.
+/// The total of both upsert tables, read atomically.
 fn sum(sim: &DorisSim, database: &str) -> i64 {
     let seen = sim.visible_together(&format!("up_{database}"), &TABLES);
     let of = |table: &Option<Visible>| -> i64 {
@@ -99,7 +99,7 @@ fn sum(sim: &DorisSim, database: &str) -> i64 {
     seen.iter().map(of).sum()
 }
 
-/// Transactions of which only one of both append tables has a change, at one look.
+/// Transactions that appear in only one of the two append tables, read atomically.
 fn halves(sim: &DorisSim, database: &str) -> Vec<String> {
     let seen = sim.visible_together(&format!("log_{database}"), &TABLES);
     let [a, b] = [0, 1].map(|i| {
@@ -110,7 +110,7 @@ fn halves(sim: &DorisSim, database: &str) -> Vec<String> {
     a.symmetric_difference(&b).cloned().collect()
 }
 
-/// Runs `work` while a reader looks as often as it can; gives how often it looked.
+/// Runs `work` while another thread calls `look` in a loop. Returns the number of calls.
 fn watched(sim: &DorisSim, look: impl Fn(&DorisSim) -> Result<(), String> + Sync, work: impl FnOnce()) -> u64 {
     let (over, looks) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {
@@ -122,7 +122,7 @@ fn watched(sim: &DorisSim, look: impl Fn(&DorisSim) -> Result<(), String> + Sync
             }
             Ok::<(), String>(())
         });
-        // The reader ends too when the work fails.
+        // Stop the reader even if `work` panics.
         let worked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
         over.store(true, Ordering::SeqCst);
         let read = reader.join().unwrap();
@@ -132,7 +132,7 @@ fn watched(sim: &DorisSim, look: impl Fn(&DorisSim) -> Result<(), String> + Sync
     looks.into_inner()
 }
 
-const PLACES: [Point; 9] = [
+const FAILPOINTS: [Point; 9] = [
     Point::BeforeLoad,
     Point::AfterLoad,
     Point::BeforeRecord,
@@ -144,13 +144,13 @@ const PLACES: [Point; 9] = [
     Point::BeforeSqlCommit,
 ];
 
-/// Dies at every place of an epoch, then loses answers, then is killed as a process.
-fn lives(bank: &mut Bank, look: impl Fn(&DorisSim) -> Result<(), String> + Sync) {
+/// Crashes the engine at every failpoint of an epoch, then loses replies, then kills the process.
+fn run_with_faults(bank: &mut Bank, look: impl Fn(&DorisSim) -> Result<(), String> + Sync) {
     bank.exact();
     let Bank { rig, writer } = bank;
     let sim = rig.sim();
     let looks = watched(sim, look, || {
-        for point in PLACES {
+        for point in FAILPOINTS {
             writer.transfer(5);
             let run = Run::start(rig);
             let gate = run.script.gate(move |seen| seen.point == point);
@@ -171,7 +171,7 @@ fn lives(bank: &mut Bank, look: impl Fn(&DorisSim) -> Result<(), String> + Sync)
             Run::start(rig).finish().unwrap();
             assert!(sim.knobs_fired() > fired, "{op:?} {state:?}");
         }
-        // The label is forgotten between the commit and the next look at it: the position tells.
+        // The label expires between the commit and recovery, which must rely on the stored position.
         writer.transfer(5);
         let run = Run::start(rig);
         let gate = run.script.gate(|seen| seen.point == Point::AfterSqlCommit);
@@ -195,7 +195,7 @@ fn lives(bank: &mut Bank, look: impl Fn(&DorisSim) -> Result<(), String> + Sync)
 #[test]
 fn an_atomic_database_never_shows_half_a_transfer() {
     let Some(mut bank) = Bank::open("atomic_up", "up_atomic_up") else { return };
-    lives(&mut bank, |sim| match sum(sim, "atomic_up") {
+    run_with_faults(&mut bank, |sim| match sum(sim, "atomic_up") {
         TOTAL => Ok(()),
         sum => Err(format!("{sim:p}: the sum is {sum} instead of {TOTAL}")),
     });
@@ -208,15 +208,15 @@ fn an_atomic_database_never_shows_half_a_transfer() {
 #[test]
 fn an_atomic_database_of_append_tables_has_whole_transactions() {
     let Some(mut bank) = Bank::open("atomic_log", "log_atomic_log") else { return };
-    lives(&mut bank, |sim| match halves(sim, "atomic_log").as_slice() {
+    run_with_faults(&mut bank, |sim| match halves(sim, "atomic_log").as_slice() {
         [] => Ok(()),
         halves => Err(format!("halves: {halves:?}")),
     });
 }
 
-/// Staging tables do not grow for ever.
+/// Staging tables do not grow indefinitely.
 #[test]
-fn rows_that_are_moved_are_deleted() {
+fn staged_rows_are_deleted_after_commit() {
     let Some(mut bank) = Bank::open("atomic_gone", "up_atomic_gone") else { return };
     let mut engine = bank.rig.spawn();
     let staged = |sim: &DorisSim| -> u64 {
@@ -233,9 +233,9 @@ fn rows_that_are_moved_are_deleted() {
     bank.exact();
 }
 
-/// What the reader above would see without `atomic`.
+/// Control test: without `atomic`, the reader can see half a transfer.
 #[test]
-fn a_reader_of_other_databases_may_see_half() {
+fn non_atomic_database_can_show_half_a_transfer() {
     let Some(mut bank) = Bank::open("atomic_not", "") else { return };
     bank.exact();
     bank.writer.transfer(1);
@@ -272,7 +272,7 @@ fn commits_of_an_epoch_are_issued_back_to_back() {
         assert!(Instant::now() < deadline, "only {:?} are committed", ids(bank.sim()).difference(&before));
         std::thread::sleep(Duration::from_millis(2));
     }
-    // No answer has come: that takes the cluster's clock.
+    // No reply has arrived yet, because the simulator's clock has not advanced.
     bank.sim().clear_knobs();
     bank.sim().advance(Duration::from_secs(600));
     run.finish().unwrap();

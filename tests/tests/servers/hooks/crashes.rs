@@ -1,4 +1,4 @@
-//! The engine dies, or what it does fails, at every place.
+//! Injects a crash or an error at every failpoint.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -34,7 +34,7 @@ const EPOCHS: [Point; 8] = [
     Point::AfterMark,
 ];
 
-/// A gate at the place when it is reached for the time number `skip` (from 0).
+/// A gate that pauses the run at `point`, after skipping it `skip` times.
 fn gate(run: &Run, point: Point, skip: usize) -> GateId {
     let left = AtomicU64::new(skip as u64);
     run.script.gate(move |seen| {
@@ -43,13 +43,13 @@ fn gate(run: &Run, point: Point, skip: usize) -> GateId {
     })
 }
 
-struct Life {
+struct Fixture {
     rig: Rig,
     workload: Workload,
     endpoint: Endpoint,
 }
 
-impl Life {
+impl Fixture {
     fn new(database: &str, seed: u64) -> Option<Self> {
         let server = server::exclusive()?;
         let endpoint = server.endpoint();
@@ -81,10 +81,10 @@ impl Life {
 }
 
 #[test]
-fn a_crash_at_every_place() {
-    let Some(mut life) = Life::new(server::database(), 51) else { return };
+fn targets_are_exact_after_a_crash_at_every_failpoint() {
+    let Some(mut life) = Fixture::new(server::database(), 51) else { return };
     let mut died: BTreeMap<Point, u32> = BTreeMap::new();
-    let mut die = |life: &mut Life, point: Point, skip: usize| {
+    let mut die = |life: &mut Fixture, point: Point, skip: usize| {
         life.workload.run(&life.endpoint, 10).unwrap();
         let run = Run::start(&life.rig);
         let at = gate(&run, point, skip);
@@ -94,7 +94,7 @@ fn a_crash_at_every_place() {
         assert_eq!(run.finish().unwrap_err().kind(), RunErrorKind::Stopped);
         *died.entry(point).or_default() += 1;
     };
-    // While tables are read; of the epochs' places also a later one.
+    // Crash during the snapshot. Epoch failpoints are also tested in a later epoch.
     for (point, n) in CHUNKS.into_iter().zip(0..) {
         die(&mut life, point, n % 3);
     }
@@ -102,7 +102,7 @@ fn a_crash_at_every_place() {
         die(&mut life, point, n % 2);
         die(&mut life, point, 2 + n % 2);
     }
-    // And when all of them are live.
+    // Crash while all tables are live.
     life.exact();
     for point in EPOCHS {
         die(&mut life, point, 0);
@@ -112,8 +112,8 @@ fn a_crash_at_every_place() {
 }
 
 #[test]
-fn a_failure_at_every_place() {
-    let Some(mut life) = Life::new(server::database(), 52) else { return };
+fn targets_are_exact_after_an_error_at_every_failpoint() {
+    let Some(mut life) = Fixture::new(server::database(), 52) else { return };
     let mut run = Run::start(&life.rig);
     for (point, n) in CHUNKS.into_iter().chain(EPOCHS).zip(0..) {
         let at = gate(&run, point, n % 3);

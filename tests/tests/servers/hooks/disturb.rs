@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use millstream_engine::merge::Key;
 use millstream_tests::server::Session;
 
-/// A key of an INT column.
+/// Decodes the key of an INT column.
 pub(crate) fn number(key: &Key) -> i32 {
     let bytes: [u8; 4] = key.order().try_into().unwrap();
     (u32::from_be_bytes(bytes) ^ (1 << 31)).cast_signed()
@@ -32,7 +32,7 @@ impl Keys {
     }
 }
 
-/// How many regions there are: Done, read by the chunk, in its range but above its last row, Unread.
+/// The number of key regions: Done, read by the chunk, in the chunk's range but above its last row, and Unread.
 const REGIONS: usize = 4;
 
 /// Changes rows of `table` (id INT, v INT) around the chunk that begins above `lo` and reads `rows` rows; ranges above `mid`
@@ -47,7 +47,7 @@ pub(crate) fn disturb(session: &mut Session, table: &str, lo: i32, rows: usize, 
     let inside = &all[above..above + rows];
     let parts =
         [&all[above - 19..above - 1], &inside[1..rows - 1], &all[above + rows..][..18], &all[unread + 1..][..18]];
-    // The keys at the end of each list are used first: the last row of a region stays, as new keys lie above rows that stay.
+    // Each list is consumed from its end. New keys lie just above a row that stays, so they fall into the same region.
     let mut keys =
         Keys { rows: parts.iter().map(|part| part.to_vec()).collect(), taken: all.iter().copied().collect() };
 

@@ -1,4 +1,4 @@
-//! Walked chunks: never more than their rows and bytes, whatever the distribution and whatever is written meanwhile.
+//! Chunks stay within their row and byte limits, for any key distribution and under concurrent writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use millstream_tests::server;
 use crate::hooks::script::Run;
 
 const MIB: usize = 1 << 20;
-/// Rows of a chunk.
+/// Rows per chunk.
 const CHUNK: usize = 50;
 
 #[test]
-fn chunks_keep_to_their_rows_and_bytes_whatever_lies_there_and_is_written_meanwhile() {
+fn chunks_stay_within_row_and_byte_limits_under_skew_and_writes() {
     let Some(server) = server::exclusive() else { return };
     let rows = |count: u32, row: &str| {
         format!("WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < {count}) SELECT {row} FROM r")
@@ -50,7 +50,7 @@ fn chunks_keep_to_their_rows_and_bytes_whatever_lies_there_and_is_written_meanwh
         let sql = match (seen.table.as_str(), *nth) {
             ("gone", 5) => "DELETE FROM walked.gone".to_owned(),
             ("top", n) if n % 3 == 0 => "DELETE FROM walked.top ORDER BY id DESC LIMIT 30".to_owned(),
-            // The end moves away faster than it is walked to.
+            // The table grows faster than the snapshot reads it.
             ("tail", 1..=12) => {
                 let values = vec!["(1)"; 2 * CHUNK].join(",");
                 format!("INSERT INTO walked.tail (v) VALUES {values}")
@@ -62,7 +62,7 @@ fn chunks_keep_to_their_rows_and_bytes_whatever_lies_there_and_is_written_meanwh
     let script = Arc::clone(&run.script);
     let report = run.finish().unwrap();
     assert!(report.balances(), "{report:?}");
-    // With two readers a chunk has a quarter of the eighth that chunks have.
+    // Chunks get an eighth of `memory`, and with two readers one chunk gets a quarter of that.
     let most = 32 * MIB / 8 / 4 + 900_000;
     let chunks = script.chunks();
     for chunk in &chunks {

@@ -1,5 +1,4 @@
-//! Races between a chunk and the stream, crashes at every step, and failures at chosen moments: the engine runs in this
-//! process and is halted at the named places of `pipeline::hooks`, so that each happens for certain.
+//! Deterministic tests of races, crashes and errors. The engine runs in this process and is paused at failpoints.
 
 mod atomic;
 mod crashes;

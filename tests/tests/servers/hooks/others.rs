@@ -1,8 +1,7 @@
-//! What others do to targets in Doris while an epoch is on its way.
+//! External DDL on Doris targets while an epoch is in flight.
 //!
-//! An ALTER that has to rewrite a table ends loads whose back end has restarted since it took them, also those whose record is written:
-//! every row is there once in the end all the same. A table that is dropped or renamed away is left out by name, at once, and the others
-//! go on.
+//! A heavy schema change aborts loads whose BE has restarted, even checkpointed ones. Every row must still arrive
+//! exactly once. A dropped or renamed target is quarantined immediately, and the others continue.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,14 +17,14 @@ use millstream_tests::wait;
 use crate::hooks::script::{Run, Script};
 
 const TABLES: [&str; 3] = ["a", "b", "c"];
-/// As many columns may become wider, one at a time.
+/// The number of columns available for widening.
 const COLUMNS: usize = 8;
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A step of an epoch, and for the time number what (from 0) it is taken.
+/// A failpoint, and how many of its occurrences to skip.
 type Step = (Point, usize);
 
-struct Life {
+struct Fixture {
     rig: Rig,
     server: &'static Server,
     database: &'static str,
@@ -33,8 +32,8 @@ struct Life {
     altered: usize,
 }
 
-impl Life {
-    /// With `top` and `sink` in its configuration. A first run has read all tables.
+impl Fixture {
+    /// Creates a pipeline with `top` and `sink` in its configuration, and completes its snapshot.
     fn new(database: &'static str, profile: Profile, top: &str, sink: &str) -> Option<Self> {
         let server = server::exclusive()?;
         let columns: Vec<String> = (0..COLUMNS).map(|n| format!("v{n} INT")).collect();
@@ -57,7 +56,7 @@ impl Life {
         ["up", "log"].map(|prefix| format!("{prefix}_{}", self.database))
     }
 
-    /// One transaction with some loads of new rows for each table, and changes of older ones.
+    /// Writes one transaction that inserts several loads' worth of rows into each table and changes older rows.
     fn write(&mut self) {
         let (database, from) = (self.database, self.rows);
         self.rows += 60;
@@ -74,8 +73,8 @@ impl Life {
         self.server.sql(&(sql + "COMMIT"));
     }
 
-    /// Runs until all is there. At `step` somebody does something; then the run goes on, or dies and is started again. Gives the report of
-    /// the last run.
+    /// Runs until caught up, calling `does` at the given step. The run then continues, or crashes and restarts. Returns
+    /// the last run's report.
     fn at(&mut self, (point, skip): Step, then: Action, does: impl FnOnce(&DorisSim)) -> Report {
         self.write();
         let (script, passed) = (Arc::<Script>::default(), AtomicUsize::new(0));
@@ -86,7 +85,7 @@ impl Life {
         run.script.open(gate, then);
         let finish = |run: Run| run.finish_within(wait::TIMEOUT).unwrap_or_else(|| panic!("{point:?}: the run hangs"));
         let ended = finish(run);
-        // Another load may find that it was taken back before this one dies of it: then the run has begun again by itself.
+        // Another aborted load may trigger an internal restart before the crash happens, so the run may succeed.
         assert!(ended.is_ok() || then == Action::Die, "{point:?}: {ended:?}");
         ended.unwrap_or_else(|_| finish(Run::start(&self.rig)).unwrap())
     }
@@ -105,7 +104,7 @@ impl Life {
         }
     }
 
-    /// At each of these steps every back end restarts, and somebody makes a column wider in both targets of a table.
+    /// At each of these steps, restarts every BE and widens a column in both targets of a table.
     fn rewritten_at(&mut self, steps: &[Step]) {
         for then in [Action::GoOn, Action::Die] {
             for (n, step) in steps.iter().enumerate() {
@@ -118,7 +117,7 @@ impl Life {
                         let table = TABLES[n % 2];
                         sim.sql(&format!("ALTER TABLE {database}.{table} MODIFY COLUMN v{column} BIGINT")).unwrap();
                     }
-                    // Doris waits for what it cannot end.
+                    // Doris waits for the transactions that it cannot abort.
                     (0..6).for_each(|_| sim.advance(Duration::from_secs(10)));
                 });
                 self.exact(&TABLES);
@@ -127,7 +126,7 @@ impl Life {
         }
     }
 
-    /// Waits until nobody's ALTER is under way.
+    /// Waits until all schema change jobs have finished.
     fn settled(&self) {
         let (sim, deadline) = (self.rig.sim(), Instant::now() + PATIENCE);
         for database in self.targets() {
@@ -140,7 +139,7 @@ impl Life {
         }
     }
 
-    /// Loads that such an ALTER has taken back.
+    /// The number of loads that a schema change has aborted.
     fn taken_back(&self) -> usize {
         let all = self.targets().map(|database| self.rig.sim().transactions(&database));
         let reason = |reason: &str| reason.contains("Cancel by schema change");
@@ -148,37 +147,37 @@ impl Life {
     }
 }
 
-/// Of some tables nothing is committed then, of others a part.
+/// At the time of the abort, some tables have no committed load and others have some.
 #[test]
-fn loads_that_are_taken_back_come_again_once() {
+fn loads_aborted_by_a_schema_change_are_resent_exactly_once() {
     for (database, profile) in [("others_v4", Profile::V4_0), ("others_v3", Profile::V3_0)] {
-        let Some(mut life) = Life::new(database, profile, "", "") else { return };
+        let Some(mut life) = Fixture::new(database, profile, "", "") else { return };
         life.rewritten_at(&[(Point::AfterRecord, 0), (Point::BeforeCommit, 5), (Point::AfterCommit, 2)]);
         assert!(life.taken_back() > 6, "{} loads were taken back", life.taken_back());
     }
 }
 
 #[test]
-fn rewritten_tables_get_loads_in_one_phase_as_promised() {
+fn single_phase_loads_keep_their_guarantee_during_a_schema_change() {
     for (database, sink) in [
         ("others_label", "delivery = \"label\""),
         ("others_least", "delivery = \"at-least-once\"\nallow_duplicates = true"),
     ] {
-        let Some(mut life) = Life::new(database, Profile::V4_0, "", sink) else { return };
+        let Some(mut life) = Fixture::new(database, Profile::V4_0, "", sink) else { return };
         life.rewritten_at(&[(Point::BeforeLoad, 3), (Point::AfterRecord, 0), (Point::BeforeMark, 0)]);
     }
 }
 
 #[test]
-fn rewritten_tables_of_an_atomic_database_are_whole() {
+fn atomic_database_stays_exact_during_a_schema_change() {
     let top = "[[database]]\nname = \"up_others_atomic\"\natomic = true";
-    let Some(mut life) = Life::new("others_atomic", Profile::V3_0, top, "") else { return };
+    let Some(mut life) = Fixture::new("others_atomic", Profile::V3_0, top, "") else { return };
     life.rewritten_at(&[(Point::AfterRecord, 0), (Point::BeforeSqlCommit, 0), (Point::AfterSqlCommit, 0)]);
 }
 
-/// Each of two targets goes at another step, the first while the run goes on, the second right before it dies.
-fn gone_at(database: &'static str, sink: &str, steps: [Step; 2]) {
-    let Some(mut life) = Life::new(database, Profile::V4_0, "", sink) else { return };
+/// Removes one target at each step. The run continues after the first and crashes after the second.
+fn remove_targets_at(database: &'static str, sink: &str, steps: [Step; 2]) {
+    let Some(mut life) = Fixture::new(database, Profile::V4_0, "", sink) else { return };
     let [up, log] = life.targets();
     let changes = [
         (format!("{up}.a"), format!("DROP TABLE {up}.a")),
@@ -186,7 +185,7 @@ fn gone_at(database: &'static str, sink: &str, steps: [Step; 2]) {
     ];
     for ((step, (target, change)), then) in steps.into_iter().zip(changes).zip([Action::GoOn, Action::Die]) {
         let mut report = life.at(step, then, |sim| drop(sim.sql(&change).unwrap()));
-        // What was under way to a table that has another name now may still get there.
+        // In-flight loads may still reach the renamed table.
         if report.quarantined.iter().all(|q| q.target != target) {
             life.write();
             report = Run::start(&life.rig).finish().unwrap();
@@ -200,10 +199,10 @@ fn gone_at(database: &'static str, sink: &str, steps: [Step; 2]) {
 }
 
 #[test]
-fn a_table_that_goes_is_left_out_by_name_and_the_others_go_on() {
-    gone_at("others_gone", "", [(Point::AfterRecord, 0), (Point::BeforeCommit, 1)]);
-    gone_at(server::database(), "", [(Point::BeforeRecord, 0), (Point::AfterRecord, 0)]);
-    gone_at(server::database(), "delivery = \"label\"", [(Point::AfterRecord, 0), (Point::BeforeCommit, 1)]);
+fn dropped_or_renamed_target_is_quarantined_and_others_continue() {
+    remove_targets_at("others_gone", "", [(Point::AfterRecord, 0), (Point::BeforeCommit, 1)]);
+    remove_targets_at(server::database(), "", [(Point::BeforeRecord, 0), (Point::AfterRecord, 0)]);
+    remove_targets_at(server::database(), "delivery = \"label\"", [(Point::AfterRecord, 0), (Point::BeforeCommit, 1)]);
     let least = "delivery = \"at-least-once\"\nallow_duplicates = true";
-    gone_at(server::database(), least, [(Point::BeforeLoad, 2), (Point::AfterLoad, 3)]);
+    remove_targets_at(server::database(), least, [(Point::BeforeLoad, 2), (Point::AfterLoad, 3)]);
 }

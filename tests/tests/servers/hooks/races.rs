@@ -11,7 +11,7 @@ use millstream_tests::server::{self, Server};
 use crate::hooks::disturb::{disturb, number};
 use crate::hooks::script::{GateId, Run, Script, Seen};
 
-/// Rows of a chunk.
+/// The number of rows per chunk.
 const CHUNK: usize = 24;
 /// Keys above this stay Unread until the end: about the middle, where two readers cut the range.
 const MIDDLE: i32 = 10_000;
@@ -19,13 +19,13 @@ const MIDDLE: i32 = 10_000;
 /// What the stream does while a chunk is halted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stream {
-    /// The changes are judged before the chunk goes on.
+    /// The changes are processed before the chunk continues.
     Runs,
-    /// They are judged after the driver has the chunk's rows.
+    /// The changes are processed after the driver has the chunk's rows.
     Held,
 }
 
-/// Every place, with every way in which the stream can stand to it.
+/// Every chunk failpoint, with each possible behavior of the stream.
 const PLACES: [(Point, Stream); 23] = [
     (Point::BeforeLowWatermark, Stream::Runs),
     (Point::BeforeLowWatermark, Stream::Held),
@@ -70,7 +70,7 @@ pub(crate) fn rig(server: &Server, database: &str, rows: i32) -> Rig {
 pub(crate) fn start(rig: &Rig, options: RunOptions) -> Run {
     let run = Run::with(rig, options);
     run.script.close_ranges(|range| range.lo.as_ref().is_some_and(|lo| number(lo) >= MIDDLE));
-    // Something must be Done before anything is changed; then one chunk at a time.
+    // Wait until some range is Done, then allow only one chunk at a time.
     let first = run.script.gate(|seen| seen.point == Point::BeforeLowWatermark && is_amid(seen));
     run.script.reached(first);
     run.script.read_at_most(0);
@@ -78,7 +78,7 @@ pub(crate) fn start(rig: &Rig, options: RunOptions) -> Run {
     run
 }
 
-/// Whether a chunk can be disturbed: there are rows below it, and as many above it as are needed.
+/// Whether a chunk has enough rows below and above it for the race.
 fn is_amid(seen: &Seen) -> bool {
     let lo = seen.range.lo.as_ref().map(number);
     lo.is_some_and(|lo| (1_700..=6_000).contains(&lo))
@@ -92,7 +92,7 @@ fn gate(script: &Script, point: Point) -> GateId {
     script.gate(move |seen| seen.point == point && (!is_chunk(point) || is_amid(seen)))
 }
 
-/// Halts the run at a place, changes rows all around the chunk, and lets it go on.
+/// Pauses the run at a failpoint, changes rows around the chunk, and resumes it.
 pub(crate) fn race(run: &Run, server: &Server, table: &str, (point, stream): (Point, Stream), round: i32) {
     let script = &run.script;
     let mut session = server.session().unwrap();
@@ -119,9 +119,9 @@ pub(crate) fn race(run: &Run, server: &Server, table: &str, (point, stream): (Po
     script.release_stream();
 }
 
-/// `docs/internals/exactly-once.md`: the order of one chunk.
+/// `docs/internals/exactly-once.md` describes the steps of a chunk.
 #[test]
-fn every_kind_of_change_at_every_step_of_a_chunk() {
+fn any_change_at_any_step_of_a_chunk_arrives_exactly_once() {
     let Some(server) = server::exclusive() else { return };
     let rig = rig(server, "race_all", 2000);
     let run = start(&rig, RunOptions::default());
@@ -141,7 +141,7 @@ fn every_kind_of_change_at_every_step_of_a_chunk() {
     rig.assert_exact(&server.endpoint(), "race_all", &["t"]);
 }
 
-/// One race under broken rules. What is wrong afterwards.
+/// Runs one race with a mutant, and returns the faults in the targets.
 fn broken(server: &Server, database: &str, rules: Rules, place: (Point, Stream)) -> Vec<String> {
     let rig = rig(server, database, 250);
     let run = start(&rig, RunOptions { rules, ..RunOptions::default() });
@@ -155,7 +155,7 @@ fn broken(server: &Server, database: &str, rules: Rules, place: (Point, Stream))
 }
 
 #[test]
-fn a_broken_rule_is_noticed_every_time() {
+fn snapshot_mutants_are_detected_deterministically() {
     let Some(server) = server::exclusive() else { return };
     let cases = [
         (None, (Point::BeforeSelect, Stream::Held)),

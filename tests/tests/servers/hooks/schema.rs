@@ -1,4 +1,4 @@
-//! The engine dies at every step by which targets follow a statement, and the rules that this needs are broken one by one.
+//! Crashes the engine at every step of a schema change, and checks that each mutant of these steps is detected.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,7 +15,7 @@ use crate::hooks::script::{Run, Script};
 
 const POINTS: [Point; 4] = [Point::BeforeSchemaChange, Point::AfterSchemaChange, Point::BeforeStep, Point::AfterStep];
 
-/// Two names change places, a column is made anew, one is widened; a key, for which the target is made anew; and all rows go.
+/// These swap column names, recreate a column, widen a column, change the key (a rebuild), and truncate.
 const ALTERS: [&str; 4] = [
     "RENAME COLUMN a TO b, RENAME COLUMN b TO a, DROP c, ADD c INT DEFAULT 3",
     "DROP c, ADD c INT, MODIFY a BIGINT",
@@ -46,8 +46,8 @@ impl<'s> Tables<'s> {
         Some(Self { rig, server, database: database.to_owned(), count: AtomicUsize::new(0) })
     }
 
-    /// Dies when the point is reached for the time number `skip`, from 0, of the next table's change. Whether it was, and whether the
-    /// next run ends equal to the source.
+    /// Alters the next table and crashes at `point`, after skipping it `skip` times. Returns whether the crash
+    /// happened, and whether the next run ends equal to the source.
     fn dies(&self, alter: &str, point: Point, skip: usize, rules: Rules) -> (bool, bool) {
         let table = format!("t{}", self.count.fetch_add(1, Ordering::SeqCst));
         let alter = alter.replace("{table}", &table);
@@ -75,7 +75,7 @@ impl<'s> Tables<'s> {
             println!("{table} {alter} at {point:?} {skip}: {differences:?} {ended:?}");
         }
         let well = matches!(ended, Some(Ok(report)) if report.quarantined.is_empty());
-        // The UPDATE finds no row, or changes its key.
+        // After TRUNCATE the UPDATE finds no row. With the new primary key it counts as two changes.
         let changes = 5 - u64::from(alter.contains("TRUNCATE")) + u64::from(alter.contains("PRIMARY"));
         (
             died,
@@ -116,7 +116,7 @@ fn a_broken_rule_of_schema_changes_is_noticed() {
         (Broken::SchemaIntent, ALTERS[1], Point::AfterSchemaChange),
     ] {
         let Some(tables) = Tables::new(server, &format!("hooks_{rule:?}"), 8) else { return };
-        // Which death shows it depends on whose table is changed first.
+        // Which crash exposes the mutant depends on which target is altered first.
         let noticed = (0..8)
             .map(|n| if point == Point::AfterStep { 7 - n } else { 0 })
             .any(|skip| !tables.dies(alter, point, skip, Rules::without(rule)).1);
@@ -147,7 +147,7 @@ impl Tables<'_> {
     }
 }
 
-/// Doris takes such a load without a word: only the rule keeps its values out of the wrong columns.
+/// Doris would accept such a load without an error, and put its values into the wrong columns.
 #[test]
 fn no_load_goes_out_before_the_last_step() {
     let Some(server) = server::exclusive() else { return };
@@ -183,7 +183,7 @@ fn every_answer_to_a_step_may_be_lost() {
     tables.ends_equal();
 }
 
-/// Also where the loads are written ahead, and sent again with the columns that they had.
+/// Also covers label delivery, where saved loads are resent with their old columns.
 #[test]
 fn the_epoch_before_a_statement_is_committed_in_part() {
     let Some(server) = server::exclusive() else { return };
@@ -222,14 +222,14 @@ fn statements_that_need_nothing_of_doris_make_no_pause() {
     for (id, alter) in (3..).zip(alters) {
         tables.sql(&format!("ALTER TABLE t0 {alter}; INSERT INTO t0 (id, a, c, e, s) VALUES ({id}, 1, 2, 'x', 'é')"));
     }
-    // The first run writes down what the table has become, and no place: the second meets every statement again.
+    // The first run saves the new schema but no position, so the second replays every statement.
     tables.run_with(Point::BeforeRecord, Action::Die).finish().unwrap_err();
     let report = tables.run_with(Point::BeforeSchemaChange, Action::Die).finish().unwrap();
     assert_eq!((report.restarts, report.chunks), (0, 0));
     tables.rig.assert_exact(&tables.server.endpoint(), &tables.database, &["t0"]);
 }
 
-/// A chunk is read while the stream stands in front of a statement, which comes at `point`.
+/// Runs `statement` when a chunk reaches `point`, while the stream is held before that statement.
 fn chunk_across(server: &Server, database: &str, backfill: &str, point: Point, statement: &str) {
     let Some(mut tables) = Tables::new(server, database, 1) else { return };
     tables.rig.snapshot = format!("workers = 1\n{backfill}");
@@ -259,7 +259,7 @@ fn chunks_that_are_read_across_a_statement() {
         (server::mysql(), skip, Point::BeforeSelect, swap),
         (server::mysql(), skip, Point::BeforeLowWatermark, add),
         (server::mysql(), skip, Point::BeforeLowWatermark, "TRUNCATE t0; INSERT INTO t0 VALUES (3, 3, 3, 3)"),
-        // Its read view is older than the column, and shows it.
+        // The chunk's read view predates the new column, but its result includes it.
         (Flavor::Mariadb118, "", Point::BeforeSelect, add),
     ];
     for (n, (flavor, backfill, point, statement)) in cases.into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! A hook that a test drives from outside: gates that halt a run, and what it has passed.
+//! A failpoint hook that lets a test pause a run at gates and observe its progress.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
@@ -13,18 +13,18 @@ use millstream_engine::pipeline::{self, Report, RunError, RunOptions};
 use millstream_tests::rig::Rig;
 use tokio::sync::Notify;
 
-/// Until a run reaches what a test waits for.
+/// Timeout for a run to reach a gate or position.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A place, kept.
+/// An owned record of a failpoint that was reached.
 #[derive(Clone, Debug)]
 pub(crate) struct Seen {
     pub(crate) point: Point,
-    /// Of a chunk: its table; of a load: its target table.
+    /// The source table of a chunk, or the target table of a load.
     pub(crate) table: String,
-    /// Of a target.
+    /// The target's database.
     pub(crate) database: String,
-    /// Of a chunk.
+    /// The chunk's key range.
     pub(crate) range: KeyRange,
     pub(crate) rows: usize,
     pub(crate) bytes: usize,
@@ -66,11 +66,11 @@ struct Gate {
 #[derive(Default)]
 struct State {
     gates: Vec<Gate>,
-    /// Chunks whose rows are here.
+    /// Chunks that have been read.
     chunks: Vec<Seen>,
     position: Option<Position>,
     closed: Option<Which<KeyRange>>,
-    /// Chunks that were begun, and after how many no further one is.
+    /// The number of chunks started, and its limit.
     begun: usize,
     most: Option<usize>,
     ended: Option<String>,
@@ -94,7 +94,7 @@ impl Script {
         self.state.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
     }
 
-    /// Waits until `ready` gives something.
+    /// Waits until `ready` returns `Some`.
     #[track_caller]
     fn wait<T>(&self, what: &str, mut ready: impl FnMut(&mut State) -> Option<T>) -> T {
         let deadline = Instant::now() + PATIENCE;
@@ -110,20 +110,20 @@ impl Script {
         }
     }
 
-    /// Halts the run once, at the next place that `which` says.
+    /// Pauses the run once, at the next failpoint that matches `which`.
     pub(crate) fn gate(&self, which: impl Fn(&Seen) -> bool + Send + 'static) -> GateId {
         let mut state = self.state();
         state.gates.push(Gate { which: Box::new(which), reached: None, answer: None, go: Arc::default() });
         GateId(state.gates.len() - 1)
     }
 
-    /// Waits until the run is halted there.
+    /// Waits until the run is paused at the gate.
     #[track_caller]
     pub(crate) fn reached(&self, gate: GateId) -> Seen {
         self.wait("its gate", |state| state.gates[gate.0].reached.clone())
     }
 
-    /// The same while something has to happen again and again.
+    /// Calls `again` repeatedly until the run is paused at the gate.
     #[track_caller]
     pub(crate) fn reached_by(&self, gate: GateId, mut again: impl FnMut()) -> Seen {
         let deadline = Instant::now() + PATIENCE;
@@ -136,32 +136,32 @@ impl Script {
         }
     }
 
-    /// Does something at every place, and the run waits for it. It must not ask the script.
+    /// Calls `each` synchronously at every failpoint. It must not call back into the script.
     pub(crate) fn at_each(&self, each: impl FnMut(&Seen) + Send + 'static) {
         self.state().each = Some(Box::new(each));
     }
 
-    /// At most `chunks` more are begun (one more by another reader, if that has its range already).
+    /// Allows at most `chunks` more chunks to start, plus one if another reader already has its range.
     pub(crate) fn read_at_most(&self, chunks: usize) {
         let mut state = self.state();
         state.most = Some(state.begun + chunks);
     }
 
-    /// As many as there are, of all ranges.
+    /// Removes the limits on chunks and ranges.
     pub(crate) fn read_all(&self) {
         let mut state = self.state();
         state.most = None;
         state.closed = None;
     }
 
-    /// Lets the run go on from there, now or when it comes there.
+    /// Sets the action that the run takes at the gate, now or when it arrives.
     pub(crate) fn open(&self, gate: GateId, action: Action) {
         let mut state = self.state();
         state.gates[gate.0].answer = Some(action);
         state.gates[gate.0].go.notify_one();
     }
 
-    /// The run judges nothing more of the stream until [`Self::release_stream`].
+    /// Pauses stream processing until [`Self::release_stream`].
     pub(crate) fn hold_stream(&self) {
         self.stream_held.store(true, Ordering::SeqCst);
     }
@@ -170,12 +170,12 @@ impl Script {
         self.stream_held.store(false, Ordering::SeqCst);
     }
 
-    /// Ranges that stay Unread.
+    /// Keeps the matching ranges Unread.
     pub(crate) fn close_ranges(&self, which: impl Fn(&KeyRange) -> bool + Send + 'static) {
         self.state().closed = Some(Box::new(which));
     }
 
-    /// Waits until the stream is judged up to there.
+    /// Waits until the stream has been processed up to this position.
     #[track_caller]
     pub(crate) fn judged(&self, (file, offset): (String, u64)) {
         let end = Position::new(file.as_str(), offset);
@@ -241,17 +241,17 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    /// Starts one that ends when everything that the source has now is visible.
+    /// Starts a run that ends when it has caught up with the source's current position.
     pub(crate) fn start(rig: &Rig) -> Self {
         Self::with(rig, RunOptions::default())
     }
 
-    /// The same with more options; hooks and the end are set here.
+    /// Like [`Self::start`], with options. Their hooks and end condition are overridden.
     pub(crate) fn with(rig: &Rig, options: RunOptions) -> Self {
         Self::scripted(rig, options, Arc::default())
     }
 
-    /// The same with gates that are there from its first moment.
+    /// Like [`Self::with`], with a script whose gates are set before the run starts.
     pub(crate) fn scripted(rig: &Rig, options: RunOptions, script: Arc<Script>) -> Self {
         let file = rig.home.path().join("millstream.toml");
         let mut config = Config::parse(&file, &rig.config(), &|_| None).unwrap();
@@ -269,7 +269,7 @@ impl Run {
         Self { script, thread }
     }
 
-    /// Waits for its end, or makes one.
+    /// Waits for the run to finish. On timeout, stops it and returns `None`.
     pub(crate) fn finish_within(self, patience: Duration) -> Option<Result<Report, RunError>> {
         let deadline = Instant::now() + patience;
         while !self.thread.is_finished() {
@@ -284,7 +284,7 @@ impl Run {
         Some(self.finish())
     }
 
-    /// Waits for its end.
+    /// Waits for the run to finish.
     pub(crate) fn finish(self) -> Result<Report, RunError> {
         self.thread.join().unwrap()
     }

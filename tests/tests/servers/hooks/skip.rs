@@ -1,4 +1,5 @@
-//! `snapshot.backfill = "skip"`: chunks enter at once, changes may come twice, and every key ends right.
+//! With `snapshot.backfill = "skip"`, chunks are emitted immediately. Changes may be duplicated, but every key
+//! converges.
 
 use millstream_engine::merge::{Broken, Rules};
 use millstream_engine::pipeline::RunOptions;
@@ -16,8 +17,8 @@ fn skipping(server: &Server, database: &str, rows: i32) -> Rig {
 }
 
 #[test]
-fn every_key_ends_right_whatever_was_emitted_before_its_chunk() {
-    // On a shared server, the stream could be held inside another test's transaction, where no chunk enters.
+fn keys_converge_when_changes_are_emitted_before_their_chunk() {
+    // On a shared server, the stream could be held inside another test's transaction, where no chunk is emitted.
     let Some(server) = &server::or_skip(Server::start(ServerOptions::new())) else { return };
     let rig = skipping(server, "skip_all", 1000);
     let run = start(&rig, RunOptions::default());
@@ -34,7 +35,7 @@ fn every_key_ends_right_whatever_was_emitted_before_its_chunk() {
     for (place, round) in places.into_iter().zip(1..) {
         race(&run, server, "skip_all.t", place, round);
     }
-    // The stream stands still, the SELECT sees changes that it has not judged, and the chunk enters nevertheless.
+    // The stream is paused and the SELECT sees unprocessed changes, but the chunk is still emitted.
     let selects = run.script.gate(|seen| seen.point == Point::BeforeSelect);
     run.script.read_at_most(1);
     let chunk = run.script.reached(selects);
@@ -53,14 +54,14 @@ fn every_key_ends_right_whatever_was_emitted_before_its_chunk() {
     assert!(report.changes_dropped.get("below_high_watermark").is_some_and(|n| *n > 0), "{report:?}");
     Run::start(&rig).finish().unwrap();
     rig.assert_upsert_equal(&server.endpoint(), "skip_all", &["t"]);
-    // The log has changes that a chunk had brought, so it is no exact history; but each change of the stream is there at most
-    // once, and the log too ends as the source.
+    // The append target has changes that a chunk already included, so it is not an exact history. Still, each change
+    // appears at most once, and the replay equals the source.
     let faults = rig.append_faults(&server.endpoint(), "skip_all", "t");
     assert!(!faults.is_empty() && faults.iter().all(|fault| fault.starts_with("cannot be")), "{faults:#?}");
 }
 
 #[test]
-fn a_change_that_is_lost_on_the_way_is_noticed() {
+fn mutant_that_loses_a_change_is_detected() {
     let Some(server) = server::exclusive() else { return };
     let rig = skipping(server, "skip_broken", 250);
     let run = start(&rig, RunOptions { rules: Rules::without(Broken::Normalize), ..RunOptions::default() });

@@ -1,5 +1,5 @@
-//! The connection that weighs the text of keys is cut, hangs, reaches another server, or is refused, while an event waits
-//! for its answer; and bounds in the state that the source orders otherwise.
+//! Faults on the connection that fetches collation weights while an event waits: disconnects, hangs, a different server
+//! and a rejected login. Also tests stored chunk bounds whose weights have changed.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,14 +16,14 @@ use crate::hooks::script::{GateId, Run};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A table whose key only the server can order, read over a proxy.
-struct Weighed {
+struct Fixture {
     server: &'static Server,
     database: &'static str,
     rig: Rig,
     proxy: Proxy,
 }
 
-impl Weighed {
+impl Fixture {
     fn new(database: &'static str) -> Option<Self> {
         let server = server::exclusive()?;
         server.sql(&format!(
@@ -40,8 +40,8 @@ impl Weighed {
         Some(Self { server, database, rig, proxy })
     }
 
-    /// Changes rows below, in and above a chunk that is halted after its SELECT, until an event waits for weights. The chunk
-    /// goes on meanwhile.
+    /// Changes rows below, in and above a chunk that is halted after its SELECT, until an event waits for weights. The
+    /// chunk continues meanwhile.
     fn wait_for_weights(&self, run: &Run, round: u32) -> GateId {
         let chunk = run.script.gate(|seen| seen.point == Point::AfterSelect && seen.range.lo.is_some());
         run.script.reached(chunk);
@@ -66,17 +66,17 @@ impl Weighed {
     }
 }
 
-/// The next time that weights are asked for.
+/// A gate at the next request for weights.
 fn weights(run: &Run) -> GateId {
     run.script.gate(|seen| seen.point == Point::BeforeWeights)
 }
 
 #[test]
-fn the_connection_that_weighs_is_cut_at_any_byte() {
-    let Some(weighed) = Weighed::new(server::database()) else { return };
+fn weights_request_survives_a_disconnect_at_any_stage() {
+    let Some(weighed) = Fixture::new(server::database()) else { return };
     let run = Run::start(&weighed.rig);
     let mut at = weighed.wait_for_weights(&run, 1);
-    // In the greeting, the login, the session's setup and the answer; then for good.
+    // Cut during the greeting, the login, the session setup and the reply.
     for bytes in [1, 80, 150, 300, 600, 900] {
         let cuts = weighed.proxy.stats().cut;
         weighed.proxy.cut_each_after(Direction::ToClient, bytes);
@@ -95,18 +95,18 @@ fn the_connection_that_weighs_is_cut_at_any_byte() {
 }
 
 #[test]
-fn an_answer_that_comes_after_the_stream_was_lost() {
-    let Some(weighed) = Weighed::new(server::database()) else { return };
+fn weights_reply_after_a_stream_disconnect_is_harmless() {
+    let Some(weighed) = Fixture::new(server::database()) else { return };
     let run = Run::start(&weighed.rig);
     let at = weighed.wait_for_weights(&run, 1);
-    // The weigher hangs in its login; then everything is cut, the stream and the event that waits with it.
+    // The weights connection hangs in its login. Then all connections are cut, which discards the waiting event.
     let accepted = weighed.proxy.stats().accepted;
     weighed.proxy.freeze();
     run.script.open(at, Action::GoOn);
     assert!(weighed.proxy.wait_for(PATIENCE, |stats| stats.accepted > accepted));
     weighed.proxy.cut_now();
     weighed.proxy.thaw();
-    // Again: the question is on its way when the stream is lost, and its answer is of an event that is gone.
+    // This time the request is pending when the stream disconnects, so its reply is for a discarded event.
     let at = weighed.wait_for_weights(&run, 2);
     let cut = weighed.proxy.stats().cut;
     weighed.proxy.cut_now();
@@ -117,8 +117,8 @@ fn an_answer_that_comes_after_the_stream_was_lost() {
 }
 
 #[test]
-fn another_server_weighs_nothing() {
-    let Some(weighed) = Weighed::new(server::database()) else { return };
+fn weights_from_another_server_are_not_used() {
+    let Some(weighed) = Fixture::new(server::database()) else { return };
     let Some(other) = server::or_skip(Server::start(ServerOptions::new())) else { return };
     let run = Run::start(&weighed.rig);
     let at = weighed.wait_for_weights(&run, 1);
@@ -135,8 +135,8 @@ fn another_server_weighs_nothing() {
 }
 
 #[test]
-fn a_refusal_while_an_event_waits_stops_by_name_and_loses_nothing() {
-    let Some(mut weighed) = Weighed::new("weigh_lock") else { return };
+fn rejected_weights_login_stops_the_run_and_loses_nothing() {
+    let Some(mut weighed) = Fixture::new("weigh_lock") else { return };
     weighed.server.sql(
         "CREATE USER weigh_lock IDENTIFIED BY 'w'; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO weigh_lock",
     );
@@ -153,10 +153,10 @@ fn a_refusal_while_an_event_waits_stops_by_name_and_loses_nothing() {
 }
 
 #[test]
-fn bounds_that_the_source_orders_otherwise_stop_by_name() {
-    let Some(weighed) = Weighed::new("weigh_bounds") else { return };
+fn changed_weights_of_stored_bounds_stop_the_run() {
+    let Some(weighed) = Fixture::new("weigh_bounds") else { return };
     let run = Run::start(&weighed.rig);
-    // An epoch with some chunks is durable, then it dies.
+    // Crash after an epoch with some chunks is durable.
     let fifth = run.script.gate({
         let left = std::sync::Mutex::new(4);
         move |seen| {
@@ -170,7 +170,7 @@ fn bounds_that_the_source_orders_otherwise_stop_by_name() {
     run.script.reached(marked);
     run.script.open(marked, Action::Die);
     run.finish().unwrap_err();
-    // The source's collation cannot be changed, so the state is: as if the server had weighed otherwise then.
+    // The server's collation cannot be changed, so change the stored weights instead.
     let mut store = FileBackend::open(&weighed.rig.home.path().join("state")).unwrap();
     let before: Vec<(String, String)> =
         store.read().unwrap().into_iter().filter(|(key, _)| key.starts_with("target/")).collect();
@@ -189,7 +189,7 @@ fn bounds_that_the_source_orders_otherwise_stop_by_name() {
     assert_eq!(error.kind(), RunErrorKind::Stopped);
     let text = error.to_string();
     assert!(text.contains("weigh_bounds.t") && text.contains("sorts the key"), "{text}");
-    // As it was: the same bounds are good.
+    // With the original state restored, the bounds are accepted.
     FileBackend::open(&weighed.rig.home.path().join("state")).unwrap().write(&before).unwrap();
     weighed.exact();
 }

@@ -1,4 +1,4 @@
-//! Tables that are read in one piece: what the lock decides, and what becomes of one that is interrupted.
+//! Full table scans: the effect of the table lock, and recovery from an interrupted scan.
 
 use millstream_engine::merge::{Broken, Rules};
 use millstream_engine::pipeline::hooks::{Action, Point};
@@ -9,7 +9,7 @@ use millstream_tests::server::{self, Server};
 
 use crate::hooks::script::Run;
 
-/// A table of equal rows, whose targets keep every change.
+/// A keyless table with duplicate rows, and only append targets.
 fn rig(server: &Server, database: &str, rows: u32) -> Rig {
     server.sql(&format!(
         "CREATE DATABASE {database}; CREATE TABLE {database}.t (a INT, b INT); SET cte_max_recursion_depth = 10000;
@@ -37,7 +37,7 @@ fn count(rig: &Rig, database: &str, op: &str, a: &str) -> usize {
 }
 
 #[test]
-fn writers_wait_while_the_snapshot_begins_and_come_behind_it() {
+fn writers_block_while_a_scan_starts_and_their_changes_follow_its_rows() {
     let Some(server) = server::exclusive() else { return };
     let rig = rig(server, "whole1", 100);
     let run = Run::start(&rig);
@@ -46,7 +46,7 @@ fn writers_wait_while_the_snapshot_begins_and_come_behind_it() {
     let read = run.script.gate(|seen| seen.point == Point::AfterSelect);
     run.script.reached(before);
     server.sql("INSERT INTO whole1.t VALUES (100, 1)");
-    // Judged before the lock: dropped, as the snapshot sees it.
+    // A change processed before the lock is dropped, because the snapshot sees it.
     run.script.judged(server.position());
     run.script.open(before, Action::GoOn);
     run.script.reached(locked);
@@ -58,7 +58,7 @@ fn writers_wait_while_the_snapshot_begins_and_come_behind_it() {
     });
     run.script.open(locked, Action::GoOn);
     writer.join().unwrap();
-    // Judged before a single row of the snapshot is there.
+    // These changes are processed before any snapshot row arrives.
     run.script.reached(read);
     server.sql("UPDATE whole1.t SET b = 2 WHERE a = 3; DELETE FROM whole1.t WHERE a = 4 LIMIT 5");
     run.script.judged(server.position());
@@ -72,7 +72,7 @@ fn writers_wait_while_the_snapshot_begins_and_come_behind_it() {
 }
 
 #[test]
-fn one_that_is_interrupted_begins_again_with_an_empty_target() {
+fn interrupted_scan_restarts_with_an_empty_target() {
     let Some(server) = server::exclusive() else { return };
     let mut rig = rig(server, "whole2", 4000);
     rig.snapshot = "rows_per_second = 1500".to_owned();
@@ -93,7 +93,7 @@ fn one_that_is_interrupted_begins_again_with_an_empty_target() {
         run.script.open(gate, Action::Die);
         assert_eq!(run.finish().unwrap_err().kind(), RunErrorKind::Stopped);
     }
-    // The second piece is lost while the engine goes on.
+    // Fail the second batch of rows without stopping the engine.
     let run = Run::start(&rig);
     let first = run.script.gate(|seen| seen.point == Point::AfterSelect);
     let second = run.script.gate(|seen| seen.point == Point::AfterSelect);
@@ -107,7 +107,8 @@ fn one_that_is_interrupted_begins_again_with_an_empty_target() {
     exact(&rig, server, "whole2");
 }
 
-/// What is wrong with an upsert table of which a row was deleted while its older self was on its way, in a Doris that forgets deletes.
+/// Deletes a row before the scan delivers it, with a Doris that discards delete markers. Returns the differences in the
+/// upsert target.
 fn deleted_meanwhile(server: &Server, database: &str, rules: Rules) -> Vec<String> {
     server.sql(&format!(
         "CREATE DATABASE {database}_x; CREATE DATABASE {database}; CREATE TABLE {database}.t (k TEXT NOT NULL, v INT, PRIMARY KEY (k(3)));
@@ -124,7 +125,7 @@ fn deleted_meanwhile(server: &Server, database: &str, rules: Rules) -> Vec<Strin
         "USE {database}; DELETE FROM t; INSERT INTO t VALUES ('b', 2), ('d', 2); DELETE FROM t WHERE k = 'd'"
     ));
     run.script.judged(server.position());
-    // The epoch that was open then is committed with the second of these.
+    // The epoch that contains the delete is committed by the second iteration at the latest.
     for _ in 0..2 {
         let mark = run.script.gate(|seen| seen.point == Point::AfterMark);
         run.script.reached_by(mark, || {
@@ -140,7 +141,7 @@ fn deleted_meanwhile(server: &Server, database: &str, rules: Rules) -> Vec<Strin
 }
 
 #[test]
-fn a_row_that_is_deleted_before_it_comes_stays_away() {
+fn row_deleted_during_a_scan_does_not_reappear() {
     let Some(server) = server::exclusive() else { return };
     assert_eq!(deleted_meanwhile(server, "whole3", Rules::default()), [""; 0]);
     let found = deleted_meanwhile(server, "whole4", Rules::without(Broken::DeletesWait));
