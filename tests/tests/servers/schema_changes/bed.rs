@@ -18,12 +18,12 @@ pub(crate) fn servers() -> impl Iterator<Item = &'static Server> {
     [server::any()].into_iter().chain(more).filter_map(server::shared_of)
 }
 
-/// A bed on each of them, of which nothing is replicated yet.
+/// A fixture on each of [`servers`], with nothing replicated yet.
 pub(crate) fn beds<'a>(database: &'a str, tables: &'a str) -> impl Iterator<Item = Bed<'static>> + 'a {
     servers().filter_map(move |server| Bed::new(server, database, tables))
 }
 
-/// Tables of a key `id` and the numbers `v` and `w`, with two rows.
+/// SQL for tables with the key `id`, the integers `v` and `w`, and two rows.
 pub(crate) fn plain(tables: &[&str]) -> String {
     let create = |t| {
         format!(
@@ -55,7 +55,7 @@ pub(crate) struct Bed<'s> {
 }
 
 impl<'s> Bed<'s> {
-    /// With a Doris that can rename columns.
+    /// Creates a fixture with a Doris that can rename columns.
     pub(crate) fn new(server: &'s Server, database: &str, tables: &str) -> Option<Self> {
         Self::with(server, database, tables, SimOptions::profile(Profile::V4_0))
     }
@@ -73,7 +73,7 @@ impl<'s> Bed<'s> {
         })
     }
 
-    /// Statements at the source.
+    /// Runs statements in the source database.
     #[track_caller]
     pub(crate) fn sql(&self, statements: &str) -> Vec<Vec<String>> {
         self.server.sql(&format!("USE {}; {statements}", self.database))
@@ -86,7 +86,8 @@ impl<'s> Bed<'s> {
         self.rig.upsert_differences(&self.server.endpoint(), &self.database, table)
     }
 
-    /// Runs to the end of the log. Fails unless nothing is left out or left over, and these upsert targets equal the source.
+    /// Runs until caught up. Asserts that there are no quarantined targets or leftover tables, and that these upsert
+    /// targets equal the source.
     #[track_caller]
     pub(crate) fn ends_equal(&self, tables: &[&str]) -> Output {
         let output = self.rig.run_well();
@@ -126,7 +127,7 @@ impl<'s> Bed<'s> {
         rows.iter().map(|row| columns.iter().map(|column| row[at(column)].clone()).collect()).collect()
     }
 
-    /// Such as `r1 r2 u1`: what an append target says was done to which `id`.
+    /// The operation and `id` of each row of an append target, such as `r1 r2 u1`.
     pub(crate) fn history(&self, table: &str) -> String {
         let rows = self.history_of(table, &["_ms_op", "id"]).into_iter();
         rows.map(|row| row.into_iter().flatten().collect()).collect::<Vec<String>>().join(" ")
@@ -141,7 +142,7 @@ impl<'s> Bed<'s> {
         source.read(&self.server.endpoint()).unwrap().contains(&last)
     }
 
-    /// What a command prints that ends well.
+    /// Runs a command that must succeed, and returns its standard output.
     #[track_caller]
     pub(crate) fn command(&self, args: &[&str]) -> String {
         let output = self.rig.home.finish(Some(&self.rig.config()), args, PATIENCE);
@@ -149,7 +150,7 @@ impl<'s> Bed<'s> {
         output.stdout
     }
 
-    /// Empty if the command fails.
+    /// The output of `status --json`; empty if the command fails.
     pub(crate) fn status_json(&self) -> String {
         self.rig.home.finish(Some(&self.rig.config()), &["status", "--json"], PATIENCE).stdout
     }
@@ -185,7 +186,7 @@ impl<'s> Bed<'s> {
             .collect()
     }
 
-    /// An engine that has begun to follow the stream.
+    /// Starts an engine and waits until it streams.
     pub(crate) fn start(&self) -> Engine {
         let mut engine = self.rig.home.spawn(Some(&self.rig.config()), &["run", "--json"]).unwrap();
         engine.wait_for_log("its start", PATIENCE, |log| log.contains("begins_at"));
@@ -204,8 +205,8 @@ impl<'s> Bed<'s> {
         output
     }
 
-    /// Does something while rows are inserted into a table of [`plain`] and an engine runs. Fails unless that ends equal without a
-    /// restart, with every row in the history once.
+    /// Calls `work` while an engine runs and rows are inserted into a [`plain`] table. Asserts an equal upsert target,
+    /// no restart, and each row once in the append target.
     pub(crate) fn under_load(&self, table: &str, work: impl FnOnce(&mut Engine)) -> Output {
         self.rig.run_well();
         let before = self.rig.row_count(&self.log, table);

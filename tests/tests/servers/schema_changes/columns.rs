@@ -58,13 +58,13 @@ fn keys_change() {
             [bed.history("wide"), bed.history("lost"), bed.history("other")],
             ["r1 r2 c5000000000", "r1 r2 c1", "r1 r2 c1"]
         );
-        // What a history keeps of the old type is in no rebuild's way.
+        // The old-type column that the append target keeps does not block a rebuild.
         bed.sql("ALTER TABLE text MODIFY v DECIMAL(9,1); DELETE FROM named WHERE no = 1");
         bed.ends_equal(&["text", "named"]);
     }
 }
 
-/// The catalog shows what the second statement made of each table, also where the first cannot be predicted.
+/// The catalog shows only the result of each table's second ALTER, even if the first one's result cannot be predicted.
 #[test]
 fn ten_alters_on_five_tables_while_no_engine_runs() {
     const SWAP: &str = "RENAME COLUMN v TO w, RENAME COLUMN w TO v";
@@ -91,7 +91,7 @@ fn ten_alters_on_five_tables_while_no_engine_runs() {
 }
 
 #[test]
-fn rows_that_are_logged_in_part_have_the_new_defaults_and_order() {
+fn partial_row_images_use_the_new_defaults_and_column_order() {
     for mut bed in beds("sc_part", &plain(&["t", "m"])) {
         bed.rig.top = "[[table]]\nmatch = \"sc_part.*\"\nmode = \"upsert\"".to_owned();
         bed.rig.run_well();

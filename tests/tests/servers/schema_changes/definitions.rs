@@ -39,7 +39,7 @@ fn bed_like(profile: Profile, database: &str, tables: &str) -> Option<Bed<'stati
     Bed::with(server::shared()?, database, tables, SimOptions::profile(profile))
 }
 
-/// Versions differ in the quotes that they print.
+/// Doris versions differ in how they quote text in SHOW CREATE TABLE.
 #[test]
 fn text_that_doris_prints_as_invalid_sql_survives_truncate_and_rebuild() {
     let indexed =

@@ -1,4 +1,4 @@
-//! Targets that are busy, changed by others, of an older Doris, or part of an atomic database when a statement comes.
+//! Schema changes on targets that are busy, externally altered, on an older Doris, or in an atomic database.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ fn a_target_with_somebody_elses_job_waits_alone() {
     }
 }
 
-/// The stream begins again in front of statements that the other table has followed.
+/// The stream restarts before statements that were already applied to the other table.
 #[test]
 fn a_restart_behind_a_waiting_target_repeats_nothing() {
     for mut bed in beds("sc_again", &plain(&["a", "b"])) {
@@ -73,7 +73,7 @@ fn rows_that_doris_does_not_take_come_before_the_change() {
         let mut engine = bed.start();
         engine.wait_until("refused load", || bed.rig.sim().knobs_fired() > 0);
         if is_long() {
-            // It is said after ten seconds, and again much later.
+            // The warning is logged after ten seconds, and again much later.
             engine.wait_for_log("a long wait", PATIENCE, |log| {
                 log.matches("does not take loads of this table").count() > 1
             });
@@ -85,7 +85,7 @@ fn rows_that_doris_does_not_take_come_before_the_change() {
 }
 
 #[test]
-fn a_rename_that_doris_refuses_is_a_rebuild_in_the_targets_shape() {
+fn rejected_rename_causes_a_rebuild_that_keeps_the_layout() {
     let options = SimOptions::profile(Profile::V3_0);
     let Some(bed) = server::shared().and_then(|s| Bed::with(s, "sc_shape", &plain(&["t"]), options)) else { return };
     bed.rig.sim().create_database(&bed.up);

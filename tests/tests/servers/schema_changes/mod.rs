@@ -1,7 +1,8 @@
-//! Statements that change captured tables, on real servers: targets follow, and end equal to the source.
+//! Schema changes of captured tables on real servers. They are applied to the targets, which must end equal to the
+//! source.
 //!
-//! `MILLSTREAM_LONG` (`.ci/long schema`) adds servers, statements and tables. Deaths and races at chosen places are in `hooks/schema.rs`;
-//! docs/internals/schema-changes.md says which test shows what.
+//! `MILLSTREAM_LONG` (`.ci/long schema`) adds servers, statements and tables. Crashes and races at failpoints are in
+//! `hooks/schema.rs`; docs/internals/schema-changes.md says which test shows what.
 
 pub(crate) mod bed;
 mod columns;

@@ -8,7 +8,7 @@ use millstream_tests::server::{self, Server, ServerOptions};
 
 use crate::schema_changes::bed::{Bed, is_long, plain, servers};
 
-/// A column, and a value for it as SQL.
+/// A column's name and type index.
 #[derive(Clone)]
 struct Column {
     name: String,
@@ -46,7 +46,7 @@ struct Table {
     name: String,
     columns: Vec<Column>,
     next: u32,
-    /// Its targets keep nothing that is dropped.
+    /// Whether the targets keep no dropped data, so that they may be rebuilt.
     may_rebuild: bool,
     /// Rows that were inserted, updated or deleted.
     changes: usize,
@@ -86,7 +86,7 @@ impl Table {
                 format!("ALTER TABLE {table} RENAME COLUMN {a} TO {b}, RENAME COLUMN {b} TO {a}")
             }
             7 | 8 if !self.columns.is_empty() => {
-                // To the next wider type of its kind.
+                // Widen the column to the next type of its family.
                 let column = &mut self.columns[at];
                 if [0, 2, 4, 6, 8].contains(&column.ty) {
                     column.ty += 1;
@@ -169,7 +169,7 @@ fn bed<'s>(server: &'s Server, kind: Kind, tables: &[Table]) -> Option<Bed<'s>> 
     Some(bed)
 }
 
-/// Statements that change tables, among changes of rows, while engines are killed.
+/// Runs random DDL between row changes, and kills the engine at random.
 fn statements(server: &Server, kind: Kind) {
     let seed = std::env::var("SEED").map_or(7, |seed| seed.parse().unwrap());
     println!("SEED={seed}");
@@ -199,7 +199,7 @@ fn statements(server: &Server, kind: Kind) {
         let alter = tables[rng.usize(..3)].alter(&mut rng);
         println!("{alter}");
         session.sql(&alter).unwrap();
-        // So that kills meet the engine at any step.
+        // Vary the timing, so that kills hit any step.
         std::thread::sleep(Duration::from_millis(rng.u64(..120)));
         if rng.u8(..10) == 0 {
             assert_eq!(engine.kill9().unwrap().code, 137, "{}", engine.stderr());
@@ -211,7 +211,8 @@ fn statements(server: &Server, kind: Kind) {
     tables.iter().filter(|_| kind != Kind::PartialRows).for_each(|table| check_history(&bed, table, kind));
 }
 
-/// No change is there twice, and none is missing: by their number, or where chunks took some along by the keys.
+/// Checks that no change is duplicated or missing. It compares counts, or keys if the snapshot has absorbed some
+/// changes.
 fn check_history(bed: &Bed<'_>, table: &Table, kind: Kind) {
     let rows = bed.history_of(&table.name, &["_ms_op", "id", "_ms_file", "_ms_pos", "_ms_row"]);
     let changes: Vec<_> = rows.iter().filter(|row| row[0].as_deref() != Some("r")).collect();

@@ -1,4 +1,4 @@
-//! What `status` and the log say about a table after a schema change, and that it stays true.
+//! `status` and the log stay accurate after a schema change.
 
 use millstream_tests::doris::{Profile, SimOptions};
 use millstream_tests::rig::PATIENCE;

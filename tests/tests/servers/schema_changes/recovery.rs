@@ -13,7 +13,7 @@ const DATED: &str =
 const BAD_ROW: &str = "SET sql_mode = ''; INSERT INTO t (id, d) VALUES (9, '2024-00-00');";
 
 #[test]
-fn a_bad_row_among_the_last_changes_of_a_run_is_reported_at_the_position_that_doris_has() {
+fn quarantine_at_the_end_of_a_run_reports_the_committed_position() {
     for bed in beds(server::database(), &(plain(&["other"]) + DATED)) {
         let before = report(&bed.rig.run_well())["gtids"].as_str().unwrap().to_owned();
         bed.sql(&format!("UPDATE t SET v = 5; {BAD_ROW}"));
@@ -29,7 +29,7 @@ fn a_bad_row_among_the_last_changes_of_a_run_is_reported_at_the_position_that_do
 }
 
 #[test]
-fn recovery_ends_equal_whatever_happened_meanwhile_and_restarts_nothing() {
+fn quarantine_recovery_ends_equal_without_a_restart() {
     let rows = "INSERT INTO bag WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500) SELECT i FROM n";
     for mut bed in beds("rc_equal", &(plain(&["other"]) + DATED)) {
         bed.rig.top = "[[table]]\nmatch = \"rc_equal.bag\"\nmode = \"append\"".to_owned();
@@ -98,7 +98,7 @@ fn a_request_survives_a_kill_and_a_dropped_table_leaves_no_rebuild_behind() {
 }
 
 #[test]
-fn a_table_that_is_altered_waits_alone_after_the_run_has_begun_again() {
+fn altered_table_blocks_no_other_after_a_restart() {
     let wide = |table: &str, rows: u32| {
         format!(
             "INSERT INTO {table} (id, pad) WITH RECURSIVE n (i) AS (SELECT 10 UNION ALL SELECT i + 1 FROM n WHERE i < {rows}) \
@@ -124,7 +124,7 @@ fn a_table_that_is_altered_waits_alone_after_the_run_has_begun_again() {
 }
 
 #[test]
-fn a_history_gets_a_new_column_where_the_next_table_has_a_type_that_reads_differently() {
+fn append_target_gets_a_new_column_for_an_incompatible_type_in_a_recreated_table() {
     for bed in beds(server::database(), "CREATE TABLE t (id BIGINT PRIMARY KEY, d DATETIME, n DECIMAL(9,2))") {
         bed.rig.run_well();
         bed.sql("DROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY, d DATE, n INT); INSERT INTO t VALUES (1, '2026-03-15', 7)");
@@ -137,7 +137,7 @@ fn a_history_gets_a_new_column_where_the_next_table_has_a_type_that_reads_differ
 }
 
 #[test]
-fn a_doris_that_cannot_rename_columns_needs_no_person_for_a_name_that_is_used_again() {
+fn reused_column_name_is_handled_automatically_without_rename_support() {
     let bed = server::shared().and_then(|s| Bed::with(s, "rc_old", &plain(&["t"]), SimOptions::profile(Profile::V2_1)));
     let Some(mut bed) = bed else { return };
     bed.rig.top = "[[table]]\nmatch = \"rc_old.t\"\nmode = \"upsert\"".to_owned();

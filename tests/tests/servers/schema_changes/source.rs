@@ -1,4 +1,4 @@
-//! Statements beside XA and failover, in two phases, and without a word in the log.
+//! Schema changes combined with XA and failover, two-phase ALTERs, and unlogged ALTERs.
 
 use millstream_tests::rig::PATIENCE;
 use millstream_tests::server::{self, Flavor, REPL_PASSWORD, Server, ServerOptions};
@@ -46,7 +46,7 @@ fn a_failover_to_a_server_that_is_behind_the_statement() {
     bed.sql(SWAP);
     bed.rig.run_well();
     let all = executed();
-    // The first one lets the engine in no more, and still serves its replica.
+    // The first server becomes unreachable for the engine, but still serves its replica.
     let closed = millstream_tests::proxy::Proxy::to_port(first.port()).unwrap();
     closed.refuse();
     bed.rig.source_url = bed.rig.source_url.replace(&format!(":{},", first.port()), &format!(":{},", closed.port()));
@@ -77,7 +77,8 @@ fn an_alter_in_two_phases_counts_at_its_commit() {
     assert!(bed.history("t") == "r1 r2 c3 c4" && bed.history_ends_true("t"));
 }
 
-/// Deletes behind it are not decoded, so only a rebuild is exact; and a history says that it ends there.
+/// Later deletes cannot be decoded, so only a rebuild is exact. The append target is reported as stopped at that
+/// position.
 #[test]
 fn an_alter_that_is_not_logged_is_a_rebuild() {
     for bed in beds("sc_gap", &plain(&["t"])) {

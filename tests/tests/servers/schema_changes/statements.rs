@@ -1,17 +1,17 @@
-//! Forty kinds of statement, each on a table of its own: what is done for it, and what both kinds of target hold then.
+//! Forty kinds of DDL, each on its own table. Checks the action taken and the contents of both targets.
 
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
 use crate::schema_changes::bed::{Bed, is_long};
 
-/// `$` is the table.
+/// The initial table. `$` stands for its name.
 const TABLE: &str = "CREATE TABLE $ (id INT UNSIGNED NOT NULL AUTO_INCREMENT PRIMARY KEY, shop INT NOT NULL DEFAULT 1, total DECIMAL(10,2), \
     title VARCHAR(255), qty INT DEFAULT 0, a INT, b INT, state ENUM('new','paid') NOT NULL DEFAULT 'new', note TEXT, \
     old VARCHAR(9) CHARACTER SET latin1, tags SET('x','y'), f DOUBLE) ENGINE=InnoDB;
     INSERT INTO $ VALUES (1, 1, 1.25, 'ä ', 1, 5, 6, 'new', 'x', 'é', 'x,y', 1.256), (12, 1, NULL, NULL, 2, NULL, 7, 'paid', NULL, NULL, '', NULL);";
 const PARTS: &str = "ALTER TABLE $ PARTITION BY RANGE (id) (PARTITION p1 VALUES LESS THAN (10), PARTITION pmax VALUES LESS THAN MAXVALUE)";
 
-/// What the log says of the upsert target.
+/// The expected log messages about the upsert target.
 const NOTHING: &str = "needs no change";
 const SILENT: &str = "";
 const STEPS: &str = "gets the same column changes";
@@ -19,14 +19,14 @@ const KEEPS: &str = "keeps the old columns";
 const REFILL: &str = "gets the new columns and is resynced";
 const REBUILD: &str = "is being rebuilt";
 
-/// The history of a table whose rows stay.
+/// The expected operations in the append target if the statement keeps all rows.
 const WHOLE: &str = "r1 r12 c13 c14";
 
 #[derive(Clone, Copy)]
 struct Case {
     /// A statement, or what follows `ALTER TABLE $`.
     sql: &'static str,
-    /// Values of the row that is inserted behind it.
+    /// Values of the row that is inserted after the statement.
     values: &'static str,
     done: &'static str,
     history: &'static str,
@@ -56,7 +56,7 @@ const FORTY: [Case; 40] = [
     case("ADD meta JSON, ADD ids JSON /*!80017 , ADD INDEX mv ((CAST(ids AS UNSIGNED ARRAY))) */", "ids = '[1, 2]'", STEPS),
     case("DROP COLUMN shop, DROP `note`", "a = 1", KEEPS),
     case("DROP note, ADD note TEXT", "note = 'z'", KEEPS),
-    // 11
+    // Cases 11 to 20.
     Case { on: renames, ..case("RENAME COLUMN total TO amount", "amount = 7", STEPS) },
     case("CHANGE `qty` `quantity` INT UNSIGNED NOT NULL DEFAULT '0'", "quantity = 3000000000", STEPS),
     Case { on: renames, ..case("RENAME COLUMN a TO b, RENAME COLUMN b TO a", "a = 1, b = 2", STEPS) },
@@ -67,7 +67,7 @@ const FORTY: [Case; 40] = [
     case("MODIFY total DECIMAL(10,1), MODIFY qty VARCHAR(20)", "qty = 'many', total = 1.5", REBUILD),
     case("MODIFY state ENUM('new','paid','sent','back') NOT NULL DEFAULT 'new'", "state = 'back'", NOTHING),
     case("MODIFY state ENUM('paid','new') NOT NULL", "state = 'paid'", NOTHING),
-    // 21
+    // Cases 21 to 30.
     case("MODIFY note TEXT AFTER id", "note = 'moved'", NOTHING),
     case("ALTER COLUMN title SET DEFAULT 'app', ALTER state DROP DEFAULT", "state = 'new'", NOTHING),
     case("DROP PRIMARY KEY, ADD PRIMARY KEY (shop, id), ADD KEY (id)", "a = 1", REBUILD),
@@ -78,7 +78,7 @@ const FORTY: [Case; 40] = [
     Case { before: PARTS, kept: 1, ..case("DROP PARTITION p1", "a = 1", "keeps the rows") },
     Case { before: PARTS, kept: 1, ..case("CREATE TABLE $x LIKE $; ALTER TABLE $x REMOVE PARTITIONING; INSERT INTO $x SET id = 2; ALTER TABLE $ EXCHANGE PARTITION p1 WITH TABLE $x", "a = 1", "is resynced, and keeps the rows that were exchanged out") },
     case("TRUNCATE TABLE `$`", "a = 1", "is emptied"),
-    // 31
+    // Cases 31 to 40.
     Case { history: "r1 r12 c13 r14", ..case("DROP TABLE $; CREATE TABLE $ (id INT PRIMARY KEY, a INT)", "a = 1", SILENT) },
     Case { history: "r1 r12 c13 r7 r14", ..case("CREATE TABLE $_new LIKE $; INSERT INTO $_new SET id = 7; RENAME TABLE $ TO $_2023, $_new TO $", "a = 1", SILENT) },
     case("create /* gh-ost */ table _$_gho like $; alter /* gh-ost */ table _$_gho add z int default 7; alter /* gh-ost */ table _$_gho AUTO_INCREMENT=14;
@@ -93,7 +93,7 @@ const FORTY: [Case; 40] = [
     case("ADD loc POINT /*!80003 SRID 0 */", "loc = POINT(1, 2)", STEPS),
 ];
 
-/// Statements that change values, though they do not look so; and constants that the server does not keep as they are written.
+/// Statements that change values in non-obvious ways, and constants that the server normalizes.
 #[rustfmt::skip]
 const SUBTLE: [Case; 14] = [
     case("MODIFY title CHAR(255)", "a = 1", REFILL),
@@ -158,7 +158,7 @@ fn all_statements(server: &Server) {
     bed.ends_equal(&[]);
 }
 
-/// On a server of its own, whose log describes columns in full or does not.
+/// Runs the cases on a dedicated server, with FULL or MINIMAL row metadata.
 fn on(flavor: Flavor, full_metadata: bool) {
     let options = ServerOptions::new().flavor(flavor).full_row_metadata(full_metadata);
     let Some(server) = server::or_skip(Server::start(options)) else { return };
@@ -168,7 +168,7 @@ fn on(flavor: Flavor, full_metadata: bool) {
     all_statements(&server);
 }
 
-/// The short form has the first of them, with MINIMAL metadata.
+/// The short variant tests only the first flavor, with MINIMAL metadata.
 fn on_each(flavors: &[Flavor]) {
     for flavor in &flavors[..if is_long() { flavors.len() } else { 1 }] {
         on(*flavor, false);

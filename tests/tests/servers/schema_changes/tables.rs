@@ -1,4 +1,4 @@
-//! Whole tables and partitions that are emptied, dropped, made again or swapped.
+//! Tables and partitions that are truncated, dropped, recreated or swapped.
 
 use millstream_tests::engine::Home;
 use millstream_tests::rig::PATIENCE;
@@ -37,7 +37,7 @@ fn a_table_that_comes_back_ends_equal() {
         );
         bed.ends_equal(&["away"]);
         assert_eq!(bed.rig.row_count(&bed.up, "gone"), 2);
-        // No empty table takes the place of one with rows.
+        // Even with snapshots disabled, the rebuild must copy the rows instead of swapping in an empty table.
         bed.rig.snapshot = "mode = \"never\"".to_owned();
         bed.sql("CREATE TABLE gone (id INT PRIMARY KEY); INSERT INTO gone VALUES (7)");
         bed.ends_equal(&["gone"]);
@@ -98,7 +98,7 @@ fn partitions_come_and_go() {
 }
 
 #[test]
-fn lines_of_json_have_the_statements_in_their_place() {
+fn jsonl_output_has_ddl_events_in_order() {
     for bed in beds("sc_lines", &plain(&["t"])) {
         let home = Home::new().unwrap();
         let config = format!(

@@ -1,4 +1,4 @@
-//! gh-ost, by its statements, and pt-online-schema-change itself.
+//! Online schema change tools: the statements of gh-ost, and the real pt-online-schema-change.
 
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use millstream_tests::server;
 
 use crate::schema_changes::bed::{assert_says, beds, is_long, plain, report};
 
-/// What gh-ost does to `$` before it copies rows.
+/// The statements that gh-ost runs before it copies rows.
 fn begin(table: &str, alter: &str) -> String {
     let sql = format!(
         "drop /* gh-ost */ table if exists _$_gho, _$_ghc; create /* gh-ost */ table _$_ghc (id bigint primary key);
@@ -16,7 +16,7 @@ fn begin(table: &str, alter: &str) -> String {
     sql.replace('$', table)
 }
 
-/// And from there on.
+/// The row copy and cut-over of gh-ost.
 fn finish(table: &str) -> String {
     let sql = "insert ignore into _$_gho (id, v, w) select id, v, w from $; rename /* gh-ost */ table $ to _$_del, _$_gho to $;
                drop table _$_ghc; INSERT INTO $ (id, v) VALUES (9, 9);";
@@ -118,7 +118,7 @@ fn a_captured_table_with_a_tools_name_stays_captured() {
     }
 }
 
-/// The short form has its statements, among the forty.
+/// The short variant covers this tool's statements in `statements.rs`.
 #[test]
 fn pt_online_schema_change_under_load() {
     if !is_long() {

@@ -77,7 +77,7 @@ fn a_column_has_the_character_set_of_its_binlog_position() {
 }
 
 #[test]
-fn rows_that_a_reorganized_list_loses_leave_the_target() {
+fn rows_removed_by_reorganize_partition_leave_the_target() {
     let table = "CREATE TABLE t (id INT PRIMARY KEY) PARTITION BY LIST (id) (PARTITION p VALUES IN (1, 2)); INSERT INTO t VALUES (1), (2)";
     for bed in beds(server::database(), table) {
         bed.rig.run_well();

@@ -106,17 +106,17 @@ pub(super) fn pick(rng: &mut Rng, choices: &'static str) -> &'static str {
 pub(super) struct Column {
     pub(super) name: String,
     pub(super) family: &'static Family,
-    /// Everything after the name.
+    /// The column definition without the name.
     pub(super) definition: String,
-    /// An insert may omit it while the server logs only the given columns.
+    /// Whether an insert may omit the column when the server logs partial row images.
     pub(super) may_be_omitted: bool,
     pub(super) is_generated: bool,
 }
 
-/// What may be generated.
+/// Restrictions on the random column definitions.
 #[derive(Clone, Copy)]
 pub(super) struct Limits {
-    /// Labels may have characters outside of ASCII.
+    /// Whether ENUM and SET labels may contain non-ASCII characters.
     pub(super) any_labels: bool,
 }
 

@@ -28,7 +28,7 @@ pub(super) struct Contents {
     pub(super) rows: Vec<TextRow>,
 }
 
-/// One form for a value, however the source and Doris print it.
+/// Normalizes a value that the source and Doris may print differently.
 pub(super) fn normalize(data_type: &str, text: String) -> String {
     match data_type {
         "float" => text.parse::<f32>().map_or(text, |n| format!("{:e}", n + 0.0)),
