@@ -1,4 +1,4 @@
-//! Append targets: the journal of loads stays true through schema changes and restarted snapshots.
+//! Append targets: the journal of loads stays accurate through schema changes and restarted snapshots.
 
 use millstream_tests::doris::Damage;
 use millstream_tests::rig::PATIENCE;
@@ -8,10 +8,10 @@ use crate::verify::bed::{Bed, fill};
 use crate::verify::command::rig;
 
 #[test]
-fn rows_right_before_a_statement_that_reuses_a_column_name_are_no_difference() {
+fn reused_column_name_causes_no_false_difference() {
     let Some((server, mut rig)) = rig("reused", 3) else { return };
     server.sql("ALTER TABLE reused.t ADD w VARCHAR(40) NOT NULL DEFAULT 'w'");
-    // No load is cut before the statement asks for it.
+    // With this interval, only the ALTER seals a load.
     rig.flush = "{ interval = \"5m\" }".to_owned();
     rig.run_well();
     server.sql(
@@ -28,7 +28,7 @@ fn rows_right_before_a_statement_that_reuses_a_column_name_are_no_difference() {
 }
 
 #[test]
-fn loads_of_an_interrupted_full_scan_are_not_missed() {
+fn loads_of_an_interrupted_full_scan_are_not_reported_missing() {
     let Some((server, mut rig)) = rig("rescanned", 1) else { return };
     server.sql(&format!("CREATE TABLE rescanned.bag (id INT, v VARCHAR(40)); {}", fill("rescanned.bag", 5000)));
     server.sql("GRANT LOCK TABLES ON rescanned.* TO repl@'%'");

@@ -1,4 +1,4 @@
-//! A pipeline that runs, and the command beside it.
+//! A running pipeline, with helpers to run `verify` on it.
 
 use millstream_tests::doris::Damage;
 use millstream_tests::engine::{Engine, Output};
@@ -6,7 +6,7 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::wait;
 use serde_json::Value;
 
-/// A statement that fills `table (id, v)` with so many rows.
+/// A statement that fills `table (id, v)` with `rows` rows.
 pub(crate) fn fill(table: &str, rows: u32) -> String {
     format!(
         "SET cte_max_recursion_depth = 1000000; INSERT INTO {table} (id, v) WITH RECURSIVE r(n) AS \
@@ -32,7 +32,7 @@ impl Results {
         self.0.iter().filter(|line| line["key"].is_object())
     }
 
-    /// As `7 missing`.
+    /// The key and kind of each difference, such as `7 missing`.
     pub(crate) fn ids(&self) -> Vec<String> {
         let text = |value: &Value| value.as_str().unwrap_or("-").to_owned();
         self.differences().map(|line| format!("{} {}", text(&line["key"]["id"]), text(&line["kind"]))).collect()
@@ -89,7 +89,7 @@ impl Bed {
         output
     }
 
-    /// What a command prints, which must end with this code.
+    /// Runs a command, asserts its exit code and returns its output.
     #[track_caller]
     pub(crate) fn says(&self, command: &str, code: i32) -> String {
         let output = self.ends(self.spawn(command), code);
@@ -107,7 +107,7 @@ impl Bed {
         self.rig.sim().damage(database, table, which, how).unwrap();
     }
 
-    /// What is durable of verifications.
+    /// The saved verification state.
     pub(crate) fn saved(&self) -> Value {
         std::fs::read(self.rig.home.path().join("state/verify.json"))
             .map_or(Value::Null, |text| serde_json::from_slice(&text).unwrap())

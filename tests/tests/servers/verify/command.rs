@@ -1,4 +1,4 @@
-//! The command as a user meets it.
+//! End-to-end tests of the `verify` command.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::verify::bed::{Bed, Results, assert_has, fill};
 
-/// With a table `t (id, v)` of so many rows.
+/// A rig with a table `t (id, v)` of `rows` rows.
 pub(crate) fn rig(database: &str, rows: u32) -> Option<(&'static Server, Rig)> {
     let server = server::shared()?;
     let table = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(40) NOT NULL)";
@@ -91,9 +91,9 @@ fn an_append_target_holds_each_load_and_nothing_else() {
     assert_has(&bed.says("run --until current --verify", 0), &["103 rows not compared"]);
 }
 
-/// Rows of the stream are hashed as they are encoded, huge ones on their way to a file, and others from their load's bytes.
+/// Stream rows are hashed during encoding, huge rows while they are spilled, and other rows from the load's body.
 #[test]
-fn rows_of_every_size_arrive_in_order_and_are_proved_in_every_format() {
+fn rows_of_every_size_arrive_in_order_and_are_verified_in_every_format() {
     for format in ["auto", "json", "csv"] {
         let database = format!("sizes_{format}");
         let Some((server, mut rig)) = rig(&database, 1) else { return };
@@ -114,7 +114,7 @@ fn rows_of_every_size_arrive_in_order_and_are_proved_in_every_format() {
             (small(10), 21, 21),
             (format!("BEGIN; {} UPDATE t SET {huge} WHERE id = 30; {} COMMIT", small(30), small(50)), 61, 62),
             ("UPDATE t SET a = NULL, b = '', c = '', j = NULL WHERE id = 30".to_owned(), 61, 63),
-            // Rows that are read for their sums on both sides of a huge one, which lies in a compressed transaction.
+            // In a compressed transaction, a huge row between two rows that are hashed from the load's body.
             (
                 format!(
                     "SET binlog_transaction_compression = ON; BEGIN; UPDATE t SET a = REPEAT('m', 20000) WHERE id = 10;
@@ -129,7 +129,7 @@ fn rows_of_every_size_arrive_in_order_and_are_proved_in_every_format() {
             let equal = ["up", "log"].map(|mode| results.target(&format!("{mode}_{database}.t"))["equal"].as_u64());
             assert_eq!(equal, [Some(rows), Some(changes)], "{format}: {results:?}");
         }
-        // The same rows by a snapshot.
+        // Verify the same rows after a new snapshot.
         drop(bed.engine);
         bed.rig.begin_anew();
         let results = Bed::start(bed.rig, "").verify("", 0);
@@ -139,7 +139,7 @@ fn rows_of_every_size_arrive_in_order_and_are_proved_in_every_format() {
 }
 
 #[test]
-fn a_migration_copies_proves_and_ends() {
+fn migration_run_copies_verifies_and_exits() {
     let Some((_, rig)) = rig("migration", 1200) else { return };
     let run = |command: &str, code| {
         let output = rig.home.finish(Some(&rig.config()), &command.split(' ').collect::<Vec<_>>(), PATIENCE);
@@ -164,7 +164,7 @@ fn a_migration_copies_proves_and_ends() {
 }
 
 #[test]
-fn a_kill_costs_only_the_cells_under_way() {
+fn sweep_repeats_only_unfinished_cells_after_a_kill() {
     let Some((_, rig)) = rig("killed", 6000) else { return };
     let mut bed = Bed::start(rig, "");
     let settled = |bed: &Bed| bed.saved()["once"]["targets"][0]["outcome"]["tally"]["equal"].as_u64().unwrap_or(0);
@@ -175,7 +175,7 @@ fn a_kill_costs_only_the_cells_under_way() {
     wait::until("settled cell", || settled(&bed) > 0);
     bed.engine.kill9().unwrap();
     assert_has(&bed.ends(first, 1).stdout, &["not finished: the pipeline has stopped", "each verified at or after"]);
-    // The first row is settled, and is not looked at again.
+    // The first row is already verified, and is not checked again.
     bed.damage("up_killed.t", "id IN (1, 6000)", &Damage::Lose);
     bed.engine = bed.spawn("run");
     bed.engine.wait_for_log("its start", PATIENCE, |log| log.contains("running tables"));
@@ -223,7 +223,7 @@ fn loads_are_committed_while_doris_does_not_answer_a_comparison() {
 }
 
 #[test]
-fn a_statement_about_the_table_begins_its_sweep_again() {
+fn ddl_on_a_table_restarts_its_sweep() {
     let Some((server, rig)) = rig("altered", 600) else { return };
     let bed = Bed::start(rig, "");
     for (statement, rows) in [

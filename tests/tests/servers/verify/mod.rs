@@ -1,4 +1,5 @@
-//! `millstream verify`: its proof in a model, and the command between real servers and a simulated Doris that is damaged.
+//! Tests `millstream verify`: its algorithm in a model, and the command with real servers and a corrupted simulated
+//! Doris.
 
 mod append;
 mod bed;

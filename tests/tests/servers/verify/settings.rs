@@ -1,4 +1,4 @@
-//! Rows that are missing or kept by a setting, and every way of delivery.
+//! `verify` with settings that omit or keep rows, and with every delivery mode.
 
 use millstream_tests::doris::Damage;
 use millstream_tests::rig::PATIENCE;
@@ -25,7 +25,7 @@ fn rows_outside_of_where_are_no_difference_and_those_inside_are() {
 }
 
 #[test]
-fn rows_from_before_the_pipeline_stay_and_a_lost_delete_does_not() {
+fn verify_accepts_preexisting_rows_but_finds_a_lost_delete() {
     let Some((server, mut rig)) = rig("earlier", 100) else { return };
     rig.run_well();
     std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
@@ -41,7 +41,7 @@ fn rows_from_before_the_pipeline_stay_and_a_lost_delete_does_not() {
 }
 
 #[test]
-fn what_the_source_has_dropped_stays() {
+fn kept_columns_and_partitions_are_no_difference() {
     let Some((server, rig)) = rig("dropped", 100) else { return };
     server.sql(
         "ALTER TABLE dropped.t ADD old INT DEFAULT 1 PARTITION BY RANGE (id) \
@@ -59,7 +59,7 @@ fn what_the_source_has_dropped_stays() {
 }
 
 #[test]
-fn a_table_that_is_being_read_is_refused_by_name() {
+fn table_in_its_snapshot_cannot_be_verified() {
     let Some((_, mut rig)) = rig("unread", 1000) else { return };
     rig.snapshot = "rows_per_second = 1".to_owned();
     let mut engine = rig.spawn();
@@ -104,7 +104,7 @@ fn tables_that_are_not_replicated_are_named_and_the_copy_is_not_called_equal() {
 }
 
 #[test]
-fn a_quarantine_clears_the_proof_and_fails_a_sweep_that_had_passed_the_table() {
+fn quarantine_clears_the_verified_status_and_fails_a_sweep_that_had_passed_the_table() {
     let Some((server, rig)) = rig("spoiled", 600) else { return };
     server.sql("CREATE TABLE spoiled.a (id INT PRIMARY KEY, d DATE); INSERT INTO spoiled.a VALUES (1, NULL)");
     let mut bed = Bed::start(rig, "");

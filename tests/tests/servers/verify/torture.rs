@@ -1,7 +1,7 @@
-//! Sweeps over hard keys whose rows change all the time, while the engine is killed, the source fails over and Doris is late.
+//! Sweeps over constantly changing rows with difficult keys, with kills, source failovers and Doris delays.
 //!
-//! Without damage no sweep may report anything. With it, a sweep must name exactly the damaged keys of tables at rest; of busy ones it
-//! may name only damaged keys, and its repairs must leave every table equal.
+//! Without damage, no sweep may report anything. With damage, a sweep must report exactly the damaged keys of idle
+//! tables, and only damaged keys of busy tables. Its repairs must leave every table equal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,14 +19,14 @@ use crate::torture::tables::{TABLES, Table};
 use crate::torture::writer::{Writer, Writers};
 use crate::verify::bed::{Bed, Results, fill};
 
-/// Targets with keys as JSON.
+/// Pairs of a target's name and a key in JSON.
 type Keys = BTreeSet<(String, String)>;
 
 fn rng() -> Rng {
     let usual = if crate::verify::is_long() { fastrand::u64(..1 << 32) } else { 22 };
     let seed = std::env::var("TORTURE_SEED").map_or(usual, |seed| seed.parse().unwrap());
     println!("TORTURE_SEED={seed}");
-    // Building it must not take place beside the writers.
+    // Build the binary before the writers start.
     engine::binary();
     Rng::with_seed(seed)
 }
@@ -56,7 +56,7 @@ fn bed(server: &Server, url: String, rng: &mut Rng) -> Option<Bed> {
     Some(bed)
 }
 
-/// Every upsert target, and two of the histories, which grow with every moment that the sweeps take.
+/// All upsert targets, and only two append targets, because those keep growing during the sweeps.
 fn targets() -> String {
     let upsert = TABLES.iter().map(|table| format!("up_hot.{}", table.name));
     upsert.chain(["log_hot.ints log_hot.begun".to_owned()]).collect::<Vec<_>>().join(" ")
@@ -92,7 +92,7 @@ fn stored(bed: &Bed, table: &Table) -> BTreeMap<String, Vec<Vec<Option<String>>>
     all
 }
 
-/// Damages every table in every way, while nothing is loaded. Gives the keys that are not what they were.
+/// Applies every kind of damage to every table while no loads run. Returns the changed keys.
 fn damage(bed: &Bed, rng: &mut Rng) -> Keys {
     bed.rig.sim().clear_knobs();
     let mut keys = Keys::new();
@@ -100,7 +100,7 @@ fn damage(bed: &Bed, rng: &mut Rng) -> Keys {
         let before = stored(bed, table);
         let added = Damage::add(table.key[table.key.len() - 1].0, "77");
         for how in [Damage::Age, added, Damage::alter("n", "-1"), Damage::Double, Damage::Lose] {
-            // A row may have no past, and a table no rows.
+            // This fails if the row has no older version or the table is empty.
             let which = format!("TRUE LIMIT 1 OFFSET {}", rng.usize(..before.len().max(1)));
             bed.rig.sim().damage("up_hot", table.name, &which, &how).ok();
         }
@@ -118,7 +118,7 @@ fn round(bed: &mut Bed, server: &Server, rng: &mut Rng, cut: impl Fn()) {
     let writers = Writers::start(&server.endpoint(), "hot", rng.u64(..), 1);
     let undamaged = killed_sweep(bed, "", rng);
     assert_eq!(reported(&undamaged), Keys::new(), "{undamaged:?}");
-    // Sums follow every change, but in a table that is read in no order.
+    // The checksums track every change, so only the table with a full scan may need recounts.
     assert!(undamaged.0.iter().all(|line| line["recounted"] == 0 || line["table"] == "hot.begun"), "{undamaged:?}");
     let mut commits = writers.stop();
     bed.verify(&targets(), 0);
@@ -142,7 +142,7 @@ fn round(bed: &mut Bed, server: &Server, rng: &mut Rng, cut: impl Fn()) {
 }
 
 #[test]
-fn hot_rows_kills_and_a_failover() {
+fn sweeps_are_accurate_with_hot_rows_kills_and_a_failover() {
     let only = std::env::var("TORTURE_SERVER").ok();
     if only.is_none() {
         with_a_failover(rng());
@@ -200,9 +200,9 @@ fn on_other_servers(only: Option<&str>, rng: &mut Rng) {
     }
 }
 
-/// Updates of one column never heal another one, so the damage is there for the sweep to find however hot the row is.
+/// A partial update never repairs another column, so the damage persists however often the row changes.
 #[test]
-fn damage_in_rows_that_change_in_part_all_the_time_is_found_and_repaired() {
+fn damage_in_rows_with_constant_partial_updates_is_found_and_repaired() {
     let mut rng = rng();
     let Some(server) = server::shared() else { return };
     server.sql(&format!(

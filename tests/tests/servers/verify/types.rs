@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::verify::bed::Bed;
 
-/// A type, whether it can be a key, some values, and a text for Doris that is none of them and close to the first.
+/// A type, whether it can be a key, sample values, and a wrong Doris value that is close to the first sample.
 type Case = (&'static str, bool, &'static [&'static str], &'static str);
 
 #[rustfmt::skip]
@@ -61,7 +61,8 @@ const MARIADB: &[Case] = &[
 
 const SESSION: &str = "SET NAMES utf8mb4; SET sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+00:00'";
 
-/// Rows of the snapshot and of the stream are equal; the least change of each column is found, and repaired.
+/// Checks that snapshot and stream rows verify as equal, and that a minimal change in each column is found and
+/// repaired.
 fn as_values(server: &Server, cases: &[Case], database: &str, like: &str, sink: &str) {
     let columns: Vec<String> = cases.iter().enumerate().map(|(i, case)| format!("c{i} {} NOT NULL", case.0)).collect();
     let row = |n: usize| {
@@ -97,7 +98,8 @@ fn as_values(server: &Server, cases: &[Case], database: &str, like: &str, sink: 
     bed.verify("", 0);
 }
 
-/// A changed row is found under each key, and a key that only Doris has goes, even one that the source's type cannot hold.
+/// Checks that a changed row is found for each key type. A key that only Doris has is deleted, even if the source type
+/// cannot represent it.
 fn as_keys(server: &Server, cases: &[Case], database: &str) {
     let cases: Vec<&Case> = cases.iter().filter(|case| case.1).collect();
     server.sql(&format!("CREATE DATABASE {database} CHARACTER SET utf8mb4"));
@@ -143,13 +145,13 @@ fn every_type_of_mysql_is_compared() {
 }
 
 #[test]
-fn every_type_of_mysql_is_a_key() {
+fn every_type_of_mysql_is_verified_as_a_key() {
     let Some(server) = server::shared() else { return };
     as_keys(server, MYSQL, server::database());
 }
 
 #[test]
-fn so_are_the_types_of_mariadb() {
+fn types_of_mariadb_are_verified_as_values_and_keys() {
     let options = ServerOptions::new().flavor(Flavor::Mariadb1011);
     let Some(server) = server::or_skip(Server::start(options)) else { return };
     as_values(&server, MARIADB, server::database(), "3.0", "");

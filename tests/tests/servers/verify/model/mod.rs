@@ -1,4 +1,4 @@
-//! The real proof in random histories, and under each broken rule of docs/internals/verify.md.
+//! Runs the real verification algorithm in random histories, and with each mutant in docs/internals/verify.md.
 
 mod sides;
 mod world;
@@ -12,7 +12,7 @@ use millstream_engine::verify::proof::{self, Rule};
 use sides::{Flaw, Model, sink_key};
 use world::KEYS;
 
-/// Time passes inside the model's answers, so nothing ever waits.
+/// Polls a future once. The model advances time inside its calls, so they are always ready.
 fn now<T>(future: impl Future<Output = T>) -> T {
     let Poll::Ready(value) = std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop())) else {
         panic!("it waits")
@@ -20,7 +20,7 @@ fn now<T>(future: impl Future<Output = T>) -> T {
     value
 }
 
-/// One sweep with its repairs, over any kills. Gives the keys that were reported.
+/// Runs one sweep with repairs, resuming after kills. Returns the reported keys.
 fn sweep(model: &mut Model) -> BTreeSet<u8> {
     model.left = vec![SinkRange::default()];
     loop {
@@ -39,7 +39,7 @@ fn sweep(model: &mut Model) -> BTreeSet<u8> {
     }
 }
 
-/// Sweeps beside writers. Then at rest one must find exactly what differs, and the next one nothing.
+/// Runs sweeps during writes. After the writes stop, one sweep must find exactly the differences, and the next none.
 fn history(seed: u64, flaw: Flaw) -> Model {
     let mut model = Model::new(seed, flaw);
     for _ in 0..3 {
@@ -79,7 +79,7 @@ fn no_false_alarm_and_no_missed_difference() {
 }
 
 #[test]
-fn mixed_versions_absent_before_images_and_changes_that_the_engine_loses_end_right() {
+fn verification_tolerates_mixed_versions_missing_before_images_and_lost_changes() {
     for flaw in [Flaw::MixedVersions, Flaw::NoBeforeImages, Flaw::EngineLosesChanges] {
         for seed in histories(60) {
             assert_eq!(history(seed, flaw).wrong, None, "{flaw:?}, seed {seed}");
@@ -88,7 +88,7 @@ fn mixed_versions_absent_before_images_and_changes_that_the_engine_loses_end_rig
 }
 
 #[test]
-fn every_broken_rule_is_noticed() {
+fn every_mutant_is_detected() {
     for (flaw, what) in [
         (Flaw::LwLacksD, "false alarm"),
         (Flaw::HwBeforeSelect, "false alarm"),

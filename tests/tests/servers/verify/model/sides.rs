@@ -1,4 +1,4 @@
-//! The world as the real proof asks it, and the judge of every answer that the proof gives.
+//! Connects the real verification algorithm to the model, and checks each of its results.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -10,7 +10,7 @@ use millstream_engine::verify::proof::{
 
 use super::world::{KEYS, Logged, Row, Table, World};
 
-/// What is otherwise than it should be.
+/// A mutant or an adverse condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flaw {
     None,
@@ -28,7 +28,8 @@ pub(crate) enum Flaw {
 
 pub(crate) struct Killed;
 
-/// What Doris showed of a key, at which load, and which one was known to be visible before.
+/// The rows that Doris returned for a key, the last visible load at that time, and the last load known to be visible
+/// before.
 struct Answer {
     rows: Vec<Row>,
     load: usize,
@@ -41,7 +42,7 @@ pub(crate) struct Model {
     terms: Terms,
     /// Each key's place in the source's order.
     rank: Vec<u8>,
-    /// No key leads through the table: it is read in one view, of so many changes.
+    /// Whether the table needs a full scan. `view` is the number of changes that the scan sees.
     whole: bool,
     view: Option<usize>,
     unread: Vec<u8>,
@@ -50,12 +51,12 @@ pub(crate) struct Model {
     hw: Option<usize>,
     told_visible: usize,
     answers: BTreeMap<u8, Answer>,
-    /// Durable.
+    /// The ranges still to verify. They survive a kill.
     pub(crate) left: Vec<SinkRange>,
     pub(crate) reported: BTreeSet<u8>,
     pub(crate) wrong: Option<String>,
     pub(crate) reports: usize,
-    /// Cells whose sums did not do, although they had to.
+    /// Cells that were counted again although their checksums should have been enough.
     pub(crate) needless_recounts: u64,
 }
 
@@ -121,14 +122,14 @@ impl Model {
         }
     }
 
-    /// The tap is opened, as after a start.
+    /// Opens the tap, as after a start.
     pub(crate) fn attach(&mut self) {
         self.world.until(|world| world.has_passed(0));
         self.world.tap.clear();
         (self.mark, self.hw) = (self.world.judged, None);
     }
 
-    /// LW, SELECT, HW. Gives how many changes the SELECT saw.
+    /// Reads LW, runs the SELECT and reads HW. Returns the number of changes that the SELECT saw.
     fn select(&mut self) -> usize {
         let (mark, early) = (self.mark, self.world.end_of_log());
         if self.flaw != Flaw::LwLacksD {
@@ -163,7 +164,7 @@ impl Model {
     }
 
     fn check(&mut self, is_right: bool, what: &str, key: u8) {
-        // What the engine itself loses only the next sweep has to find.
+        // A change that the engine loses only has to be found by the next sweep.
         if !is_right && !self.world.loses {
             self.wrong.get_or_insert_with(|| format!("{what}: key {key}"));
         }

@@ -17,7 +17,7 @@ pub(crate) struct Logged {
     pub(crate) key: u8,
     pub(crate) before: Option<Row>,
     pub(crate) after: Option<Row>,
-    /// The log has this column alone.
+    /// For a partial row image, the only logged column.
     pub(crate) only: Option<usize>,
 }
 
@@ -36,19 +36,19 @@ pub(crate) struct World {
     pub(crate) states: Vec<Table>,
     /// Where transactions end.
     ends: Vec<usize>,
-    /// Changes that a SELECT sees, and that the stream has judged.
+    /// The number of changes that a SELECT sees, and the number that the stream has processed.
     pub(crate) readable: usize,
     pub(crate) judged: usize,
-    /// Changes that the verifier has not taken, each with its load.
+    /// Changes that the verifier has not consumed, each with its load.
     pub(crate) tap: Vec<(usize, Logged)>,
     pub(crate) batch: BTreeMap<u8, Option<Row>>,
-    /// Each with the changes that are judged at its end.
+    /// The loads, each with the number of changes processed when it was sealed.
     pub(crate) loads: Vec<(usize, BTreeMap<u8, Option<Row>>)>,
-    /// The last visible load, and the last one that is known to be.
+    /// The last visible load, and the last one that is known to be visible.
     pub(crate) shown: usize,
     pub(crate) known: usize,
     pub(crate) doris: Stored,
-    /// Before the last load.
+    /// Doris' contents before the last load.
     pub(crate) stale: Stored,
     pub(crate) faults: u32,
     /// Keys that were damaged, and not written since.
@@ -89,7 +89,7 @@ impl World {
         self.log.len()
     }
 
-    /// Whether nothing has happened that sums cannot follow.
+    /// Whether checksums can track everything so far: there were no partial images and no damage.
     pub(crate) const fn is_plain(&self) -> bool {
         !self.partial_images && !self.was_damaged
     }
@@ -103,7 +103,7 @@ impl World {
         self.states[self.loads[load].0].get(&key).copied().into_iter().collect()
     }
 
-    /// Some time goes by, or none.
+    /// Runs a random number of steps, possibly zero.
     pub(crate) fn pass(&mut self) {
         for _ in 0..[0, 0, 1, 4, 20][self.rng.usize(..5)] {
             self.step();
@@ -116,7 +116,7 @@ impl World {
         }
     }
 
-    /// Nobody writes or damages any more, and everything becomes visible.
+    /// Stops writes and faults, and runs until everything is visible.
     pub(crate) fn drain(&mut self) {
         (self.writing, self.loses, self.faults) = (false, false, 0);
         self.until(|w| {
@@ -182,7 +182,7 @@ impl World {
         }
     }
 
-    /// A load replaces one copy of a doubled key.
+    /// Publishes the next load. It replaces only one copy of a duplicated key.
     fn publish(&mut self) {
         let Some((_, load)) = self.loads.get(self.shown + 1) else { return };
         (self.shown, self.stale) = (self.shown + 1, self.doris.clone());
