@@ -1,4 +1,4 @@
-//! What may change while a pipeline lives: its tables, how they are read, and how fast.
+//! Changing the tables, snapshot settings and snapshot speed of an existing pipeline.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -10,7 +10,7 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server;
 use millstream_tests::workload::Workload;
 
-/// Runs another command of the pipeline. An engine that starts may be reading the configuration: it is not written again.
+/// Runs a command on the pipeline. It does not rewrite the configuration, which a starting engine may be reading.
 fn command(rig: &Rig, args: &[&str]) -> Output {
     if !rig.home.path().join("millstream.toml").exists() {
         return rig.home.finish(Some(&rig.config()), args, PATIENCE);
@@ -19,7 +19,7 @@ fn command(rig: &Rig, args: &[&str]) -> Output {
     rig.home.finish(None, &[first, &["-c", "millstream.toml"], rest].concat(), PATIENCE)
 }
 
-/// Runs another command, which must do well; what it prints.
+/// Runs a command that must succeed, and returns its standard output.
 #[track_caller]
 fn done(rig: &Rig, args: &[&str]) -> String {
     let output = command(rig, args);
@@ -27,7 +27,7 @@ fn done(rig: &Rig, args: &[&str]) -> String {
     output.stdout
 }
 
-/// What `millstream status` says of each table.
+/// The state of each table in `millstream status`.
 #[track_caller]
 fn states(rig: &Rig) -> BTreeMap<String, String> {
     let status: serde_json::Value = serde_json::from_str(&done(rig, &["status", "--json"])).unwrap();
@@ -57,7 +57,7 @@ fn shown(rig: &Rig, database: &str, table: &str, columns: &[&str]) -> Vec<Vec<Op
 }
 
 #[test]
-fn what_a_table_section_says_holds_for_snapshot_stream_and_target() {
+fn table_section_applies_to_snapshot_stream_and_target() {
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE any1; USE any1;
@@ -74,7 +74,7 @@ fn what_a_table_section_says_holds_for_snapshot_stream_and_target() {
     assert_eq!(shown(&rig, "up_any1", "part", &["id", "kept"]), texts(&[&["2", "2"], &["3", "3"], &["4", "4"]]));
     let names = rig.table("log_any1", "part").unwrap().0;
     assert!(!names.iter().any(|n| n == "secret" || n == "pad"), "{names:?}");
-    // Rows are one by their unique key, and the condition is of the snapshot alone.
+    // The unique key identifies rows, and `where` applies only to the snapshot.
     server.sql("UPDATE any1.keyed SET id = 9 WHERE id = 1; UPDATE any1.part SET kept = 11, secret = 'y' WHERE id < 3");
     rig.run_well();
     assert_eq!(
@@ -87,7 +87,7 @@ fn what_a_table_section_says_holds_for_snapshot_stream_and_target() {
     );
     assert_eq!(shown(&rig, "log_any1", "keyed", &["id", "_ms_op"])[2], [Some("9".to_owned()), Some("u".to_owned())]);
 
-    // What cannot be is refused by name, before anything else happens.
+    // Invalid settings are rejected with a specific error, before any change.
     let good = rig.top.clone();
     for (from, to, want) in [
         ("\"Secret\"", "\"id\"", "the key column \"id\" cannot be excluded"),
@@ -103,14 +103,14 @@ fn what_a_table_section_says_holds_for_snapshot_stream_and_target() {
     }
     rig.top = good.clone();
     rig.run_well();
-    // A target that lacks a column which is not excluded any more is left out, the others go on.
+    // A target that lacks a previously excluded column is quarantined, and the others continue.
     rig.top = good.replacen(", \"pad\"", "", 1);
     let output = rig.run();
     assert!(output.exit.code == 1 && output.stderr.contains("column `pad`"), "{}", output.stderr);
 }
 
 #[test]
-fn the_speed_of_a_snapshot_changes_while_it_runs_and_status_follows() {
+fn snapshot_speed_can_be_changed_at_run_time_and_shows_in_status() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
     server.sql(
@@ -122,7 +122,7 @@ fn the_speed_of_a_snapshot_changes_while_it_runs_and_status_follows() {
     let output = command(&rig, &["status"]);
     assert!(output.exit.code == 2 && output.stderr.contains("has not run yet"), "{}", output.stderr);
     let mut engine = rig.spawn();
-    // At a row in a second this would take minutes.
+    // At one row per second, this would take minutes.
     engine.wait_until("a row", || rig.row_count("log_any2", "t") > 0);
     assert_eq!(states(&rig)["any2.t"], "snapshot");
     let output = command(&rig, &["set", "workers=2", "rows_per_second=7"]);
@@ -140,7 +140,7 @@ fn the_speed_of_a_snapshot_changes_while_it_runs_and_status_follows() {
 }
 
 #[test]
-fn tables_are_read_again_beside_the_stream_and_after_it() {
+fn resync_works_on_a_running_and_on_a_stopped_pipeline() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
     let mut workload = Workload::new("any3", 17, 2);
@@ -148,7 +148,7 @@ fn tables_are_read_again_beside_the_stream_and_after_it() {
     workload.load(&endpoint, 1500, &AtomicU64::new(0)).unwrap();
     let mut rig = Rig::new(server, &["any3.*"]);
     rig.snapshot = "chunk_rows = 50\nworkers = 2".to_owned();
-    // Both targets of this one are upsert tables; rows are missing, as if they had been lost.
+    // Both targets of this table are upsert tables. The `where` condition simulates lost rows.
     let upsert = "[[table]]\nmatch = \"any3.orders\"\nmode = \"upsert\"".to_owned();
     rig.top = format!("{upsert}\nwhere = \"id % 3 = 0\"");
     rig.run_well();
@@ -174,7 +174,7 @@ fn tables_are_read_again_beside_the_stream_and_after_it() {
     }
     writers.stop().0.run(&endpoint, 20).unwrap();
     stop(engine);
-    // Without an engine the request is kept.
+    // While the pipeline is stopped, the request is saved for the next start.
     let text = done(&rig, &["resync", "--truncate", "any3.events"]);
     assert!(text.contains("at the next start"), "{text}");
     assert_eq!(states(&rig)["any3.events"], "requested");
@@ -185,7 +185,7 @@ fn tables_are_read_again_beside_the_stream_and_after_it() {
 }
 
 #[test]
-fn tables_come_and_go_without_a_restart_of_the_stream() {
+fn tables_are_added_and_removed_without_restarting_the_stream() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
     server
@@ -194,7 +194,7 @@ fn tables_come_and_go_without_a_restart_of_the_stream() {
     rig.run_well();
     let mut engine = rig.spawn();
     engine.wait_until("an engine", || command(&rig, &["status"]).stdout.contains("running"));
-    // It sees all of this at once: a table that is altered or dropped after it was added stops the run.
+    // Suspend the engine, so that all these statements have run before it adds the tables.
     engine.signal("STOP").unwrap();
     server.sql(
         "USE any4;
@@ -216,7 +216,7 @@ fn tables_come_and_go_without_a_restart_of_the_stream() {
         added.iter().all(|table| of(&states, table) == "live")
             && ["any4.nokey", "any4.floats"].iter().all(|table| of(&states, table) == "refused")
     });
-    // A statement that mends one is noticed.
+    // A refused table is captured once a statement fixes it.
     server.sql("ALTER TABLE any4.nokey ADD PRIMARY KEY (v); INSERT INTO any4.nokey VALUES (1); INSERT INTO any4.moved VALUES ('A2')");
     engine.wait_until("the mended table", || states(&rig).get("any4.nokey").is_some_and(|state| state == "live"));
     let text = done(&rig, &["status"]);
@@ -232,7 +232,7 @@ fn tables_come_and_go_without_a_restart_of_the_stream() {
     let all = ["t", "plain", "likened", "selected", "moved", "nokey", "while_down"];
     rig.assert_exact(&endpoint, "any4", &all);
 
-    // One that the configuration names no more is forgotten, and new when it comes back.
+    // A table removed from the configuration is dropped from the state, and counts as new if it is added again.
     rig.tables.push("!any4.plain".to_owned());
     server.sql("INSERT INTO any4.plain VALUES (3, 3, 'y')");
     rig.run_well();
@@ -245,7 +245,7 @@ fn tables_come_and_go_without_a_restart_of_the_stream() {
 }
 
 #[test]
-fn a_quarantined_target_is_taken_back_by_a_resync() {
+fn resync_ends_a_quarantine() {
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE any6; USE any6; CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE b (id INT PRIMARY KEY);
@@ -274,10 +274,10 @@ fn a_quarantined_target_is_taken_back_by_a_resync() {
 }
 
 #[test]
-fn killed_while_tables_are_added_and_read_again() {
+fn kills_while_adding_and_resyncing_tables_lose_nothing() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
-    // MILLSTREAM_SEED tries other moments.
+    // Set MILLSTREAM_SEED to vary the timing.
     let seed = std::env::var("MILLSTREAM_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_201);
     let mut rng = fastrand::Rng::with_seed(seed);
     let mut workload = Workload::new("any5", 23, 2);
@@ -297,7 +297,7 @@ fn killed_while_tables_are_added_and_read_again() {
         }
         let table = format!("made_{life}");
         if life % 2 == 0 {
-            // A table that is altered after it was added would stop the run.
+            // Suspend the engine, so that the table is altered before it is added.
             engine.signal("STOP").unwrap();
             server.sql(&format!(
                 "USE any5; CREATE TABLE {table} (id INT PRIMARY KEY, v INT); INSERT INTO {table} SELECT id, 1 FROM orders LIMIT 90;
@@ -309,7 +309,7 @@ fn killed_while_tables_are_added_and_read_again() {
                 engine.wait_for_log("the new table", PATIENCE, |log| log.contains("added"));
             }
         } else {
-            // An engine that is starting or was killed: the request may fail, and may be kept.
+            // The engine may be starting or dead, so the request may either fail or be saved.
             command(&rig, &["resync", "--truncate", "any5.stock", "any5.orders"]);
             if life == 1 {
                 engine.wait_for_log("an emptied target", PATIENCE, |log| log.contains("emptied"));

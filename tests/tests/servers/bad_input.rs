@@ -1,4 +1,4 @@
-//! What a user can get wrong: one clear message with the way out, the right exit code, no secret, and nothing lost.
+//! Each user error gives one clear message with a fix and the right exit code. It leaks no secret and loses no data.
 
 use std::time::{Duration, Instant};
 
@@ -6,20 +6,20 @@ use millstream_tests::engine::{Home, Output};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server, ServerOptions, or_skip};
 
-/// Refused before any change.
+/// Exit code: rejected before any change.
 const REFUSED: i32 = 2;
-/// A person is needed.
+/// Exit code: manual intervention is needed.
 const STOPPED: i32 = 3;
-/// A passing fault, or done but for quarantined targets.
-const AGAIN: i32 = 1;
+/// Exit code: a temporary error, or a finished run with quarantined targets.
+const RETRYABLE: i32 = 1;
 
-/// One message with these words, this exit code, no secret, and none of a program's own troubles.
+/// Asserts the exit code and a single error message with these words, without secrets or internal errors.
 #[track_caller]
-fn says(output: &Output, code: i32, words: &[&str]) {
+fn assert_error(output: &Output, code: i32, words: &[&str]) {
     assert_eq!(output.exit.code, code, "{}", output.stderr);
     let errors: Vec<&str> = output.stderr.lines().filter(|l| l.starts_with("error: ")).collect();
     assert_eq!(errors.len(), 1, "one message:\n{}", output.stderr);
-    // The last words: nothing comes after them that would hide them.
+    // The error must come last, so that no later output hides it.
     let end = output.stderr.lines().rev().find(|l| !l.starts_with("  because: ")).unwrap_or_default();
     assert_eq!(end, errors[0], "{}", output.stderr);
     for word in words {
@@ -50,9 +50,9 @@ fn run(rig: &Rig, config: &str) -> Output {
     rig.home.finish(Some(config), &["run", "--until", "current"], PATIENCE)
 }
 
-/// After the cause is mended a further run is exact.
+/// Asserts that a run succeeds with exact targets, after the cause was fixed.
 #[track_caller]
-fn mended(rig: &Rig, server: &Server, database: &str, tables: &[&str]) {
+fn assert_recovers(rig: &Rig, server: &Server, database: &str, tables: &[&str]) {
     let output = rig.run();
     assert!(output.exit.success(), "{}", output.stderr);
     clean(&output);
@@ -69,7 +69,7 @@ fn last_number(server: &Server) -> u64 {
 }
 
 #[test]
-fn a_configuration_that_is_wrong() {
+fn invalid_configuration_is_rejected() {
     let Some(server) = server::shared() else { return };
     table(server, "bi_config");
     let Some(rig) = Rig::simulated(server, &["bi_config.*"]) else { return };
@@ -81,15 +81,15 @@ fn a_configuration_that_is_wrong() {
         ("type = \"doris\"", "type = \"dorris\"", &["sink.type", "\"doris\" | \"jsonl\""]),
         ("name = \"rig\"", "name = \"${MILLSTREAM_NO_SUCH_NAME}\"", &["name", "MILLSTREAM_NO_SUCH_NAME", "not set"]),
     ] {
-        says(&run(&rig, &good.replace(from, to)), REFUSED, words);
+        assert_error(&run(&rig, &good.replace(from, to)), REFUSED, words);
     }
     let broken = run(&rig, "name = ");
     assert_eq!(broken.exit.code, REFUSED, "{}", broken.stderr);
     assert!(broken.stderr.contains("millstream.toml"), "{}", broken.stderr);
     let none = rig.home.finish(None, &["run", "-c", "nowhere.toml"], PATIENCE);
-    says(&none, REFUSED, &["nowhere.toml"]);
+    assert_error(&none, REFUSED, &["nowhere.toml"]);
     assert!(!rig.home.path().join("state").exists(), "nothing was changed");
-    mended(&rig, server, "bi_config", &["t"]);
+    assert_recovers(&rig, server, "bi_config", &["t"]);
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn secrets_come_from_the_environment_and_show_nowhere() {
 }
 
 #[test]
-fn addresses_and_logins_that_do_not_work() {
+fn bad_addresses_and_logins_are_reported() {
     let Some(server) = server::shared() else { return };
     table(server, "bi_login");
     server.sql(
@@ -130,16 +130,16 @@ fn addresses_and_logins_that_do_not_work() {
     rig.top = "connect_timeout = \"2s\"".to_owned();
     let url = |password: &str, port: u16| format!("mysql://bi_login:{password}@127.0.0.1:{port}");
     rig.source_url = url("very-wrong", server.port());
-    says(&rig.run(), REFUSED, &["127.0.0.1", "Access denied", "check the user and the password in source.url"]);
+    assert_error(&rig.run(), REFUSED, &["127.0.0.1", "Access denied", "check the user and the password in source.url"]);
     rig.source_url = url("very-new", 1);
-    says(&rig.run(), AGAIN, &["127.0.0.1:1", "check the address in source.url"]);
+    assert_error(&rig.run(), RETRYABLE, &["127.0.0.1:1", "check the address in source.url"]);
     rig.source_url = "mysql://bi_login:very-new@no-such-host.invalid:3306".to_owned();
-    says(&rig.run(), AGAIN, &["no-such-host.invalid", "check the address in source.url"]);
+    assert_error(&rig.run(), RETRYABLE, &["no-such-host.invalid", "check the address in source.url"]);
     assert!(!rig.home.path().join("state").exists(), "nothing was changed");
     rig.source_url = url("very-new", server.port());
-    mended(&rig, server, "bi_login", &["t"]);
+    assert_recovers(&rig, server, "bi_login", &["t"]);
 
-    // While it runs: the password is changed and the connections are cut.
+    // Change the password and kill the connections while the engine runs.
     let mut engine = rig.spawn();
     server.sql("INSERT INTO bi_login.t VALUES (3, 30)");
     rig.wait_for_rows(&mut engine, "log_bi_login", "t", 3);
@@ -149,13 +149,13 @@ fn addresses_and_logins_that_do_not_work() {
         let _gone = server.try_sql(&format!("KILL {}", id[0]));
     }
     assert!(!ids.is_empty());
-    says(&engine.finish(PATIENCE), STOPPED, &["Access denied"]);
+    assert_error(&engine.finish(PATIENCE), STOPPED, &["Access denied"]);
     rig.source_url = url("very-new-2", server.port());
-    mended(&rig, server, "bi_login", &["t"]);
+    assert_recovers(&rig, server, "bi_login", &["t"]);
 }
 
 #[test]
-fn a_server_without_tls_and_with_settings_that_will_not_do() {
+fn missing_tls_and_unsupported_server_settings_are_reported() {
     let options = ServerOptions::new().flag("--tls-version=");
     let Some(server) = or_skip(Server::start(options)) else { return };
     table(&server, "bi_set");
@@ -166,10 +166,10 @@ fn a_server_without_tls_and_with_settings_that_will_not_do() {
         let ca = server.data_dir().join("ca.pem");
         let ca = if mode == "verify-ca" { format!("ssl_ca = {:?}\n", ca.display().to_string()) } else { String::new() };
         let output = run(&rig, &with(&format!("{ca}ssl_mode = \"{mode}\"")));
-        says(&output, REFUSED, &["TLS", "source.ssl_mode"]);
+        assert_error(&output, REFUSED, &["TLS", "source.ssl_mode"]);
     }
     let output = run(&rig, &rig.config());
-    says(&output, REFUSED, &["allow_public_key_retrieval"]);
+    assert_error(&output, REFUSED, &["allow_public_key_retrieval"]);
 
     for (set, back, words) in [
         ("binlog_format = 'STATEMENT'", "binlog_format = 'ROW'", "SET PERSIST binlog_format = 'ROW'"),
@@ -178,36 +178,35 @@ fn a_server_without_tls_and_with_settings_that_will_not_do() {
         ("binlog_row_image = 'NOBLOB'", "binlog_row_image = 'FULL'", "SET PERSIST binlog_row_image = 'FULL'"),
     ] {
         server.sql(&format!("SET GLOBAL {set}"));
-        says(&run(&rig, &plain), REFUSED, &[words]);
+        assert_error(&run(&rig, &plain), REFUSED, &[words]);
         server.sql(&format!("SET GLOBAL {back}"));
     }
     server.stop().unwrap();
     server.start_with(&["--skip-log-bin"]).unwrap();
-    says(&run(&rig, &plain), REFUSED, &["log_bin = OFF", "skip-log-bin"]);
+    assert_error(&run(&rig, &plain), REFUSED, &["log_bin = OFF", "skip-log-bin"]);
     server.restart().unwrap();
     assert!(!rig.home.path().join("state").exists(), "nothing was changed");
 
     let output = run(&rig, &plain);
     assert!(output.exit.success(), "{}", output.stderr);
     rig.assert_exact(&server.endpoint(), "bi_set", &["t"]);
-    // A pipeline that began with GTIDs has no place in a log.
+    // A pipeline that started with GTIDs has no file position to resume from.
     server.sql("SET GLOBAL gtid_mode = ON_PERMISSIVE");
-    says(
+    assert_error(
         &run(&rig, &plain),
         STOPPED,
         &["this pipeline was started with gtid_mode=ON", "resync -c millstream.toml --all --rebuild"],
     );
     rig.begin_anew();
     server.sql("INSERT INTO bi_set.t VALUES (3, 30)");
-    mended(&rig, &server, "bi_set", &["t"]);
+    assert_recovers(&rig, &server, "bi_set", &["t"]);
     server.sql("SET GLOBAL gtid_mode = ON");
 
-    // While it runs: one session that does not log whole rows. What an image lacks is not in the other one: the append target
-    // cannot have the row.
+    // During a run, one session logs partial row images. The append target needs a column that is in neither image.
     let mut engine = rig.home.spawn(Some(&plain), &["run"]).unwrap();
     engine.wait_for_log("its start", PATIENCE / 4, |log| log.contains("running"));
     server.sql("SET SESSION binlog_row_image = 'MINIMAL'; DELETE FROM bi_set.t WHERE id = 1");
-    says(&engine.finish(PATIENCE), STOPPED, &["bi_set.t", "column `v`", "binlog_row_image = FULL"]);
+    assert_error(&engine.finish(PATIENCE), STOPPED, &["bi_set.t", "column `v`", "binlog_row_image = FULL"]);
 }
 
 #[test]
@@ -216,7 +215,7 @@ fn each_missing_grant_is_named_with_the_statement_that_gives_it() {
     table(server, "bi_grant");
     server
         .sql("CREATE TABLE bi_grant.u (id INT PRIMARY KEY, v INT); CREATE USER bi_grant@'%' IDENTIFIED BY 'very-new'");
-    // Something on every table, so that they can be seen at all.
+    // Grant some privilege on every table, so that the user can see them.
     server.sql("GRANT INSERT ON bi_grant.* TO bi_grant@'%'");
     let Some(mut rig) = Rig::simulated(server, &["bi_grant.*"]) else { return };
     rig.source_url = format!("mysql://bi_grant:very-new@127.0.0.1:{}", server.port());
@@ -228,7 +227,7 @@ fn each_missing_grant_is_named_with_the_statement_that_gives_it() {
             break output;
         }
         assert_eq!(output.exit.code, REFUSED, "{}", output.stderr);
-        // What the message says is what is done, one after the other.
+        // Run the GRANT that each error suggests.
         let statement =
             output.stderr.lines().filter(|l| l.starts_with("error: ")).find_map(|l| l.split(": GRANT ").nth(1));
         let statement = statement.unwrap_or_else(|| panic!("no way out: {}", output.stderr));
@@ -244,7 +243,7 @@ fn each_missing_grant_is_named_with_the_statement_that_gives_it() {
 }
 
 #[test]
-fn a_position_that_the_source_has_purged() {
+fn purged_binlog_position_is_reported_and_resync_recovers() {
     let Some(server) = or_skip(Server::start(ServerOptions::new())) else { return };
     table(&server, "bi_purge");
     let Some(rig) = Rig::simulated(&server, &["bi_purge.*"]) else { return };
@@ -265,14 +264,14 @@ fn a_position_that_the_source_has_purged() {
             "resync -c millstream.toml --all --rebuild",
             "binlog_expire_logs_seconds",
         ];
-        says(&output, output.exit.code, &words);
+        assert_error(&output, output.exit.code, &words);
     }
     assert_eq!(rig.sim().row_count("up_bi_purge", "t"), 2, "nothing was changed");
-    // The way out, as told.
+    // Apply the suggested fix.
     rig.begin_anew();
-    mended(&rig, &server, "bi_purge", &["t"]);
+    assert_recovers(&rig, &server, "bi_purge", &["t"]);
 
-    // Under an engine whose stream is lost: what it lacks begins behind the last transaction that it has judged.
+    // Purge while a running engine is disconnected. The missing range starts after its last processed transaction.
     let mut engine = rig.spawn();
     server.sql("INSERT INTO bi_purge.t VALUES (5, 50)");
     rig.wait_for_rows(&mut engine, "up_bi_purge", "t", 5);
@@ -286,14 +285,18 @@ fn a_position_that_the_source_has_purged() {
     engine.signal("CONT").unwrap();
     let output = engine.finish(PATIENCE);
     let missing = format!("(missing transactions: {uuid}:{first}-{last})");
-    says(&output, STOPPED, &[&missing, "resync -c millstream.toml --all --rebuild", "binlog_expire_logs_seconds"]);
+    assert_error(
+        &output,
+        STOPPED,
+        &[&missing, "resync -c millstream.toml --all --rebuild", "binlog_expire_logs_seconds"],
+    );
     assert_eq!(rig.sim().row_count("up_bi_purge", "t"), 5, "nothing was changed");
     rig.begin_anew();
-    mended(&rig, &server, "bi_purge", &["t"]);
+    assert_recovers(&rig, &server, "bi_purge", &["t"]);
 }
 
 #[test]
-fn tables_that_cannot_be_captured() {
+fn unsupported_tables_are_rejected() {
     let Some(server) = server::shared() else { return };
     table(server, "bi_tab");
     server.sql(
@@ -310,13 +313,13 @@ fn tables_that_cannot_be_captured() {
         (&["bi_tab.x*"], &["no table to capture"]),
         (&["bi_tab.t", "!bi_tab.*"], &["no table to capture", "exclusions"]),
         (&["bi_tab.seen"], &["bi_tab.seen", "view"]),
-        // It is read in one piece.
+        // This table needs a full table scan.
         (&["bi_tab.beginning"], &["GRANT LOCK TABLES ON `bi_tab`.*"]),
         (&["bi_tab.nokey"], &["bi_tab.nokey", "no primary key"]),
         (&["bi_tab.fl"], &["bi_tab.fl", "column k"]),
     ] {
         rig.tables = tables.iter().map(ToString::to_string).collect();
-        says(&rig.run(), REFUSED, words);
+        assert_error(&rig.run(), REFUSED, words);
     }
     rig.tables = vec!["bi_tab.reserved".to_owned()];
     let output = rig.run();
@@ -332,18 +335,18 @@ fn tables_that_cannot_be_captured() {
 }
 
 #[test]
-fn a_state_directory_that_is_locked_or_broken() {
+fn locked_or_corrupt_state_directory_is_reported() {
     let Some(server) = server::shared() else { return };
     table(server, "bi_state");
     let Some(mut rig) = Rig::simulated(server, &["bi_state.*"]) else { return };
     let mut engine = rig.spawn();
     rig.wait_for_rows(&mut engine, "log_bi_state", "t", 2);
-    says(&rig.run(), REFUSED, &["in use by another millstream", "state.dir"]);
+    assert_error(&rig.run(), REFUSED, &["in use by another millstream", "state.dir"]);
     server.sql("INSERT INTO bi_state.t VALUES (3, 30)");
     rig.wait_for_rows(&mut engine, "log_bi_state", "t", 3);
     engine.kill9().unwrap();
-    // The lock went with the process.
-    mended(&rig, server, "bi_state", &["t"]);
+    // The lock was released when the process died.
+    assert_recovers(&rig, server, "bi_state", &["t"]);
 
     let file = rig.home.path().join("state/millstream.redb");
     let whole = std::fs::read(&file).unwrap();
@@ -358,32 +361,44 @@ fn a_state_directory_that_is_locked_or_broken() {
         std::fs::write(&file, &content).unwrap();
         let output = rig.run();
         assert!([REFUSED, STOPPED].contains(&output.exit.code), "{}", output.stderr);
-        says(&output, output.exit.code, &["millstream.redb"]);
+        assert_error(&output, output.exit.code, &["millstream.redb"]);
         assert_eq!(rig.sim().row_count("log_bi_state", "t"), 3, "nothing was written");
     }
     std::fs::write(&file, &whole).unwrap();
-    mended(&rig, server, "bi_state", &["t"]);
-    // The state belongs to a name.
+    assert_recovers(&rig, server, "bi_state", &["t"]);
+    // The state is tied to the pipeline's name.
     rig.top = String::new();
     let other = rig.config().replace("name = \"rig\"", "name = \"other\"");
-    says(&run(&rig, &other), REFUSED, &["\"rig\"", "\"other\"", "state.dir"]);
-    mended(&rig, server, "bi_state", &["t"]);
+    assert_error(&run(&rig, &other), REFUSED, &["\"rig\"", "\"other\"", "state.dir"]);
+    assert_recovers(&rig, server, "bi_state", &["t"]);
 }
 
 #[test]
-fn doris_refuses() {
+fn doris_problems_at_startup_are_reported() {
     let Some(server) = server::shared() else { return };
     table(server, "bi_doris");
     let Some(mut rig) = Rig::simulated(server, &["bi_doris.*"]) else { return };
     rig.top = "connect_timeout = \"2s\"".to_owned();
     let good = rig.config();
     let password = format!("{:?}", rig.sim().password());
-    says(&run(&rig, &good.replace(&password, "\"very-wrong\"")), REFUSED, &["check sink.user and sink.password"]);
-    says(&run(&rig, &good.replace(&rig.sim().fe_url(), "http://127.0.0.1:1")), AGAIN, &["127.0.0.1:1", "sink.fe"]);
+    assert_error(
+        &run(&rig, &good.replace(&password, "\"very-wrong\"")),
+        REFUSED,
+        &["check sink.user and sink.password"],
+    );
+    assert_error(
+        &run(&rig, &good.replace(&rig.sim().fe_url(), "http://127.0.0.1:1")),
+        RETRYABLE,
+        &["127.0.0.1:1", "sink.fe"],
+    );
     let sql = rig.sim().sql_addr().to_string();
-    says(&run(&rig, &good.replace(&format!("\"{sql}\""), "\"127.0.0.1:1\"")), AGAIN, &["127.0.0.1:1", "sink.sql"]);
+    assert_error(
+        &run(&rig, &good.replace(&format!("\"{sql}\""), "\"127.0.0.1:1\"")),
+        RETRYABLE,
+        &["127.0.0.1:1", "sink.sql"],
+    );
 
-    // A table that exists and is another one.
+    // The target exists with an incompatible definition.
     let create = |columns: &str, table: &str, model: &str| {
         rig.sim().create_database(table.split('.').next().unwrap());
         let sql = format!(
@@ -393,11 +408,11 @@ fn doris_refuses() {
     };
     create("`id` INT NOT NULL, `w` VARCHAR(5)", "up_bi_doris.t", "DUPLICATE KEY");
     let output = run(&rig, &good);
-    says(&output, REFUSED, &["up_bi_doris.t", "exists", "route to another table"]);
+    assert_error(&output, REFUSED, &["up_bi_doris.t", "exists", "route to another table"]);
     rig.sim().sql("DROP TABLE up_bi_doris.t").unwrap();
-    mended(&rig, server, "bi_doris", &["t"]);
+    assert_recovers(&rig, server, "bi_doris", &["t"]);
 
-    // Rows in the targets, and no state that says where they are from.
+    // The targets have rows, but there is no state.
     let state = rig.home.path().join("state");
     std::fs::remove_dir_all(&state).unwrap();
     server.sql("DELETE FROM bi_doris.t WHERE id = 2; INSERT INTO bi_doris.t VALUES (3, 30)");
@@ -420,15 +435,15 @@ fn doris_refuses() {
     assert_eq!(rig.upsert_differences(&server.endpoint(), "bi_doris", "t"), ["[Some(\"2\")] is too much"]);
     std::fs::remove_dir_all(&state).unwrap();
     rig.sink = "on_existing = \"truncate\"".to_owned();
-    mended(&rig, server, "bi_doris", &["t"]);
-    // It is for the first start alone.
+    assert_recovers(&rig, server, "bi_doris", &["t"]);
+    // `on_existing` applies only to the first start.
     server.sql("UPDATE bi_doris.t SET v = 32 WHERE id = 3");
-    mended(&rig, server, "bi_doris", &["t"]);
+    assert_recovers(&rig, server, "bi_doris", &["t"]);
 }
 
 /// Conformance: P2
 #[test]
-fn statements_that_cannot_be_followed_stop_the_run_after_what_came_before() {
+fn unsupported_statement_stops_the_run_after_delivering_earlier_changes() {
     let Some(server) = server::shared() else { return };
     for (n, (statement, words)) in [
         ("ALTER TABLE DB.t ADD COLUMN w INT", &["ALTER TABLE", "ADD COLUMN w INT"][..]),
@@ -454,7 +469,7 @@ fn statements_that_cannot_be_followed_stop_the_run_after_what_came_before() {
         let output = engine.finish(PATIENCE);
         let mut all = vec!["stopped at", &*file, "resync -c millstream.toml --all --rebuild"];
         all.extend(words);
-        says(&output, STOPPED, &all);
+        assert_error(&output, STOPPED, &all);
         let place = output.stderr.split(&format!("{file}:")).last().unwrap();
         assert!(place.starts_with(|c: char| c.is_ascii_digit()), "{}", output.stderr);
         assert_eq!(
@@ -462,10 +477,10 @@ fn statements_that_cannot_be_followed_stop_the_run_after_what_came_before() {
             4,
             "what came before is delivered: {statement}"
         );
-        // It stays stopped, and says the same.
-        says(&rig.run(), STOPPED, &all);
+        // The next run stops with the same error.
+        assert_error(&rig.run(), STOPPED, &all);
         assert_eq!(rig.sim().row_count(&format!("log_{database}"), "t"), 4, "{statement}");
-        // The way out, as told.
+        // Apply the suggested fix.
         rig.begin_anew();
         let sims = [format!("up_{database}"), format!("log_{database}")];
         if statement.starts_with("ALTER") {
@@ -477,12 +492,12 @@ fn statements_that_cannot_be_followed_stop_the_run_after_what_came_before() {
         if left.is_empty() {
             continue;
         }
-        mended(&rig, server, &database, &[&left[0][0]]);
+        assert_recovers(&rig, server, &database, &[&left[0][0]]);
     }
 }
 
 #[test]
-fn what_does_not_concern_captured_rows_is_counted_and_passed_over() {
+fn irrelevant_statements_are_counted_and_skipped() {
     let Some(server) = server::shared() else { return };
     table(server, "bi_skip");
     server.sql("CREATE DATABASE bi_skip_other; CREATE TABLE bi_skip_other.t (id INT PRIMARY KEY)");
@@ -508,7 +523,7 @@ fn what_does_not_concern_captured_rows_is_counted_and_passed_over() {
 }
 
 #[test]
-fn two_engines_with_one_identity() {
+fn duplicate_replica_id_is_reported_and_loses_nothing() {
     let Some(server) = server::shared() else { return };
     table(server, "bi_twin");
     let config = format!(
@@ -540,7 +555,7 @@ fn two_engines_with_one_identity() {
         std::thread::sleep(Duration::from_millis(50));
     }
     second.kill9().unwrap();
-    // The one that is left has lost nothing.
+    // The remaining engine has lost no rows.
     let rows = 2 + (id - 10);
     let deadline = Instant::now() + PATIENCE / 2;
     while lines(&one) < rows {
@@ -556,7 +571,7 @@ fn two_engines_with_one_identity() {
 }
 
 #[test]
-fn a_source_that_lost_what_was_replicated() {
+fn source_that_lost_replicated_transactions_is_rejected() {
     let Some(server) = or_skip(Server::start(ServerOptions::new())) else { return };
     table(&server, "bi_lost");
     let Some(rig) = Rig::simulated(&server, &["bi_lost.*"]) else { return };
@@ -567,20 +582,20 @@ fn a_source_that_lost_what_was_replicated() {
     let output = rig.run();
     assert!([REFUSED, STOPPED].contains(&output.exit.code), "{}", output.stderr);
     let missing = format!("{uuid}:2-{}", set.rsplit('-').next().unwrap());
-    says(&output, output.exit.code, &[&missing, "source.url", "resync -c millstream.toml --all --rebuild"]);
+    assert_error(&output, output.exit.code, &[&missing, "source.url", "resync -c millstream.toml --all --rebuild"]);
     assert_eq!(rig.sim().row_count("up_bi_lost", "t"), 2, "nothing was written");
     rig.begin_anew();
-    mended(&rig, &server, "bi_lost", &["t"]);
+    assert_recovers(&rig, &server, "bi_lost", &["t"]);
 }
 
 #[test]
-fn doris_goes_bad_while_the_engine_runs() {
+fn full_quota_and_dropped_target_are_reported() {
     let Some(server) = server::shared() else { return };
     table(server, "bi_quota");
     let Some(rig) = Rig::simulated(server, &["bi_quota.*"]) else { return };
     let mut engine = rig.spawn();
     rig.wait_for_rows(&mut engine, "log_bi_quota", "t", 2);
-    // Full for a while: it says so, and goes on by itself when there is room.
+    // The engine logs a full quota, and resumes automatically when there is space.
     rig.sim().set_quota_full("log_bi_quota", true);
     server.sql("INSERT INTO bi_quota.t VALUES (3, 30)");
     engine.wait_for_log("the refusal", PATIENCE / 4, |log| log.contains("quota"));
@@ -591,13 +606,13 @@ fn doris_goes_bad_while_the_engine_runs() {
     let output = engine.finish(PATIENCE);
     assert!(output.exit.success(), "{}", output.stderr);
     clean(&output);
-    mended(&rig, server, "bi_quota", &["t"]);
+    assert_recovers(&rig, server, "bi_quota", &["t"]);
 
-    // A target that somebody dropped is not made again silently: its rows would be missing. The other one goes on.
+    // A dropped target is not silently recreated, because its rows would be missing. The other target continues.
     rig.sim().sql("DROP TABLE up_bi_quota.t").unwrap();
     server.sql("INSERT INTO bi_quota.t VALUES (4, 40)");
     let output = rig.run();
-    says(&output, AGAIN, &["quarantined", "up_bi_quota.t", "millstream resync"]);
+    assert_error(&output, RETRYABLE, &["quarantined", "up_bi_quota.t", "millstream resync"]);
     assert!(output.stderr.contains("up_bi_quota.t no longer exists in Doris"), "{}", output.stderr);
     assert!(rig.sim().schema("up_bi_quota", "t").is_none());
     assert_eq!(rig.sim().row_count("log_bi_quota", "t"), 4, "the other goes on");

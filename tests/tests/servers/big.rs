@@ -1,5 +1,5 @@
-//! Big transactions, big rows, thousands of tables and a cluster slower than the source, inside the memory budget: the
-//! kernel's own record of each run's peak is held against it, and a hard limit ends a run that goes far beyond.
+//! Tests the memory budget with large transactions, large rows, thousands of tables and a slow cluster. Each run's peak
+//! RSS is compared with the budget, and a hard limit aborts a run that far exceeds it.
 //!
 //! Sizes and `memory` are an eighth of the full ones; `MILLSTREAM_LONG=1` runs the full ones. `cargo test -p millstream-tests
 //! --test servers big:: -- --nocapture` prints the peaks that docs/internals/memory.md lists.
@@ -16,22 +16,23 @@ use millstream_tests::server::{Server, ServerOptions, StartError, or_skip};
 const MIB: u64 = 1 << 20;
 /// The default of `memory`.
 const MEMORY: u64 = 128 * MIB;
-/// What a run may take beside it.
-const BESIDE: u64 = 128 * MIB;
-/// The same for an eighth of the sizes: stacks, and what the allocator cannot give back, do not shrink as much.
-const BESIDE_SMALL: u64 = 64 * MIB;
+/// The allowed overhead in addition to `memory`.
+const OVERHEAD: u64 = 128 * MIB;
+/// The allowed overhead at an eighth of the sizes. Stacks and memory retained by the allocator do not scale down as
+/// much.
+const OVERHEAD_SMALL: u64 = 64 * MIB;
 /// Pages of the program itself, which the hard limit does not count. A debug build touches about 38 MiB.
 const PROGRAM: u64 = 40 * MIB;
 /// The hard limit counts what the allocator has reserved, too: a segment of 32 MiB for each thread.
 const RESERVED: u64 = 4 * 32 * MIB;
-/// Bytes of a text in most tables.
+/// The length of the text value in most tables, in bytes.
 const TEXT: u64 = 8000;
 
 fn is_long() -> bool {
     std::env::var_os("MILLSTREAM_LONG").is_some()
 }
 
-/// The share of a full size that this run has.
+/// Scales a full size down, except in the long variant.
 fn share(full: u64) -> u64 {
     if is_long() { full } else { full / 8 }
 }
@@ -56,17 +57,17 @@ fn server() -> Option<&'static Server> {
     or_skip(SERVER.get_or_init(start).as_ref())
 }
 
-/// Engines under a hard limit between the server and a simulated Doris 2.1, which keeps sums of long texts.
-struct Bed {
+/// Runs engines under a hard memory limit. The simulated Doris 2.1 stores only checksums of long texts.
+struct Fixture {
     server: &'static Server,
     rig: Rig,
     database: &'static str,
-    /// What a run may take beside `memory` and four times the largest event.
+    /// The allowed overhead in addition to `memory` and four times the largest event.
     beside: u64,
     limit: u64,
 }
 
-impl Bed {
+impl Fixture {
     /// `event` is the largest event of the log, or row of a snapshot, in bytes.
     fn new(database: &'static str, event: u64) -> Option<Self> {
         let server = server().filter(|_| millstream_tests::paths::has_proc())?;
@@ -76,7 +77,7 @@ impl Bed {
         rig.top = format!("memory = \"{}MiB\"", share(MEMORY) / MIB);
         rig.snapshot.clear();
         rig.flush = "{ interval = \"500ms\" }".to_owned();
-        let beside = if is_long() { BESIDE } else { BESIDE_SMALL };
+        let beside = if is_long() { OVERHEAD } else { OVERHEAD_SMALL };
         let mut bed = Self { server, rig, database, beside, limit: 0 };
         bed.limit(event);
         Some(bed)
@@ -91,7 +92,7 @@ impl Bed {
         self.rig.config()
     }
 
-    /// Runs until everything is there, and checks the peak.
+    /// Runs until caught up, and checks the peak memory.
     fn run(&self, what: &str) -> Output {
         let began = Instant::now();
         let output = self.rig.home.finish(Some(&self.config()), &["run", "--until", "current", "--json"], patience());
@@ -107,15 +108,14 @@ impl Bed {
         assert!(peak <= most, "{text}");
     }
 
-    /// What the source has: id, and the sum of `v`.
+    /// The length and checksum of `v` for each ID in the source.
     fn source(&self, table: &str) -> BTreeMap<String, String> {
         let rows =
             self.server.sql(&format!("SELECT id, CONCAT(LENGTH(v), ':', CRC32(v)) FROM {}.{table}", self.database));
         rows.into_iter().map(|row| <[String; 2]>::try_from(row).unwrap().into()).collect()
     }
 
-    /// Fails unless both targets of a table say what the source does: the upsert one as it is, the append one change by
-    /// change.
+    /// Asserts that the upsert target and the replay of the append target both equal the source.
     #[track_caller]
     fn assert_exact(&self, table: &str) {
         let (sim, source) = (self.rig.sim(), self.source(table));
@@ -148,12 +148,13 @@ impl Bed {
     }
 }
 
-/// A transaction of sixteen times `memory`: half of it in one table, half in turn in many, so that no load of theirs fills
-/// while others do. The engine is killed inside; nothing of it is visible before its end, and all of it once afterwards.
+/// The transaction is sixteen times `memory`. Half is in one table, and half is interleaved over many, so that their
+/// loads fill evenly. The engine is killed partway through. Nothing may be visible before the end, and every row
+/// exactly once afterwards.
 #[test]
-fn a_transaction_of_many_times_memory_over_many_tables_arrives_whole_after_a_kill() {
+fn huge_multi_table_transaction_arrives_exactly_once_after_a_kill() {
     const TABLES: u64 = 24;
-    let Some(bed) = Bed::new("big_txn", 0) else { return };
+    let Some(bed) = Fixture::new("big_txn", 0) else { return };
     let (server, total) = (bed.server, share(2048 * MIB));
     let tables: Vec<String> = (0..TABLES).map(|n| format!("t{n}")).collect();
     for table in tables.iter().map(String::as_str).chain(["one"]) {
@@ -198,16 +199,16 @@ fn a_transaction_of_many_times_memory_over_many_tables_arrives_whole_after_a_kil
     }
 }
 
-/// A transaction of more loads than Doris allows a database to have open, were they all of the configured size: they grow.
+/// At the configured load size, this transaction would exceed Doris' limit of open transactions per database.
 #[test]
-fn a_transaction_of_thousands_of_loads_takes_some_hundred() {
+fn loads_grow_to_keep_a_huge_transaction_within_the_transaction_limit() {
     const LOAD: u64 = 64 << 10;
     const ROWS: u64 = 9000;
-    let Some(mut bed) = Bed::new("big_loads", 0) else { return };
+    let Some(mut bed) = Fixture::new("big_loads", 0) else { return };
     bed.rig.flush = format!("{{ interval = \"500ms\", bytes = \"{}KiB\" }}", LOAD >> 10);
     bed.server.sql("CREATE TABLE big_loads.t (id INT PRIMARY KEY, v MEDIUMTEXT)");
     bed.run("an empty table");
-    // A third of the rows is changed again, in loads that are sent by then and in those that still grow.
+    // Update a third of the rows again, both in loads already sent and in open batches.
     bed.server.sql(&format!(
         "START TRANSACTION;
          INSERT INTO big_loads.t SELECT n, REPEAT(SHA2(n, 256), {}) FROM big.seq WHERE n <= {ROWS};
@@ -223,12 +224,12 @@ fn a_transaction_of_thousands_of_loads_takes_some_hundred() {
     }
 }
 
-/// A compressed transaction is one event, which is opened a part at a time.
+/// A compressed transaction is one event, which is decompressed incrementally.
 #[test]
-fn a_compressed_transaction_of_many_times_memory_arrives_whole() {
+fn compressed_transaction_larger_than_memory_arrives_completely() {
     let total = share(2048 * MIB);
-    // What zstd leaves of it.
-    let Some(bed) = Bed::new("big_zstd", total / 64) else { return };
+    // The largest event is the compressed transaction.
+    let Some(bed) = Fixture::new("big_zstd", total / 64) else { return };
     bed.server.sql("CREATE TABLE big_zstd.t (id INT PRIMARY KEY, v MEDIUMTEXT)");
     bed.run("an empty table");
     bed.server.sql(&format!(
@@ -241,16 +242,16 @@ fn a_compressed_transaction_of_many_times_memory_arrives_whole() {
     bed.assert_exact("t");
 }
 
-/// Rows of 64 MiB over columns under 1 MiB each, by the snapshot and by the stream. One longer value is refused by its
-/// column's name.
+/// Rows of 64 MiB, with values under 1 MiB each, in the snapshot and in the stream. A longer value is rejected with an
+/// error that names its column.
 #[test]
 fn rows_of_many_large_columns_arrive_and_a_value_too_long_is_named() {
     const VALUE: u64 = 1_040_000;
     let columns = share(64 * MIB) / VALUE;
     let row = columns * VALUE;
-    let Some(mut bed) = Bed::new("big_row", row) else { return };
-    // What was freed in the last hundredth of a second is not given back yet: of such rows it is as much as they take.
-    bed.beside = BESIDE;
+    let Some(mut bed) = Fixture::new("big_row", row) else { return };
+    // The allocator keeps freed memory for 10 ms, which can double the usage with such rows.
+    bed.beside = OVERHEAD;
     bed.limit(row);
     let names: Vec<String> = (0..columns).map(|n| format!("c{n}")).collect();
     bed.server.sql(&format!(
@@ -302,11 +303,11 @@ fn rows_of_many_large_columns_arrive_and_a_value_too_long_is_named() {
     );
 }
 
-/// Thousands of tables with a row each: more than Doris allows a database open transactions.
+/// Thousands of tables with one row each: more than Doris' limit of open transactions per database.
 #[test]
 fn thousands_of_tables_with_one_row_each_stay_inside_memory_and_quota() {
     let count = share(5000);
-    let Some(bed) = Bed::new("big_many", 0) else { return };
+    let Some(bed) = Fixture::new("big_many", 0) else { return };
     let mut session = bed.server.session().unwrap();
     session.sql("USE big_many").unwrap();
     for n in 0..count {
@@ -330,11 +331,10 @@ fn thousands_of_tables_with_one_row_each_stay_inside_memory_and_quota() {
     }
 }
 
-/// One table at full speed, by the snapshot and by the stream, into a cluster that is slower than the source: the source
-/// waits, not the memory.
+/// The cluster is slower than the source, in the snapshot and in the stream. Back-pressure must keep memory bounded.
 #[test]
 fn a_table_at_full_speed_into_a_slow_cluster_stays_inside_memory() {
-    let Some(bed) = Bed::new("big_fast", 0) else { return };
+    let Some(bed) = Fixture::new("big_fast", 0) else { return };
     let rows = share(512 * MIB) / TEXT;
     let insert = |from: u64| {
         format!(
@@ -345,7 +345,7 @@ fn a_table_at_full_speed_into_a_slow_cluster_stays_inside_memory() {
     bed.server.sql(&format!("CREATE TABLE big_fast.t (id INT PRIMARY KEY, v MEDIUMTEXT); {}", insert(0)));
     let sim = bed.rig.sim();
     for what in ["a snapshot", "a stream"] {
-        // Eight loads at a time with 0.6 MiB/s each, until some are through.
+        // Throttle the eight concurrent loads to 0.6 MiB/s each, until some have finished.
         sim.set(Knob::always(Fault::SlowReader { bytes: 128 << 10, ms: 200 }));
         let uploaded = || sim.transactions("up_big_fast").len() + sim.transactions("log_big_fast").len();
         let (before, began) = (uploaded(), Instant::now());
@@ -366,8 +366,8 @@ fn a_table_at_full_speed_into_a_slow_cluster_stays_inside_memory() {
 /// The allocator keeps freed memory for the thread that allocated it, so the peak must not grow with the threads.
 #[test]
 fn sixty_four_threads_stay_within_the_budget() {
-    let Some(mut bed) = Bed::new("big_threads", 0) else { return };
-    bed.beside = BESIDE;
+    let Some(mut bed) = Fixture::new("big_threads", 0) else { return };
+    bed.beside = OVERHEAD;
     bed.limit(0);
     // Without the hard limit, which also counts the address space that each thread reserves.
     bed.rig.home = Home::new().unwrap().env("TOKIO_WORKER_THREADS", "64");

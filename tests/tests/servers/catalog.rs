@@ -1,4 +1,4 @@
-//! The catalog on a real server: it says the same as the log's own metadata, and names what cannot be captured.
+//! On a real server, the catalog matches the binlog's row metadata, and errors name the tables that cannot be captured.
 
 use millstream_binlog::event::EventBody;
 use millstream_binlog::{BinlogFile, DecoderOptions, EventDecoder, TableSchema};
@@ -12,7 +12,7 @@ async fn connect(server: &Server) -> Connection {
     Connection::connect(&options).await.unwrap()
 }
 
-/// The schema of a table as the log carries it.
+/// The schema of a table according to the binlog's metadata.
 fn logged(server: &Server, database: &str, table: &str) -> TableSchema {
     let mut schema = None;
     for row in server.sql("SHOW BINARY LOGS") {
@@ -32,7 +32,7 @@ fn logged(server: &Server, database: &str, table: &str) -> TableSchema {
 }
 
 #[test]
-async fn the_catalog_says_what_the_log_says() {
+async fn catalog_schema_matches_binlog_metadata() {
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE catalog_types CHARACTER SET utf8mb4; USE catalog_types;
@@ -80,7 +80,7 @@ async fn the_catalog_says_what_the_log_says() {
 }
 
 #[test]
-async fn what_is_not_there_is_named() {
+async fn missing_table_is_named_in_the_error() {
     let Some(server) = server::shared() else { return };
     server.sql("CREATE DATABASE catalog_missing; CREATE TABLE catalog_missing.a (id INT PRIMARY KEY)");
     let mut connection = connect(server).await;

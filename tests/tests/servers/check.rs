@@ -1,4 +1,4 @@
-//! `millstream check` against real servers: what is wrong is named, all at once, with the way out.
+//! `millstream check` against real servers: it reports all problems at once, each with its fix.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ fn doris(url: &str, tables: &str, sim: &DorisSim, more: &str) -> String {
     )
 }
 
-/// Refused with these words in its messages, one problem a line, and no secret.
+/// Asserts exit code 2, these words in the errors, one problem per line, and no secrets.
 #[track_caller]
 fn refused(output: &Output, wants: &[&str]) {
     assert_eq!(output.exit.code, 2, "{output:?}");
@@ -44,7 +44,7 @@ fn refused(output: &Output, wants: &[&str]) {
     }
 }
 
-/// A foreign key that cascades is no reason to warn where the server logs the cascade.
+/// A cascading foreign key causes no warning if the server logs cascades.
 ///
 /// Conformance: E16
 #[test]
@@ -92,7 +92,7 @@ fn logins_and_addresses_that_do_not_work_are_named() {
 }
 
 #[test]
-fn what_is_written_as_other_programs_want_it_is_named() {
+fn syntax_of_other_tools_gets_a_helpful_error() {
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE check_habits; CREATE TABLE check_habits.t (id INT PRIMARY KEY);
@@ -115,7 +115,7 @@ fn what_is_written_as_other_programs_want_it_is_named() {
     refused(&login("a%25b"), &["write each % as %25"]);
     refused(&login("a%2525b%0A"), &["line break"]);
     assert_eq!(login("a%2525b").exit.code, 0);
-    // As a variable that holds the port is put in.
+    // Variable substitution percent-encodes the colon before the port.
     let config = jsonl(&url.replace(&format!(":{port}"), &format!("%3A{port}")), "\"check_habits.t\"");
     assert_eq!(check(&config).exit.code, 0);
 }
@@ -163,7 +163,7 @@ fn missing_grants_are_named_with_the_statement_to_run() {
 }
 
 #[test]
-fn settings_that_will_not_do_are_named_all_at_once() {
+fn all_unsupported_server_settings_are_reported_together() {
     let options =
         ServerOptions::new().gtid_mode(false).flag("--binlog-row-image=MINIMAL").flag("--binlog-format=MIXED");
     let Some(server) = or_skip(Server::start(options)) else { return };
@@ -189,9 +189,9 @@ fn settings_that_will_not_do_are_named_all_at_once() {
     );
 }
 
-/// What works and may surprise: each is a warning of its own. A replica that logs nothing of its source is refused.
+/// Each risky but working setting gets its own warning. A replica that does not log replicated updates is rejected.
 #[test]
-fn what_may_surprise_is_told() {
+fn risky_server_settings_cause_warnings() {
     let options = ServerOptions::new().flag("--log-replica-updates=OFF").flag("--binlog-expire-logs-seconds=300");
     let options = options.flag("--performance-schema=ON").durable(true);
     let Some(server) = or_skip(Server::start(options)) else { return };
@@ -217,7 +217,7 @@ fn what_may_surprise_is_told() {
         assert!(output.stdout.contains(want), "{want:?} is missing in:\n{}", output.stdout);
     }
     assert_eq!(output.stdout.lines().filter(|l| l.starts_with("warning: ")).count(), 5, "{}", output.stdout);
-    // A run says the same at its start.
+    // A run logs the same warnings at startup.
     let home = Home::new().unwrap();
     let run = format!("{config}[snapshot]\nmode = \"never\"\n");
     let output = home.finish(Some(&run), &["run", "--until", "current"], LIMIT);
@@ -230,7 +230,7 @@ fn what_may_surprise_is_told() {
 
 #[test]
 #[tokio::main(flavor = "multi_thread")]
-async fn targets_are_looked_at() {
+async fn check_validates_existing_targets() {
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE check_doris; USE check_doris; CREATE TABLE a (id INT PRIMARY KEY, v INT);
@@ -270,7 +270,7 @@ async fn targets_are_looked_at() {
     refused(&output, &["check sink.user and sink.password"]);
 }
 
-/// What Doris cannot do, and what the source must log, is said before anything is written.
+/// Missing Doris features and source settings are reported before anything is written.
 #[test]
 #[tokio::main(flavor = "multi_thread")]
 async fn a_database_that_cannot_be_atomic_is_refused() {
@@ -287,7 +287,7 @@ async fn a_database_that_cannot_be_atomic_is_refused() {
             "check_atomic",
             &["require Doris 3.0 or later, but this is Doris version doris-2.1"],
         ),
-        // Without `atomic` the next thing would be in the way.
+        // Also report the problem that would remain after removing `atomic`.
         (
             SimOptions::profile(Profile::Cloud),
             "check_atomic",
@@ -306,10 +306,10 @@ async fn a_database_that_cannot_be_atomic_is_refused() {
     }
 }
 
-/// What the account may not do in Doris is named with the statement that lets it, before anything is made.
+/// Missing Doris privileges are reported before anything is created.
 #[test]
 #[tokio::main(flavor = "multi_thread")]
-async fn rights_in_doris_are_named_with_the_statement_to_run() {
+async fn missing_doris_privileges_are_reported_with_their_grant() {
     let Some(server) = server::shared() else { return };
     server.sql("CREATE DATABASE check_rights; CREATE TABLE check_rights.a (id INT PRIMARY KEY)");
     let url = server.url("repl");

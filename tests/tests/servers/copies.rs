@@ -1,4 +1,4 @@
-//! A state directory is copied, and an old copy is put back, or used beside the latest one.
+//! An old copy of the state directory is restored, or used concurrently with the latest one.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -30,7 +30,7 @@ impl Pipeline {
         Self { rig, server, database, mode }
     }
 
-    /// Where its target is.
+    /// The Doris database of the target.
     fn target_database(&self) -> String {
         format!("{}_{}", if self.mode == "upsert" { "up" } else { "log" }, self.database)
     }
@@ -76,7 +76,7 @@ impl Pipeline {
         copy(copied, &self.state());
     }
 
-    /// What is wrong with the target.
+    /// The differences between the target and the source.
     fn faults(&self) -> Vec<String> {
         let endpoint = self.server.endpoint();
         match self.mode {
@@ -100,7 +100,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn an_upsert_target_comes_right_from_an_old_copy() {
+fn upsert_target_converges_after_restoring_an_old_state() {
     let Some(p) = Pipeline::new("copy_up", "upsert") else { return };
     p.run();
     let old = p.copy("old");
@@ -135,12 +135,12 @@ fn an_append_target_refuses_an_old_copy_each_time() {
         p.refused(2, "old copy");
     }
     p.assert_right();
-    // One way on is the latest state, which nobody has disturbed.
+    // One fix is to restore the latest state, which is still valid.
     p.put_back(&latest);
     p.sql("UPDATE t SET n = 40 WHERE id = 4");
     p.run();
     p.assert_right();
-    // The other one begins anew.
+    // The other fix is a full resync.
     p.put_back(&old);
     p.refused(2, "resync -c millstream.toml --all --truncate");
     assert!(p.command(&["resync", "--all", "--truncate"]).exit.success());
@@ -155,7 +155,7 @@ fn an_append_target_refuses_an_old_copy_each_time() {
 }
 
 #[test]
-fn a_copy_that_was_taken_while_an_engine_ran_is_told_too() {
+fn state_copied_during_a_run_is_detected_as_old() {
     for (database, mode) in [("copy_up_run", "upsert"), ("copy_log_run", "append")] {
         let Some(p) = Pipeline::new(database, mode) else { return };
         let mut engine = p.rig.home.spawn(Some(&p.config()), &["run"]).unwrap();
@@ -189,7 +189,7 @@ fn a_copy_that_was_taken_while_an_engine_ran_is_told_too() {
 }
 
 #[test]
-fn an_emptied_state_file_is_told_by_the_targets() {
+fn empty_state_file_is_detected_from_the_targets() {
     let Some(mut p) = Pipeline::new(server::database(), "append") else { return };
     let file = p.state().join("millstream.redb");
     std::fs::create_dir(p.state()).unwrap();
@@ -208,7 +208,8 @@ fn an_emptied_state_file_is_told_by_the_targets() {
     p.assert_right();
 }
 
-/// Engines on copies, each started while another one runs: one of them ends by name, and the other goes on.
+/// Starts engines on copies of the state while another one runs. Each time, one must stop with an error and the other
+/// continue.
 fn two_engines(database: &'static str, mode: &'static str, set: impl FnOnce(&mut Rig)) {
     let Some(mut p) = Pipeline::new(database, mode) else { return };
     set(&mut p.rig);
@@ -243,7 +244,7 @@ fn two_engines(database: &'static str, mode: &'static str, set: impl FnOnce(&mut
         let log = second.stderr();
         assert!(log.contains("taken this pipeline over") || log.contains("old copy"), "{log}");
         while !running.stderr().contains("running tables=") {
-            // A successor that has stopped the other one may find that it was too late.
+            // After stopping the other engine, the successor may find that its own copy is old.
             if running.try_wait().unwrap().is_some() {
                 assert!(running.stderr().contains("old copy"), "{}", running.stderr());
                 running = homes[1].spawn(Some(&p.config()), &["run"]).unwrap();
@@ -263,26 +264,27 @@ fn two_engines(database: &'static str, mode: &'static str, set: impl FnOnce(&mut
 }
 
 #[test]
-fn of_two_engines_on_copies_one_goes_on() {
+fn one_of_two_engines_on_state_copies_continues() {
     two_engines(server::database(), "upsert", |_| {});
     two_engines(server::database(), "append", |_| {});
 }
 
 #[test]
-fn of_two_engines_that_deliver_by_labels_one_goes_on() {
+fn one_of_two_engines_continues_with_label_delivery() {
     two_engines(server::database(), "append", |rig| rig.sink = "delivery = \"label\"".to_owned());
 }
 
 #[test]
-fn of_two_engines_on_an_atomic_database_one_goes_on() {
+fn one_of_two_engines_continues_with_an_atomic_database() {
     two_engines("copy_log_atom", "append", |rig| {
         rig.top = "[[database]]\nname = \"log_copy_log_atom\"\natomic = true".to_owned();
     });
 }
 
-/// An account that may neither create nor alter tables leaves no marks: rows alone tell, and nothing stops that worked before.
+/// An account that cannot create or alter tables writes no ownership marks. Such pipelines must keep working, and
+/// detect old copies from the rows.
 #[test]
-fn without_marks_rows_tell() {
+fn old_state_is_detected_from_rows_without_marks() {
     for (database, mode) in [("copy_up_poor", "upsert"), ("copy_log_poor", "append")] {
         let Some(mut p) = Pipeline::new(database, mode) else { return };
         p.run();
@@ -323,9 +325,8 @@ fn without_marks_rows_tell() {
     }
 }
 
-/// A mark that somebody drops is made anew.
 #[test]
-fn a_mark_that_was_dropped_is_made_anew() {
+fn dropped_mark_is_recreated() {
     let Some(p) = Pipeline::new(server::database(), "append") else { return };
     p.run();
     let old = p.copy("old");
@@ -345,7 +346,7 @@ fn a_mark_that_was_dropped_is_made_anew() {
 
 /// Two pipelines that wrote to one append table before there were claims may continue.
 #[test]
-fn another_pipeline_in_the_same_table_is_no_copy() {
+fn rows_of_another_pipeline_are_not_mistaken_for_an_old_state() {
     let Some(mut p) = Pipeline::new("copy_one", "append") else { return };
     let Some(other) = Pipeline::new("copy_other", "append") else { return };
     let shared = |config: String| {
@@ -369,13 +370,13 @@ fn another_pipeline_in_the_same_table_is_no_copy() {
             p.sql("INSERT INTO t SELECT MAX(id) + 1, 0 FROM t");
         }
     }
-    // Three rows each at first; the last insert of one is not there yet.
+    // Three initial rows per pipeline, plus the inserts. One pipeline has not delivered its last insert yet.
     assert_eq!(p.rig.row_count("log_copy_one", "t"), 6 + 3 + 2);
 }
 
-/// What such an update needs may be gone when an old copy brings it again.
+/// When an old copy replays a partial update, the row that it needs may no longer exist.
 #[test]
-fn rows_that_are_logged_in_part_come_right_from_an_old_copy() {
+fn partial_row_images_converge_after_restoring_an_old_state() {
     let options = ServerOptions::new().flag("--binlog-row-image=MINIMAL");
     let Some(server) = server::or_skip(Server::start(options)) else { return };
     let server: &'static Server = Box::leak(Box::new(server));
@@ -393,9 +394,8 @@ fn rows_that_are_logged_in_part_come_right_from_an_old_copy() {
     server.kill().unwrap();
 }
 
-/// A table that another run has emptied is read again.
 #[test]
-fn a_table_that_was_emptied_since_is_read_again() {
+fn target_truncated_by_another_run_is_resynced() {
     let Some(p) = Pipeline::new(server::database(), "upsert") else { return };
     p.run();
     let old = p.copy("old");

@@ -1,5 +1,4 @@
-//! The connection to the source is lost at many places, inside transactions too, and the server restarts: every change
-//! arrives once.
+//! Every change arrives exactly once despite server restarts and disconnects, including those inside transactions.
 
 use std::sync::atomic::AtomicU64;
 
@@ -16,7 +15,6 @@ fn through_proxy(server: &Server, database: &str) -> (Rig, Proxy) {
     (rig, proxy)
 }
 
-/// Waits until the append table of `table` has at least `rows` rows.
 /// Conformance: P1
 /// Bug: 85
 #[test]
@@ -32,7 +30,7 @@ fn a_connection_cut_inside_a_transaction_at_many_offsets_loses_and_doubles_nothi
     let values: Vec<String> = (0..2000).map(|i| format!("({i}, 0, REPEAT('x', 100))")).collect();
     session.sql(&format!("INSERT INTO cut1.t VALUES {}", values.join(","))).unwrap();
     let (mut rig, proxy) = through_proxy(server, "cut1");
-    // Small batches: a transaction is many loads, and some of them are cut inside it.
+    // With small batches, a transaction spans many loads.
     rig.top = "memory = \"32MiB\"".to_owned();
     rig.flush = "{ interval = \"200ms\", bytes = \"64KiB\" }".to_owned();
     let mut engine = rig.spawn();
@@ -75,7 +73,7 @@ fn a_server_that_restarts_and_is_killed_loses_nothing() {
             server.start_again().unwrap();
         }
     }
-    // An engine that is stopped while its source is away cannot say that nothing is left.
+    // Wait for the reconnect: an engine stopped while its source is unreachable cannot confirm that it has caught up.
     server.sql("INSERT INTO cut2.last VALUES (1)");
     rig.wait_for_rows(&mut engine, "log_cut2", "last", 1);
     engine.sigterm().unwrap();

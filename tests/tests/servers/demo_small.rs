@@ -1,9 +1,9 @@
-//! The demo itself, small: the engine is killed in its three critical moments, and every row arrives exactly once.
+//! A small run of the demo: the engine is killed in each of three phases, and every row arrives exactly once.
 
 use millstream_tests::demo::{self, Moment, Options, Show, Stopped};
 
 #[test]
-fn a_small_demo_ends_with_a_good_verdict() {
+fn small_demo_delivers_exactly_once() {
     if !millstream_tests::paths::has_proc() {
         return;
     }
@@ -28,7 +28,7 @@ fn a_small_demo_ends_with_a_good_verdict() {
         assert!(line[positive].as_u64().unwrap() > 0, "{positive} in {line}");
     }
     assert_eq!(line["changes"], report.counts.changes());
-    // Changes of the live tables were compared; how many of all they are is the machine's speed.
+    // Only changes of live tables are counted, and their share depends on the machine's speed.
     let listed: u64 = report.tables.iter().map(|table| table.listed_live).sum();
     assert!(listed > 0 && listed <= report.counts.changes(), "{report}");
 }

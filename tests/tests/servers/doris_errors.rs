@@ -49,11 +49,11 @@ fn unusual_names_and_floats_arrive() {
 }
 
 #[test]
-fn a_partial_update_reaches_a_column_in_another_case() {
+fn partial_update_matches_column_names_case_insensitively() {
     let Some((server, rig)) = two_tables("de_case", "") else { return };
     let config = rig.config();
     let (head, rest) = config.rsplit_once("[[route]]").unwrap();
-    // A history needs whole rows. It is another pipeline, with the upsert targets alone.
+    // Append targets need full row images, so use a second pipeline with only upsert targets.
     let config = format!("{head}[state]{}", rest.split_once("[state]").unwrap().1).replace("\"state\"", "\"other\"");
     let config = config.replace("up_{db}.{table}", "up_{db}.{table}2");
     let mut engine = rig.home.spawn(Some(&config), &["run"]).unwrap();
@@ -77,7 +77,7 @@ fn a_partial_update_reaches_a_column_in_another_case() {
     }
 }
 
-/// The other table is idle, which does not show that Doris works.
+/// The other table is idle, so it gives no evidence that the cluster is healthy.
 #[test]
 fn an_error_of_the_whole_cluster_is_waited_out_and_shows_no_password() {
     let Some((server, rig)) = two_tables("de_outage", "") else { return };
@@ -100,7 +100,7 @@ fn an_error_of_the_whole_cluster_is_waited_out_and_shows_no_password() {
 }
 
 #[test]
-fn a_quarantined_upsert_target_recovers_automatically_and_a_history_waits() {
+fn quarantine_is_retried_automatically_only_for_upsert_targets() {
     let Some((server, mut rig)) = two_tables("de_retry", "retry_quarantined = \"1h\"") else { return };
     rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table("de_retry.a"));
     server.sql("INSERT INTO de_retry.a VALUES (2, 2), (3, 3); DELETE FROM de_retry.a WHERE id = 1");

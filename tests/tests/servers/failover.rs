@@ -1,5 +1,5 @@
-//! Several hosts in `source.url`: the engine goes on from a real replica when its server is gone, and only if that holds
-//! what was replicated.
+//! Failover between the hosts in `source.url`: the engine resumes from a real replica, but only if it has all
+//! replicated transactions.
 
 use std::sync::atomic::AtomicU64;
 
@@ -8,7 +8,7 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, REPL_PASSWORD, Server, ServerOptions};
 use millstream_tests::workload::Workload;
 
-/// Fast servers: what they lose when they are killed is a replica's gain.
+/// Starts a server that does not sync its commits, for speed.
 fn start() -> Option<Server> {
     server::or_skip(Server::start(ServerOptions::new()))
 }
@@ -32,20 +32,20 @@ fn caught_up(replica: &Server, set: &str) {
     assert_eq!(answer, "0", "the replica did not get {set}");
 }
 
-/// Makes a replica a server of its own.
+/// Promotes a replica to a standalone server.
 fn promote(replica: &Server) {
     replica.sql("STOP REPLICA; RESET REPLICA ALL");
 }
 
-/// `source.url` of both.
+/// A `source.url` with both servers.
 fn both(one: &Server, other: &Server) -> String {
     format!("{},127.0.0.1:{}", one.url("repl"), other.port())
 }
 
 #[test]
-fn the_engine_goes_on_from_a_promoted_replica_and_refuses_one_that_lost_transactions() {
+fn failover_resumes_from_a_promoted_replica_and_rejects_one_that_lost_transactions() {
     let (Some(first), Some(second)) = (start(), start()) else { return };
-    // Building it must not take place beside the writers.
+    // Build the binary before the writers start.
     engine::binary();
     let mut workload = Workload::new("fo", 51, 2);
     workload.create(&first.endpoint()).unwrap();
@@ -56,7 +56,7 @@ fn the_engine_goes_on_from_a_promoted_replica_and_refuses_one_that_lost_transact
     rig.snapshot = "chunk_rows = 50\nworkers = 2".to_owned();
     rig.flush = "{ interval = \"100ms\" }".to_owned();
 
-    // In the middle of the snapshot, and of the writes.
+    // Fail over during the snapshot.
     let writers = workload.start(&first.endpoint(), Some(300.0));
     let mut engine = rig.spawn();
     engine.wait_until("a row", || rig.row_count("log_fo", "orders") > 100);
@@ -75,8 +75,8 @@ fn the_engine_goes_on_from_a_promoted_replica_and_refuses_one_that_lost_transact
     rig.run_well();
     rig.assert_exact(&second.endpoint(), "fo", &Workload::TABLES);
 
-    // The first server comes back, follows, and loses the last transactions of the second one: not one row of what it
-    // does next may be taken.
+    // The first server returns as a replica, but misses the last transactions of the second. None of its later changes
+    // may be replicated.
     first.start_again().unwrap();
     follow(&first, &second);
     caught_up(&first, &executed(&second));
@@ -98,12 +98,12 @@ fn the_engine_goes_on_from_a_promoted_replica_and_refuses_one_that_lost_transact
         assert!(output.stderr.contains(part), "{part:?} is not in\n{}", output.stderr);
     }
     assert_eq!(rows(&rig), known, "nothing was written");
-    // The way on that it names: this server is the truth now.
+    // Apply the suggested fix: resync from this server.
     rig.begin_anew();
     rig.run_well();
     rig.assert_exact(&first.endpoint(), "fo", &Workload::TABLES);
 
-    // Back to the second one, which has everything and has purged it.
+    // Fail back to the second server, which has all transactions but has purged their binlogs.
     let judged = executed(&first);
     second.start_again().unwrap();
     follow(&second, &first);

@@ -1,4 +1,4 @@
-//! docs/getting-started.md is walked through as it stands there. Only `cargo` is not asked again: what it would build is built.
+//! Runs the commands of docs/getting-started.md as written, with prebuilt binaries instead of `cargo`.
 
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -11,7 +11,7 @@ use millstream_tests::paths::repo_root;
 use millstream_tests::server;
 use millstream_tests::wait;
 
-/// The commands of the page, each with the words behind `sh`.
+/// The page's shell blocks, each with the text after `sh` in its opening fence.
 fn blocks(page: &str) -> Vec<(String, String)> {
     let mut out = Vec::new();
     for block in page.split("\n```sh").skip(1) {
@@ -69,7 +69,7 @@ fn the_first_pipeline_works_as_it_is_written() {
     let log = home.path().join("log");
     let begin = |text: &str| -> Child {
         std::fs::write(&log, "").unwrap();
-        // The last program takes the shell's place, so that it gets the signals.
+        // `exec` the last program, so that it receives the signals.
         let (before, last) = text.trim_end().rsplit_once('\n').unwrap_or_else(|| ("", text.trim_end()));
         let last = if last.starts_with("export") { last.to_owned() } else { format!("exec {last}") };
         let text = format!("{before}\n{last}");
@@ -98,11 +98,11 @@ fn the_first_pipeline_works_as_it_is_written() {
         }
     }
     assert!(answered);
-    // Ctrl-C.
+    // Simulate Ctrl-C.
     let Running(engine) = &mut running.unwrap();
     assert!(Command::new("sh").args(["-c", &format!("kill -INT {}", engine.id())]).status().unwrap().success());
     assert!(engine.wait().unwrap().success() && !read("log").contains("readable by all"), "{}", read("log"));
-    // Ctrl-D.
+    // Simulate Ctrl-D.
     let mut playground = servers.unwrap();
     drop(playground.stdin.take());
     assert!(playground.wait().unwrap().success());

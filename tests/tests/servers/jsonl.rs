@@ -1,4 +1,4 @@
-//! Change events as lines of JSON: their exact form, to stdout and to a file, and a file that kills do not spoil.
+//! The JSON Lines sink: its exact format, output to stdout and to a file, and crash safety of the file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -33,7 +33,7 @@ fn parse(text: &str) -> Vec<Value> {
     text.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line}"))).collect()
 }
 
-/// The same with every fraction as a string: reading one as a number may change its last digit.
+/// Parses JSON lines with fractional numbers as strings, because parsing them could change the last digit.
 fn parse_exactly(text: &str) -> Vec<Value> {
     let mut quoted = String::new();
     for line in text.lines() {
@@ -62,8 +62,8 @@ fn wait_for_lines(engine: &mut Engine, path: &Path, lines: usize) {
 }
 
 #[test]
-fn every_operation_has_its_line() {
-    // Of its own: the transactions' numbers are compared.
+fn each_operation_is_written_in_the_exact_format() {
+    // Use a dedicated server, because the test compares transaction numbers.
     let Some(server) = server::or_skip(Server::start(server::ServerOptions::new())) else { return };
     let server = &server;
     server.sql(
@@ -91,7 +91,7 @@ fn every_operation_has_its_line() {
     run(&home, &config);
     let text = std::fs::read_to_string(home.path().join("out.jsonl")).unwrap();
 
-    // The members come in a fixed order and are written as here.
+    // The order and formatting of the fields are fixed.
     let full = r#"{"id":"18446744073709551615","name":"a\"b\\c\nü😀","n":-1,"price":"12.50","raw":"00ff","doc":"{\"k\": [1, 2.0]}","at":"2026-11-30 01:02:03.456","day":"2026-02-28","t":"-12:34:56.7","ok":1,"f":1.5,"e":"ü","big":"-9223372036854775808"}"#;
     let read = text.lines().next().unwrap();
     let head = format!(
@@ -144,9 +144,9 @@ fn every_operation_has_its_line() {
     assert_eq!((&source["gtid"], &source["ts_ms"], &source["snapshot"]), (&Value::Null, &Value::Null, &json!(true)));
 }
 
-/// Also where they wait until their table is read in one piece.
+/// Also covers rows that are deferred during a full table scan.
 #[test]
-fn huge_rows_keep_their_place_among_the_others() {
+fn huge_rows_stay_in_order() {
     let Some(server) = server::shared() else { return };
     for (database, key) in [("jl_huge", "PRIMARY KEY"), ("jl_huge_whole", "")] {
         server.sql(&format!(
@@ -206,7 +206,7 @@ fn stdout_carries_nothing_but_lines() {
     let config = config(server, "jl_out.*", "-", "");
     let output = home.finish(Some(&config), &["run", "--until", "current", "--json"], PATIENCE);
     assert!(output.exit.success(), "{}", output.stderr);
-    // Chunks come as their readers are done with them.
+    // Chunks arrive in the order in which their readers finish.
     let mut ids: Vec<Option<i64>> = parse(&output.stdout).iter().map(|l| l["after"]["id"].as_i64()).collect();
     ids.sort_unstable();
     assert_eq!(ids, [Some(1), Some(2), Some(3)]);
@@ -220,7 +220,7 @@ fn stdout_carries_nothing_but_lines() {
 }
 
 #[test]
-fn a_reader_that_goes_away_ends_the_run_cleanly() {
+fn closed_stdout_pipe_ends_the_run_cleanly() {
     let Some(server) = server::shared() else { return };
     server.sql("CREATE DATABASE jl_pipe; CREATE TABLE jl_pipe.t (id INT PRIMARY KEY, pad VARCHAR(200))");
     let values: Vec<String> = (0..5000).map(|i| format!("({i}, REPEAT('x', 150))")).collect();
@@ -251,7 +251,7 @@ fn a_reader_that_goes_away_ends_the_run_cleanly() {
     assert!(!log.contains("panicked") && log.contains("the reader closed the pipe"), "{log}");
 }
 
-/// What is wrong with the lines of a table; the replay must end at the source.
+/// Replays the lines of a table, and returns inconsistencies and differences from the source.
 fn faults(lines: &[Value], source: &SourceTable, rows: &[Vec<Option<String>>]) -> Vec<String> {
     let mut faults = Vec::new();
     let mut state: BTreeMap<Vec<Option<String>>, Value> = BTreeMap::new();
@@ -307,14 +307,14 @@ fn a_file_is_exact_after_kills() {
     let home = Home::new().unwrap();
     let config = config(server, "jl_kill.*", "out.jsonl", "chunk_rows = 50\nworkers = 2");
     let path = home.path().join("out.jsonl");
-    // Writers that wait for the engine to be built would write for minutes.
+    // Build the binary first, or the writers would run for minutes.
     binary();
     let writers = workload.start(&endpoint, Some(100.0));
     let mut rng = fastrand::Rng::with_seed(8);
     let mut lines = 0;
     for _ in 0..8 {
         let mut engine = home.spawn(Some(&config), &["run"]).unwrap();
-        // At least one line more than last time, so that the kill hits a run at work.
+        // Wait for a new line, so that the kill hits an active run.
         wait_for_lines(&mut engine, &path, lines + 1);
         std::thread::sleep(Duration::from_millis(rng.u64(0..400)));
         engine.kill9().unwrap();
@@ -359,9 +359,10 @@ fn write_on(server: &Server, database: &str) -> (Arc<AtomicBool>, JoinHandle<()>
     (stop, thread)
 }
 
-/// What cannot be taken back comes at one moment: rows, then what changed since, and nothing of an interrupted read.
+/// Lines cannot be retracted, so a scan's rows and deferred changes are written together. An interrupted scan writes
+/// nothing.
 #[test]
-fn tables_in_one_piece_come_together() {
+fn full_scan_is_written_only_when_complete() {
     if !millstream_tests::paths::has_proc() {
         return;
     }
@@ -402,7 +403,7 @@ fn tables_in_one_piece_come_together() {
         let found = faults(&lines, &source, &source.read(&endpoint).unwrap());
         assert!(found.is_empty(), "{table}: {} faults, such as {:#?}", found.len(), &found[..found.len().min(3)]);
     }
-    // Equal rows: as often as in the source, at every line.
+    // Replay the lines, counting the copies of each duplicate row.
     let mut bag: BTreeMap<String, i64> = BTreeMap::new();
     let mut changed = false;
     for line in lines.iter().filter(|line| line["table"] == "bag") {
@@ -424,7 +425,7 @@ fn tables_in_one_piece_come_together() {
 /// Conformance: E8
 /// Bug: 59
 #[test]
-fn documents_that_are_logged_as_differences_come_whole() {
+fn partial_json_updates_are_written_as_full_documents() {
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE jl_diff; CREATE TABLE jl_diff.t (id INT PRIMARY KEY, doc JSON, n INT, other JSON);
@@ -456,7 +457,7 @@ fn documents_that_are_logged_as_differences_come_whole() {
 }
 
 #[test]
-fn a_file_that_is_not_ours_is_not_touched() {
+fn foreign_output_file_is_not_modified() {
     let Some(server) = server::shared() else { return };
     server
         .sql("CREATE DATABASE jl_file; CREATE TABLE jl_file.t (id INT PRIMARY KEY); INSERT INTO jl_file.t VALUES (1)");
@@ -477,14 +478,14 @@ fn a_file_that_is_not_ours_is_not_touched() {
     std::fs::remove_file(&path).unwrap();
     run(&home, &config);
     assert_eq!(parse(&std::fs::read_to_string(&path).unwrap()).len(), 1);
-    // Lines of ours that somebody removed cannot be made again.
+    // Lines that were removed from the file cannot be regenerated.
     server.sql("INSERT INTO jl_file.t VALUES (2)");
     std::fs::write(&path, "").unwrap();
     let output = home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
     assert_eq!(output.exit.code, 3, "{}", output.stderr);
     assert!(output.stderr.contains("Restore the file, or resync all tables"), "{}", output.stderr);
 
-    // The way on that it names, which is there for all tables or none.
+    // The suggested resync works only for all tables together.
     let output = home.finish(Some(&config), &["resync", "--truncate", "jl_file.t"], PATIENCE);
     assert!(output.exit.code == 2 && output.stderr.contains("--all --truncate"), "{}", output.stderr);
     let ops = || {
@@ -504,9 +505,9 @@ fn a_file_that_is_not_ours_is_not_touched() {
     }
 }
 
-/// An old copy of the state cuts its file where it ended then; a file that has begun anew since is left alone.
+/// An old copy of the state truncates the file to its stored length, unless the file was recreated since.
 #[test]
-fn an_old_copy_of_the_state_and_its_file() {
+fn old_state_truncates_only_its_own_output_file() {
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE jl_copy; CREATE TABLE jl_copy.t (id INT PRIMARY KEY); INSERT INTO jl_copy.t VALUES (1), (2)",

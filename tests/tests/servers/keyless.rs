@@ -1,5 +1,5 @@
-//! Tables that no key leads through: read in one piece. Where a key tells rows apart all the same, upsert and append targets are right;
-//! elsewhere every row is in the append target as often as in the source.
+//! Full table scans of tables without a usable key. If some key still identifies rows, upsert and append targets must
+//! be exact. Otherwise the append target must have as many copies of each row as the source.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 use millstream_tests::source::TextRow;
 
-/// A rig whose Doris forgets deleted rows at once. Of the tables in `append` both targets keep every change.
+/// A rig whose Doris discards delete markers immediately. For the tables in `append`, both targets are append targets.
 fn rig(server: &Server, database: &str, append: &[&str]) -> Rig {
     server.sql(&format!("GRANT LOCK TABLES ON `{database}`.* TO repl@'%'"));
     let limits = Limits { forgets_deletes: true, ..Limits::default() };
@@ -23,7 +23,7 @@ fn rig(server: &Server, database: &str, append: &[&str]) -> Rig {
     rig
 }
 
-/// `bag`: `64 << doublings` rows without a key, 8 or more of each; `pages`, known by the beginning of a text; and `keyed`.
+/// Creates `bag` (no key, `64 << doublings` rows, at least 8 copies of each), `pages` (a prefix key) and `keyed`.
 fn bag(server: &Server, database: &str, doublings: u32) {
     let values: Vec<String> = (0..64).map(|n| format!("({}, {}, {})", n % 4, n % 8, ["NULL", "'a'"][n % 2])).collect();
     let double = format!("INSERT INTO `{database}`.bag SELECT * FROM `{database}`.bag;").repeat(doublings as usize);
@@ -38,12 +38,12 @@ fn bag(server: &Server, database: &str, doublings: u32) {
     ));
 }
 
-/// Unique by its first nine characters.
+/// A URL whose first nine characters are unique.
 fn page(n: u32) -> String {
     format!("/page{n:04}/and more")
 }
 
-/// Adds, changes and removes rows of `bag`, equal ones among them, and of `pages`, also to bring them back, until it is stopped.
+/// A background writer that inserts, updates, deletes and re-inserts rows of `bag` (including duplicates) and `pages`.
 struct Writer {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<()>,
@@ -82,7 +82,7 @@ impl Writer {
     }
 }
 
-/// Both targets of tables without a key hold the source's rows, each as often.
+/// Asserts that both targets of each keyless table have as many copies of each row as the source.
 #[track_caller]
 fn exact(rig: &Rig, server: &Server, database: &str, tables: &[&str]) {
     for table in tables {
@@ -94,13 +94,14 @@ fn exact(rig: &Rig, server: &Server, database: &str, tables: &[&str]) {
     }
 }
 
-/// Writers, a transaction that stays open, kills in the middle of the read and after it. `xa`: also one that stays prepared.
+/// Replicates with concurrent writers, an open transaction, and kills during and after the scan. `xa` adds a prepared
+/// XA transaction.
 fn replicate(server: &Server, database: &str, xa: bool) {
     bag(server, database, 6);
     let mut rig = rig(server, database, &["bag"]);
     // The read would take half a minute, and is killed long before.
     rig.snapshot = "rows_per_second = 200".to_owned();
-    // A change that is neither committed nor rolled back: the lock has to wait, and nothing else has.
+    // An open transaction blocks the scan's table lock, but must not block anything else.
     let mut open = server.session().unwrap();
     open.sql(&format!("BEGIN; INSERT INTO `{database}`.bag VALUES (100, 100, 'open')")).unwrap();
     let mut engine = rig.spawn();
@@ -110,14 +111,14 @@ fn replicate(server: &Server, database: &str, xa: bool) {
         .wait_until("rows of the other tables", || rig.row_count(&log, "keyed") > 0 && rig.row_count(&up, "pages") > 0);
     assert_eq!(rig.row_count(&log, "bag"), 0);
     if xa {
-        // Its locks outlive its statements: it is waited for too.
+        // A prepared XA transaction keeps its locks, so the scan waits for it too.
         server.sql(&format!(
             "XA START 'keyless'; INSERT INTO `{database}`.bag VALUES (101, 101, 'xa'); XA END 'keyless'; XA PREPARE 'keyless'"
         ));
         open.sql("COMMIT").unwrap();
         let tries = |log: &str| log.matches("blocks its full table scan").count();
         let before = tries(&engine.stderr());
-        // The first of these may have begun before the COMMIT.
+        // The first of these attempts may have begun before the COMMIT.
         engine.wait_for_log("two more tries", PATIENCE / 4, |log| tries(log) >= before + 2);
         assert_eq!(rig.row_count(&log, "bag"), 0);
         server.sql("XA COMMIT 'keyless'");
@@ -135,7 +136,7 @@ fn replicate(server: &Server, database: &str, xa: bool) {
     rig.snapshot = String::new();
     let mut engine = rig.spawn();
     engine.wait_for_log("live tables", PATIENCE / 2, |log| log.contains("every table is live"));
-    // That is durable once something that came later is visible.
+    // The scan's completion is durable once a later change is visible.
     server.sql(&format!("INSERT INTO `{database}`.bag VALUES (102, 102, 'later')"));
     let is_later = |row: &TextRow| row.iter().flatten().any(|value| value == "later");
     engine.wait_until("a later row", || rig.rows(&log, "bag").iter().any(is_later));
@@ -165,7 +166,7 @@ fn mysql_9_without_gtids() {
 #[test]
 fn mysql_5_6() {
     let Some(server) = server::shared_of(Flavor::Mysql56) else { return };
-    // It rolls back what is prepared when the session ends.
+    // MySQL 5.6 rolls back a prepared XA transaction when its session ends.
     replicate(server, "keyless", false);
 }
 
@@ -192,9 +193,9 @@ fn command(rig: &Rig, args: &[&str]) -> Output {
     rig.home.finish(None, &[first, &["-c", "millstream.toml"], rest].concat(), PATIENCE)
 }
 
-/// Tables of many times the memory, of which many changes come while they are read; then they are read again.
+/// The tables are many times larger than `memory`, and change heavily during the scan. They are then resynced.
 #[test]
-fn tables_far_larger_than_the_memory() {
+fn tables_larger_than_memory_are_scanned_and_resynced() {
     if !millstream_tests::paths::has_proc() {
         return;
     }
@@ -221,7 +222,7 @@ fn tables_far_larger_than_the_memory() {
     let peak = engine.peak_rss();
     println!("two tables of 126 MB: peak {} MiB", peak >> 20);
     assert!(peak < 112 << 20, "{} MiB of memory", peak >> 20);
-    // Once more, from the beginning.
+    // Resync both tables.
     for table in ["large", "pages"] {
         let table = format!("keyless_large.{table}");
         assert!(command(&rig, &["resync", &table]).stderr.contains("--rebuild"));
@@ -237,9 +238,9 @@ fn tables_far_larger_than_the_memory() {
     rig.assert_exact(&server.endpoint(), "keyless_large", &["pages"]);
 }
 
-/// They are read, and deleted before they are read, between small ones.
+/// Huge rows are mixed with small ones, and some are deleted before the scan reaches them.
 #[test]
-fn huge_rows_and_their_deletes() {
+fn huge_rows_and_their_deletes_arrive_during_a_scan() {
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE keyless_huge; USE keyless_huge; SET cte_max_recursion_depth = 9000;
@@ -264,10 +265,10 @@ fn huge_rows_and_their_deletes() {
     rig.assert_exact(&server.endpoint(), "keyless_huge", &["pages"]);
 }
 
-/// Keys of a column's beginning, and keys whose order nothing here can follow: rows are known by the values all the same, unless these
-/// are floating-point numbers.
+/// Prefix keys and keys with an unsupported order cannot be chunked. They still identify rows, unless they are
+/// floating-point.
 #[test]
-fn keys_that_cannot_be_walked() {
+fn keys_that_cannot_be_chunked_use_a_full_scan() {
     let Some(server) = server::shared() else { return };
     let collations = ["utf8mb4_0900_ai_ci", "utf8mb4_general_ci", "utf8mb4_bin", "latin1_german2_ci"];
     let mut tables = vec!["se".to_owned(), "cz".to_owned(), "bl".to_owned(), "two".to_owned(), "better".to_owned()];
@@ -295,7 +296,7 @@ fn keys_that_cannot_be_walked() {
     }
     let rig = rig(server, "keyless_odd", &["fl"]);
     let output = rig.run_well();
-    // Two ways lead through one of them.
+    // `better` has another key that can be chunked.
     assert!(!output.stderr.contains("has no usable key table=\"keyless_odd.better\""), "{}", output.stderr);
     assert!(output.stderr.contains("keyless_odd.two"), "{}", output.stderr);
     for table in tables.iter().map(String::as_str).chain(["fl"]) {
@@ -308,16 +309,17 @@ fn keys_that_cannot_be_walked() {
     rig.run_well();
     exact(&rig, server, "keyless_odd", &["fl"]);
     rig.assert_exact(&server.endpoint(), "keyless_odd", &tables.iter().map(String::as_str).collect::<Vec<_>>());
-    // A key column of Doris has an end: what is longer is refused, and never cut.
+    // A value that exceeds Doris' key length limit is rejected, never truncated.
     server.sql("USE keyless_odd; INSERT INTO bl VALUES (REPEAT(0xAB, 32767), 9)");
     let output = rig.run();
     assert_eq!(output.exit.code, 1, "{}", output.stderr);
     assert!(output.stderr.contains("the value is 65534 bytes long, but the limit is 65533"), "{}", output.stderr);
 }
 
-/// Some rows and columns alone, by `[[table]]`; and a target whose rows Doris will not have, which keeps the other one from nothing.
+/// A `[[table]]` section restricts rows and columns. Doris rejects the rows of one target, which must not block the
+/// other.
 #[test]
-fn in_part_and_with_a_target_that_is_left_out() {
+fn filtered_scan_continues_when_one_target_is_quarantined() {
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE keyless_part; USE keyless_part; SET cte_max_recursion_depth = 3000;
@@ -345,7 +347,7 @@ fn in_part_and_with_a_target_that_is_left_out() {
              DELETE FROM pages WHERE v = 4 LIMIT 20; INSERT INTO pages SELECT CONCAT('new', COUNT(*)), 'y', 1 FROM pages",
         )
     };
-    // Left out while it is read, and after that.
+    // The target is quarantined during the scan, and stays so in the next run.
     for _ in 0..2 {
         let output = rig.run();
         assert!(output.exit.code == 1 && output.stderr.contains("log_keyless_part.bag"), "{}", output.stderr);
@@ -372,7 +374,7 @@ fn in_part_and_with_a_target_that_is_left_out() {
 
 /// All tables of the database show each epoch at one moment.
 #[test]
-fn in_an_atomic_database() {
+fn full_scan_works_in_an_atomic_database() {
     let Some(server) = server::shared() else { return };
     bag(server, "keyless_atomic", 4);
     server.sql("GRANT LOCK TABLES ON keyless_atomic.* TO repl@'%'");
@@ -396,9 +398,9 @@ fn in_an_atomic_database() {
     rig.assert_exact(&server.endpoint(), "keyless_atomic", &["pages", "keyed"]);
 }
 
-/// Added while the engine runs, with loads that are written ahead; what cannot be is refused by name.
+/// The table is created while the engine runs with label delivery.
 #[test]
-fn a_table_that_appears_and_what_is_refused() {
+fn new_keyless_table_is_added_and_unsupported_settings_are_rejected() {
     let Some(server) = server::shared() else { return };
     bag(server, "keyless_new", 3);
     let mut rig = rig(server, "keyless_new", &["bag", "late"]);
@@ -429,15 +431,15 @@ fn a_table_that_appears_and_what_is_refused() {
             assert!(output.stderr.contains(word), "{word}: {}", output.stderr);
         }
     };
-    // A target of which rows are to be kept cannot be emptied.
+    // A scan may need to truncate its target, which `on_existing = "keep"` forbids.
     let mut other = self::rig(server, "keyless_new", &["bag", "late"]);
     other.cluster = rig.cluster;
     other.sink = "on_existing = \"keep\"".to_owned();
     refused(&other, &["keyless_new.bag has no usable key", "on_existing = \"truncate\""]);
-    // One upsert target is enough to need a key that tells rows apart.
+    // Any upsert target requires a unique key.
     other.top = String::new();
     refused(&other, &["keyless_new.bag has no primary key", "mode = \"append\""]);
-    // Without the right to lock.
+    // The user lacks the LOCK TABLES privilege.
     server.sql("CREATE USER nolock@'%' IDENTIFIED BY 'x'; GRANT REPLICATION SLAVE, REPLICATION CLIENT, SELECT ON *.* TO nolock@'%'");
     let mut other = self::rig(server, "keyless_new", &["bag", "late"]);
     other.source_url = format!("mysql://nolock:x@127.0.0.1:{}", server.port());

@@ -17,8 +17,8 @@ fn count(sim: &DorisSim, database: &str, state: TxnState) -> usize {
     of(format!("up_{database}")) + of(format!("log_{database}"))
 }
 
-/// Whether a commit was asked for: then the epoch's record was durable.
-fn commit_asked(sim: &DorisSim) -> bool {
+/// Whether a commit was requested, which implies that the epoch's checkpoint is durable.
+fn commit_requested(sim: &DorisSim) -> bool {
     sim.requests().iter().any(|r| {
         r.path.contains("_stream_load_2pc")
             && r.header("txn_operation").is_some_and(|op| op.eq_ignore_ascii_case("commit"))
@@ -29,24 +29,24 @@ fn load_seen(sim: &DorisSim) -> bool {
     sim.requests().iter().any(|r| r.path.ends_with("/_stream_load"))
 }
 
-/// Whether the engine said that every table is live, or found them so.
+/// Whether the log shows that every table is live.
 fn is_live(engine: &Engine) -> bool {
     let log = engine.stderr();
     log.contains("every table is live") || log.contains("live=3")
 }
 
-/// Kills of a round. A life that ends by itself, by a fault that Doris calls the data's, is none: another one takes its place.
+/// Kills per round. A run that exits because of an injected data error does not count.
 const KILLS: i32 = 6;
-/// The lives of a round that wait for a moment: loads PRECOMMITTED with their commits lost, and live tables.
+/// The runs of a round that are killed in a specific phase: with pre-committed loads, and with all tables live.
 const HELD: i32 = 4;
 const LIVE: i32 = 5;
 
-/// In which phase a kill came.
+/// The phase in which a kill happened.
 fn phase(sim: &DorisSim, database: &str, ended: bool, loaded: u64) -> &'static str {
     if ended {
         return "ended by itself";
     }
-    let asked = commit_asked(sim);
+    let asked = commit_requested(sim);
     let read: u64 = Workload::TABLES.iter().map(|t| sim.row_count(&format!("log_{database}"), t)).sum();
     let snapshot = read < loaded;
     let (prepare, precommitted) =
@@ -61,7 +61,7 @@ fn phase(sim: &DorisSim, database: &str, ended: bool, loaded: u64) -> &'static s
     }
 }
 
-/// A fault that a load or a commit meets while the engine runs.
+/// A random fault for a load or a commit.
 fn fault(rng: &mut fastrand::Rng) -> Knob {
     let (op, state) = match rng.u8(0..6) {
         0 => (Op::Load, LostAt::Prepare),
@@ -82,10 +82,10 @@ fn fault(rng: &mut fastrand::Rng) -> Knob {
 }
 
 #[test]
-fn killed_thirty_six_times_in_every_phase_with_faults() {
+fn changes_arrive_once_despite_kills_and_faults_in_every_phase() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
-    // MILLSTREAM_SEED tries other moments and faults.
+    // Set MILLSTREAM_SEED to vary the timing and the faults.
     let seed = std::env::var("MILLSTREAM_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_130);
     let mut rng = fastrand::Rng::with_seed(seed);
     let mut workload = Workload::new("kill1", 31, 2);
@@ -93,12 +93,12 @@ fn killed_thirty_six_times_in_every_phase_with_faults() {
     workload.load(&endpoint, 2400, &AtomicU64::new(0)).unwrap();
     let mut phases: BTreeMap<&'static str, u32> = BTreeMap::new();
     let (mut fired, mut live, mut killed) = (0, 0, 0);
-    // Each round begins anew, so that many kills come while rows are still being read.
+    // Each round starts a new pipeline, so that many kills happen during the snapshot.
     for round in 0..6 {
         let Some(mut rig) = Rig::simulated(server, &["kill1.*"]) else { return };
         rig.snapshot = "chunk_rows = 60\nworkers = 2".to_owned();
         rig.flush = "{ interval = \"100ms\" }".to_owned();
-        // Faults of the data come by chance; a table that was left out for three of them would have to be read again.
+        // Data errors are injected at random. Three of them would quarantine a table and require a resync.
         rig.sink = "on_poison = \"stop\"".to_owned();
         let loaded: u64 = Workload::TABLES
             .iter()
@@ -119,18 +119,18 @@ fn killed_thirty_six_times_in_every_phase_with_faults() {
                 rig.sim().set(commits_held(""));
             }
             let mut engine = rig.spawn();
-            // Mostly from the first load on: what comes before is the same at every start.
+            // Usually wait for the first load, because everything before it is the same at every start.
             let first_load = Instant::now() + PATIENCE / 4;
             let early = rng.u8(0..6) == 0;
-            // Whose commits are lost gets no further than the last life's epoch, if that waits for them.
-            let held = || life == HELD && commit_asked(rig.sim());
+            // While commits are dropped, a run may be stuck recovering the previous epoch and send no load.
+            let held = || life == HELD && commit_requested(rig.sim());
             while !early && !load_seen(rig.sim()) && !held() && engine.try_wait().unwrap().is_none() {
                 assert!(Instant::now() < first_load, "no load\n{}", engine.stderr());
                 std::thread::sleep(Duration::from_millis(2));
             }
-            // Whatever the machine's speed: one life gets to loads that wait for their commit, one to live tables.
+            // Regardless of machine speed, one run must reach pre-committed loads and one must reach live tables.
             let is_there = |engine: &Engine| match life {
-                HELD => commit_asked(rig.sim()),
+                HELD => commit_requested(rig.sim()),
                 LIVE => is_live(engine),
                 _ => true,
             };
@@ -145,7 +145,7 @@ fn killed_thirty_six_times_in_every_phase_with_faults() {
                 std::thread::sleep(Duration::from_millis(2));
             }
             live += u32::from(is_live(&engine));
-            // Only a fault that Doris itself calls the data's fault may end it.
+            // Only an injected data error may end the run.
             let ended = engine.try_wait().unwrap();
             engine.kill9().unwrap();
             if let Some(exit) = ended {
@@ -175,8 +175,8 @@ fn killed_thirty_six_times_in_every_phase_with_faults() {
     assert!(in_phase("precommitted") > 0 && live > 0, "{phases:?}, {live} live");
 }
 
-/// A source with three tables of rows that the engine knows already, and an engine that is stopped just after it has
-/// asked to commit an epoch of changes; every commit that `knobs` let through is done.
+/// A pipeline with three live tables, whose engine was killed just after requesting an epoch's commits. Only commits
+/// that `knobs` allowed have taken effect.
 struct Stopped {
     rig: Rig,
     endpoint: Endpoint,
@@ -200,10 +200,10 @@ impl Stopped {
         }
         rig.sim().clear_requests();
         let mut engine = rig.spawn();
-        engine.wait_until("a commit", || commit_asked(rig.sim()));
+        engine.wait_until("a commit", || commit_requested(rig.sim()));
         engine.kill9().unwrap();
         rig.sim().clear_knobs();
-        // What the next run finds is written while nobody looks.
+        // Write more changes while the engine is down.
         workload.run(&endpoint, 100).unwrap();
         Some(Self { rig, endpoint, database })
     }
@@ -215,18 +215,18 @@ impl Stopped {
     }
 }
 
-/// Commits are lost before Doris does them.
+/// Drops commit requests before Doris executes them.
 fn commits_held(table: &str) -> Knob {
     Knob::always(Fault::ReplyLost { op: Op::Commit, state: LostAt::PreCommitted }).table(table)
 }
 
-/// Doris commits, but nobody hears of it.
-fn commits_unheard(table: &str) -> Knob {
+/// Drops the replies to successful commits.
+fn commit_replies_lost(table: &str) -> Knob {
     Knob::always(Fault::ReplyLost { op: Op::Commit, state: LostAt::Visible }).table(table)
 }
 
 #[test]
-fn precommitted_loads_that_expire_while_the_engine_is_down() {
+fn precommitted_loads_that_expire_during_downtime_are_resent() {
     let Some(stopped) = Stopped::new("kill2", 41, &[commits_held("")]) else { return };
     assert!(count(stopped.rig.sim(), "kill2", TxnState::PreCommitted) >= 2);
     stopped.rig.sim().advance(Duration::from_secs(3700));
@@ -242,9 +242,9 @@ fn precommitted_loads_that_are_still_there_are_committed() {
 }
 
 #[test]
-fn some_loads_expire_and_others_were_committed_unheard_and_everything_is_forgotten() {
-    // One table's loads are lost, the others' are visible; of none is anything known afterwards.
-    let knobs = [commits_held("orders"), commits_unheard("stock"), commits_unheard("events")];
+fn expired_and_committed_loads_are_recovered_without_transaction_records() {
+    // One table's loads are lost and the others' are visible. Then all transaction records expire.
+    let knobs = [commits_held("orders"), commit_replies_lost("stock"), commit_replies_lost("events")];
     let Some(stopped) = Stopped::new("kill4", 43, &knobs) else { return };
     let sim = stopped.rig.sim();
     assert!(count(sim, "kill4", TxnState::PreCommitted) >= 1);
@@ -257,8 +257,8 @@ fn some_loads_expire_and_others_were_committed_unheard_and_everything_is_forgott
 }
 
 #[test]
-fn labels_and_transactions_older_than_half_a_day_are_forgotten() {
-    let Some(stopped) = Stopped::new("kill5", 44, &[commits_unheard("up_"), commits_held("log_")]) else { return };
+fn recovery_works_after_labels_and_transactions_expire() {
+    let Some(stopped) = Stopped::new("kill5", 44, &[commit_replies_lost("up_"), commits_held("log_")]) else { return };
     stopped.rig.sim().advance(Duration::from_secs(3700));
     stopped.rig.sim().advance(Duration::from_secs(13 * 3600));
     assert!(stopped.rig.sim().transactions("log_kill5").is_empty());
@@ -266,7 +266,7 @@ fn labels_and_transactions_older_than_half_a_day_are_forgotten() {
 }
 
 #[test]
-fn the_front_end_restarts_between_precommit_and_commit() {
+fn fe_restart_between_precommit_and_commit_loses_nothing() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
     let mut workload = Workload::new("kill6", 45, 2);
@@ -279,7 +279,7 @@ fn the_front_end_restarts_between_precommit_and_commit() {
         rig.sim().clear_requests();
         rig.sim().set(commits_held(""));
         workload.run(&endpoint, 40).unwrap();
-        engine.wait_until("a commit", || commit_asked(rig.sim()));
+        engine.wait_until("a commit", || commit_requested(rig.sim()));
         rig.sim().restart_fe();
         rig.sim().clear_knobs();
     }

@@ -1,4 +1,4 @@
-//! One table's trouble is its own: the others go on within seconds, whatever Doris does not take of it.
+//! When Doris rejects the loads or commits of one table, the other tables continue within seconds.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use millstream_tests::engine::Engine;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server};
 
-/// How long rows of a table may take that has no trouble, on a busy machine. (Without trouble they take half a second.)
+/// The maximum latency of a healthy table on a busy machine. It is normally half a second.
 const SOON: Duration = Duration::from_secs(25);
 
 struct Pair<'s> {
@@ -17,7 +17,7 @@ struct Pair<'s> {
     rows: u64,
 }
 
-/// Two tables, and a cluster that will have trouble with one of them.
+/// Creates the tables `slow`, which will get faults, and `fast`.
 fn pair(database: &'static str, delivery: &str) -> Option<Pair<'static>> {
     let server = server::shared()?;
     server.sql(&format!("CREATE DATABASE {database}"));
@@ -76,13 +76,13 @@ impl Pair<'_> {
     }
 }
 
-/// A refusal of the moment, for as long as it is set.
+/// A retryable error.
 fn refused(op: Op) -> Fault {
     let text = "errCode = 2, detailMessage = tablet 7 alive replica num 0 < quorum replica num 1, alive backends: []";
     Fault::NotMaster { op, text: Some(text.to_owned()) }
 }
 
-fn goes_on(pair: &mut Pair<'_>, fault: Fault, killed: bool) {
+fn other_table_continues(pair: &mut Pair<'_>, fault: Fault, killed: bool) {
     let table = format!("up_{}.slow", pair.database);
     let mut engine = pair.spawn();
     pair.rig.sim().set(Knob::always(fault).table(&table));
@@ -103,13 +103,13 @@ fn goes_on(pair: &mut Pair<'_>, fault: Fault, killed: bool) {
         pair.wait_for(&mut engine, "fast", SOON);
         engine.wait_for_log("that it goes on", SOON, |log| log.contains("closing the epoch without this table"));
     }
-    // A stop does not wait for it.
+    // Shutdown does not wait for the failing table.
     let asked = Instant::now();
     engine.sigterm().unwrap();
     let output = engine.finish(PATIENCE);
     assert!(output.exit.success() && asked.elapsed() < SOON, "{:?} {}", asked.elapsed(), output.stderr);
     assert!(output.stderr.contains("the next start sends the rest"), "{}", output.stderr);
-    // When the trouble is over while it runs, what waited comes.
+    // If the fault clears during a run, the pending rows arrive.
     if !killed {
         pair.rig.sim().clear_knobs();
     }
@@ -125,27 +125,27 @@ fn goes_on(pair: &mut Pair<'_>, fault: Fault, killed: bool) {
 }
 
 #[test]
-fn a_load_that_is_refused_holds_nobody_up() {
+fn rejected_load_does_not_block_other_tables() {
     let Some(mut pair) = pair(server::database(), "exactly-once") else { return };
-    goes_on(&mut pair, Fault::TabletError { err: -235, above_rows: 0 }, true);
+    other_table_continues(&mut pair, Fault::TabletError { err: -235, above_rows: 0 }, true);
 }
 
 #[test]
-fn a_commit_that_is_refused_holds_nobody_up() {
+fn rejected_commit_does_not_block_other_tables() {
     let Some(mut pair) = pair(server::database(), "exactly-once") else { return };
-    goes_on(&mut pair, refused(Op::Commit), true);
+    other_table_continues(&mut pair, refused(Op::Commit), true);
 }
 
 #[test]
-fn a_load_that_was_written_ahead_and_is_refused_holds_nobody_up() {
+fn rejected_load_does_not_block_other_tables_with_label_delivery() {
     let Some(mut pair) = pair(server::database(), "label") else { return };
-    goes_on(&mut pair, refused(Op::Load), true);
+    other_table_continues(&mut pair, refused(Op::Load), true);
 }
 
 #[test]
-fn at_least_once_a_refused_load_holds_nobody_up() {
+fn rejected_load_does_not_block_other_tables_with_at_least_once_delivery() {
     let Some(mut pair) = pair(server::database(), "at-least-once") else { return };
-    goes_on(&mut pair, refused(Op::Load), true);
+    other_table_continues(&mut pair, refused(Op::Load), true);
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! What the other tests and the demo compare with: the rows of the source, its changes according to `mysqlbinlog`, and the demo's
-//! verdict.
+//! Tests the oracles of the other tests and the demo: source rows, the `mysqlbinlog` listing and the demo's
+//! verification.
 
 use std::collections::HashMap;
 
@@ -97,16 +97,16 @@ fn every_type_reads_as_doris_shows_it() {
     assert!(gone.read(&endpoint).unwrap_err().to_string().contains("ERROR 1146"));
 }
 
-/// A change of the source that the engine cannot see looks like a fault of the engine.
+/// Source changes that the engine never sees simulate replication bugs.
 #[test]
-fn the_demo_sees_whatever_differs() {
+fn demo_verification_detects_every_difference() {
     let steps = [
         ("DO 0", [[0, 0], [0, 0], [0, 0]]),
         // Not in the binlog: the targets and the replay differ from the source.
         ("SET sql_log_bin=0; UPDATE orders SET note='other' ORDER BY id LIMIT 1", [[1, 1], [0, 0], [0, 0]]),
         ("SET sql_log_bin=0; DELETE FROM stock LIMIT 2", [[1, 1], [2, 2], [0, 0]]),
         ("SET sql_log_bin=0; UPDATE events SET id=REVERSE(id) WHERE id<>REVERSE(id) LIMIT 1", [[1, 1], [2, 2], [2, 2]]),
-        // In the binlog and back again: the rows are equal, and two changes are missing.
+        // A logged change and its reversal: the rows are equal, but two changes are missing.
         (
             "UPDATE events SET version=version+1 LIMIT 1; UPDATE events SET version=version-1 LIMIT 1",
             [[1, 1], [2, 2], [2, 4]],

@@ -42,7 +42,7 @@ fn an_engine_killed_again_and_again_delivers_every_change_once() {
     rig.assert_exact(&endpoint, "rep2", &Workload::TABLES);
 }
 
-/// They are read ahead together, so each must be opened as its own file has it.
+/// Read-ahead spans binlog files, so each transaction must be decompressed with its own file's checksum setting.
 #[test]
 fn compressed_transactions_arrive_from_files_with_and_without_checksums() {
     let Some(server) = server::or_skip(Server::start(ServerOptions::new())) else { return };

@@ -1,4 +1,4 @@
-//! What a killed engine has read is never read again.
+//! After a kill, the snapshot does not reread committed chunks.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ fn rows_read(server: &Server) -> u64 {
 }
 
 #[test]
-fn a_table_that_is_half_read_goes_on_from_its_last_chunk() {
+fn interrupted_snapshot_resumes_from_its_last_chunk() {
     let Some(server) = server::shared() else { return };
     let rows: Vec<String> = (0..ROWS).map(|id| format!("({id}, 'row')")).collect();
     server.sql(&format!(
@@ -23,7 +23,7 @@ fn a_table_that_is_half_read_goes_on_from_its_last_chunk() {
     ));
     let mut rig = Rig::new(server, &["half.*"]);
     rig.flush = "{ interval = \"50ms\" }".to_owned();
-    // Slow enough for a kill in the middle of each life.
+    // Slow enough for a kill in the middle of each run.
     rig.snapshot = format!("chunk_rows = {CHUNK}\nworkers = 2\nrows_per_second = 1000");
     for least in [500, 1300] {
         let mut engine = rig.spawn();
@@ -42,7 +42,7 @@ fn a_table_that_is_half_read_goes_on_from_its_last_chunk() {
     let read = rows_read(server) - at_start;
     let report: serde_json::Value = serde_json::from_str(output.stdout.lines().last().unwrap()).unwrap();
     let brought = report["snapshot_rows"].as_u64().unwrap();
-    // The last epoch before the kill may have been finished by the start.
+    // Recovery may have committed the last epoch before the kill.
     assert!(brought <= ROWS - before && brought > 0, "{brought} rows were read again, {before} were there");
     assert!(read < brought + 4 * CHUNK, "the server read {read} rows for {brought}");
     assert_eq!(rig.row_count("log_half", "t"), ROWS);

@@ -1,4 +1,4 @@
-//! Accounts with exactly the rights that docs/source.md gives them, on every server; and what is said when one is missing.
+//! Tests the privileges listed in docs/source.md on every server, and the message when one is missing.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use millstream_tests::server::{self, Flavor, Server, ServerOptions, or_skip};
 
 const DOCS: &str = include_str!("../../../docs/source.md");
 
-/// The statements below a heading, for a database of its own.
+/// The SQL below a heading of the manual, adapted to `database`.
 fn statements(heading: &str, database: &str) -> Vec<String> {
     let section = DOCS.split(&format!("### {heading}\n")).nth(1).unwrap_or_else(|| panic!("{heading} is missing"));
     let block = section.split("```sql\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
@@ -16,7 +16,7 @@ fn statements(heading: &str, database: &str) -> Vec<String> {
     ours.lines().map(|line| line.trim_end_matches(';').to_owned()).collect()
 }
 
-/// Each right that the statements give, with the place that it is for.
+/// Each granted privilege, with its scope.
 fn rights(statements: &[String]) -> Vec<(String, String)> {
     let grants = statements.iter().filter_map(|s| s.strip_prefix("GRANT ")?.split_once(" TO ")?.0.split_once(" ON "));
     grants
@@ -34,7 +34,7 @@ fn heading(flavor: Flavor, gtids: bool) -> &'static str {
 }
 
 fn check(rig: &Rig) -> Output {
-    // A state would make its tables known ones.
+    // Use an empty directory, so that the tables count as new.
     Home::new().unwrap().finish(Some(&rig.config()), &["check"], Duration::from_secs(60))
 }
 
@@ -64,21 +64,21 @@ fn has_what_it_needs(server: &Server, database: &str, gtids: bool) {
         let less = check(&rig);
         let text = format!("{}{}", less.stdout, less.stderr);
         let names_it = text.contains(&format!("GRANT {right} ON "));
-        // What only makes snapshots gentler is seen by how they read.
+        // A missing optional privilege shows as a different snapshot method.
         assert!(names_it || chunks(&less) != chunks(&whole), "{flavor}: without {right} on {on}: {text}");
         server.sql(&format!("GRANT {right} ON {on} TO '{database}'@'%'"));
     }
 }
 
 #[test]
-fn accounts_of_the_documentation_have_what_is_needed_and_no_more() {
+fn documented_privileges_are_sufficient_and_necessary() {
     for flavor in Flavor::ALL {
         if let Some(server) = server::shared_of(flavor) {
             has_what_it_needs(server, server::database(), true);
         }
     }
     if let Some(server) = or_skip(Server::start(ServerOptions::new().gtid_mode(false))) {
-        // Nothing that is asked may be cut short by it.
+        // sql_select_limit must not truncate any of the engine's queries.
         server.sql("SET GLOBAL sql_select_limit = 3");
         has_what_it_needs(&server, server::database(), false);
     }
@@ -86,7 +86,7 @@ fn accounts_of_the_documentation_have_what_is_needed_and_no_more() {
 
 /// A table of which the account may read some columns, the others being excluded.
 #[test]
-fn excluded_columns_need_no_right() {
+fn excluded_columns_need_no_privilege() {
     for flavor in [Flavor::Mysql9, Flavor::Mariadb1011, Flavor::Mariadb118] {
         let Some(server) = server::shared_of(flavor) else { continue };
         let monitor = if flavor.is_mariadb() { "BINLOG MONITOR" } else { "REPLICATION CLIENT, XA_RECOVER_ADMIN" };

@@ -1,5 +1,5 @@
-//! Rows that are not logged whole: `binlog_row_image` MINIMAL and NOBLOB. What can be completed exactly arrives, everything else
-//! stops by name, and no column becomes NULL because the log lacked it.
+//! Partial row images (`binlog_row_image` MINIMAL and NOBLOB). A row is either completed exactly or causes an error. A
+//! column that the binlog omits never becomes NULL.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,14 +8,14 @@ use millstream_tests::engine::Output;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
-/// A server whose sessions log rows in part.
+/// A server with `binlog_row_image=MINIMAL`.
 fn server() -> Option<&'static Server> {
     static SERVER: std::sync::OnceLock<Result<Server, server::StartError>> = std::sync::OnceLock::new();
     let options = ServerOptions::new().flag("--binlog-row-image=MINIMAL");
     server::or_skip(SERVER.get_or_init(|| Server::start(options)).as_ref())
 }
 
-/// Every table goes to an upsert target alone.
+/// The rig's configuration with only upsert targets.
 fn upsert(rig: &Rig) -> String {
     let config = rig.config();
     let mut parts = config.split("[[route]]");
@@ -42,11 +42,11 @@ fn stops(output: &Output, words: &[&str]) {
     }
 }
 
-/// Their long values wait in a file, while they go onto rows of the same load and others onto them.
+/// Long values are spilled to disk while partial updates are merged with other rows of the same load.
 #[test]
 fn huge_rows_among_partial_ones_keep_their_order() {
     let Some(server) = server() else { return };
-    // A row fills a load of 1 MiB, and not one of 32.
+    // One row fills a 1 MiB load, but not a 32 MiB one.
     for (format, load) in [("auto", 1), ("auto", 32), ("json", 32)] {
         let database = format!("ri_huge_{format}{load}");
         server.sql(&format!(
@@ -101,11 +101,11 @@ fn transaction(rng: &mut fastrand::Rng) -> String {
     statements.join("; ")
 }
 
-/// Writers at work, chunks of a few rows, small loads, and an engine that is killed again and again.
+/// Uses concurrent writers, small chunks, small loads and repeated kills.
 ///
 /// Conformance: E7
 #[test]
-fn partial_images_make_whole_rows() {
+fn partial_images_are_completed_to_full_rows() {
     let Some(server) = server() else { return };
     server.sql(
         "CREATE DATABASE ri_mix; USE ri_mix;
@@ -121,7 +121,7 @@ fn partial_images_make_whole_rows() {
     rig.snapshot = "chunk_rows = 20".to_owned();
     rig.flush = "{ interval = \"100ms\", bytes = \"64KiB\" }".to_owned();
     let config = upsert(&rig);
-    /// Writers end when their test does, however it does.
+    /// Stops the writers on drop, even if the test panics.
     struct Stop<'a>(&'a AtomicBool);
     impl Drop for Stop<'_> {
         fn drop(&mut self) {
@@ -138,7 +138,7 @@ fn partial_images_make_whole_rows() {
                 let mut session = server.session().unwrap();
                 session.sql("USE ri_mix").unwrap();
                 while !stop.load(Ordering::Relaxed) {
-                    // Two writers may lock each other out.
+                    // The two writers may deadlock.
                     if session.sql(&transaction(&mut rng)).is_err() {
                         session = server.session().unwrap();
                         session.sql("USE ri_mix").unwrap();
@@ -168,8 +168,8 @@ fn partial_images_make_whole_rows() {
 }
 
 #[test]
-fn what_cannot_be_completed_stops_by_name() {
-    // Its global settings change.
+fn row_that_cannot_be_completed_is_an_error() {
+    // Use a dedicated server, because the test changes global settings.
     let options = ServerOptions::new().flag("--binlog-row-image=MINIMAL");
     let Some(server) = server::or_skip(Server::start(options)) else { return };
     let server = &server;
@@ -177,7 +177,7 @@ fn what_cannot_be_completed_stops_by_name() {
         "CREATE DATABASE ri_stop; USE ri_stop; CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL, j JSON);
          INSERT INTO t VALUES (1, 1, JSON_OBJECT('a', 1, 'pad', REPEAT('x', 500))), (2, 2, '{}')",
     );
-    // Every change is to be kept: rows must be whole, and `check` says so.
+    // Append targets need full row images, so the preflight check fails.
     let mut rig = Rig::new(server, &["ri_stop.*"]);
     let output = rig.run();
     assert_eq!(output.exit.code, 2, "{}", output.stderr);
@@ -205,7 +205,7 @@ fn what_cannot_be_completed_stops_by_name() {
         run_well(&rig, &config);
         server.sql(&format!("USE ri_stop; UPDATE t SET v = v + 1; {statement}"));
         stops(&run(&rig, &config), words);
-        // What came before is delivered.
+        // Earlier changes are delivered.
         let rows = rig.rows("up_ri_stop", "t");
         let seen = server.sql("SELECT v FROM ri_stop.t ORDER BY v");
         assert_eq!(rows.iter().map(|r| vec![r[1].clone().unwrap()]).collect::<Vec<_>>(), seen);
@@ -213,10 +213,10 @@ fn what_cannot_be_completed_stops_by_name() {
     }
 }
 
-/// Updates of some columns that fill many loads of one transaction find their rows; behind inserts of the same transaction that
-/// fill a load they cannot.
+/// Partial updates that span many loads of one transaction find their rows. They cannot if the same transaction has
+/// filled an earlier load with inserts.
 #[test]
-fn large_transactions() {
+fn partial_updates_span_loads_unless_they_follow_uncommitted_inserts() {
     let Some(server) = server() else { return };
     server.sql("CREATE DATABASE ri_big; CREATE TABLE ri_big.t (id INT PRIMARY KEY, a VARCHAR(300) NOT NULL, b VARCHAR(300) NOT NULL)");
     let mut rig = Rig::new(server, &["ri_big.*"]);
@@ -244,9 +244,9 @@ fn large_transactions() {
     stops(&run(&rig, &config), &["ri_big.t", "a transaction with both inserts and partial rows", "sink.flush.bytes"]);
 }
 
-/// MariaDB keeps a unique key over long values as hashes, in a column that its log has and its catalog does not.
+/// MariaDB stores long unique keys in a hidden hash column, which is in the binlog but not in the catalog.
 #[test]
-fn hashes_of_long_unique_keys_are_no_columns() {
+fn hidden_hash_columns_of_long_unique_keys_are_ignored() {
     for full_metadata in [false, true] {
         let options = ServerOptions::new().flavor(Flavor::Mariadb1011).full_row_metadata(full_metadata);
         let Some(server) = server::or_skip(Server::start(options)) else { return };

@@ -7,14 +7,14 @@ use millstream_tests::server;
 
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// What `run --json` has said since 44d15e7. Programs read it: more may come, none may go.
-const MEMBERS: &str = "guarantee changes_in changes_emitted changes_encoded_beside changes_dropped snapshot_rows \
+/// The fields of `run --json` since 44d15e7. Programs read them, so fields may be added but never removed.
+const FIELDS: &str = "guarantee changes_in changes_emitted changes_encoded_beside changes_dropped snapshot_rows \
     chunks chunks_abandoned rows_sent rows_collapsed tables_refused loads epochs transactions \
     skipped xa_overdue filtered_events restarts snapshot_seconds position delivery quarantined \
     gtids";
 
 #[test]
-fn a_run_until_now_ends_with_its_counts() {
+fn run_until_current_prints_its_counters() {
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE run_command; CREATE TABLE run_command.t (id INT PRIMARY KEY, v VARCHAR(20));
@@ -30,7 +30,7 @@ fn a_run_until_now_ends_with_its_counts() {
     assert_eq!(output.exit.code, 0, "{output:?}");
     let report: serde_json::Value = serde_json::from_str(output.stdout.lines().last().unwrap()).unwrap();
     assert_eq!(report["snapshot_rows"], 3, "{report}");
-    for member in MEMBERS.split(' ') {
+    for member in FIELDS.split(' ') {
         assert!(report.get(member).is_some(), "{member}: {report}");
     }
     let written = std::fs::read_to_string(home.path().join("out.jsonl")).unwrap();
@@ -50,7 +50,7 @@ fn a_run_until_now_ends_with_its_counts() {
 }
 
 #[test]
-fn what_is_refused_before_any_change_exits_with_2() {
+fn rejected_start_exits_with_2() {
     let Some(server) = server::shared() else { return };
     server.sql("CREATE DATABASE run_refused; CREATE TABLE run_refused.t (id INT)");
     let config = format!(
@@ -73,7 +73,7 @@ fn what_is_refused_before_any_change_exits_with_2() {
 }
 
 #[test]
-fn binlog_files_are_counted_and_faults_are_named() {
+fn binlog_command_prints_counts_and_reports_errors() {
     let Some(server) = server::shared() else { return };
     let home = Home::new().unwrap();
     let file = server.data_dir().join("binlog.000001");
@@ -87,7 +87,7 @@ fn binlog_files_are_counted_and_faults_are_named() {
 }
 
 #[test]
-fn a_code_is_explained() {
+fn explain_describes_an_error_code() {
     let home = Home::new().unwrap();
     let one = home.finish(None, &["explain", "E0103"], LIMIT);
     assert!(

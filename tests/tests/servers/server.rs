@@ -1,4 +1,4 @@
-//! The server harness itself: servers start, keep their data, and go with their test.
+//! The server harness itself: servers start, keep their data, and stop with their test.
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use millstream_tests::server::{self, ADMIN_PASSWORD, Flavor, REPL_PASSWORD, Serv
 pub(crate) const HOLD: &str = "MILLSTREAM_TEST_HOLD_SERVER";
 
 #[test]
-fn sql_runs_and_errors_are_the_servers() {
+fn sql_runs_and_errors_carry_the_server_message() {
     let Some(server) = server::shared() else { return };
     assert_eq!(server.value("SELECT @@gtid_mode"), "ON");
     assert_eq!(server.value("SELECT @@binlog_row_metadata"), "FULL");
@@ -87,7 +87,7 @@ fn data_gtids_and_port_survive_a_restart_and_a_kill() {
     assert!(String::from_utf8_lossy(&dump.stdout).contains("CREATE DATABASE d"));
 }
 
-/// What every server does, on one of them.
+/// The basic lifecycle test for one flavor.
 fn starts_writes_restarts_and_is_killed(flavor: Flavor) {
     let options = ServerOptions::new().flavor(flavor).flag("--max-connections=33");
     let Some(server) = or_skip(Server::start(options)) else { return };
@@ -112,7 +112,7 @@ fn starts_writes_restarts_and_is_killed(flavor: Flavor) {
     }
     assert!(!users.iter().any(String::is_empty), "an anonymous user catches logins from localhost");
 
-    // Many statements in one call, text that must be carried as it is, and the server's own error.
+    // Check multiple statements in one call, special characters, and the server's error message.
     let rows = server.sql(
         "CREATE DATABASE d; USE d; CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20)); -- a comment\n
          INSERT INTO t VALUES (1, 'a\\t\u{1F40B};'), (2, NULL); SELECT * FROM t ORDER BY 1; SELECT 3; -- the end",
@@ -191,7 +191,7 @@ fn mariadb_11_8() {
 pub(crate) fn hold_a_server_until_killed() {
     let server = Server::start(ServerOptions::new()).unwrap();
     println!("HELD {} {} {}", server.pid().unwrap(), server.port(), server.dir().display());
-    // Ends with the test that started this one.
+    // Block until the parent test closes standard input.
     let _ = std::io::stdin().lines().count();
 }
 

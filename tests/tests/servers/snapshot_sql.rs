@@ -10,7 +10,7 @@ use millstream_wire::Connection;
 
 const ROWS: usize = 20_000;
 
-/// As the engine's snapshot sessions run.
+/// Session settings that match those of the engine's snapshot.
 const SESSION: &str = "SET sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+00:00', cte_max_recursion_depth = 30000;";
 
 /// One key column: its SQL type, our type, and a value for row `n` that is unique together with the others.
@@ -77,7 +77,7 @@ const TIME: Part = Part(
     "CASE n WHEN 0 THEN '-838:59:59' WHEN 1 THEN '838:59:59' ELSE SEC_TO_TIME((n - 10000) * 301.000001) END",
 );
 const YEAR: Part = Part("YEAR", || plain(ColumnType::Year), "IF(n % 200 = 0, 0, 1901 + n % 200)");
-/// Labels in another order than their numbers, and the error value 0.
+/// An ENUM whose labels sort differently from their numbers. The values include the error value 0.
 const ENUM: Part = Part(
     "ENUM('z','y','x','a','b','c','7','1')",
     || plain(ColumnType::Enum { labels: labels(&["z", "y", "x", "a", "b", "c", "7", "1"]), bytes: 1 }),
@@ -151,7 +151,7 @@ fn value(text: &str, column: &Column) -> KeyValue {
     }
 }
 
-/// Fills a table with this key and checks everything about it.
+/// Fills a table with this key, and checks key order, query plans, chunk bounds and range splitting.
 fn check(name: &str, parts: &[Part]) {
     let Some(server) = server::shared() else { return };
     let mut columns: Vec<Column> = Vec::new();
@@ -226,7 +226,7 @@ fn check(name: &str, parts: &[Part]) {
         let got = server.sql(&format!("{SESSION} SELECT COUNT(*) FROM ({text}) chunk"));
         assert_eq!(got, [[count.to_string()]], "{text}");
     }
-    // The bounds' own rows: the low one is outside, the high one inside. Trailing spaces and invalid dates included.
+    // The low bound is exclusive and the high bound inclusive, also with trailing spaces and invalid dates.
     let bounds: Vec<String> = keys
         .iter()
         .enumerate()
@@ -240,7 +240,7 @@ fn check(name: &str, parts: &[Part]) {
     assert_eq!(got.len(), bounds.len());
     assert!(got.iter().all(|row| row[0] == "1"), "{name}: {got:?}");
 
-    // Dives answer with real keys that cut the table into pieces of about the same size.
+    // Index dives return existing keys that split the table into parts of similar size.
     for (text, key) in [(sql.first(), &keys[0]), (sql.last(), &keys[ROWS - 1])] {
         let plan = server.sql(&format!("{SESSION} EXPLAIN FORMAT=TRADITIONAL {text}"));
         assert_eq!((plan[0][4].as_str(), plan[0][6].as_str()), ("index", "PRIMARY"), "{text}: {plan:?}");
@@ -254,10 +254,10 @@ fn check(name: &str, parts: &[Part]) {
     }
 }
 
-/// MariaDB's own types: the order of their encoded keys is the server's, and bounds are ranges of the index.
+/// For MariaDB's UUID and INET types, encoded keys sort in the server's order and chunks are index range scans.
 #[test]
-fn uuids_and_addresses_of_mariadb() {
-    // Of every version and variant that the server takes.
+fn uuid_and_inet_keys_are_chunked_in_server_order() {
+    // UUIDs of every version and variant that the server accepts.
     let uuid =
         "CONCAT_WS('-', SUBSTR(m, 1, 8), SUBSTR(m, 9, 4), SUBSTR(m, 13, 4), SUBSTR(m, 17, 4), SUBSTR(m, 21, 12))";
     let inet4 = "CONCAT_WS('.', seq % 256, seq * 7 % 256, seq DIV 256, seq * 3 % 256)";
@@ -330,26 +330,26 @@ fn at(server: &server::Server, text: &str, shown: &[String], columns: &[Column],
 }
 
 #[test]
-fn integer_keys() {
+fn integer_keys_are_chunked_in_server_order() {
     check("ints", &[INT]);
     check("big", &[BIGINT_UNSIGNED]);
 }
 
 #[test]
-fn binary_keys() {
+fn binary_keys_are_chunked_in_server_order() {
     check("bin", &[BINARY]);
     check("varbin", &[VARBINARY]);
 }
 
 #[test]
-fn text_keys() {
+fn text_keys_are_chunked_in_server_order() {
     check("latin", &[LATIN1]);
     check("utf", &[CHAR_UTF8MB4]);
     check("nopad", &[NO_PAD]);
 }
 
 #[test]
-fn decimal_and_time_keys() {
+fn decimal_and_date_keys_are_chunked_in_server_order() {
     check("deci", &[DECIMAL]);
     check("dt", &[DATETIME]);
     check("da", &[DATE]);
@@ -357,7 +357,7 @@ fn decimal_and_time_keys() {
 }
 
 #[test]
-fn composite_keys() {
+fn composite_keys_are_chunked_in_server_order() {
     check("two", &[TENANT, INT]);
     check("three", &[TENANT, VARBINARY, DATETIME]);
     check("three_text", &[TENANT, CHAR_UTF8MB4, DECIMAL]);
@@ -365,14 +365,14 @@ fn composite_keys() {
 }
 
 #[test]
-fn keys_of_numbers_and_clocks() {
+fn bit_time_and_year_keys_are_chunked_in_server_order() {
     check("bits", &[BIT]);
     check("clock", &[TIME]);
     check("years", &[YEAR, INT]);
 }
 
 #[test]
-fn enum_and_set_keys() {
+fn enum_and_set_keys_are_chunked_in_server_order() {
     check("en", &[ENUM, INT]);
     check("se", &[SET, INT]);
     check("three_en", &[TENANT, ENUM, INT]);
@@ -391,8 +391,8 @@ fn enum_and_set_come_as_numbers() {
     assert_eq!(rows, [["1", "5"], ["2", "0"], ["NULL", "NULL"]]);
 }
 
-/// Texts around everything that collations treat in their own ways: case, accents, expansions, contractions, ignorable
-/// characters, what sorts below a space, and spaces at the end.
+/// Strings that collations treat differently: case, accents, expansions, contractions, ignorable characters, characters
+/// that sort below a space, and spaces at the end.
 const TEXTS: [&str; 44] = [
     "",
     " ",
@@ -440,7 +440,7 @@ const TEXTS: [&str; 44] = [
     "\u{fdfa}",
 ];
 
-/// What the server's own comparison says about every two texts is what our bytes say, for every collation it has.
+/// For every collation and pair of strings, the encoded keys compare as the server compares the strings.
 #[test]
 fn weights_order_text_as_every_collation_does() {
     let Some(server) = server::shared() else { return };
@@ -491,7 +491,7 @@ fn weights_order_text_as_every_collation_does() {
             continue;
         }
         let text = |of: &str| format!("CONVERT({of} USING {charset}) COLLATE {name}");
-        // What the set does not have became a question mark, which is a text like any other.
+        // Characters outside the character set become question marks, which compare normally.
         let weights = session.sql(&format!("SELECT HEX(WEIGHT_STRING({})) FROM t ORDER BY i", text("s"))).unwrap();
         let compared =
             format!("SELECT GROUP_CONCAT(STRCMP({}, {}) + 1 ORDER BY a.i, b.i SEPARATOR '')", text("a.s"), text("b.s"));

@@ -55,7 +55,7 @@ INSERT INTO t (id,b,i8,u8,i16,u16,i24,u24,i32,u32,i64,u64,f,d,n,n0,n1,b1,b9,b64,
   REPEAT('l', 70000), 'b', 'y', JSON_ARRAY(CAST('2024-01-01 00:00:00.5' AS DATETIME(6)), CAST(1.50 AS DECIMAL(5,2)), CAST('-01:02:03' AS TIME), X'00ff'));
 ";
 
-/// Rows of the table in the server's current binlog files, in order, through `each`.
+/// Calls `each` for the table's rows in the server's binlog files, in order.
 fn binlog_rows(server: &Server, mut each: impl FnMut(&TableSchema, Vec<(usize, ColumnValue<'_>)>)) {
     for row in server.sql("SHOW BINARY LOGS") {
         let input = std::fs::File::open(server.data_dir().join(&row[0])).unwrap();
@@ -90,12 +90,12 @@ async fn connect(server: &Server) -> Connection {
 }
 
 #[test]
-async fn both_ways_give_the_same_bytes() {
+async fn snapshot_and_binlog_rows_encode_identically() {
     let Some(server) = server::shared() else { return };
     server.sql(TABLE);
     let mut connection = connect(server).await;
 
-    // The schema as the log's full metadata gives it.
+    // Take the schema from the binlog's full row metadata.
     let mut schema: Option<TableSchema> = None;
     binlog_rows(server, |found, _| schema = Some(found.clone()));
     let schema = schema.unwrap();
@@ -217,7 +217,7 @@ async fn watermarks_move_with_the_server() {
     assert!(end > high, "{end} {high}");
 }
 
-/// What a walk over a table met.
+/// Statistics of reading a table in chunks.
 #[derive(Debug, Default)]
 struct Walked {
     chunks: usize,
@@ -226,7 +226,7 @@ struct Walked {
     most_bytes: usize,
 }
 
-/// Walks a whole table as a reader does, one chunk after the other; `meanwhile` runs behind each.
+/// Reads a table chunk by chunk, as a snapshot reader does. Calls `meanwhile` after each chunk.
 async fn walk(
     connection: &mut Connection,
     server: &Server,
@@ -265,7 +265,7 @@ async fn walk(
 }
 
 #[test]
-async fn a_chunk_has_its_rows_and_bytes_at_most_whatever_lies_where() {
+async fn chunks_stay_within_row_and_byte_limits_for_any_distribution() {
     let Some(server) = server::shared() else { return };
     let mut session = server.session().unwrap();
     let numbers =
@@ -298,7 +298,7 @@ async fn a_chunk_has_its_rows_and_bytes_at_most_whatever_lies_where() {
     let walked = walk(&mut connection, server, "wide", (1000, 2_000_000), |_| {}).await;
     assert_eq!((walked.rows, walked.most_rows), (100, 5));
     assert!(walked.most_bytes < 2_000_000 + 400_200, "{walked:?}");
-    // The greatest row goes, and then all of them, while the table is walked.
+    // Delete the highest row during the read, and then all rows.
     let walked = walk(&mut connection, server, "shrinks", (10, 1 << 20), |chunk| {
         server.sql(&format!("DELETE FROM snapshot_walk.shrinks WHERE id = {}", 100 - chunk));
     })
@@ -311,7 +311,7 @@ async fn a_chunk_has_its_rows_and_bytes_at_most_whatever_lies_where() {
     })
     .await;
     assert_eq!((walked.rows, walked.chunks), (30, 4), "{walked:?}");
-    // Rows are added ahead of the walk faster than it goes, for a while.
+    // For a while, the table grows faster than it is read.
     let walked = walk(&mut connection, server, "grows", (10, 1 << 20), |chunk| {
         if chunk <= 5 {
             let rows: Vec<String> = (0..20).map(|n| format!("({})", chunk * 1000 + n)).collect();

@@ -1,4 +1,4 @@
-//! Where a run begins, where it ends, and what it leaves behind.
+//! Start positions, `--until`, and clean shutdown.
 
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server};
 use millstream_tests::workload::Workload;
 
-/// What an idle source may cost, with room for a busy machine (the promise is 5 s).
+/// Time limit for `--until` on an idle source. The goal is 5 s; the rest is slack for busy machines.
 const SOON: Duration = Duration::from_secs(15);
 
 /// The counts that `--json` prints at the end.
@@ -46,7 +46,7 @@ fn table(server: &Server, database: &str) {
     ));
 }
 
-/// `FILE:POS` of the end of the log.
+/// `FILE:POS` of the end of the binlog.
 fn end_of_log(server: &Server) -> String {
     let status = server.sql("SHOW BINARY LOG STATUS");
     format!("{}:{}", status[0][0], status[0][1])
@@ -67,7 +67,7 @@ fn pending(sim: &DorisSim, database: &str) -> usize {
 }
 
 #[test]
-fn only_takes_the_rows_and_ends_and_a_later_run_goes_on_from_there() {
+fn snapshot_mode_only_exits_after_the_snapshot_and_a_later_run_resumes() {
     let Some(server) = server::shared() else { return };
     table(server, "su_only");
     let Some(mut rig) = Rig::simulated(server, &["su_only.*"]) else { return };
@@ -84,7 +84,7 @@ fn only_takes_the_rows_and_ends_and_a_later_run_goes_on_from_there() {
 }
 
 #[test]
-fn never_begins_where_start_says() {
+fn snapshot_mode_never_begins_at_source_start() {
     let Some(server) = server::shared() else { return };
     server.sql("CREATE DATABASE su_never; CREATE TABLE su_never.t (id INT PRIMARY KEY, v INT NOT NULL)");
     server.sql("INSERT INTO su_never.t VALUES (1, 10), (2, 20)");
@@ -105,7 +105,7 @@ fn never_begins_where_start_says() {
         assert_eq!(ops(&log(rig.sim(), "log_su_never", "t")), want, "{start}");
         assert_eq!(report(&output)["snapshot_rows"], 0, "{start}");
     }
-    // From now on: what happens while nobody looks is caught up, `start` is of the first run alone.
+    // `start` applies only to the first run. Later runs catch up on changes made in between.
     let Some((rig, config)) = from("current") else { return };
     for (v, want) in [(12, &[][..]), (13, &["u 1 13"][..]), (14, &["u 1 13", "u 1 14"][..])] {
         server.sql(&format!("UPDATE su_never.t SET v = {v} WHERE id = 1"));
@@ -116,7 +116,7 @@ fn never_begins_where_start_says() {
 }
 
 #[test]
-fn a_start_that_the_log_does_not_have_is_refused() {
+fn start_position_outside_the_binlog_is_rejected() {
     let Some(server) = server::shared() else { return };
     table(server, "su_nowhere");
     for (start, want) in [("binlog.777777:4", "binlog.777777"), ("binlog.000001:99999999", "binlog.000001:99999999")] {
@@ -131,7 +131,7 @@ fn a_start_that_the_log_does_not_have_is_refused() {
 
 #[test]
 fn until_ends_soon_on_an_idle_source() {
-    // Of its own: on a shared one other tests write.
+    // Use a dedicated server, because the shared one is not idle.
     let Some(server) = server::or_skip(Server::start(server::ServerOptions::new())) else { return };
     table(&server, "su_idle");
     let Some(rig) = Rig::simulated(&server, &["su_idle.*"]) else { return };
@@ -144,12 +144,12 @@ fn until_ends_soon_on_an_idle_source() {
         println!("until {until} on an idle source: {:?}", began.elapsed());
         assert!(began.elapsed() < SOON, "{until}: {:?}", began.elapsed());
     }
-    // Just after a new file has begun, with nothing in it.
+    // The end position is in a new, empty binlog file.
     server.sql("FLUSH BINARY LOGS");
     let began = Instant::now();
     run_until(&rig, &end_of_log(&server));
     assert!(began.elapsed() < SOON, "{:?}", began.elapsed());
-    // A new pipeline too: rows, then the end.
+    // A new pipeline also exits soon after its snapshot.
     server.sql("FLUSH BINARY LOGS");
     let Some(rig) = Rig::simulated(&server, &["su_idle.*"]) else { return };
     let began = Instant::now();
@@ -206,10 +206,10 @@ fn sigterm_leaves_nothing_pending() {
     rig.snapshot = "chunk_rows = 10\nworkers = 1".to_owned();
     let writers = workload.start(&endpoint, Some(150.0));
     let mut while_reading = 0;
-    // Early, while rows are read, and late, while changes stream.
+    // Signal both during the snapshot and during streaming.
     for wait in [1, 500, 2000, 6000, 6200, 6400] {
         let mut engine = rig.spawn();
-        // Before it has looked at everything a signal simply ends it.
+        // Wait for startup to finish, because an earlier signal ends the process immediately.
         engine.wait_for_log("its start", PATIENCE / 4, |log| log.contains("running"));
         let rows = |rig: &Rig| Workload::TABLES.iter().map(|t| rig.sim().row_count("log_su_term", t)).sum::<u64>();
         let deadline = Instant::now() + PATIENCE / 4;
@@ -251,7 +251,7 @@ fn a_table_added_to_the_configuration_gets_its_rows_at_the_restart() {
 }
 
 #[test]
-fn rows_of_a_table_that_appears_are_skipped_by_name_until_it_is_added() {
+fn rows_of_a_new_table_are_counted_as_skipped_until_it_is_added() {
     let Some(server) = server::shared() else { return };
     table(server, "su_new");
     let Some(rig) = Rig::simulated(server, &["su_new.*"]) else { return };

@@ -1,12 +1,12 @@
-//! What the log's statements mean for captured tables, on real servers: only those that are concerned are left out, by name and with
-//! the way on; everything else goes on.
+//! The effect of logged statements on captured tables. Only affected tables are quarantined, with a reason and a fix,
+//! and the others continue.
 
 use millstream_tests::engine::Output;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server};
 
 /// The quarantined source tables that `--json` lists, each with its reason.
-fn left_out(output: &Output) -> Vec<(String, String)> {
+fn quarantined_tables(output: &Output) -> Vec<(String, String)> {
     let report: serde_json::Value = serde_json::from_str(output.stdout.lines().last().unwrap()).unwrap();
     let text = |value: &serde_json::Value| value.as_str().unwrap().to_owned();
     let mut all: Vec<_> =
@@ -20,7 +20,7 @@ fn left_out(output: &Output) -> Vec<(String, String)> {
 fn leaves_out(rig: &Rig, tables: &[(&str, &str)]) -> Output {
     let output = rig.run();
     assert_eq!(output.exit.code, i32::from(!tables.is_empty()), "{}", output.stderr);
-    let out = left_out(&output);
+    let out = quarantined_tables(&output);
     assert_eq!(out.iter().map(|(t, _)| t.as_str()).collect::<Vec<_>>(), tables.iter().map(|t| t.0).collect::<Vec<_>>());
     for ((table, reason), (_, words)) in out.iter().zip(tables) {
         let way = format!("`millstream resync -c millstream.toml {table}`");
@@ -31,7 +31,7 @@ fn leaves_out(rig: &Rig, tables: &[(&str, &str)]) -> Output {
 
 /// Conformance: P2
 #[test]
-fn a_schema_change_that_may_not_be_followed_leaves_out_its_own_table_until_that_is_read_again() {
+fn disallowed_schema_change_quarantines_its_table_until_a_resync() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
     server.sql(
@@ -43,7 +43,7 @@ fn a_schema_change_that_may_not_be_followed_leaves_out_its_own_table_until_that_
     let Some(mut rig) = Rig::simulated(server, &["st_ddl.*"]) else { return };
     rig.top = "[schema]\nreread = \"ask\"".to_owned();
     rig.run_well();
-    // What changes neither columns nor rows, and a table that is gone for good.
+    // Statements that change neither columns nor rows, and a permanently dropped table.
     server.sql(
         "USE st_ddl; ALTER TABLE log ADD PARTITION (PARTITION b VALUES LESS THAN (20)); ALTER TABLE log ENGINE=InnoDB, COMMENT='x';
          ALTER TABLE log MODIFY v VARCHAR(20) COMMENT 'text'; ALTER TABLE log ALTER COLUMN v SET DEFAULT 'y';
@@ -66,7 +66,7 @@ fn a_schema_change_that_may_not_be_followed_leaves_out_its_own_table_until_that_
     leaves_out(&rig, &[("st_ddl.t", "MODIFY v DECIMAL(5,1)")]);
     assert_eq!(rig.row_count("up_st_ddl", "t"), 2, "all of what came before is there");
     rig.assert_exact(&endpoint, "st_ddl", &["log"]);
-    // As told.
+    // Apply the suggested fix.
     let asked = rig.home.finish(Some(&rig.config()), &["resync", "--truncate", "st_ddl.t"], PATIENCE);
     assert!(asked.exit.success(), "{}", asked.stderr);
     rig.run_well();
@@ -84,7 +84,7 @@ fn a_schema_change_that_may_not_be_followed_leaves_out_its_own_table_until_that_
     rig.assert_upsert_equal(&endpoint, "st_ddl", &["log", "t"]);
 }
 
-/// Its rows cannot be read any more long before the stream says why.
+/// The snapshot queries fail long before the stream reaches the DDL that explains why.
 #[test]
 fn a_table_that_is_dropped_or_altered_while_it_is_read_stops_no_other() {
     let Some(server) = server::shared() else { return };
@@ -110,7 +110,7 @@ fn a_table_that_is_dropped_or_altered_while_it_is_read_stops_no_other() {
     rig.assert_upsert_equal(&server.endpoint(), "st_read", &["c"]);
 }
 
-/// A session writes statements into the log, in a database of its own: what they reach counts, not where they are.
+/// A session uses statement-based logging in another database. The affected tables matter, not the session's database.
 fn statements_elsewhere(server: &Server, database: &str) {
     let endpoint = server.endpoint();
     let other = format!("{database}_ops");
@@ -139,7 +139,7 @@ fn statements_elsewhere(server: &Server, database: &str) {
 }
 
 #[test]
-fn a_statement_leaves_out_the_table_that_its_trigger_writes_to() {
+fn logged_statement_quarantines_the_table_that_its_trigger_writes_to() {
     if let Some(server) = server::shared() {
         statements_elsewhere(server, server::database());
     }
@@ -148,7 +148,7 @@ fn a_statement_leaves_out_the_table_that_its_trigger_writes_to() {
     }
 }
 
-/// Statements that a table with a history logs in every way there is.
+/// Statements that cover every way in which a system-versioned table logs changes.
 const OF_HISTORY: &str = "INSERT INTO t (id, v, n) VALUES (4, 4, 4), (5, 5, 5), (6, 6, 6); UPDATE t SET v = 10 WHERE id = 1;
     UPDATE t SET n = 9 WHERE id = 2; DELETE FROM t WHERE id = 3; UPDATE t SET id = 7 WHERE id = 1; REPLACE INTO t (id, v, n) VALUES (7, 8, 8);
     INSERT INTO t (id, v, n) VALUES (7, 1, 1) ON DUPLICATE KEY UPDATE v = 99; DELETE FROM t WHERE id = 5; INSERT INTO t (id, v) VALUES (5, 55);
@@ -177,7 +177,7 @@ fn system_versioned(server: &Server, database: &str, image: &str) {
         rig.run_well();
         server.sql(&format!("SET SESSION binlog_row_image = '{image}'; USE {database}; {OF_HISTORY}"));
         let output = rig.run_well();
-        assert!(left_out(&output).is_empty(), "{}", output.stderr);
+        assert!(quarantined_tables(&output).is_empty(), "{}", output.stderr);
         if image == "FULL" {
             rig.assert_exact(&endpoint, &database, &["t"]);
         } else {
@@ -187,7 +187,7 @@ fn system_versioned(server: &Server, database: &str, image: &str) {
 }
 
 #[test]
-fn of_a_table_with_a_history_the_current_rows_are_followed() {
+fn system_versioned_table_replicates_only_current_rows() {
     for (flavor, image) in
         [(Flavor::Mariadb1011, "FULL"), (Flavor::Mariadb1011, "MINIMAL"), (Flavor::Mariadb118, "FULL")]
     {
@@ -198,7 +198,7 @@ fn of_a_table_with_a_history_the_current_rows_are_followed() {
 }
 
 #[test]
-fn tables_that_are_there_and_not_followed_are_named() {
+fn matching_tables_that_are_not_replicated_are_reported() {
     let Some(server) = server::shared_of(Flavor::Mariadb118) else { return };
     server.sql(
         "CREATE DATABASE st_seen; USE st_seen; CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1);
@@ -229,7 +229,7 @@ fn tables_that_are_there_and_not_followed_are_named() {
     let reason_of = |table: &str| not_followed.iter().find(|t| t["table"] == table).map(|t| t["reason"].to_string());
     assert!(reason_of("st_seen.hidden").unwrap().contains("GRANT SELECT"), "{not_followed:?}");
     assert!(reason_of("st_seen.kept").is_some() && not_followed.len() == 2, "{not_followed:?}");
-    // The next run, and who asks in between, is told as well.
+    // `status` and the next run report it too.
     let status = rig.home.finish(Some(&rig.config()), &["status"], PATIENCE);
     assert!(status.stdout.contains("st_seen.hidden  refused"), "{}", status.stdout);
     assert!(rig.run().stderr.contains("GRANT SELECT ON `st_seen`.`hidden`"));
@@ -239,7 +239,7 @@ fn tables_that_are_there_and_not_followed_are_named() {
 }
 
 #[test]
-fn a_snapshot_goes_on_with_few_connections_and_where_few_rows_are_wanted() {
+fn snapshot_completes_with_few_connections_and_a_selective_filter() {
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE st_few; USE st_few; SET cte_max_recursion_depth = 20000;

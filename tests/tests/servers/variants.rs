@@ -20,7 +20,7 @@ fn stop_well(engine: Engine) -> u64 {
     output.peak_rss
 }
 
-/// A server whose log names no columns and whose transactions are compressed.
+/// A server with minimal row metadata and compressed transactions.
 fn minimal() -> Option<&'static Server> {
     static SERVER: std::sync::OnceLock<Result<Server, server::StartError>> = std::sync::OnceLock::new();
     let options = ServerOptions::new().full_row_metadata(false).flag("--binlog-transaction-compression=ON");
@@ -28,7 +28,7 @@ fn minimal() -> Option<&'static Server> {
 }
 
 #[test]
-fn minimal_metadata_and_compressed_transactions() {
+fn minimal_metadata_and_compressed_transactions_are_exact() {
     let Some(server) = minimal() else { return };
     let endpoint = server.endpoint();
     let mut workload = Workload::new("va_min", 81, 2);
@@ -49,7 +49,7 @@ fn minimal_metadata_and_compressed_transactions() {
 
 /// Every type, with a row that is read by the snapshot and the same one that comes by the stream.
 #[test]
-fn both_ways_give_every_type_the_same_value() {
+fn snapshot_and_stream_give_every_type_the_same_value() {
     let of = |server, database, format| Some(same_both_ways(server?, database, format));
     let json = of(server::shared(), server::database(), "json");
     let csv = of(minimal(), server::database(), "csv");
@@ -104,7 +104,7 @@ fn a_load_is_csv_unless_it_has_a_text_that_csv_cannot_carry() {
     }
 }
 
-/// The rows of every target but for what the server chose.
+/// Checks that snapshot and stream agree. Returns the rows of all targets, without values that the server generated.
 fn same_both_ways(server: &Server, database: &str, format: &str) -> Vec<Vec<Option<String>>> {
     server.sql(&format!(
         "CREATE DATABASE {database}; USE {database};
@@ -187,7 +187,7 @@ fn same_both_ways(server: &Server, database: &str, format: &str) -> Vec<Vec<Opti
 }
 
 #[test]
-fn zero_dates_stop_become_null_or_the_epoch() {
+fn zero_dates_fail_or_become_null_or_1970_as_configured() {
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE va_zero; CREATE TABLE va_zero.t (id INT PRIMARY KEY, d DATE, at DATETIME);
@@ -215,7 +215,7 @@ fn zero_dates_stop_become_null_or_the_epoch() {
     assert!(output.exit.success(), "{}", output.stderr);
     assert_eq!(row(&rig, "7"), Some(vec![None, None]));
     assert_eq!(row(&rig, "1"), text(["2024-01-01", "2024-01-01 00:00:00"]));
-    // By the stream: first it stops, then it goes on as told, and nothing is missing.
+    // In the stream: the run first stops, then continues with the suggested setting, and no row is missing.
     server.sql("SET sql_mode = ''; INSERT INTO va_zero.t VALUES (2, '2024-02-02', NULL); INSERT INTO va_zero.t VALUES (8, '0000-00-00', '0000-00-00 00:00:00'); INSERT INTO va_zero.t VALUES (3, '2024-03-03', NULL)");
     let output = run(&mut rig, "fail");
     assert_eq!(output.exit.code, 3, "{}", output.stderr);
@@ -229,7 +229,7 @@ fn zero_dates_stop_become_null_or_the_epoch() {
 }
 
 #[test]
-fn transactions_much_larger_than_the_memory_budget() {
+fn transactions_much_larger_than_the_memory_budget_arrive() {
     // 100 MiB of rows in one transaction, plain and (much smaller in the log) compressed.
     for (server, database) in [(server::shared(), "va_big"), (minimal(), "va_mbig")] {
         let Some(server) = server else { return };
@@ -247,7 +247,7 @@ fn transactions_much_larger_than_the_memory_budget() {
                  SELECT n, 0, CONCAT(n, REPEAT('x', 1990)) FROM r"
             )
         };
-        // The first is read by chunks, the second streams.
+        // The snapshot reads the first transaction's rows, and the second arrives through the stream.
         session.sql(&insert(0)).unwrap();
         let mut engine = rig.spawn();
         rig.wait_for_rows(&mut engine, &format!("log_{database}"), "t", 50_000);
@@ -265,7 +265,7 @@ fn transactions_much_larger_than_the_memory_budget() {
 }
 
 #[test]
-fn three_hundred_tables() {
+fn three_hundred_tables_are_replicated() {
     let Some(server) = server::shared() else { return };
     let mut session = server.session().unwrap();
     session.sql("CREATE DATABASE va_many; USE va_many").unwrap();
@@ -304,7 +304,7 @@ fn three_hundred_tables() {
 }
 
 #[test]
-fn empty_tables_one_row_and_rows_of_eight_mebibytes() {
+fn empty_tables_single_rows_and_eight_mebibyte_rows_arrive() {
     let Some(server) = server::shared() else { return };
     let columns: Vec<String> = (0..8).map(|n| format!("c{n} MEDIUMTEXT")).collect();
     let values = |letter: &str| {
@@ -341,8 +341,8 @@ fn empty_tables_one_row_and_rows_of_eight_mebibytes() {
     }
 }
 
-/// A key column's type, and keys in it: all different, but for those joined by `=`, which are spellings of one key for the
-/// server and different keys for the sink.
+/// Key types with sample keys. Keys joined by `=` are equal for the server but different for the sink. All others are
+/// distinct.
 const KEYS: [(&str, &[&str]); 34] = [
     ("TINYINT", &["-128", "-1", "0", "1", "2", "127"]),
     ("SMALLINT UNSIGNED", &["0", "1", "255", "256", "65535"]),
@@ -464,7 +464,7 @@ struct Keys {
     name: String,
     /// Each key as its columns' literals.
     keys: Vec<String>,
-    /// Which keys are one for the server.
+    /// The equivalence class of each key under the server's collation.
     same: Vec<usize>,
     there: Vec<bool>,
     columns: String,
@@ -477,7 +477,7 @@ impl Keys {
         Self { name, there: vec![false; keys.len()], keys, same, columns: columns.to_owned() }
     }
 
-    /// The key that is there for the server when `i` is asked for.
+    /// The existing key that the server considers equal to key `i`.
     fn other(&self, i: usize) -> Option<usize> {
         (0..self.keys.len()).find(|j| self.there[*j] && self.same[*j] == self.same[i])
     }
@@ -509,7 +509,7 @@ impl Keys {
 }
 
 #[test]
-fn every_key_type_with_changes_while_the_rows_are_read() {
+fn every_key_type_is_exact_with_changes_during_the_snapshot() {
     let Some(server) = server::shared() else { return };
     let mut rng = fastrand::Rng::with_seed(17);
     let mut session = server.session().unwrap();
@@ -520,7 +520,7 @@ fn every_key_type_with_changes_while_the_rows_are_read() {
         session.sql(&format!("CREATE TABLE k{n} (k {kind} NOT NULL PRIMARY KEY, v INT NOT NULL)")).unwrap();
         tables.push(Keys::new(format!("k{n}"), &keys, "k"));
     }
-    // Composites: every part decides somewhere, prefixes are shared, and the key's order is not the columns' order.
+    // Composite keys: each part decides some comparison, prefixes are shared, and key order differs from column order.
     let mut composite = Vec::new();
     for a in ["-1", "0", "2147483647"] {
         for b in ["''", "'a'", "'a\\t'", "'\u{1f600}'"] {
@@ -538,7 +538,7 @@ fn every_key_type_with_changes_while_the_rows_are_read() {
         )
         .unwrap();
     tables.push(Keys::new("comp".to_owned(), &composite, "a, b, c, d"));
-    // The same with parts that the server weighs, lists and counts.
+    // The same with collated text, ENUM and TIME parts.
     let mut mixed = Vec::new();
     for a in ["'x'", "'y'", "'z'"] {
         for b in ["''", "'a'", "'a\\t'", "'ß'"] {
@@ -599,7 +599,7 @@ fn every_key_type_with_changes_while_the_rows_are_read() {
         }
         done.store(true, Ordering::Relaxed);
     });
-    // Where spaces at the end do not count the two are one key for the server, and two for the sink.
+    // With a PAD SPACE collation, these are one key for the server and two for the sink.
     let mut session = server.session().unwrap();
     session
         .sql("USE va_keys; DELETE FROM k8 WHERE k = 'pad'; INSERT INTO k8 VALUES ('pad', 1); UPDATE k8 SET k = 'pad ' WHERE k = 'pad'")
@@ -610,9 +610,9 @@ fn every_key_type_with_changes_while_the_rows_are_read() {
     }
 }
 
-/// Without a primary key a unique one serves, or the one that the server makes; without any the table is refused.
+/// Without a primary key, a unique key or a generated invisible key is used. A table with neither is refused.
 #[test]
-fn tables_without_a_primary_key() {
+fn tables_without_a_primary_key_use_a_unique_or_generated_key() {
     let Some(server) = server::shared() else { return };
     let mut session = server.session().unwrap();
     session
@@ -649,7 +649,7 @@ fn tables_without_a_primary_key() {
     for (table, key) in [("u", "code"), ("g", "my_row_id")] {
         assert_same(&rig, server, "va_unique", table, key);
     }
-    // The index goes: nothing may be matched by it any more.
+    // Once the index is dropped, it can no longer identify rows.
     session.sql("DROP INDEX `c``ode` ON u").unwrap();
     let output = rig.run_well();
     assert!(output.stderr.contains("up_va_unique.u is being rebuilt"), "{}", output.stderr);
@@ -685,7 +685,7 @@ fn assert_same(rig: &Rig, server: &Server, database: &str, table: &str, key: &st
 }
 
 #[test]
-fn a_composite_key_is_walked_in_small_chunks_under_writes() {
+fn composite_key_is_read_in_small_chunks_under_writes() {
     let Some(server) = server::shared() else { return };
     let mut session = server.session().unwrap();
     session

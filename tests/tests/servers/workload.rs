@@ -1,4 +1,4 @@
-//! The workload: loads fast, repeats itself by seed, counts what the server really did.
+//! Tests the workload generator: it is deterministic for a seed, and its counts match the binlog.
 
 use std::collections::HashMap;
 use std::sync::atomic::AtomicU64;
@@ -43,7 +43,7 @@ fn rows_scanned(server: &Server) -> u64 {
 }
 
 #[test]
-fn the_same_seed_does_the_same() {
+fn same_seed_gives_the_same_data() {
     let Some(server) = server() else { return };
     let endpoint = server.endpoint();
     let mut all = Vec::new();
@@ -58,7 +58,7 @@ fn the_same_seed_does_the_same() {
         let scanned = rows_scanned(&server);
         let counts = workload.run(&endpoint, 200).unwrap();
         let scanned = rows_scanned(&server) - scanned;
-        // Asking for the counter reads some hundred; one scan of a table reads more than 1,300.
+        // Querying the counter reads a few hundred rows. One table scan would read more than 1,300.
         assert!(scanned < 1000, "statements find their rows by key, yet {scanned} rows were scanned");
         assert_eq!(counts.transactions + counts.rollbacks, 200);
         assert!(counts.rollbacks > 0 && counts.key_changes > 0 && counts.deletes > 0);
@@ -99,7 +99,7 @@ fn running_writers_survive_a_restart_of_the_server() {
     // A server on its way down may still take a connection, and then refuse the transaction.
     assert!(counts.unknown <= 10, "{counts:?}");
     assert!(counts.changes() > counts.transactions);
-    // And on, from where it stopped.
+    // Restart the stopped workload.
     let running = workload.start(&endpoint, None);
     let deadline = Instant::now() + Duration::from_secs(30);
     while running.counts().transactions < 100 {

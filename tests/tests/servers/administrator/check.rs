@@ -1,4 +1,4 @@
-//! `check` refuses what a run would, and changes nothing.
+//! `check` rejects everything that a run would reject, and changes nothing.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ use millstream_tests::server::{self, Flavor, Server, ServerOptions, or_skip};
 use crate::administrator::{CHECK, RUN, in_source, refused, says, shop, shop_on, to_file};
 
 #[test]
-fn the_state_directory_and_its_lock_are_looked_at() {
+fn check_validates_the_state_directory_and_its_lock() {
     let Some((_, rig)) = shop(server::database()) else { return };
     let (config, state) = (rig.config(), rig.home.path().join("state"));
     refused(
@@ -29,7 +29,7 @@ fn the_state_directory_and_its_lock_are_looked_at() {
 }
 
 #[test]
-fn the_output_file_is_looked_at() {
+fn check_validates_the_output_file() {
     let Some((_, rig)) = shop(server::database()) else { return };
     let (config, out) = (to_file(&rig, "out"), rig.home.path().join("out"));
     refused(&rig, &to_file(&rig, "/dev/null"), &["is not a regular file"]);
@@ -46,9 +46,9 @@ fn the_output_file_is_looked_at() {
     says(&rig, &config, CHECK, 2, &["has 0 bytes", "restore the file"]);
 }
 
-/// On MariaDB, where the right to read the log is proven by a dump that would end the engine's.
+/// Uses MariaDB, where testing the replication privilege needs a dump that would disconnect the running engine.
 #[test]
-fn it_passes_beside_its_own_engine_and_finds_a_log_that_is_gone() {
+fn check_passes_while_the_pipeline_runs_and_detects_a_missing_binlog() {
     let Some(server) = or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mariadb1011))) else { return };
     let Some(rig) = shop_on(&server, "ad_beside") else { return };
     let never = rig.config().replace("[snapshot]", "[snapshot]\nmode = \"never\"");
@@ -56,7 +56,7 @@ fn it_passes_beside_its_own_engine_and_finds_a_log_that_is_gone() {
 
     let mut engine = rig.spawn();
     rig.wait_for_rows(&mut engine, "up_ad_beside", "t", 2);
-    // The engine leaves it out and goes on.
+    // The engine skips this table and continues.
     server
         .sql("CREATE TABLE ad_beside.late (id INT PRIMARY KEY) ENGINE = MyISAM; INSERT INTO ad_beside.t VALUES (3, 3)");
     rig.wait_for_rows(&mut engine, "up_ad_beside", "t", 3);

@@ -1,4 +1,4 @@
-//! Who can read the state, and what an upgrade keeps of it.
+//! File permissions of the state, and its backup during an upgrade.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,7 +34,7 @@ fn the_state_is_private_whatever_the_umask_and_the_output_is_not() {
 }
 
 #[test]
-fn in_an_open_directory_it_has_a_folder_of_its_own() {
+fn state_uses_a_private_subdirectory_in_a_world_writable_directory() {
     let Some((server, rig)) = shop("ad_volume") else { return };
     let volume = rig.home.path().join("state");
     fs::create_dir(&volume).unwrap();
@@ -42,7 +42,7 @@ fn in_an_open_directory_it_has_a_folder_of_its_own() {
     rig.run_well();
     assert_eq!((mode(&volume), fs::read_dir(&volume).unwrap().count()), (0o777, 1));
     assert_private(&volume.join("millstream-state"));
-    // The state is found whatever becomes of the directory's mode.
+    // The state is still found after the directory's mode changes.
     chmod(&volume, 0o700);
     server.sql("UPDATE ad_volume.t SET v = 5");
     rig.run_well();
@@ -67,20 +67,20 @@ fn a_state_of_another_user_is_refused() {
 }
 
 #[test]
-fn an_upgrade_closes_the_state_and_keeps_a_copy_until_the_first_commit() {
+fn upgrade_makes_the_state_private_and_keeps_a_backup_until_the_first_commit() {
     let Some((server, mut rig)) = shop("ad_upgrade") else { return };
     rig.sink = "delivery = \"label\"".to_owned();
     rig.run_well();
     assert!(!rig.run_well().stderr.contains("another version"));
     let state = rig.home.path().join("state");
     assert_private(&state);
-    // As the first release left it.
+    // Make the directory look as the first release left it.
     fs::remove_file(state.join("millstream.redb.version")).unwrap();
     fs::create_dir_all(state.join("loads")).unwrap();
     fs::write(state.join("loads/ms_old"), "rows").unwrap();
     tree(&state).iter().for_each(|path| chmod(path, if path.is_dir() { 0o777 } else { 0o666 }));
 
-    // The new version starts, and gets no load through.
+    // The new version starts, but all its loads fail.
     server.sql("UPDATE ad_upgrade.t SET v = 7");
     rig.sim().set(Knob::always(Fault::Proxy { status: 503, at: Side::Be, after: false, op: Op::Load }));
     let mut engine = rig.spawn();

@@ -1,4 +1,4 @@
-//! Secrets from files, client certificates, and passwords as they are.
+//! Secrets from files, client certificates, and cleartext passwords.
 
 use std::fs;
 
@@ -6,13 +6,13 @@ use millstream_tests::server::{self, Flavor, Server, ServerOptions, fixture, or_
 
 use crate::administrator::{CHECK, RUN, behind, in_source, refused, says, shop, shop_on, tls};
 
-/// `PREFIX_cert` and `PREFIX_key`.
+/// Configuration lines for `PREFIX_cert` and `PREFIX_key`.
 fn certificate(prefix: &str, cert: &str, key: &str) -> String {
     format!("{prefix}_cert = {:?}\n{prefix}_key = {:?}\n", fixture(cert), fixture(key))
 }
 
 #[test]
-fn passwords_come_from_files_and_one_in_an_open_configuration_is_warned_of() {
+fn password_files_work_and_a_password_in_a_readable_configuration_warns() {
     let Some((server, mut rig)) = shop("ad_secret") else { return };
     let warns = |rig: &_, mode: &str| {
         let (ok, said) = behind(rig, &format!("chmod {mode} millstream.toml"), RUN);
@@ -39,7 +39,7 @@ fn passwords_come_from_files_and_one_in_an_open_configuration_is_warned_of() {
 }
 
 #[test]
-fn the_source_is_shown_a_certificate() {
+fn client_certificate_is_sent_to_the_source() {
     for flavor in [Flavor::Mysql9, Flavor::Mariadb1011] {
         let authorities = tempfile::NamedTempFile::new().unwrap();
         fs::write(&authorities, ["ca.pem", "client-ca.pem"].map(|name| fs::read(fixture(name)).unwrap()).concat())
@@ -95,7 +95,7 @@ fn doris_is_reached_over_https_or_refused_before_a_target_is_emptied() {
 }
 
 #[test]
-fn a_password_goes_as_it_is_to_a_verified_server_alone_and_only_if_allowed() {
+fn cleartext_password_requires_opt_in_and_a_verified_server() {
     let Some((server, rig)) = shop(server::database()) else { return };
     let (address, passwords) = tls::asks_for_cleartext(&rig, server);
     let source = rig.config().replace(&rig.source_url, &format!("mysql://ldap:secret@{address}"));

@@ -1,4 +1,4 @@
-//! What the manual gives to copy works as it stands there.
+//! The manual's examples work as written.
 
 use millstream_tests::paths::repo_root;
 use millstream_tests::rig::Rig;
@@ -12,12 +12,12 @@ fn blocks(page: &str, language: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_migrated_pipeline_runs_with_the_least_rights_and_needs_each() {
+fn migration_example_needs_exactly_the_documented_privileges() {
     let Some(server) = server::shared() else { return };
     let Some(rig) = Rig::simulated(server, &["shop.*"]) else { return };
     let [source, doris, ..] = &blocks("security.md", "sql")[..] else { panic!("a block for each side") };
     assert!(blocks("getting-started.md", "sql").contains(doris));
-    // Each of those is taken away in rights.rs.
+    // rights.rs tests that each of these source privileges is needed.
     assert!(blocks("source.md", "sql").contains(source));
     server.sql("CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY); CREATE TABLE tmp_1 LIKE t; INSERT INTO t VALUES (1)");
     server.sql(source.trim().trim_end_matches(';'));

@@ -1,4 +1,4 @@
-//! The usual mistakes are told with their cause and the way out.
+//! Errors for common mistakes name the cause and the fix.
 
 use millstream_tests::rig::PATIENCE;
 use millstream_tests::server;
@@ -6,7 +6,7 @@ use millstream_tests::server;
 use crate::administrator::{CHECK, RUN, behind, in_source, refused, says, shop, to_file};
 
 #[test]
-fn mistakes_in_the_file_are_told_once() {
+fn configuration_errors_are_reported_once() {
     let Some((_, rig)) = shop("ad_file") else { return };
     let config = rig.config();
     for value in [&*rig.source_url, "ad_file.*", "state", "doris", &rig.cluster.fe_url, "up_{db}.{table}"] {
@@ -33,7 +33,7 @@ fn mistakes_in_the_file_are_told_once() {
 }
 
 #[test]
-fn wrong_ports_and_schemes_are_refused_and_not_waited_for() {
+fn wrong_ports_and_schemes_fail_without_retries() {
     let Some((_, rig)) = shop(server::database()) else { return };
     let (fe, sql) = (rig.cluster.fe_url.trim_start_matches("http://"), &*rig.cluster.sql_addr);
     let be = &*rig.sim().be_addrs()[0].to_string();
@@ -51,7 +51,7 @@ fn wrong_ports_and_schemes_are_refused_and_not_waited_for() {
 }
 
 #[test]
-fn a_missing_xa_right_is_one_warning() {
+fn missing_xa_privilege_warns_once() {
     let Some((server, mut rig)) = shop("ad_xa") else { return };
     server.sql(
         "CREATE USER ad_xa IDENTIFIED BY 'pw'; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO ad_xa",
@@ -65,7 +65,7 @@ fn a_missing_xa_right_is_one_warning() {
 }
 
 #[test]
-fn an_output_without_room_is_named_before_the_snapshot_is_called_done() {
+fn full_output_device_fails_before_the_snapshot_is_reported_complete() {
     let Some((server, rig)) = shop("ad_full") else { return };
     says(&rig, &to_file(&rig, "-").replace("\"state\"", "\"first\""), CHECK, 0, &[]);
     let (ok, said) = behind(&rig, "exec >/dev/full", RUN);

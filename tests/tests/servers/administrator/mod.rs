@@ -1,4 +1,5 @@
-//! What an administrator relies on: private files, secrets, certificates, messages, and a `check` that foresees the run.
+//! What an administrator relies on: private files, secrets, certificates, messages, and a `check` that predicts the
+//! run.
 
 mod check;
 mod files;
@@ -35,7 +36,7 @@ fn in_source(config: &str, lines: &str) -> String {
     config.replace("[source]\n", &format!("[source]\n{lines}\n"))
 }
 
-/// The rig's source into a file.
+/// The rig's configuration, with a JSON Lines sink at `path`.
 fn to_file(rig: &Rig, path: &str) -> String {
     let config = rig.config();
     format!(
@@ -44,7 +45,7 @@ fn to_file(rig: &Rig, path: &str) -> String {
     )
 }
 
-/// Runs a command that must end with `code` and say all of `words`; returns all that it said.
+/// Runs a command, and asserts its exit code and that its output contains all `words`. Returns the output.
 #[track_caller]
 fn says(rig: &Rig, config: &str, command: &[&str], code: i32, words: &[&str]) -> String {
     let Output { exit, stdout, stderr, .. } = rig.home.finish(Some(config), command, PATIENCE);
@@ -56,13 +57,13 @@ fn says(rig: &Rig, config: &str, command: &[&str], code: i32, words: &[&str]) ->
     said
 }
 
-/// `check` and `run` both refuse it.
+/// Asserts that both `check` and `run` reject the configuration.
 #[track_caller]
 fn refused(rig: &Rig, config: &str, words: &[&str]) -> String {
     says(rig, config, CHECK, 2, words) + &says(rig, config, RUN, 2, words)
 }
 
-/// Runs the engine behind a line of the shell, on the configuration that was used last.
+/// Runs the shell command `line`, then the engine in the same shell, with the last configuration.
 fn behind(rig: &Rig, line: &str, command: &[&str]) -> (bool, String) {
     let mut shell = Command::new("bash");
     shell.args(["-c", &format!("{line}; exec timeout 120 \"$@\" -c millstream.toml"), "-"]).arg(engine::binary());

@@ -1,4 +1,4 @@
-//! Servers with TLS that want a client certificate.
+//! TLS servers that require a client certificate.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, mpsc};
@@ -48,7 +48,7 @@ where
     address
 }
 
-/// A proxy in front of an HTTP port; its URL.
+/// Starts a TLS proxy for an HTTP port and returns its URL.
 pub(crate) fn https(rig: &Rig, plain: SocketAddr) -> String {
     let address = serve(rig, move |stream| async move {
         io::copy_bidirectional(&mut accept(stream).await?, &mut TcpStream::connect(plain).await?).await.map(drop)
@@ -66,7 +66,8 @@ fn framed(sequence: u8, payload: &[u8]) -> Vec<u8> {
     [&[u8::try_from(payload.len()).unwrap(), 0, 0, sequence], payload].concat()
 }
 
-/// Greets like `server`, asks for the password as it is, hands it over, and refuses it.
+/// A mock that sends the greeting of `server`, requests a cleartext password, passes it to the test and rejects the
+/// login.
 pub(crate) fn asks_for_cleartext(rig: &Rig, server: &Server) -> (SocketAddr, mpsc::Receiver<Vec<u8>>) {
     let ((sender, passwords), port) = (mpsc::channel(), server.port());
     let address = serve(rig, move |mut stream| {

@@ -79,7 +79,7 @@ fn rows_that_were_rolled_back_do_not_arrive() {
         } else {
             ("", "")
         };
-        // Each is the first one that its process meets, and the last run meets all kinds.
+        // Each kind of transaction comes first in one run, and the last run sees all kinds.
         for (round, base) in [(0, 100), (1, 200), (2, 300)] {
             let kinds = [
                 format!(
@@ -110,7 +110,7 @@ fn rows_that_were_rolled_back_do_not_arrive() {
 }
 
 #[test]
-fn a_memory_table_is_emptied_with_its_server() {
+fn memory_table_target_is_emptied_after_a_server_restart() {
     for flavor in flavors(
         Flavor::Mysql57,
         &[Flavor::Mysql56, Flavor::Mysql84, Flavor::Mysql9, Flavor::Mariadb105, Flavor::Mariadb118],
@@ -125,7 +125,7 @@ fn a_memory_table_is_emptied_with_its_server() {
         bed.rig.wait_for_rows(&mut engine, &bed.up, "h", 2);
         server.restart().unwrap();
         if flavor.is_mysql_since((8, 0)) {
-            // As monitoring does. MySQL 8 then never logs that the table is empty.
+            // Monitoring tools run such queries. MySQL 8 then never logs that the table is empty.
             bed.sql("SELECT SUM(TABLE_ROWS) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'app_memory'");
         }
         engine.wait_until("empty target", || bed.rig.table(&bed.up, "h").is_some_and(|(_, rows)| rows.is_empty()));

@@ -73,7 +73,7 @@ const FORUM: &str = "
     CREATE TABLE online (member INT PRIMARY KEY) ENGINE = MEMORY;
     INSERT INTO member VALUES (1, 'Zoë', '2026-01-02 03:04:05'); INSERT INTO word VALUES (0, 0, X'FF00');";
 
-/// The requests of one new member.
+/// The SQL that one new member's activity generates.
 fn requests(n: u64) -> String {
     let (old, older) = (n - 3, n - 7);
     let mut sql = format!(
@@ -127,7 +127,7 @@ fn an_application_is_replicated_from_two_urls() {
             for kill in 0..3 {
                 let mut engine = home.spawn(None, &["run"]).unwrap();
                 engine.wait_for_log("its start", PATIENCE, |log| log.contains("begins_at"));
-                // The first one is killed during its snapshot.
+                // The first run is killed during its snapshot.
                 let goal = if kill == 0 { 0 } else { written.load(Ordering::SeqCst) };
                 let has = |row: &Vec<Option<String>>| row[0].as_deref().unwrap().parse::<u64>().unwrap() >= goal;
                 engine.wait_until("new rows", || goal == 0 || rig.rows("up_forum", "word").iter().any(has));
@@ -138,7 +138,7 @@ fn an_application_is_replicated_from_two_urls() {
         let verified = home.finish(None, &["run", "--until", "current", "--verify"], PATIENCE);
         assert!(verified.exit.success(), "{}{}", verified.stdout, verified.stderr);
 
-        // Independently of `verify`.
+        // Also compare the tables without `verify`.
         rig.assert_upsert_equal(&server.endpoint(), "forum", &["post", "word", "online"]);
         assert_eq!(rig.bag_faults(&server.endpoint(), "up_forum", ("forum", "visit")), Vec::<String>::new());
         for (table, columns) in

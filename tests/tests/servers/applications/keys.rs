@@ -11,7 +11,7 @@ fn assert_history(bed: &Bed<'_>, table: &str) {
 }
 
 #[test]
-fn tables_without_a_key_become_histories() {
+fn keyless_tables_get_append_targets() {
     for mut bed in beds("app_append", &format!("{}{BAG}", plain(&["t"]))) {
         grant_locks(&bed);
         bed.rig.appends = false;
@@ -24,7 +24,8 @@ fn tables_without_a_key_become_histories() {
              ALTER TABLE bag ADD PRIMARY KEY (id); INSERT INTO bag VALUES (3, 3); ALTER TABLE t DROP PRIMARY KEY",
         );
         bed.rig.run();
-        // A history stays one when its table gets a key, and an upsert target waits for its key to return.
+        // An append target keeps its mode when its table gains a key. An upsert target waits until its table has a key
+        // again.
         bed.sql("INSERT INTO t VALUES (3, 3, 3); ALTER TABLE t ADD PRIMARY KEY (id); INSERT INTO bag VALUES (4, 4)");
         bed.ends_equal(&["t"]);
         assert_eq!(bed.columns("t"), "id v w");

@@ -44,7 +44,7 @@ fn new_append_targets_share_one_warning() {
 
 /// When the stream reaches the cascade, the catalog shows only the result of the later statements.
 #[test]
-fn keys_that_changed_while_the_pipeline_was_stopped() {
+fn cascades_arrive_when_foreign_keys_changed_while_stopped() {
     let cases = [
         ("fk_dropped", "DELETE FROM p WHERE id = 1; ALTER TABLE c DROP FOREIGN KEY c_ibfk_1"),
         ("fk_renamed", "DELETE FROM p WHERE id = 1; RENAME TABLE p TO q; DELETE FROM q WHERE id = 2"),

@@ -117,7 +117,7 @@ fn an_outage_during_a_comparison_does_not_delay_the_next_one() {
     for bed in beds("fk_outage", tables) {
         bed.rig.run_well();
         let mut engine = bed.start();
-        // A rest of ten times this outage would be longer than the test waits.
+        // A pause of ten times this outage would be longer than the test waits.
         bed.rig.sim().set(Knob::always(Fault::Cut { at: 0 }).table("up_fk_outage.c").lasting(PATIENCE / 8));
         for name in ["a", "b"] {
             bed.sql(&format!("DELETE FROM p WHERE name = '{name}'"));

@@ -72,7 +72,7 @@ fn a_round_does_not_wait_for_a_table_that_doris_refuses() {
 }
 
 #[test]
-fn a_write_through_a_merge_table_stops_its_members() {
+fn write_through_a_merge_engine_table_stops_its_member_tables() {
     let tables = "CREATE TABLE other (id INT PRIMARY KEY); CREATE TABLE t (id INT PRIMARY KEY) ENGINE = MyISAM";
     for mut bed in beds(server::database(), tables) {
         bed.sql(&format!("GRANT LOCK TABLES ON {}.* TO repl@'%'", bed.database));

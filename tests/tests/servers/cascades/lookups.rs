@@ -20,7 +20,7 @@ fn many_text_keys_do_not_overload_the_planner() {
 }
 
 #[test]
-fn a_round_that_keeps_failing_is_a_problem() {
+fn repeatedly_failing_round_is_reported_as_a_problem() {
     for bed in beds(server::database(), THREE_LEVELS) {
         bed.rig.run_well();
         let mut engine = bed.start();

@@ -29,7 +29,7 @@ fn servers() -> impl Iterator<Item = &'static Server> {
 fn bed<'s>(server: &'s Server, database: &str, tables: &str) -> Option<Bed<'s>> {
     let mut bed = Bed::new(server, database, tables)?;
     bed.rig.appends = false;
-    // MariaDB ends the stream of another test that has the same id.
+    // MariaDB disconnects another test's stream if it has the same server ID.
     bed.rig.source = format!("server_id = {}", NEXT_ID.fetch_add(1, Ordering::Relaxed));
     Some(bed)
 }
@@ -58,7 +58,7 @@ fn status(bed: &Bed<'_>) -> Value {
     serde_json::from_str(&bed.status_json()).unwrap_or_default()
 }
 
-/// Runs `verify` beside the engine, which must report no difference even before the rounds are over. Then compares the
+/// Runs `verify` while the engine runs. It must report no difference even before the rounds are over. Then compares the
 /// tables without the engine's help, and stops it.
 #[track_caller]
 fn ends_verified(bed: &Bed<'_>, mut engine: Engine, tables: &[&str]) -> Output {
@@ -73,7 +73,7 @@ fn ends_verified(bed: &Bed<'_>, mut engine: Engine, tables: &[&str]) -> Output {
     bed.stop_when_equal(engine, tables)
 }
 
-/// Copies the tables, runs `statements` while the engine runs, and checks the result.
+/// Snapshots the tables, runs `statements` while the engine runs, and checks the result.
 #[track_caller]
 fn follows(bed: &Bed<'_>, statements: &str, tables: &[&str]) -> Output {
     bed.rig.run_well();

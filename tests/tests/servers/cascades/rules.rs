@@ -37,7 +37,7 @@ fn only_changes_that_can_cascade_start_a_round() {
 }
 
 #[test]
-fn a_primary_key_is_moved_twice_before_a_round() {
+fn key_that_cascades_twice_before_a_round_ends_equal() {
     let tables = "
         CREATE TABLE p (id INT PRIMARY KEY);
         CREATE TABLE k (p INT, n INT, PRIMARY KEY (p, n), FOREIGN KEY (p) REFERENCES p (id) ON UPDATE CASCADE);
@@ -71,7 +71,7 @@ fn rounds_end_in_a_deep_tree_and_in_a_cycle() {
 }
 
 #[test]
-fn cascades_during_a_snapshot() {
+fn cascades_during_a_snapshot_end_equal() {
     let tables = format!(
         "{THREE_LEVELS} INSERT INTO p SELECT n + 4, 0 FROM {}; INSERT INTO c SELECT id, id FROM p WHERE id > 4;
                           INSERT INTO g SELECT id, 305 - id FROM c WHERE id BETWEEN 5 AND 300",
@@ -91,7 +91,7 @@ fn cascades_during_a_snapshot() {
 }
 
 #[test]
-fn values_of_every_kind_find_their_children() {
+fn child_rows_are_found_for_every_key_type() {
     let kinds = [
         ("folded", "VARCHAR(8) COLLATE utf8mb4_general_ci", "'a'", "'A'"),
         ("padded", "VARCHAR(8) COLLATE utf8mb4_bin", "'é''\\\\'", "'é''\\\\ '"),

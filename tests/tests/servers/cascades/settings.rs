@@ -1,4 +1,4 @@
-//! When cascades are followed, and what users are told if they are not.
+//! When cascades are replicated, and the warnings if they are not.
 
 use millstream_engine::checkpoint::{Backend as _, FileBackend};
 use millstream_tests::rig::PATIENCE;

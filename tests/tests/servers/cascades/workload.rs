@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-/// Parents first.
+/// The table names, parents first.
 pub(crate) const TABLES: [&str; 9] = ["fk_p", "fk_c", "fk_g", "fk_n", "fk_k", "fk_h", "fk_t", "fk_u", "fk_w"];
 
 /// `p` ← `c` ← `g` and `n`; `p` ← `k`, whose key contains the foreign key, ← `h`; the tree `t`; and `p` ← `u` ← `w`, which

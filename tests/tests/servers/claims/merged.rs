@@ -17,7 +17,8 @@ fn is_long() -> bool {
 }
 
 impl Site {
-    /// A pipeline whose tables are the shards `shard` of `ods.merged`, and of the history `ods.log` if it `appends`.
+    /// A pipeline whose tables are the shards `shard` of `ods.merged`, and of the append table `ods.log` if it
+    /// `appends`.
     fn merging(&self, server: &Server, name: &str, shard: &str, appends: bool) -> Pipeline {
         server.sql(&format!("CREATE DATABASE {name}; CREATE TABLE {name}.t (id INT PRIMARY KEY, v VARCHAR(30))"));
         server.sql(&format!("INSERT INTO {name}.t VALUES (1, '{name}'), (2, '{name}')"));
@@ -36,7 +37,7 @@ impl Site {
     }
 }
 
-/// What the merged table must have, if each database is a shard of its name.
+/// The expected rows of the merged table, with each database name as the shard name.
 fn union_all<'s>(sources: impl IntoIterator<Item = (&'s Server, &'s str)>) -> Vec<String> {
     let of =
         |(server, name): (&Server, &str)| server.sql(&format!("SELECT CONCAT_WS(' ', '{name}', id, v) FROM {name}.t"));
@@ -45,7 +46,7 @@ fn union_all<'s>(sources: impl IntoIterator<Item = (&'s Server, &'s str)>) -> Ve
     rows
 }
 
-/// Three servers, of which the long variant's differ in their versions.
+/// Three servers. In the long variant they have different versions.
 fn servers() -> Option<[&'static Server; 3]> {
     let flavors =
         if is_long() { [server::mysql(), Flavor::Mariadb1011, Flavor::Mariadb118] } else { [server::mysql(); 3] };
@@ -74,7 +75,7 @@ fn pipelines_with_standbys_deliver_every_change_once() {
     for _ in 0..if is_long() { 10 } else { 1 } {
         owners[0].0.wait_until("equal rows", is_equal);
         let standbys = [0, 1, 2].map(start);
-        // Each owner is killed with loads on their way, and Doris forgets the labels of the finished ones.
+        // Each owner is killed with loads in flight, and Doris forgets the labels of the finished ones.
         for round in 0..12 {
             written += 1;
             for at in 0..3 {
@@ -242,7 +243,7 @@ fn pipelines_share_the_loads_of_a_merged_table() {
     let lag = |percent: usize| lags.get(lags.len().saturating_sub(1) * percent / 100).copied().unwrap_or_default();
     let rate = loads as f64 * 60.0 / seconds;
     println!("{count} pipelines: {rate:.0} loads a minute; lag: median {:.1?}, highest {:.1?}", lag(50), lag(100));
-    // Two a second. The measurement covers parts of two more periods of each pipeline.
+    // The limit is two loads per second. The measurement overlaps up to two more periods of each pipeline.
     assert!(loads as f64 <= 2.0 * seconds + 2.0 * count as f64, "{loads} loads in {seconds} s");
 
     engines[0].wait_until("equal rows", || site.merged() == union_all(names.iter().map(|name| (site.server, &**name))));

@@ -32,7 +32,7 @@ impl Site {
         self.rig.sim()
     }
 
-    /// Its table `t` has the rows 1 and 2, with the pipeline's name as their value.
+    /// Creates a pipeline whose table `t` has the rows 1 and 2, with the pipeline's name as their value.
     fn pipeline(&self, name: &str) -> Pipeline {
         self.server.sql(&format!("CREATE DATABASE {name}"));
         self.create(name, "t");
@@ -57,7 +57,7 @@ impl Site {
         Pipeline { name: name.to_owned(), home: Home::new().unwrap(), config }
     }
 
-    /// The rows of a query, with spaces between values. None if it fails.
+    /// The rows of a query, with spaces between values. Empty if it fails.
     fn query(&self, sql: &str) -> Vec<String> {
         let rows = self.sim().sql(sql).unwrap_or_default().into_iter();
         let mut rows: Vec<_> = rows.map(|row| row.into_iter().flatten().collect::<Vec<_>>().join(" ")).collect();

@@ -20,7 +20,7 @@ fn the_second_pipeline_is_rejected_with_the_owners_name() {
         (vec!["1 own_a".into(), "2 own_a".into()], vec!["own_a owned".into()])
     );
 
-    // A table that is no longer named is released, and its next owner numbers its rows above the deleted ones.
+    // A table that is no longer configured is released, and its next owner numbers its rows above the deleted ones.
     site.server.sql("DELETE FROM own_a.t");
     (0..3).for_each(|_| drop(first.run()));
     site.create("own_a", "other");
@@ -35,7 +35,7 @@ fn of_two_pipelines_that_start_at_once_only_one_loads() {
     let Some(site) = Site::new() else { return };
     let names = ["race_a", "race_b"];
     names.iter().for_each(|name| drop(site.pipeline(name)));
-    // Both have read the table before either write is visible.
+    // Both pipelines read the claims before either one's write is visible.
     site.sim().set(Knob::always(Fault::PublishDelay { ms: Some(150) }).table("ods.ms_claims"));
     for round in 0..if std::env::var_os("MILLSTREAM_LONG").is_some() { 200 } else { 3 } {
         let (table, pipelines) = (format!("t{round}"), names.map(|name| site.pipeline_on(site.server, name)));
@@ -101,7 +101,7 @@ fn pipelines_that_shared_a_table_before_continue_and_never_empty_it() {
 }
 
 #[test]
-fn unreadable_claims_stop_no_owner_and_admit_nobody_else() {
+fn unreadable_claims_do_not_stop_the_owner_but_block_other_pipelines() {
     let Some(site) = Site::new() else { return };
     let (first, second) = (site.pipeline("blind_a"), site.pipeline("blind_b"));
     first.run();

@@ -14,7 +14,7 @@ fn a_retired_pipeline_that_wakes_up_commits_nothing() {
     let (first, second) = (site.pipeline("gone_a"), site.pipeline("gone_b"));
     let mut engine = first.spawn();
     engine.wait_until("its rows", || site.rows("t").len() == 2);
-    // It is suspended after its checkpoint, while it tries to commit.
+    // The engine is suspended after its checkpoint, while it tries to commit.
     site.sim().set(Knob::always(Fault::NotMaster { op: Op::Commit, text: None }));
     site.server.sql("INSERT INTO gone_a.t VALUES (3, 'late')");
     engine.wait_until("a commit", || site.sim().knobs_fired() > 0);
@@ -30,7 +30,7 @@ fn a_retired_pipeline_that_wakes_up_commits_nothing() {
     expect(engine.finish(PATIENCE), 3, &["E0308"]);
     expect(first.try_run(&first.config), 2, &["this pipeline was retired"]);
 
-    // Starting over is a new claim.
+    // A full resync needs a new claim.
     expect(first.command(&["resync", "--all", "--truncate"]), 0, &[]);
     expect(first.try_run(&first.config), 2, &["belongs to pipeline \"gone_b\""]);
     assert_eq!(site.rows("t"), ["1 gone_b", "2 gone_b"]);

@@ -16,7 +16,7 @@ struct Operation {
     command: &'static [&'static str],
 }
 
-/// Names with a random part are cut before it.
+/// Strips the random suffix from an internal table's name.
 fn stable(name: &str) -> &str {
     ["ms_mark_", "ms_stage_", "ms_new_", "ms_empty_"]
         .into_iter()
@@ -104,33 +104,33 @@ const UNLOGGED_DELETE: &str = "SET sql_log_bin = 0; DELETE FROM t WHERE id = 1";
 const FOLLOW_DROPS: &str = "[schema]\ndrops = \"follow\"";
 
 #[test]
-fn first_start() {
+fn first_start_survives_each_failure() {
     Operation::default().survives_each_failure();
 }
 
 #[test]
-fn first_start_with_shards() {
+fn first_start_with_shards_survives_each_failure() {
     Operation { has_shards: true, ..Operation::default() }.survives_each_failure();
 }
 
 #[test]
-fn new_table() {
+fn new_table_survives_each_failure() {
     change("CREATE TABLE fresh LIKE t; INSERT INTO fresh SELECT * FROM t").survives_each_failure();
 }
 
 #[test]
-fn truncate() {
+fn truncate_survives_each_failure() {
     change("TRUNCATE t; INSERT INTO t VALUES (3, 3, 3)").survives_each_failure();
 }
 
 #[test]
-fn truncate_with_keep_deleted() {
+fn truncate_with_keep_deleted_survives_each_failure() {
     Operation { sink: "[[table]]\nmatch = \"*.t\"\nkeep_deleted = \"true\"", ..change("TRUNCATE t") }
         .survives_each_failure();
 }
 
 #[test]
-fn column_changes() {
+fn column_changes_survive_each_failure() {
     Operation {
         sink: FOLLOW_DROPS,
         ..change("ALTER TABLE t ADD x INT, DROP w, MODIFY v BIGINT; ALTER TABLE other CHANGE w y INT")
@@ -139,27 +139,27 @@ fn column_changes() {
 }
 
 #[test]
-fn rebuild() {
+fn rebuild_survives_each_failure() {
     change("ALTER TABLE t MODIFY id BIGINT").survives_each_failure();
 }
 
 #[test]
-fn drop_table() {
+fn drop_table_survives_each_failure() {
     Operation { sink: FOLLOW_DROPS, ..change("DROP TABLE t") }.survives_each_failure();
 }
 
 #[test]
-fn resync_with_sweep() {
+fn resync_with_sweep_survives_each_failure() {
     Operation { command: &["resync", "--sweep", "*.t"], ..change(UNLOGGED_DELETE) }.survives_each_failure();
 }
 
 #[test]
-fn resync_with_truncate() {
+fn resync_with_truncate_survives_each_failure() {
     Operation { command: &["resync", "--truncate", "*.t"], ..change(UNLOGGED_DELETE) }.survives_each_failure();
 }
 
 #[test]
-fn shard_changes() {
+fn shard_changes_survive_each_failure() {
     Operation {
         has_shards: true,
         sink: FOLLOW_DROPS,
@@ -169,7 +169,7 @@ fn shard_changes() {
 }
 
 #[test]
-fn atomic_commit() {
+fn atomic_commit_survives_each_failure() {
     Operation { sink: "[[database]]\nname = \"up_DB\"\natomic = true", ..change("UPDATE t SET v = 0") }
         .survives_each_failure();
 }

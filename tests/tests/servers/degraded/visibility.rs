@@ -1,4 +1,4 @@
-//! Nothing is decided on rows that are not visible yet.
+//! Operations that depend on loaded rows wait until those rows are visible.
 
 use millstream_tests::doris::{Fault, Knob, Op, SimOptions};
 use millstream_tests::server;

@@ -1,4 +1,5 @@
-//! Metrics, health and the page. With `MILLSTREAM_PAGE_TOOLS` (see `.ci/monitoring`) Chromium looks at the page, too.
+//! Metrics, health checks and the status page. With `MILLSTREAM_PAGE_TOOLS` (see `.ci/monitoring`), the page is also
+//! tested in Chromium.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -18,7 +19,7 @@ pub(crate) fn request(at: SocketAddr, line: &str) -> (u16, String) {
 }
 
 #[test]
-fn metrics_health_and_the_page_tell_what_status_tells() {
+fn metrics_health_and_page_agree_with_status() {
     let Some(mut shop) = Shop::open("ops_http") else { return };
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let at = taken.local_addr().unwrap();

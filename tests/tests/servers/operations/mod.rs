@@ -15,7 +15,7 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server};
 use serde_json::Value;
 
-/// The tables `a` and `b`, and a pipeline that reaches the source and Doris' front end through proxies.
+/// The tables `a` and `b`, and a pipeline that reaches the source and Doris' FE through proxies.
 struct Shop {
     server: &'static Server,
     database: &'static str,
@@ -43,7 +43,7 @@ impl Shop {
         self.server.sql(&format!("USE {}; {statements}", self.database));
     }
 
-    /// So many rows more in `b`.
+    /// Inserts `thousands` × 1,000 rows into `b`.
     fn fill(&self, thousands: u32) {
         self.sql(&format!(
             "INSERT INTO b WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000) \
@@ -53,7 +53,7 @@ impl Shop {
 
     /// Adds a row to `a`; gives the transaction's GTID.
     fn insert(&self, id: u32) -> String {
-        // The server is shared, and passes over a transaction whose GTID it has.
+        // GTIDs must be unique across tests, because the shared server skips one that it has already executed.
         static SOURCES: AtomicU32 = AtomicU32::new(1);
         let gtid = format!("{:08x}-0000-0000-0000-{id:012x}:1", SOURCES.fetch_add(1, Ordering::Relaxed));
         self.sql(&format!(
@@ -70,7 +70,7 @@ impl Shop {
         serde_json::from_str(&self.command(&["status", "--json"]).stdout).unwrap_or_default()
     }
 
-    /// The first status that is as wanted.
+    /// Polls the status until `wanted` returns true.
     #[track_caller]
     fn status_when(&self, engine: &Engine, wanted: impl Fn(&Value) -> bool) -> Value {
         let deadline = Instant::now() + PATIENCE;
@@ -84,7 +84,7 @@ impl Shop {
         }
     }
 
-    /// Waits until readers see this transaction and everything else.
+    /// Waits until this transaction is committed and the lag is zero.
     #[track_caller]
     fn caught_up(&self, engine: &Engine, gtid: &str) -> Value {
         self.status_when(engine, |s| {

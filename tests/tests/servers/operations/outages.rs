@@ -1,4 +1,4 @@
-//! Servers that are away, slow or paused: `status` and the log say so, and say when it is over.
+//! `status` and the log report the start and the end of outages, delays and pauses.
 
 use millstream_tests::doris::{Fault, Knob, Op};
 use millstream_tests::server;
@@ -6,7 +6,7 @@ use millstream_tests::server;
 use crate::operations::{Shop, assert_ended, is_durable, lag, logged};
 
 #[test]
-fn what_doris_refuses_or_does_not_show_is_not_called_done() {
+fn rejected_or_unpublished_loads_count_as_lag() {
     let Some(shop) = Shop::open("ops_refused") else { return };
     let mut engine = shop.live();
     shop.rig.sim().set(Knob::always(Fault::NotMaster { op: Op::Load, text: None }));
@@ -27,7 +27,7 @@ fn what_doris_refuses_or_does_not_show_is_not_called_done() {
     logged(&mut engine, "Doris is available again");
     shop.assert_exact();
 
-    // One table's commit alone: its record is in the state.
+    // Only one table's commit fails, after the checkpoint was written.
     shop.rig.sim().set(Knob::always(Fault::NotMaster { op: Op::Commit, text: None }).table("up_ops_refused.a"));
     let gtid = shop.insert(3);
     let status = shop.status_when(&engine, |s| s["tables"][0]["lag_seconds"].is_number());
@@ -38,7 +38,7 @@ fn what_doris_refuses_or_does_not_show_is_not_called_done() {
 }
 
 #[test]
-fn servers_are_waited_for_at_the_start_and_their_silence_is_told() {
+fn startup_waits_for_servers_and_outages_are_reported() {
     let Some(mut shop) = Shop::open(server::database()) else { return };
     shop.rig.top = "connect_timeout = \"1s\"".to_owned();
     shop.source.refuse();
@@ -67,7 +67,7 @@ fn servers_are_waited_for_at_the_start_and_their_silence_is_told() {
 #[test]
 fn snapshots_show_their_progress_and_wait_while_they_are_paused() {
     let Some(mut shop) = Shop::open(server::database()) else { return };
-    // InnoDB's own estimate is made of a few pages, chosen by chance.
+    // Fix the row estimate, which InnoDB otherwise samples from a few random pages.
     shop.sql("ALTER TABLE b STATS_AUTO_RECALC = 0");
     shop.fill(20);
     shop.sql(
@@ -78,7 +78,7 @@ fn snapshots_show_their_progress_and_wait_while_they_are_paused() {
     let status = shop.status_when(&engine, |s| {
         s["snapshot"]["seconds_left"].is_number() && s["snapshot"]["percent"].as_u64() > Some(1)
     });
-    // Of `b` the estimate that the source was given, and the row of `a` if that was still being read.
+    // The estimate set for `b`, plus one row if `a` was still being read.
     assert!((21_000..=21_001).contains(&status["snapshot"]["estimated_rows"].as_u64().unwrap()), "{status:#}");
     engine.sigterm().unwrap();
     assert_ended(&engine.finish(crate::operations::PATIENCE), 0, "stopping");

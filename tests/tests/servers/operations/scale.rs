@@ -1,4 +1,4 @@
-//! What many tables, slow tables and other people's large rows cost: counted, not timed.
+//! The cost of many tables, slow tables and large rows of uncaptured tables, measured by counts instead of timings.
 
 use millstream_tests::doris::{Fault, Knob, Op};
 use millstream_tests::proxy::Proxy;
@@ -8,7 +8,7 @@ use millstream_tests::server;
 use crate::operations::{Shop, assert_ended, is_durable};
 
 #[test]
-fn a_table_with_an_interval_of_its_own_waits_while_the_others_go_on_and_loses_nothing_to_a_kill() {
+fn table_with_a_long_interval_delays_no_other_and_survives_a_kill() {
     let Some(mut shop) = Shop::open("ops_interval") else { return };
     shop.rig.sink = "[[table]]\nmatch = \"*.a\"\ninterval = \"20m\"".to_owned();
     shop.rig.run_well();
@@ -24,7 +24,7 @@ fn a_table_with_an_interval_of_its_own_waits_while_the_others_go_on_and_loses_no
 }
 
 #[test]
-fn a_large_event_of_another_table_is_not_kept() {
+fn large_event_of_an_uncaptured_table_is_not_buffered() {
     if !millstream_tests::paths::has_proc() {
         return;
     }
@@ -42,7 +42,7 @@ fn a_large_event_of_another_table_is_not_kept() {
     shop.assert_exact();
 }
 
-/// They wait in a file, which must not take all that the source has.
+/// Huge rows are spilled to disk, and the spill file must not grow without bound.
 #[test]
 fn huge_rows_make_the_stream_wait_for_doris() {
     let Some(mut shop) = Shop::open(server::database()) else { return };

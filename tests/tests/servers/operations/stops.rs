@@ -1,4 +1,4 @@
-//! How runs end, and what is known of it afterwards.
+//! Shutdowns and fatal errors, and how they are reported afterwards.
 
 use millstream_tests::doris::{Fault, Knob, Op};
 use millstream_tests::rig::PATIENCE;
@@ -7,7 +7,7 @@ use millstream_tests::server;
 use crate::operations::{Shop, assert_ended, logged};
 
 #[test]
-fn a_stop_says_what_it_waits_for_and_ends_by_its_timeout_or_a_second_signal() {
+fn shutdown_logs_what_it_waits_for_and_ends_on_timeout_or_second_signal() {
     let Some(mut shop) = Shop::open(server::database()) else { return };
     for (id, timeout) in [(2, "3s"), (3, "1h")] {
         shop.rig.top = format!("shutdown_timeout = \"{timeout}\"");
@@ -30,7 +30,7 @@ fn a_stop_says_what_it_waits_for_and_ends_by_its_timeout_or_a_second_signal() {
 }
 
 #[test]
-fn a_stop_that_needs_a_person_is_remembered_until_a_run_goes_on() {
+fn fatal_error_stays_in_status_until_a_run_resumes() {
     let Some(mut shop) = Shop::open(server::database()) else { return };
     shop.rig.top = "schema.changes = \"stop\"".to_owned();
     shop.rig.run_well();
@@ -50,7 +50,7 @@ fn a_stop_that_needs_a_person_is_remembered_until_a_run_goes_on() {
 }
 
 #[test]
-fn a_resync_makes_a_dropped_target_anew_whether_or_not_it_was_missed() {
+fn resync_recreates_a_dropped_target_whether_or_not_it_is_quarantined() {
     let Some(mut shop) = Shop::open("ops_dropped") else { return };
     shop.rig.sink = "[[table]]\nmatch = \"*.*\"\nmode = \"upsert\"".to_owned();
     let mut engine = shop.live();

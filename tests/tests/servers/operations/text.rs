@@ -1,4 +1,4 @@
-//! Names forge no lines, and rows stay out of what people read.
+//! Names cannot inject lines into the output, and messages omit row values.
 
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::server;

@@ -1,5 +1,5 @@
-//! A pipeline that an earlier release began goes on with this one: its state directory, its targets and its labels, as they were
-//! when it was killed in the middle of its work (`tests/fixtures/released`).
+//! Resumes pipelines of earlier releases from the state, targets and labels that they left when killed
+//! (`tests/fixtures/released`).
 
 pub(crate) mod afdbf27;
 pub(crate) mod format_3;
@@ -23,7 +23,7 @@ fn text(name: &str) -> String {
     std::fs::read_to_string(fixture(name)).unwrap()
 }
 
-/// The targets as the release left them: rows, labels, and transactions with their numbers.
+/// Restores the targets as the release left them: rows, labels and transaction IDs.
 fn fill_targets(rig: &Rig, name: &str) {
     let sim = rig.sim();
     for statement in text("tables.sql").split(";\n").filter(|statement| !statement.trim().is_empty()) {
@@ -90,7 +90,7 @@ fn begun(name: &str) -> Option<(Server, Rig)> {
     Some((server, rig))
 }
 
-fn goes_on(name: &str, kills: &[u64]) {
+fn resumes_exactly(name: &str, kills: &[u64]) {
     let Some((server, mut rig)) = begun(name) else { return };
     for ms in kills {
         let mut engine = rig.spawn();
@@ -100,20 +100,20 @@ fn goes_on(name: &str, kills: &[u64]) {
     let output = rig.run_well();
     assert!(!output.stderr.contains("old copy"), "{}", output.stderr);
     rig.assert_exact(&server.endpoint(), "rel", &["done", "half"]);
-    // Prepared while that release ran, and decided now.
+    // Commit the XA transaction that was prepared under the old release.
     server.sql("XA COMMIT 'rel'; UPDATE rel.done SET v = 'new'; INSERT INTO rel.half VALUES (7, 'new'), (5000, 'new')");
     rig.snapshot.clear();
     rig.run_well();
     rig.assert_exact(&server.endpoint(), "rel", &["done", "half"]);
     assert_eq!(rig.row_count("up_rel", "done"), 13);
-    // It keeps its format until it is told otherwise.
+    // An old pipeline keeps its load format until the configuration sets one.
     let sent_csv = |rig: &Rig| rig.sim().requests().iter().any(|request| request.header("format") == Some("csv"));
     assert!(!sent_csv(&rig));
     rig.sink.push_str("\nformat = \"auto\"");
     server.sql("UPDATE rel.done SET v = 'auto'");
     rig.run_well();
     assert!(sent_csv(&rig));
-    // The state of then is an old copy now.
+    // The fixture's state is now an old copy.
     std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
     put_state(&rig, name);
     for _ in 0..2 {
@@ -126,17 +126,17 @@ fn goes_on(name: &str, kills: &[u64]) {
 }
 
 #[test]
-fn a_pipeline_of_44d15e7_goes_on() {
-    goes_on("two-phase", &[]);
+fn a_pipeline_of_44d15e7_resumes() {
+    resumes_exactly("two-phase", &[]);
 }
 
 #[test]
-fn a_pipeline_of_44d15e7_that_delivered_by_labels_goes_on() {
-    goes_on("label", &[]);
+fn a_pipeline_of_44d15e7_with_label_delivery_resumes() {
+    resumes_exactly("label", &[]);
 }
 
 #[test]
 fn a_state_of_44d15e7_survives_kills_at_any_point_of_its_first_starts() {
-    goes_on("two-phase", &[30, 60, 100, 150, 200, 300, 450]);
-    goes_on("label", &[30, 60, 100, 150, 200, 300, 450]);
+    resumes_exactly("two-phase", &[30, 60, 100, 150, 200, 300, 450]);
+    resumes_exactly("label", &[30, 60, 100, 150, 200, 300, 450]);
 }

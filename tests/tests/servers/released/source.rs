@@ -1,11 +1,11 @@
-//! The source that the stored state belongs to, as it was: the same statements give the same GTIDs.
+//! Recreates the source of the stored state. The same statements produce the same GTIDs.
 
 use millstream_tests::server::{Server, ServerOptions, or_skip};
 
-/// Its `server_uuid`.
+/// The source's `server_uuid`.
 const UUID: &str = "7e1ea5ed-44d1-11f1-8e75-000000000001";
 
-/// Before the pipeline began.
+/// Statements that ran before the pipeline started.
 pub(crate) const BEFORE: &[&str] = &[
     "CREATE DATABASE rel",
     "CREATE TABLE rel.done (id INT PRIMARY KEY, v VARCHAR(20), n DECIMAL(8,2))",
@@ -16,7 +16,7 @@ pub(crate) const BEFORE: &[&str] = &[
      SELECT i * 10, CONCAT('row ', i) FROM r",
 ];
 
-/// While `half` was being read, from its first key on.
+/// Statements that ran during the snapshot of `half`.
 pub(crate) const MEANWHILE: &[&str] = &[
     "UPDATE rel.done SET v = 'changed', n = -1 WHERE id IN (2, 3)",
     "DELETE FROM rel.done WHERE id = 4",
@@ -25,7 +25,7 @@ pub(crate) const MEANWHILE: &[&str] = &[
     "UPDATE rel.done SET id = 40 WHERE id = 5",
 ];
 
-/// Of the last epoch, whose record was written and which was committed in part. An XA transaction stays prepared.
+/// Statements of the last epoch, which was checkpointed and partly committed. An XA transaction stays prepared.
 pub(crate) const LAST: &[&str] = &[
     "XA START 'rel'; INSERT INTO rel.done VALUES (70, 'prepared', 7); XA END 'rel'; XA PREPARE 'rel'",
     "INSERT INTO rel.done VALUES (50, 'last', 5.5)",
@@ -33,7 +33,7 @@ pub(crate) const LAST: &[&str] = &[
     "DELETE FROM rel.half WHERE id IN (30, 1180)",
 ];
 
-/// A server with that UUID and no history.
+/// Starts a server with [`UUID`] and an empty binlog.
 pub(crate) fn start() -> Option<Server> {
     start_with(ServerOptions::new())
 }
@@ -46,7 +46,7 @@ pub(crate) fn start_with(options: ServerOptions) -> Option<Server> {
     Some(server)
 }
 
-/// Each statement is a transaction.
+/// Runs each entry in its own session.
 pub(crate) fn run(server: &Server, statements: &[&str]) {
     statements.iter().for_each(|statement| drop(server.sql(statement)));
 }

@@ -28,13 +28,13 @@ fn replicate(server: &Server, database: &str, writers: usize) {
     writers.stop();
     rig.run_well();
     rig.assert_exact(&endpoint, database, &Workload::TABLES);
-    // Nothing is written any more: the end of the log is reached without a transaction, in a new file.
+    // An idle run must reach the binlog end, even in a new file without transactions.
     server.sql("FLUSH BINARY LOGS");
     rig.run_well();
     rig.assert_exact(&endpoint, database, &Workload::TABLES);
 }
 
-/// A table with generated columns, stored and not, and a pipeline that has read it.
+/// Creates a table with stored and virtual generated columns, and snapshots it.
 fn generated(server: &Server, database: &str) -> Rig {
     server.sql(&format!(
         "CREATE DATABASE `{database}`; CREATE TABLE `{database}`.g (id INT PRIMARY KEY, a INT, v INT AS (a + 1) VIRTUAL, \
@@ -57,8 +57,8 @@ fn generated_columns(server: &Server, database: &str) {
     rig.assert_exact(&server.endpoint(), database, &["g"]);
 }
 
-/// What a foreign key does to rows is not in the log. The check says so, also to an account that may do no more than read.
-fn cascades_are_told_of(server: &Server) {
+/// `check` reports that cascades are not in the binlog, even with a read-only account.
+fn cascades_are_reported(server: &Server) {
     server.sql(
         "CREATE DATABASE e2e_keys; USE e2e_keys; CREATE TABLE p (id INT PRIMARY KEY);
          CREATE TABLE c (id INT PRIMARY KEY, CONSTRAINT of_p FOREIGN KEY (id) REFERENCES p (id) ON DELETE CASCADE)",
@@ -69,7 +69,7 @@ fn cascades_are_told_of(server: &Server) {
     assert!(output.stdout.contains(want), "{output:?}");
 }
 
-/// Keys of types that MariaDB alone has, moved all over the table while it is read in chunks of a few rows.
+/// Updates keys of MariaDB-specific types during a snapshot with small chunks.
 fn own_types(server: &Server, database: &str) {
     const KEYS: [(&str, &str); 3] = [
         ("uuid", "INSERT(INSERT(INSERT(INSERT(MD5(TEXT), 21, 0, '-'), 17, 1, '-8'), 13, 1, '-4'), 9, 0, '-')"),
@@ -102,7 +102,7 @@ fn own_types(server: &Server, database: &str) {
     rig.assert_exact(&server.endpoint(), database, &KEYS.map(|(name, _)| name));
 }
 
-/// Rows of which one at a time has room in memory, in as many tables as there are readers.
+/// Snapshots one table per reader, with rows so large that only one fits in memory at a time.
 fn large_rows(server: &Server, database: &str) {
     const TABLES: [&str; 4] = ["a", "b", "c", "d"];
     server.sql(&format!("CREATE DATABASE `{database}`"));
@@ -122,7 +122,7 @@ fn large_rows(server: &Server, database: &str) {
     rig.assert_exact(&server.endpoint(), database, &TABLES);
 }
 
-/// JSON documents that a snapshot reads and those that the stream brings look the same: as this server prints them.
+/// JSON documents have the server's own formatting, whether they come from the snapshot or from the stream.
 fn documents(server: &Server, database: &str, whole_double: &str) {
     const DOCUMENTS: [&str; 6] = [
         r#"{"a": 1.0, "b": [2.50, -0.0, 1e3, {"c": 7.0}], "d": 7}"#,
@@ -151,11 +151,10 @@ fn documents(server: &Server, database: &str, whole_double: &str) {
     }
 }
 
-/// A server as it comes: without the metadata that is not its default, and with sessions of the engine that end after a second without
-/// a statement.
-fn as_it_comes(flavor: Flavor, whole_double: &str) {
+/// Tests a server with default row metadata, which closes the engine's sessions after one idle second.
+fn with_default_metadata(flavor: Flavor, whole_double: &str) {
     let options = ServerOptions::new().flavor(flavor).full_row_metadata(false);
-    // Not for those who may do everything.
+    // init_connect does not apply to administrators.
     let Some(server) = own(options.flag("--init-connect=SET SESSION wait_timeout = 1")) else { return };
     if flavor.is_mysql_since((8, 0)) {
         server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
@@ -167,22 +166,22 @@ fn as_it_comes(flavor: Flavor, whole_double: &str) {
 
 #[test]
 fn mysql_5_7() {
-    as_it_comes(Flavor::Mysql57, "1");
+    with_default_metadata(Flavor::Mysql57, "1");
 }
 
 #[test]
 fn mysql_8_0_early() {
-    as_it_comes(Flavor::Mysql8019, "1.0");
+    with_default_metadata(Flavor::Mysql8019, "1.0");
 }
 
 #[test]
 fn mysql_8_0_late() {
-    as_it_comes(Flavor::Mysql8033, "1.0");
+    with_default_metadata(Flavor::Mysql8033, "1.0");
 }
 
 #[test]
 fn mysql_8_4() {
-    as_it_comes(Flavor::Mysql84, "1.0");
+    with_default_metadata(Flavor::Mysql84, "1.0");
 }
 
 fn own(options: ServerOptions) -> Option<Server> {
@@ -203,7 +202,7 @@ fn mysql_9_without_gtids() {
 fn mysql_5_6_with_gtids() {
     let Some(server) = server::shared_of(Flavor::Mysql56) else { return };
     replicate(server, "e2e", 8);
-    cascades_are_told_of(server);
+    cascades_are_reported(server);
 }
 
 #[test]
@@ -217,7 +216,7 @@ fn mysql_5_6_without_gtids() {
 fn mariadb_10_5() {
     let Some(server) = server::shared_of(Flavor::Mariadb105) else { return };
     replicate(server, "e2e", 2);
-    cascades_are_told_of(server);
+    cascades_are_reported(server);
     generated_columns(server, "e2e_generated");
 }
 
@@ -226,7 +225,7 @@ fn mariadb_10_5() {
 fn mariadb_10_11() {
     let Some(server) = server::shared_of(Flavor::Mariadb1011) else { return };
     replicate(server, "e2e", 2);
-    cascades_are_told_of(server);
+    cascades_are_reported(server);
     generated_columns(server, "e2e_generated");
     own_types(server, "e2e_own");
 }
@@ -236,9 +235,9 @@ fn mariadb_10_11() {
 fn mariadb_11_8() {
     let Some(server) = server::shared_of(Flavor::Mariadb118) else { return };
     replicate(server, "e2e", 2);
-    cascades_are_told_of(server);
+    cascades_are_reported(server);
     own_types(server, "e2e_own");
-    // It leaves generated columns out of the images of an UPDATE, and nobody but the server can compute them.
+    // This version omits generated columns from UPDATE row images, and only the server can compute them.
     let mut rig = generated(server, "e2e_generated");
     let exclude = r#"[[table]] match = "e2e_generated.g", exclude = ["v", "s"]"#;
     let check = |rig: &Rig| rig.home.finish(Some(&rig.config()), &["check"], PATIENCE).stdout;
@@ -251,7 +250,7 @@ fn mariadb_11_8() {
         output.stderr
     );
 
-    // The way on that it names, from new targets.
+    // Apply the suggested fix, with new targets.
     rig.top = "[[table]]\nmatch = \"e2e_generated.g\"\nexclude = [\"v\", \"s\"]".to_owned();
     rig.begin_anew();
     rig.drop_targets("e2e_generated", "g");
@@ -270,6 +269,6 @@ fn mariadb_11_8() {
     let op = names.iter().position(|name| name == "_ms_op").unwrap();
     let mut ops: Vec<&str> = log.iter().filter_map(|row| row[op].as_deref()).collect();
     ops.sort_unstable();
-    // A changed key is d and c.
+    // A key change is a delete (d) and an insert (c).
     assert_eq!(ops, ["c", "d", "d", "r", "r", "r", "u", "u"]);
 }

@@ -1,5 +1,5 @@
-//! The engine on every server: a snapshot under writers, the stream, kills, recovery, and commits that the log has before
-//! anybody sees them; each change exactly once.
+//! Exactly-once delivery on every server version, with concurrent writers, kills, and commits that are logged before
+//! they are visible.
 
 mod exact;
 mod races;

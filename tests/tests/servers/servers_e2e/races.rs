@@ -1,8 +1,8 @@
-//! A commit that is in the log, and not visible for as long as a test wants: semi-synchronous replication that waits after
-//! the sync of the log (AFTER_SYNC) for a replica that is not there.
+//! Holds a commit after it is logged and before it is visible. Semi-synchronous replication (`AFTER_SYNC`) makes it
+//! wait for a replica that does not exist.
 //!
-//! With its fence a chunk waits for it, or holds it; without, the row is lost. Nothing here depends on who is faster: the
-//! commit is released by the test.
+//! With correct watermarks, a chunk waits for the commit or applies its change. Without them, the row is lost. The test
+//! releases the commit, so the result does not depend on timing.
 
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -27,7 +27,7 @@ struct Held<'s> {
 }
 
 impl<'s> Held<'s> {
-    /// Inserts row 1000 into `database.t`: when this returns the log has it, and nobody sees it.
+    /// Inserts row 1000 into `database.t`. On return, the row is in the binlog but not visible.
     fn insert(server: &'s Server, database: &str) -> Self {
         let held = Self::commit(
             server,
@@ -38,14 +38,14 @@ impl<'s> Held<'s> {
         held
     }
 
-    /// The same for any statement that commits.
+    /// Holds the commit of any statement.
     fn commit(server: &'s Server, mut session: Session, statement: String) -> Self {
         Self::at("AFTER_SYNC", server, move || {
             session.sql(&statement).unwrap();
         })
     }
 
-    /// The same with another point at which it waits.
+    /// Holds a commit at the given semi-sync wait point.
     fn at(point: &str, server: &'s Server, commit: impl FnOnce() + Send + 'static) -> Self {
         // The names of semi-sync's variables: `rpl_semi_sync_{role}_…` and `…_wait_no_{replica}`.
         let (role, replica) = server.flavor().semi_sync_words();
@@ -93,13 +93,13 @@ fn runs(server: &Server, words: &str) {
     }
 }
 
-/// The chunk with the row is at its fence while the commit is held.
+/// The row's chunk waits for its low watermark while the commit is held.
 fn held_commit_is_not_lost(server: &Server, database: &str, dialect: ChunkReadMode) {
     let rig = table(server, database);
     let held = Held::insert(server, database);
     let run = Run::with(&rig, RunOptions { dialect: Some(dialect), ..RunOptions::default() });
     match dialect {
-        // Each waits in the statement, again and again.
+        // These modes block in a statement, and retry it.
         ChunkReadMode::LockingRead => runs(server, " SHARE"),
         ChunkReadMode::LogStatus => runs(server, "log_status"),
         _ => {
@@ -114,7 +114,7 @@ fn held_commit_is_not_lost(server: &Server, database: &str, dialect: ChunkReadMo
     rig.assert_exact(&server.endpoint(), database, &["t"]);
 }
 
-/// The same without a fence, which ends while the commit is held: the row never comes.
+/// Control test: without the fence, the snapshot finishes while the commit is held, and the row is lost.
 fn without_the_fence_it_is_lost(server: &Server, database: &str) {
     let rig = table(server, database);
     let held = Held::insert(server, database);
@@ -125,8 +125,8 @@ fn without_the_fence_it_is_lost(server: &Server, database: &str) {
     assert_eq!(differences, [r#"[Some("1000")] is missing"#]);
 }
 
-/// An XA COMMIT that one run has judged, of a row that was Unread then, and that nobody sees when the next run reads that row: its
-/// chunk waits.
+/// One run processes an XA COMMIT for an Unread row. If the commit is still invisible when the next run reads that row,
+/// the chunk must wait.
 fn decided_before_a_restart(server: &Server, database: &str) {
     let mut rig = table(server, database);
     rig.snapshot = "chunk_rows = 50\nworkers = 1".to_owned();
@@ -158,7 +158,7 @@ fn decided_before_a_restart(server: &Server, database: &str) {
     rig.assert_exact(&server.endpoint(), database, &["t"]);
 }
 
-/// Waits until XA RECOVER was asked for again and again.
+/// Waits until the server has received ten more XA RECOVER statements.
 fn lists_xa(server: &Server) {
     let asked = || server.sql("SHOW GLOBAL STATUS LIKE 'Com_xa_recover'")[0][1].parse::<u64>().unwrap();
     let (before, deadline) = (asked(), Instant::now() + Duration::from_secs(60));
@@ -168,8 +168,8 @@ fn lists_xa(server: &Server) {
     }
 }
 
-/// An XA COMMIT by another session than the one that prepared, which gtid_executed lists and nobody sees, while a snapshot reads.
-/// Without a fence that knows of that order the row stays as it was, for ever.
+/// During a snapshot, an XA COMMIT from another session is in `gtid_executed` but not yet visible. Unless the watermark
+/// method handles this, the update is lost.
 fn listed_before_it_is_visible(server: &Server, database: &str, dialect: Option<ChunkReadMode>) {
     let mut rig = table(server, database);
     rig.snapshot = "chunk_rows = 50\nworkers = 1".to_owned();
@@ -183,7 +183,7 @@ fn listed_before_it_is_visible(server: &Server, database: &str, dialect: Option<
     let (before, endpoint) = (listed(), server.endpoint());
     let deadline = Instant::now() + Duration::from_secs(60);
     let held = Held::at("AFTER_COMMIT", server, move || {
-        // Until the session that prepared has wholly ended.
+        // Retry until the preparing session has fully ended.
         while let Err(e) = endpoint.session().unwrap().sql("XA COMMIT 'late'") {
             assert!(e.to_string().contains("XAER_NOTA") && Instant::now() < deadline, "{e}");
         }
@@ -235,11 +235,11 @@ fn mysql_8_0_early_lists_xa_before_it_is_visible() {
     listed_before_it_is_visible(&server, "unfenced", Some(ChunkReadMode::ExecutedSet));
 }
 
-/// MySQL 5.7 shows the rows of an XA COMMIT by another session before they are in the log: HW can be below what a SELECT has seen, and
-/// the fence names the transactions of which that may be so.
+/// On MySQL 5.7, an XA COMMIT from another session is visible before it is logged. HW can then be below what a SELECT
+/// saw, so the watermark reader must list the affected transactions.
 #[test]
 fn mysql_5_7_shows_xa_before_it_is_logged() {
-    // The gap lasts as long as a sync.
+    // The race window lasts as long as one binlog sync.
     let Some(server) = &server::or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mysql57).durable(true)))
     else {
         return;
@@ -277,10 +277,10 @@ fn mysql_5_7_shows_xa_before_it_is_logged() {
     }
 }
 
-/// A writer that waits for a row of a prepared transaction, on MySQL 5.7, is logged before the XA COMMIT that lets it go on. Nothing
-/// follows from such a log: the table is left out, or the run stops, by name.
+/// On MySQL 5.7, a writer blocked by a prepared transaction can be logged before the XA COMMIT that unblocks it. Such a
+/// binlog cannot be replayed, so the table is quarantined or the run stops with an error.
 #[test]
-fn mysql_5_7_logs_xa_behind_what_came_later() {
+fn mysql_5_7_xa_commit_logged_out_of_order_is_detected() {
     // The writer gets ahead while the XA COMMIT waits for a sync.
     let Some(server) = &server::or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mysql57).durable(true)))
     else {
@@ -307,7 +307,7 @@ fn mysql_5_7_logs_xa_behind_what_came_later() {
         later.join().unwrap();
         let output = rig.run();
         if output.exit.success() {
-            // The log had the right order for once.
+            // The race did not occur in this round.
             rig.assert_exact(&server.endpoint(), "behind", &["t"]);
             continue;
         }

@@ -1,4 +1,4 @@
-//! Without GTIDs a place means something in one log alone: when that is not there any more, the run stops by name.
+//! Without GTIDs, a position is valid in only one binlog. If that binlog is gone, the run stops with an error.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ fn rig(server: &Server, database: &str) -> Rig {
     rig
 }
 
-/// It stops with these words, and does so again.
+/// Asserts that two consecutive runs stop with these words.
 #[track_caller]
 fn stops(rig: &Rig, words: &[&str]) {
     for _ in 0..2 {
@@ -35,9 +35,9 @@ fn stops(rig: &Rig, words: &[&str]) {
     }
 }
 
-/// It stops with these words, and goes on by what they say.
+/// Asserts that runs stop with these words, and that a full resync recovers.
 #[track_caller]
-fn goes_on_after(server: &Server, rig: &Rig, database: &str, words: &[&str]) {
+fn stops_until_resync(server: &Server, rig: &Rig, database: &str, words: &[&str]) {
     stops(rig, words);
     server.sql(&format!("DELETE FROM `{database}`.t WHERE id = 1"));
     rig.begin_anew();
@@ -48,7 +48,7 @@ fn goes_on_after(server: &Server, rig: &Rig, database: &str, words: &[&str]) {
     rig.assert_exact(&server.endpoint(), database, &["t"]);
 }
 
-/// So that a file that is made now has another timestamp than those before.
+/// Waits for the next second, so that a new binlog file gets a different timestamp.
 fn next_second(server: &Server) {
     let now = || server.value("SELECT UNIX_TIMESTAMP()");
     let (before, deadline) = (now(), Instant::now() + Duration::from_secs(30));
@@ -58,14 +58,14 @@ fn next_second(server: &Server) {
     }
 }
 
-/// Writes a row with this id, and one more after the file of the first one is gone.
+/// Inserts two rows in separate binlog files, and purges the file with the first.
 fn purge(server: &Server, id: u32) {
     let next = id + 1;
     server.sql(&format!(
         "INSERT INTO purged.t VALUES ({id}, 'gone'); FLUSH BINARY LOGS; INSERT INTO purged.t VALUES ({next}, 'there')"
     ));
     let newest = server.position().0;
-    // A dump that has not ended yet keeps its file.
+    // A running dump thread prevents purging its file.
     let deadline = Instant::now() + Duration::from_secs(30);
     while server.sql("SHOW BINARY LOGS").len() > 1 {
         assert!(Instant::now() < deadline, "the logs before {newest} stay");
@@ -89,7 +89,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
     purged.begin_anew();
     purged.run_well();
     purge(server, 5);
-    goes_on_after(
+    stops_until_resync(
         server,
         &purged,
         "purged",
@@ -98,7 +98,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
 
     let reset = rig(server, "reset_short");
     server.sql(server.flavor().reset_statement());
-    goes_on_after(
+    stops_until_resync(
         server,
         &reset,
         "reset_short",
@@ -115,7 +115,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
         id += 1;
     }
     assert_eq!(server.position().0, place.0);
-    goes_on_after(
+    stops_until_resync(
         server,
         &replaced,
         "replaced",
@@ -131,7 +131,7 @@ fn mysql_9() {
     let mut elsewhere = rig(&server, "elsewhere");
     table(other, "elsewhere");
     elsewhere.source_url = other.url("repl");
-    goes_on_after(
+    stops_until_resync(
         other,
         &elsewhere,
         "elsewhere",

@@ -70,7 +70,7 @@ impl Shards {
         self.rig.home.finish(Some(&self.config()), args, PATIENCE * 5)
     }
 
-    /// What a command prints that ends well.
+    /// Runs a command that must succeed.
     #[track_caller]
     pub(super) fn command(&self, args: &[&str]) -> Output {
         let output = self.finish(args);
@@ -113,7 +113,7 @@ impl Shards {
         self.sql(r"SHOW TABLES LIKE 't\_%'").into_iter().flatten().collect()
     }
 
-    /// Where the upsert table is not the union of the source's tables, in the columns that each of them has.
+    /// The differences between the upsert table and the union of the shards, using each shard's own columns.
     pub(super) fn differences(&self) -> Vec<String> {
         let (mut merged, mut differences) = (self.merged(&self.up), Vec::new());
         for table in self.sources() {
@@ -140,7 +140,7 @@ impl Shards {
         differences
     }
 
-    /// Where the append table has a change twice, or does not replay to the source's `id` and `v`.
+    /// Checks the append table for duplicate changes, and its replay against the source's `id` and `v`.
     pub(super) fn history_faults(&self) -> Vec<String> {
         let (mut merged, mut faults) = (self.merged(&self.log), Vec::new());
         for table in self.sources() {
@@ -178,7 +178,7 @@ impl Shards {
         output
     }
 
-    /// The same with an exact history.
+    /// Like [`Self::ends_equal`], and also checks the append table.
     #[track_caller]
     pub(super) fn ends_exact(&self) -> Output {
         let output = self.ends_equal();

@@ -10,7 +10,7 @@ use super::bed::{COLUMNS, Shards, kill};
 use crate::operations::http::request;
 use crate::schema_changes::bed::{assert_says, is_long};
 
-/// Does something while random transactions change rows and move them between shards.
+/// Calls `work` while random transactions change rows and move them between shards.
 fn under_writes(bed: &Shards, shards: usize, work: impl FnOnce()) {
     let (done, mut session) = (AtomicBool::new(false), bed.server.session().unwrap());
     session.sql(&format!("USE {}", bed.database)).unwrap();
@@ -36,7 +36,7 @@ fn under_writes(bed: &Shards, shards: usize, work: impl FnOnce()) {
     });
 }
 
-/// Kills the engine so often, each time after some loads. Doris forgets its labels every other time.
+/// Kills the engine `times` times, each time after some loads. Doris forgets its labels every other time.
 fn kills(bed: &Shards, times: usize) {
     for round in 0..times {
         let (mut engine, before) = (bed.start(), bed.loads(&bed.up));

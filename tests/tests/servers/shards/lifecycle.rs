@@ -13,7 +13,7 @@ fn a_truncate_removes_only_the_earlier_rows_of_its_shard() {
     bed.forbid_shrinking();
     let others = [bed.numbers("t_0"), bed.numbers("t_2")];
     bed.sql("INSERT INTO t_1 VALUES (3, 1, 'old'); TRUNCATE t_1; INSERT INTO t_1 VALUES (1, 2, 'new')");
-    // The first run is killed in the middle of the step.
+    // The first run is killed in the middle of removing the shard's rows.
     bed.rig.sim().set(Knob::always(Fault::IgnoreStatement { containing: "INSERT INTO `up_truncated`.`t`".to_owned() }));
     let mut engine = bed.start();
     engine.wait_until("step", || bed.finish(&["status", "truncated.t_1"]).stdout.contains("still visible"));
@@ -136,7 +136,7 @@ fn a_shard_keeps_its_name_until_it_is_emptied() {
 }
 
 #[test]
-fn existing_rows_are_judged_for_each_shard() {
+fn existing_rows_are_checked_per_shard() {
     let Some(mut bed) = Shards::new("existing", 3) else { return };
     bed.run();
     let other = bed.numbers("t_2");

@@ -11,7 +11,7 @@ use millstream_tests::wait;
 
 use crate::standby::{Machine, Site, port};
 
-/// Passes everything on to `port`, but hands over statements with these words.
+/// A proxy to `port` that withholds statements containing `words` and sends them to the test.
 fn intercept(port: u16, words: &'static str) -> (u16, mpsc::Receiver<String>) {
     let (listener, (hand, held)) = (TcpListener::bind("127.0.0.1:0").unwrap(), mpsc::channel());
     let own = listener.local_addr().unwrap().port();
@@ -37,7 +37,7 @@ fn intercept(port: u16, words: &'static str) -> (u16, mpsc::Receiver<String>) {
     (own, held)
 }
 
-/// Kills an engine whose statement, which `cause` leads to, is on the wire. Gives the statement.
+/// Calls `cause`, and kills the engine while the resulting statement is in flight. Returns that statement.
 fn killed_at(site: &Site<'_>, machine: &mut Machine, words: &'static str, cause: impl FnOnce(&Machine)) -> String {
     let (config, sql) = (machine.config.clone(), &site.rig.cluster.sql_addr);
     let (port, held) = intercept(port(sql), words);
@@ -52,7 +52,7 @@ fn killed_at(site: &Site<'_>, machine: &mut Machine, words: &'static str, cause:
 }
 
 #[test]
-fn a_late_emptying_or_rebuild_removes_no_row() {
+fn delayed_truncate_or_rebuild_statement_removes_no_row() {
     for (database, is_remote, rebuilds) in
         [("sb_late_dir", false, false), ("sb_late_url", true, false), ("sb_late_new", true, true)]
     {
@@ -75,7 +75,7 @@ fn a_late_emptying_or_rebuild_removes_no_row() {
 }
 
 #[test]
-fn a_column_comes_back_only_when_an_unanswered_drop_is_given_up() {
+fn column_is_readded_only_after_an_unanswered_drop_expires() {
     let Some(mut site) = Site::open(server::database()) else { return };
     (site.lease, site.rig.top) = ("1s", "schema.drops = \"follow\"".to_owned());
     site.sql("ALTER TABLE t ADD c INT");

@@ -1,4 +1,4 @@
-//! Each way to lose the owner. The long form has the default lease, and prints how long readers waited.
+//! Takeovers after each kind of owner failure. The long variant uses the default lease and prints the downtime.
 
 use std::time::Instant;
 
@@ -9,7 +9,7 @@ use millstream_tests::server;
 use crate::standby::{Machine, Site, is_long};
 
 #[test]
-fn a_standby_goes_on_after_each_loss_and_the_owner_becomes_one() {
+fn a_standby_takes_over_after_each_failure_and_the_old_owner_becomes_standby() {
     type Act = fn(&mut Machine);
     fn cut(proxy: &Proxy) {
         proxy.refuse();
@@ -69,14 +69,14 @@ fn a_takeover_ends_the_verify_command_of_the_old_owner() {
 }
 
 #[test]
-fn commands_name_the_owner_and_nobody_waits_out_a_lease_for_nothing() {
+fn commands_name_the_owner_and_restarts_skip_needless_lease_waits() {
     let Some(mut site) = Site::open(server::database()) else { return };
     site.lease = "10m";
     let [mut owner, mut standby, elsewhere] = [site.machine(), site.machine(), site.machine()];
     elsewhere.says(&["status"], 2, "has not run yet");
     owner.start();
     site.flows();
-    // Its lock shows that the engine before it has ended.
+    // The directory lock proves that the previous engine has exited, so there is no wait for the lease.
     owner.engine().kill9().unwrap();
     owner.start();
     site.flows();
@@ -103,7 +103,7 @@ fn commands_name_the_owner_and_nobody_waits_out_a_lease_for_nothing() {
 }
 
 #[test]
-fn without_the_store_nothing_is_committed_and_nobody_ends() {
+fn store_outage_pauses_commits_without_ending_the_run() {
     let Some(site) = Site::open("sb_outage") else { return };
     let mut owner = site.machine();
     owner.start();

@@ -25,7 +25,7 @@ fn port(address: &str) -> u16 {
     address.rsplit(':').next().unwrap().parse().unwrap()
 }
 
-/// The table `t`, a cluster and a store.
+/// The fixture: the table `t`, a Doris cluster and an object store.
 struct Site<'s> {
     server: &'s Server,
     database: &'static str,
@@ -52,7 +52,7 @@ impl<'s> Site<'s> {
         self.server.sql(&format!("USE {}; {statements}", self.database));
     }
 
-    /// A machine with a disk of its own, and its own ways to the servers.
+    /// A simulated machine, with its own directory and its own proxies to the servers.
     fn machine(&self) -> Machine {
         let (key, secret) = Seaweed::KEYS;
         let mut config = format!(
@@ -81,7 +81,7 @@ impl<'s> Site<'s> {
         });
     }
 
-    /// No engine may run.
+    /// Runs until caught up and checks the targets. No other engine may be running.
     #[track_caller]
     fn ends_exact(&self, machine: &Machine) {
         machine.says(&["run", "--until", "current", "--json"], 0, r#""guarantee":"exactly-once""#);
@@ -102,7 +102,7 @@ struct Machine {
 impl Machine {
     fn start(&mut self) {
         self.engine = Some(self.home.spawn(Some(&self.config), &["run"]).unwrap());
-        // The next command writes the file anew.
+        // Wait until the engine has read its configuration, which the next command rewrites.
         self.engine().wait_for_log("its start", PATIENCE, |log| !log.is_empty());
     }
 

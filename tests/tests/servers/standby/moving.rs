@@ -1,4 +1,4 @@
-//! `millstream state move`.
+//! Tests of `millstream state move`.
 
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::PATIENCE;
@@ -14,7 +14,7 @@ fn moves(machine: &Machine, flags: &[&str], code: i32, words: &str) {
     assert!(output.exit.code == code && format!("{}{}", output.stdout, output.stderr).contains(words), "{output:?}");
 }
 
-/// Kills an engine whose record is written and whose loads are in its load log alone.
+/// Kills an engine after its checkpoint, while the loads exist only in the load log.
 fn killed_before_its_loads(site: &Site<'_>, machine: &mut Machine) {
     let fired = site.rig.sim().knobs_fired();
     site.rig.sim().set(Knob::always(Fault::Cut { at: 0 }));
@@ -25,7 +25,7 @@ fn killed_before_its_loads(site: &Site<'_>, machine: &mut Machine) {
 }
 
 #[test]
-fn a_pipeline_moves_there_and_back_with_the_loads_of_its_last_record() {
+fn state_moves_to_a_store_and_back_with_its_pending_loads() {
     let Some(mut site) = Site::open(server::database()) else { return };
     site.rig.sink = "delivery = \"label\"".to_owned();
     let [mut first, mut second] = [site.machine(), site.machine()];

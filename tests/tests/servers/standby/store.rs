@@ -1,4 +1,5 @@
-//! An object store with the conditions of S3, Google and Azure, whose requests and answers can be lost or late. It checks no signature.
+//! A mock object store with the conditional writes of S3, Google and Azure. It can lose or delay requests and replies,
+//! and does not check signatures.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -12,16 +13,16 @@ pub(crate) enum Habit {
     #[default]
     Good,
     IgnoresConditions,
-    /// With a body that quotes the request.
+    /// Denies access, with a body that quotes the request.
     Denies,
 }
 
 #[derive(Default)]
 pub(crate) struct Inside {
-    /// By path, with their versions.
+    /// The version and content of each object, by path.
     pub objects: BTreeMap<String, (u64, Vec<u8>)>,
     pub habit: Habit,
-    /// Percent of the requests that meet a fault, and how many have.
+    /// The percentage of requests that get a fault, and the number of faults so far.
     pub fault_rate: u8,
     pub faults: u64,
     pub unconditional_writes: u64,
@@ -64,7 +65,7 @@ impl Inside {
         self.objects.insert(path, (self.versions, body));
     }
 
-    /// Status, version and body.
+    /// Handles a request. Returns the status, the object's version and the body.
     fn answer(&mut self, Request { method, path, headers, body }: Request) -> (u16, u64, Vec<u8>) {
         let refusal = |status, code| (status, 0, format!("<Error><Code>{code}</Code>{headers:?}</Error>").into_bytes());
         let header = |name: &str| headers.get(name).map(|value| value.trim_matches('"').parse().unwrap_or(0));

@@ -1,4 +1,4 @@
-//! Which stores, objects and settings are taken.
+//! Which stores, objects and settings are accepted.
 
 use millstream_tests::engine::Home;
 use millstream_tests::server::{self, Seaweed, or_skip};
@@ -7,11 +7,12 @@ use crate::standby::Site;
 use crate::standby::store::Habit;
 
 #[test]
-fn a_real_store_that_loses_races_is_refused_and_its_mended_version_works() {
+fn real_store_with_broken_conditional_writes_is_rejected_and_its_fixed_version_works() {
     let Some(mut site) = Site::open(server::database()) else { return };
     site.rig.sink = "delivery = \"label\"".to_owned();
     let Some(bad) = or_skip(Seaweed::start("4.09")) else { return };
-    // In its first seconds SeaweedFS may leave racing writers without an answer for 15 s; patience grows with the lease.
+    // In its first seconds SeaweedFS may leave racing writers without an answer for 15 s; the timeout grows with the
+    // lease.
     (site.store.port, site.lease) = (bad.port(), "60s");
     for command in ["check", "run"] {
         site.machine().says(&[command], 2, "does not enforce conditional writes");
@@ -32,7 +33,7 @@ fn a_real_store_that_loses_races_is_refused_and_its_mended_version_works() {
 }
 
 #[test]
-fn google_and_azure_get_their_own_conditions() {
+fn google_and_azure_use_their_own_conditional_writes() {
     let Some(site) = Site::open(server::database()) else { return };
     let google = r#"secret_key = '{"private_key":"","private_key_id":"","client_email":"","disable_oauth":true}'"#;
     for (scheme, keys) in [("gs://", google), ("az://", "access_key = \"account\"\nsecret_key = \"a2V5\"")] {
@@ -44,7 +45,7 @@ fn google_and_azure_get_their_own_conditions() {
 }
 
 #[test]
-fn what_will_not_do_is_refused_by_name() {
+fn unusable_stores_and_settings_are_rejected() {
     let Some(site) = Site::open(server::database()) else { return };
     let mut machine = site.machine();
     site.ends_exact(&machine);

@@ -1,4 +1,5 @@
-//! Random take-overs among three machines beside writers, XA and snapshots, while the store and Doris lose and delay answers.
+//! Random takeovers among three machines, with concurrent writers, XA and snapshots, while the store and Doris lose and
+//! delay answers.
 
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
@@ -33,7 +34,7 @@ fn write(site: &Site<'_>, lane: u32, rows: u32, end: &mpsc::Receiver<()>) {
     }
 }
 
-/// The machine that the object names. No engine may have ended but that of `struck`.
+/// The owner according to the state object. Only the engine of `struck` may have exited.
 fn owner(site: &Site<'_>, machines: &mut [Machine], struck: Option<usize>) -> Option<usize> {
     let body = site.store.inside().objects.get("/states/shop/state")?.1.clone();
     let header: Value = serde_json::from_slice(body.split(|b| *b == b'\n').next()?).unwrap();
@@ -58,7 +59,7 @@ fn fault(rng: &mut Rng) -> Fault {
 fn take_over(site: &Site<'_>, machines: &mut [Machine], rng: &mut Rng) {
     let pause = |rng: &mut Rng, most| std::thread::sleep(Duration::from_millis(rng.u64(..most)));
     site.rig.sim().set(Knob::once(fault(rng)).times(rng.u32(1..3)));
-    // Most owners get as far as a commit; the others are struck while they start.
+    // Most owners get as far as a commit; the others get their fault while they start.
     let history = || site.rig.sim().row_count(&format!("log_{}", site.database), "t");
     let (before, early, mut at) = (history(), rng.u8(..4) == 0, None);
     wait::until("a commit", || {
@@ -75,7 +76,7 @@ fn take_over(site: &Site<'_>, machines: &mut [Machine], rng: &mut Rng) {
     pause(rng, 700);
     match kind {
         0 | 1 => {
-            // With its disk.
+            // Replace the machine, including its disk.
             machines[at] = site.machine();
             machines[at].start();
         }
@@ -86,7 +87,7 @@ fn take_over(site: &Site<'_>, machines: &mut [Machine], rng: &mut Rng) {
 
 fn torture(database: &'static str, [short, long]: [u32; 2], settings: &str) {
     let (count, seed) = if is_long() { (long, fastrand::u64(..)) } else { (short, 1) };
-    // Its own, as prepared transactions concern every pipeline of a server.
+    // Use a dedicated server, because prepared transactions affect all of its pipelines.
     let Some(server) = or_skip(Server::start(ServerOptions::new())) else { return };
     server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
     let Some(mut site) = Site::on(&server, database) else { return };

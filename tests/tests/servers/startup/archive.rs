@@ -179,7 +179,7 @@ fn rotated_shards_keep_their_marked_rows() {
 }
 
 #[test]
-fn the_scan_of_a_new_table_follows_the_changes_of_the_old_one_in_its_history() {
+fn append_target_orders_a_recreated_tables_scan_after_the_old_changes() {
     let Some(mut bed) = fixture(&["t"]) else { return };
     bed.rig.sink = "[[table]]\nmatch = '*.t'\nallow_read_lock = true".to_owned();
     bed.sql(&format!("GRANT LOCK TABLES ON {}.* TO repl@'%'", bed.database));

@@ -7,7 +7,8 @@ use crate::schema_changes::bed::assert_says;
 
 #[test]
 fn check_and_the_start_agree_for_each_mode() {
-    // The setting; whether the source needs a full table scan; the rows of the history afterwards, or the rejection.
+    // Each case has `on_existing`, whether the table needs a full scan, and the final row count of the append target or
+    // the error.
     let cases = [
         ("fail", false, Err("there is no checkpoint")),
         ("truncate", false, Ok(2)),

@@ -1,4 +1,4 @@
-//! A problem of one table stops only that table, and its DROP or RENAME is followed all the same.
+//! A problem of one table stops only that table, and its DROP or RENAME is still applied.
 
 use super::fixture;
 use crate::schema_changes::bed::assert_says;

@@ -23,7 +23,7 @@ fn the_run_after_a_rebuild_of_all_tables_leaves_its_mark() {
 }
 
 #[test]
-fn the_source_is_not_taken_for_the_sql_port_of_doris() {
+fn source_is_not_mistaken_for_the_doris_sql_port() {
     let Some(bed) = fixture(&["t"]) else { return };
     let user = format!("u_{}", bed.database);
     bed.sql(&format!("CREATE USER {user} IDENTIFIED BY 'pw'; GRANT ALL ON *.* TO {user}"));

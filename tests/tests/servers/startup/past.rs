@@ -4,7 +4,7 @@ use super::fixture;
 use crate::schema_changes::bed::assert_says;
 
 #[test]
-fn every_kind_of_position_is_checked() {
+fn start_in_the_past_is_validated_for_every_kind_of_position() {
     let Some(mut bed) = fixture(&["t"]) else { return };
     "mode = 'never'".clone_into(&mut bed.rig.snapshot);
     let file = bed.sql("SHOW BINARY LOGS").pop().unwrap();

@@ -1,4 +1,4 @@
-//! A change of the routes costs only the targets that it touches.
+//! Changing the routes leaves unaffected targets alone.
 
 use super::{command, fixture};
 use crate::schema_changes::bed::{assert_says, report};
@@ -42,7 +42,7 @@ fn a_target_is_renamed_after_a_kill_while_the_shape_changes() {
 }
 
 #[test]
-fn check_predicts_the_same_beside_a_running_process() {
+fn check_predicts_the_same_while_the_pipeline_runs() {
     let Some(bed) = fixture(&["t"]) else { return };
     bed.rig.run_well();
     let config = bed.rig.config();

@@ -1,4 +1,4 @@
-//! A change of `mode`, `key`, `exclude` or a mask costs only the targets that it touches.
+//! Changing `mode`, `key`, `exclude` or a mask leaves unaffected targets alone.
 
 use super::{command, fixture, predicted};
 use crate::schema_changes::bed::{assert_says, report};
@@ -15,7 +15,7 @@ fn a_new_exclude_drops_the_column_and_reads_nothing() {
     assert_eq!([bed.columns("t"), bed.columns("u"), bed.history("t")], ["id v", "id v w", "r1 r2 u1"]);
     assert_eq!(predicted(&bed, &bed.rig.config()), [""; 0]);
 
-    // The file may be an old copy.
+    // Removing the exclusion is rejected, because the configuration file may be an old copy.
     bed.rig.sink.clear();
     assert_eq!(predicted(&bed, &bed.rig.config()), ["log.t rejected", "up.t rejected"]);
     bed.rig.run();
@@ -57,7 +57,7 @@ fn another_key_rebuilds_the_upsert_target_and_continues_the_history() {
 }
 
 #[test]
-fn settings_may_name_a_column_that_is_still_in_the_binlog() {
+fn settings_may_name_a_column_whose_alter_is_not_processed_yet() {
     let Some(mut bed) = fixture(&["t", "u"]) else { return };
     let settings = |masked: &str, excluded: &str| {
         format!(
@@ -81,7 +81,7 @@ fn settings_may_name_a_column_that_is_still_in_the_binlog() {
     assert_eq!(phones, ["1**4", "1**4", "5**8", "5**8", "9**2"]);
     assert_eq!(bed.columns("u"), "id v w");
 
-    // A filter cannot wait for its column.
+    // Unlike a mask, a filter cannot name a column that the stream has not reached yet.
     bed.sql("ALTER TABLE t ADD region INT");
     let config = bed.rig.config().replace("columns.phone", "filter = 'region = 1'\ncolumns.phone");
     assert_says(&command(&bed, &config, &["check"]).stderr, &["with the earlier settings"]);

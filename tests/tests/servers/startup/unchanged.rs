@@ -20,7 +20,7 @@ fn an_alter_that_the_settings_do_not_fit_stops_only_its_table() {
 }
 
 #[test]
-fn a_general_rule_may_outlive_its_last_column() {
+fn wildcard_rule_stays_valid_after_its_last_column_is_dropped() {
     let Some(mut bed) = fixture(&["users", "other"]) else { return };
     bed.sql("ALTER TABLE users ADD phone VARCHAR(20)");
     bed.rig.sink = format!("[[table]]\nmatch = '{}.*'\ncolumns.phone = 'mask(phone, 1, 1)'", bed.database);

@@ -16,7 +16,7 @@ fn is_wanted() -> bool {
 }
 
 /// Writes to `writer`. The engine reads `first` until `cut_off` ends that server's replication, and must then continue
-/// from `writer` without a user. `sync` waits until `first` has everything.
+/// from `writer` automatically. `sync` waits until `first` has everything.
 fn survives(writer: &Server, first: &Server, sync: impl Fn(), cut_off: impl FnOnce()) {
     let mut workload = Workload::new("d", 7, 2);
     workload.create(&writer.endpoint()).unwrap();
@@ -45,7 +45,7 @@ fn survives(writer: &Server, first: &Server, sync: impl Fn(), cut_off: impl FnOn
 }
 
 #[test]
-fn the_end_of_a_replica_chain() {
+fn failover_from_the_end_of_a_replica_chain_is_exact() {
     for flavor in [Flavor::Mysql57, Flavor::Mysql9, Flavor::Mariadb118].into_iter().filter(|_| is_wanted()) {
         let [Some(primary), Some(middle), Some(last)] = [(); 3].map(|()| start(flavor)) else { continue };
         follow(&middle, &primary);
@@ -55,7 +55,7 @@ fn the_end_of_a_replica_chain() {
 }
 
 #[test]
-fn a_member_that_leaves_its_group() {
+fn failover_from_a_member_that_leaves_its_group_is_exact() {
     if !is_wanted() {
         return;
     }
@@ -108,7 +108,7 @@ echo "done $2"
 }
 
 #[test]
-fn a_galera_node_that_leaves_its_cluster() {
+fn failover_from_a_galera_node_that_leaves_its_cluster_is_exact() {
     let Some(library) = is_wanted().then(|| server::or_skip(server::galera_library())).flatten() else { return };
     // The second pair only holds the ports for Galera's own traffic.
     let [Some(one), Some(two), Some(port_one), Some(port_two)] = [(); 4].map(|()| start(Flavor::Mariadb1011)) else {

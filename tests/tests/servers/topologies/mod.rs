@@ -45,7 +45,7 @@ fn follow(replica: &Server, primary: &Server) {
     });
 }
 
-/// A replication statement, in the words of the server's version.
+/// Runs replication statements, with the keywords of the server's version.
 fn replication(server: &Server, statements: &str) {
     let is_current = server.flavor().is_mysql_since((8, 4));
     server.sql(&if is_current { statements.to_owned() } else { statements.replace("REPLICA", "SLAVE") });
@@ -77,7 +77,7 @@ fn command(rig: &Rig, args: &[&str]) -> String {
     output.stdout
 }
 
-/// Runs the first command in the last line of a message that begins with this word.
+/// Runs the last `millstream WORD …` command that `message` suggests.
 #[track_caller]
 fn follow_advice(rig: &Rig, message: &str, word: &str) {
     let (_, advice) = message.rsplit_once(&format!("`millstream {word} ")).unwrap_or_else(|| panic!("{message}"));

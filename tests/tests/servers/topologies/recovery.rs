@@ -4,7 +4,7 @@ use millstream_tests::wait;
 
 use super::*;
 
-/// MariaDB keeps a file until its transactions are durable in InnoDB.
+/// Purges old binlogs, with retries: MariaDB keeps a file until its transactions are durable in InnoDB.
 fn purge(server: &Server) {
     wait::until("purge", || {
         server.sql(&format!("PURGE BINARY LOGS TO '{}'", server.position().0));
@@ -80,7 +80,8 @@ fn harmless_gtids_are_accepted_without_a_new_snapshot() {
     stops_with(&output, 3, &["E0102"]);
     follow_advice(&rig, &output.stderr, "accept");
 
-    // A dump of another server adds its GTIDs. The engine says so at once, and takes the command while it runs.
+    // Importing another server's dump adds its GTIDs. The engine reports them immediately, and `accept` works while it
+    // runs.
     let mut engine = rig.spawn();
     wait_until_equal(&rig, &mut engine, &primary);
 

@@ -1,4 +1,5 @@
-//! A source that is a replica: its filters, its delay, and what happens when it stops or its name moves.
+//! A source that is a replica: its filters, its delay, and what happens when it stops or its host name moves to another
+//! server.
 
 use millstream_tests::proxy::Proxy;
 
@@ -36,7 +37,7 @@ fn a_replica_that_would_hide_changes_is_rejected_at_the_start_and_at_failover() 
 }
 
 #[test]
-fn the_delay_of_a_replica_is_lag_and_a_stopped_one_is_left() {
+fn replica_delay_counts_as_lag_and_a_stopped_replica_causes_failover() {
     for flavor in flavors(Flavor::Mysql57, &[Flavor::Mysql9, Flavor::Mariadb118]) {
         let (Some(primary), Some(replica)) = (start(flavor), start(flavor)) else { continue };
         primary.sql(TABLE);

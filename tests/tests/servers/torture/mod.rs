@@ -1,9 +1,8 @@
-//! Random workloads over hard keys, on every server, while the engine is killed, its connections are cut and the cluster
-//! fails: after each round the targets must be the source.
+//! Random workloads with difficult keys on every server, with kills, disconnects and Doris faults.
 //!
-//! Whatever happens the verdict is the same: a round ends with nobody writing and nothing failing, and both targets of every
-//! table exact. A failure prints its seed; `TORTURE_SEED=n` makes the same choices again (how they fall together is up to the
-//! machine). `MILLSTREAM_LONG=1` runs many more rounds from a random seed, `TORTURE_SERVER=name` one server alone.
+//! Each round ends without writes or faults, and both targets of every table must then be exact. A failure prints its
+//! seed. `TORTURE_SEED=n` repeats the random choices, but not the timing. `MILLSTREAM_LONG=1` runs many more rounds
+//! from a random seed, and `TORTURE_SERVER=name` selects one server.
 
 pub(crate) mod chaos;
 pub(crate) mod tables;
@@ -22,15 +21,15 @@ use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 use tables::TABLES;
 use writer::{Writer, Writers};
 
-/// A server and what is set otherwise than usual.
+/// A server and its options.
 struct Case {
     name: &'static str,
     options: fn() -> ServerOptions,
-    /// In the long form alone, or by its name.
+    /// Whether it runs only in the long variant, or when selected by name.
     long: bool,
 }
 
-/// A server as it comes: without the metadata that is not its default.
+/// A case for the long variant.
 const fn later(name: &'static str, options: fn() -> ServerOptions) -> Case {
     Case { name, options, long: true }
 }
@@ -39,7 +38,7 @@ const fn each(name: &'static str, options: fn() -> ServerOptions) -> Case {
     Case { name, options, long: false }
 }
 
-/// The servers that the engine takes, one after the other.
+/// The servers to test, in order.
 const CASES: &[Case] = &[
     each("mysql-9.6", ServerOptions::new),
     each("mysql-9.6-positions", || ServerOptions::new().gtid_mode(false)),
@@ -58,13 +57,13 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// Says how to do it again when the test fails.
-struct Told {
+/// Prints how to reproduce the run if the test fails.
+struct SeedReporter {
     seed: u64,
     case: &'static str,
 }
 
-impl Drop for Told {
+impl Drop for SeedReporter {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("TORTURE_SEED={} TORTURE_SERVER={} does this again", self.seed, self.case);
@@ -73,20 +72,20 @@ impl Drop for Told {
 }
 
 #[test]
-fn whatever_happens_both_targets_are_exact() {
+fn targets_are_exact_after_random_writes_kills_and_faults() {
     let long = number("MILLSTREAM_LONG").is_some();
     let usual = if long { fastrand::u64(..1 << 32) } else { 20_261_201 };
     let seed = number("TORTURE_SEED").unwrap_or(usual);
     let only = std::env::var("TORTURE_SERVER").ok();
     let rounds = number("TORTURE_ROUNDS").unwrap_or(if long { 40 } else { 1 });
-    // Building it must not take place beside the writers.
+    // Build the binary before the writers start.
     engine::binary();
     println!("TORTURE_SEED={seed}");
     let wanted = |case: &&Case| only.as_ref().map_or(long || !case.long, |name| name == case.name);
     for case in CASES.iter().filter(wanted) {
-        let _told = Told { seed, case: case.name };
+        let _told = SeedReporter { seed, case: case.name };
         let began = Instant::now();
-        // What is written survives the server's end well enough: nobody kills it.
+        // The server is never killed, so it needs no durable commits.
         let Some(server) = server::or_skip(Server::start((case.options)())) else { continue };
         let mut rng = Rng::with_seed(seed);
         let mut sum = Sum::default();
@@ -108,7 +107,7 @@ struct Sum {
     faults: u64,
 }
 
-/// A pipeline from the first row to the last change. `false`: not on this cluster.
+/// Runs one pipeline from snapshot to final comparison. Returns `false` if the test is skipped on this cluster.
 fn one_round(server: &Server, round: u64, rng: &mut Rng, sum: &mut Sum) -> bool {
     let database = format!("torture{round}");
     let endpoint = server.endpoint();
@@ -137,7 +136,7 @@ fn one_round(server: &Server, round: u64, rng: &mut Rng, sum: &mut Sum) -> bool 
         let ended = engine.try_wait().unwrap();
         engine.kill9().unwrap();
         proxy.pass().unwrap();
-        // Only rows that Doris itself refuses may end it.
+        // Only rows that Doris rejects may end the run.
         if ended.is_some() {
             let log = engine.stderr();
             assert!(log.contains("filtered"), "{database}, life {life}: it ended\n{log}");
@@ -160,7 +159,7 @@ fn one_round(server: &Server, round: u64, rng: &mut Rng, sum: &mut Sum) -> bool 
     true
 }
 
-/// One life of the engine, with cuts once it has begun (before, it may refuse).
+/// Lets one engine run and cuts its connections. The cuts begin after startup, which they could make fail.
 fn live(engine: &mut Engine, proxy: &Proxy, rng: &mut Rng) {
     let began = Instant::now();
     let is_there =
@@ -185,7 +184,7 @@ fn live(engine: &mut Engine, proxy: &Proxy, rng: &mut Rng) {
     }
 }
 
-/// A fault that loads or commits meet.
+/// A random fault for loads or commits.
 fn fault(rng: &mut Rng) -> Knob {
     let op = if rng.bool() { Op::Load } else { Op::Commit };
     let state = match op {

@@ -1,18 +1,19 @@
-//! Tables whose keys are hard: equal in other letters, ordered by number or by weight, of several parts, at the ends of
-//! their types. Each has few keys, so that rows are changed, moved, deleted and put back again and again.
+//! Tables with difficult keys: different spellings that collate equal, ordering by number or by collation weight,
+//! composite keys and extreme values. Each has few keys, so the same rows are updated, moved, deleted and re-inserted
+//! often.
 
 use std::fmt::Write;
 
 use fastrand::Rng;
 use millstream_tests::server::Flavor;
 
-/// A table: its key columns, then `n` (another number in every change) and `body`.
+/// A table: its key columns, then `n` (unique for each statement) and `body`.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) name: &'static str,
     /// Columns of the key with their types. `{ci}` is the flavor's usual collation for text.
     pub(crate) key: &'static [(&'static str, &'static str)],
-    /// The index that is the key; none is the primary key over all of these columns.
+    /// The key's index definition. `None` means a primary key on all key columns.
     index: Option<&'static str>,
     body: &'static str,
     make_key: fn(&mut Rng) -> Vec<String>,
@@ -35,7 +36,7 @@ fn short(rng: &mut Rng) -> String {
     if rng.u8(..) < 20 { "NULL".to_owned() } else { text(&"y".repeat(rng.usize(..40))) }
 }
 
-/// Mostly a few bytes, now and then more than a packet of the network, a chunk or a load takes.
+/// A value that is usually small, and sometimes larger than a network packet, a chunk or a load.
 fn large(rng: &mut Rng) -> String {
     let times = if rng.u8(..) < 40 { rng.usize(1000..20_000) } else { rng.usize(..20) };
     format!("REPEAT('{}', {times})", pick(rng, &["abc ", "\u{65e5}\u{672c}", "0123456789"]))
@@ -119,7 +120,7 @@ pub(crate) const TABLES: &[Table] = &[
         make_key: |rng| vec![text(pick(rng, SPELLINGS)), pick(rng, &["-8388608", "0", "1", "8388607"]).to_owned()],
         make_body: short,
     },
-    // No key leads through it: it is read in one piece.
+    // The prefix key forces a full table scan.
     Table {
         name: "begun",
         key: &[("k", "TEXT CHARACTER SET utf8mb4 COLLATE {ci}"), ("m", "TINYINT")],
@@ -172,7 +173,7 @@ impl Table {
             42..58 => {
                 format!("UPDATE {name} SET n = {n}, body = {} WHERE {}", (self.make_body)(rng), self.is_key(rng))
             }
-            // To another key, or to another spelling of the same one.
+            // Move the row to another key, or to another spelling of the same key.
             58..72 => {
                 let to = self.is_key(rng).replace(" AND ", ", ");
                 format!("UPDATE IGNORE {name} SET {to}, n = {n} WHERE {}", self.is_key(rng))

@@ -1,4 +1,4 @@
-//! Writers that get into each other's way: whatever a statement says, the log has what the server made of it.
+//! Concurrent writers with conflicting statements. They do not track results, because the server is the reference.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,7 +10,7 @@ use millstream_tests::server::{Endpoint, Session, SessionError};
 
 use crate::torture::tables::TABLES;
 
-/// Writers at work; dropping them stops them.
+/// Running writers; dropping them stops them.
 pub(crate) struct Writers {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
@@ -35,7 +35,7 @@ impl Writers {
         Self { stop, threads, commits }
     }
 
-    /// Lets each finish its transaction; how many were committed.
+    /// Lets each writer finish its transaction. Returns the number of commits.
     pub(crate) fn stop(mut self) -> u64 {
         self.stop.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
@@ -62,12 +62,12 @@ pub(crate) struct Writer {
 
 impl Writer {
     pub(crate) fn new(database: &str, seed: u64, lane: u64) -> Self {
-        // Every change gets a number of its own, whatever writer and round it is of.
+        // Make the change numbers unique across writers and rounds.
         let next = (Rng::with_seed(seed).u64(..1 << 20) << 40) | (lane << 36);
         Self { database: database.to_owned(), rng: Rng::with_seed(seed ^ (lane << 32)), next }
     }
 
-    /// One transaction, over a session that is opened where there is none.
+    /// Runs one transaction, connecting first if necessary.
     pub(crate) fn step(&mut self, endpoint: &Endpoint, session: &mut Option<Session>, commits: &AtomicU64) {
         let sql = self.transaction();
         let Ok(open) = (match session.take() {
@@ -81,7 +81,7 @@ impl Writer {
             Ok(_) => {
                 commits.fetch_add(1, Ordering::Relaxed);
             }
-            // A deadlock, or a wait that took too long: the others go on.
+            // Deadlocks and lock wait timeouts are expected.
             Err(error) if is_conflict(&error) && open.sql("ROLLBACK").is_ok() => {}
             Err(error) if is_conflict(&error) => *session = None,
             Err(error) => panic!("{error}\nin: {sql}"),
@@ -106,7 +106,7 @@ impl Writer {
     fn transaction(&mut self) -> String {
         let mut sql = String::new();
         if self.rng.u8(..) < 50 {
-            // Each statement for itself.
+            // A single autocommit statement.
             self.statements(1, &mut sql);
             return sql;
         }

@@ -11,7 +11,7 @@ const DATED: &str = "SET time_zone = '+00:00'; CREATE TABLE t (id INT PRIMARY KE
     INSERT INTO t VALUES (1, '2024-01-01 00:00:00', 'ab'), (2, NULL, NULL);";
 
 #[test]
-fn another_time_zone_refills_upsert_targets_and_stops_histories() {
+fn time_zone_change_refills_upsert_targets_and_stops_append_targets() {
     for mut bed in beds("val_rezone", &(DATED.to_owned() + &plain(&["other"]))) {
         bed.rig.run_well();
         let engine = bed.start();
@@ -60,7 +60,7 @@ fn another_conversion_rebuilds_and_survives_kills_and_a_change_back() {
 }
 
 #[test]
-fn a_history_sets_a_converted_column_aside_and_reread_ask_holds() {
+fn append_target_keeps_the_old_converted_column_and_reread_ask_is_respected() {
     for mut bed in beds("val_aside", DATED) {
         bed.rig.run_well();
         bed.rig.top = "[[table]]\nmatch = \"val_aside.t\"\nbinary = \"text\"\nreread = \"ask\"".to_owned();

@@ -1,4 +1,4 @@
-//! `sink.time_zone`.
+//! Tests of `sink.time_zone`.
 
 use millstream_tests::engine::Home;
 use millstream_tests::server::{self, Server, ServerOptions, or_skip};
@@ -38,7 +38,7 @@ fn timestamps_are_local_times_across_clock_changes() {
     verify(&bed);
     lose_and_repair(&bed, "t", "id > 6");
 
-    // The same digits, which are no longer converted.
+    // As a DATETIME, the column keeps its UTC digits and is no longer converted.
     bed.sql("SET time_zone = '+00:00'; ALTER TABLE t MODIFY ts DATETIME(3)");
     bed.rig.run_well();
     assert_eq!(rows(&bed, "t")[1], format!("1|{0}|{0}|2024-07-01 08:00:00", moments[1].0));

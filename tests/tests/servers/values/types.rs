@@ -1,4 +1,4 @@
-//! `types`.
+//! Tests of the `types` setting.
 
 use millstream_tests::server;
 
@@ -6,7 +6,7 @@ use super::{lose_and_repair, rows, verify};
 use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report};
 
 #[test]
-fn each_mapped_type_at_its_limits() {
+fn mapped_types_handle_their_boundary_values() {
     let Some(server) = server::shared() else { return };
     let row = |id: &str| format!("(X'{id}', 9223372036854775807, JSON_OBJECT(REPEAT('n', 255), 1))");
     let tables = format!(

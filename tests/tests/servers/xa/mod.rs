@@ -10,7 +10,7 @@ use millstream_tests::engine::Engine;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server};
 
-/// What is prepared for one test is listed for all: they take turns.
+/// Serializes the tests, because prepared transactions are visible server-wide.
 fn turn() -> MutexGuard<'static, ()> {
     static TURN: Mutex<()> = Mutex::new(());
     TURN.lock().unwrap_or_else(PoisonError::into_inner)
@@ -35,7 +35,8 @@ fn prepare(server: &Server, xid: &str, statements: &str) {
     server.prepare_xa(&format!("XA START {xid}; {statements}; XA END {xid}; XA PREPARE {xid}"));
 }
 
-/// Commits a transaction, or rolls it back. A MariaDB knows it again once the session that prepared it has wholly ended.
+/// Commits or rolls back a prepared transaction. It retries, because MariaDB finds the XID only after the preparing
+/// session has fully ended.
 #[track_caller]
 fn decide(server: &Server, word: &str, xid: &str) {
     let deadline = Instant::now() + PATIENCE / 4;
@@ -55,8 +56,8 @@ fn last_gtid(server: &Server) -> String {
 /// Inserts a row into `other`, and waits until the target has it.
 #[track_caller]
 fn pass(rig: &Rig, server: &Server, engine: &mut Engine, database: &str, id: u32) {
-    // Commits of an epoch are issued together, and tables show them one after the other: when a row of a later epoch is there, all of
-    // the one before it are.
+    // The tables of an epoch become visible one by one. A row from a later epoch proves that the earlier epoch is fully
+    // visible.
     for id in [id, 1000 + id] {
         server.sql(&format!("INSERT INTO {database}.other VALUES ({id}, 0)"));
         engine.wait_until("a row that came later", || {
@@ -116,7 +117,7 @@ fn rows_appear_at_the_commit_and_never_at_the_prepare() {
     rig.run_well();
     rig.assert_exact(&server.endpoint(), "xa1", &["t", "other"]);
 
-    // Every row is one of the transaction that commits.
+    // Every row has the GTID of the committing transaction.
     let (names, log) = rig.table("log_xa1", "t").unwrap();
     let at = |name: &str| names.iter().position(|n| n == name).unwrap();
     let (gtid, row) = (at("_ms_gtid"), at("_ms_row"));
@@ -140,17 +141,17 @@ fn an_engine_killed_between_prepare_and_commit_delivers_the_rows_once() {
     prepare(server, "'xa2-a'", "UPDATE xa2.t SET v = v + 100 WHERE id <= 5; INSERT INTO xa2.other VALUES (900, 1)");
     prepare(server, "'xa2-b'", "INSERT INTO xa2.t VALUES (50, 50)");
     prepare(server, "'xa2-c'", "INSERT INTO xa2.t VALUES (60, 60)");
-    // What came later is durable.
+    // Make the checkpoint advance past the prepares.
     pass(&rig, server, &mut engine, "xa2", 1);
     engine.kill9().unwrap();
-    // Decided while it is away, in another file of the log.
+    // Commit while the engine is stopped, in another binlog file.
     server.sql("FLUSH BINARY LOGS; XA COMMIT 'xa2-a'");
     let mut engine = rig.spawn();
     engine.wait_until("the rows", || value(&rig, "xa2", "1").as_deref() == Some("101"));
     pass(&rig, server, &mut engine, "xa2", 2);
     engine.kill9().unwrap();
     let mut engine = rig.spawn();
-    // Decided while it runs.
+    // Commit and roll back while the engine runs.
     pass(&rig, server, &mut engine, "xa2", 3);
     server.sql("XA COMMIT 'xa2-b'");
     engine.wait_until("the row", || value(&rig, "xa2", "50").is_some());
@@ -159,12 +160,12 @@ fn an_engine_killed_between_prepare_and_commit_delivers_the_rows_once() {
     engine.kill9().unwrap();
     rig.run_well();
     rig.assert_exact(&server.endpoint(), "xa2", &["t", "other"]);
-    // The logs that were needed are needed no more.
+    // The binlogs with the prepares are no longer needed.
     assert!(rig.run_well().stderr.contains("running"));
 }
 
 #[test]
-fn what_was_prepared_before_the_start_is_waited_for() {
+fn snapshot_waits_for_transactions_prepared_before_the_start() {
     let _turn = turn();
     let Some(server) = server() else { return };
     tables(server, "xa3");
@@ -177,7 +178,7 @@ fn what_was_prepared_before_the_start_is_waited_for() {
         .wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("were prepared before this pipeline started"));
     server.sql("XA COMMIT 'xa3-commit'");
     prepare(server, "'xa3-later'", "UPDATE xa3.t SET v = 300 WHERE id = 3");
-    // Known by nothing but its xid: a restart waits for it too.
+    // Only the XID is known, and the engine keeps waiting for it after a restart.
     engine.kill9().unwrap();
     assert_eq!(rig.row_count("up_xa3", "t"), 0);
     let mut engine = rig.spawn();
@@ -195,7 +196,7 @@ fn what_was_prepared_before_the_start_is_waited_for() {
 }
 
 #[test]
-fn without_the_right_to_see_them_an_unseen_commit_stops_the_run_by_name() {
+fn commit_of_an_unknown_xid_stops_the_run_without_the_recover_privilege() {
     let _turn = turn();
     let Some(server) = server() else { return };
     tables(server, "xa4");
@@ -229,7 +230,7 @@ fn without_the_right_to_see_them_an_unseen_commit_stops_the_run_by_name() {
 }
 
 #[test]
-fn a_restart_needs_the_log_from_the_oldest_prepare_on_and_old_ones_are_reported() {
+fn restart_needs_the_binlog_of_the_oldest_prepare_and_old_prepares_are_reported() {
     let _turn = turn();
     let Some(server) = server() else { return };
     tables(server, "xa5");
@@ -260,7 +261,8 @@ fn chunks_are_read_while_transactions_are_prepared_and_text_keys_are_weighed() {
     prepared_while_chunks_are_read(server, "xa6", "utf8mb4_0900_ai_ci", 60);
 }
 
-/// Random transactions of which some are prepared at any time while two tables are read, and a kill in the middle.
+/// Runs random XA transactions during the snapshot of two tables, with some always prepared, and kills the engine
+/// midway.
 fn prepared_while_chunks_are_read(server: &Server, database: &str, collation: &str, transactions: u32) {
     let rows: Vec<String> = (1..=2000).map(|id| format!("({id}, {id})")).collect();
     server.sql(&format!(
@@ -274,7 +276,7 @@ fn prepared_while_chunks_are_read(server: &Server, database: &str, collation: &s
     ));
     let mut rig = Rig::new(server, &[&format!("{database}.*")]);
     rig.snapshot = "chunk_rows = 40\nworkers = 2".to_owned();
-    // Prepared before the start is waited for; everything below is prepared while chunks are read.
+    // Start the engine first, because it would wait for transactions prepared before its start.
     let mut engine = rig.spawn();
     engine.wait_for_log("its start", PATIENCE / 4, |log| log.contains("running"));
     let mut rng = fastrand::Rng::with_seed(6);
@@ -337,7 +339,7 @@ fn a_prepared_transaction_larger_than_its_share_of_memory_goes_to_a_file() {
     assert_eq!(kept_files(&rig).len(), 1, "the old one is gone");
     server.sql("XA COMMIT 'xa7'");
     engine.wait_until("the rows", || rig.row_count("up_xa7", "t") == 4001);
-    // They went out in several loads, and nothing is left.
+    // The rows were sent in several loads, and no spill file remains.
     pass(&rig, server, &mut engine, "xa7", 3);
     assert_eq!(kept_files(&rig), Vec::<PathBuf>::new());
     ended(&mut engine);

@@ -1,4 +1,4 @@
-//! Both phases on the servers that the engine follows by positions: what each logs of them differs.
+//! XA transactions on the other server versions, which log the two phases differently.
 
 use millstream_tests::engine::Engine;
 use millstream_tests::rig::{PATIENCE, Rig};
@@ -15,9 +15,9 @@ fn waits_for_prepared(engine: &mut Engine) {
         .wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("were prepared before this pipeline started"));
 }
 
-/// Every way that a transaction can go, in one pipeline: prepared before its start, decided while it runs and while it is
-/// away, in one phase. `fence` is how the log must say that chunks are read.
-fn every_way(server: &Server, database: &str, fence: &str) {
+/// Tests XA transactions that are prepared before the start, finished during a run or during downtime, or committed in
+/// one phase. `fence` is the chunk read method that the log must report.
+fn every_xa_outcome(server: &Server, database: &str, fence: &str) {
     tables(server, database);
     let change = |xid: &str, set: &str| prepare(server, &format!("'{database}-{xid}'"), &set.replace("DB", database));
     let decide = |word: &str, xid: &str| decide(server, word, &format!("'{database}-{xid}'"));
@@ -37,7 +37,7 @@ fn every_way(server: &Server, database: &str, fence: &str) {
     engine.wait_until("the snapshot", || rig.row_count(&format!("up_{database}"), "t") == 10);
     assert_eq!(values(&["1", "2"]), texts(&["100", "2"]));
 
-    // While it runs.
+    // Transactions that finish while the engine runs.
     change(
         "a",
         "UPDATE DB.t SET v = 100 WHERE id = 3; DELETE FROM DB.t WHERE id = 4; INSERT INTO DB.t VALUES (11, 11)",
@@ -58,7 +58,7 @@ fn every_way(server: &Server, database: &str, fence: &str) {
     assert_eq!(values(&["3", "5", "11"]), texts(&["100", "5", "11"]));
     assert_eq!(values(&["4"]), [None]);
 
-    // While it is away, in another file of the log.
+    // Transactions that finish while the engine is stopped, in another binlog file.
     for (xid, id) in [("c", 7), ("d", 8), ("e", 9)] {
         change(xid, &format!("UPDATE DB.t SET v = 100 WHERE id = {id}"));
     }
@@ -82,15 +82,15 @@ fn every_way(server: &Server, database: &str, fence: &str) {
 fn mysql_9_without_gtids() {
     let Some(server) = own(ServerOptions::new().gtid_mode(false).flag("--performance-schema=ON")) else { return };
     server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
-    every_way(&server, "locked", "locking reads (shared");
+    every_xa_outcome(&server, "locked", "locking reads (shared");
     server.sql("GRANT BACKUP_ADMIN ON *.* TO repl@'%'");
-    every_way(&server, "status", "performance_schema.log_status");
+    every_xa_outcome(&server, "status", "performance_schema.log_status");
     prepared_while_chunks_are_read(&server, "mixed", "utf8mb4_0900_ai_ci", 30);
 }
 
 fn mariadb(flavor: Flavor) {
     let Some(server) = own(ServerOptions::new().flavor(flavor)) else { return };
-    every_way(&server, "ways", "consistent snapshots");
+    every_xa_outcome(&server, "ways", "consistent snapshots");
     prepared_while_chunks_are_read(&server, "mixed", "utf8mb4_unicode_520_ci", 30);
 }
 
@@ -109,27 +109,27 @@ fn mariadb_11_8() {
     mariadb(Flavor::Mariadb118);
 }
 
-/// Followed by GTIDs, where a commit by another session than the one that prepared has an order of its own.
-fn by_others(flavor: Flavor) {
+/// Tests a GTID server on which an XA COMMIT from another session runs its commit stages in a different order.
+fn commits_from_other_sessions(flavor: Flavor) {
     let Some(server) = own(ServerOptions::new().flavor(flavor).full_row_metadata(false)) else { return };
     if flavor.is_mysql_since((8, 0)) {
         server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
     }
-    every_way(&server, "ways", "gtid_executed and XA RECOVER");
+    every_xa_outcome(&server, "ways", "gtid_executed and XA RECOVER");
     prepared_while_chunks_are_read(&server, "mixed", "utf8mb4_unicode_520_ci", 30);
 }
 
 #[test]
 fn mysql_5_7() {
-    by_others(Flavor::Mysql57);
+    commits_from_other_sessions(Flavor::Mysql57);
 }
 
 #[test]
 fn mysql_8_0_early() {
-    by_others(Flavor::Mysql8019);
+    commits_from_other_sessions(Flavor::Mysql8019);
 }
 
-/// It logs a transaction as a whole when it is committed, and forgets what is prepared when its session ends.
+/// MySQL 5.6 logs the whole transaction at commit, and rolls back a prepared one when its session ends.
 #[test]
 fn mysql_5_6_logs_nothing_before_the_commit() {
     let Some(server) = own(ServerOptions::new().flavor(Flavor::Mysql56)) else { return };
@@ -141,7 +141,7 @@ fn mysql_5_6_logs_nothing_before_the_commit() {
         session.sql(&format!("XA START '{xid}'; {statement}; XA END '{xid}'; XA PREPARE '{xid}'")).unwrap();
         session
     };
-    // A chunk waits for its row.
+    // The chunk waits for the row that this transaction locks.
     let mut early = prepared("early", "UPDATE old.t SET v = 100 WHERE id = 1");
     let mut engine = rig.spawn();
     engine.wait_for_log("its start", PATIENCE / 4, |log| log.contains("running"));

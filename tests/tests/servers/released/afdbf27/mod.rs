@@ -64,7 +64,7 @@ const JOB: Duration = Duration::from_secs(300);
 enum Form {
     /// A state directory with two-phase commit.
     Format1,
-    /// The same for a source with a large GTID set.
+    /// Like `Format1`, for a source with a large GTID set.
     Format2,
     /// `state.url` with `delivery = "label"`, which also keeps loads in the store.
     ObjectStore,

@@ -19,7 +19,7 @@ pub(crate) fn write_fixtures(binary: &Path) {
     }
 }
 
-/// How to start reading a table again, and whether its first rows have arrived.
+/// A function that starts a resync or rebuild, and one that checks whether its first rows have arrived.
 type Read<'a> = (&'a dyn Fn(), &'a dyn Fn() -> bool);
 
 fn run_and_kill(site: &Site) {
