@@ -164,6 +164,7 @@ fn counters(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     out.counter("changes", "Row changes of captured tables read from the binlog.", counted.changes)?;
     out.counter("snapshot_rows", "Rows read by snapshots.", counted.snapshot_rows)?;
     out.counter("loads", "Stream Loads committed.", counted.loads)?;
+    out.counter("bad_values", "Bad values that were written as NULL.", of.detail.bad_values)?;
     out.counter("epochs", "Epochs committed, one per checkpoint.", counted.epochs)?;
     out.counter("restarts", "Times that this process went back to the last checkpoint to retry.", counted.restarts)
 }

@@ -124,6 +124,9 @@ pub(crate) struct Outcome {
     pub(crate) stage: Stage,
     pub(crate) tally: Tally,
     pub(crate) cells: u64,
+    /// Source values for which NULL is expected, because of `sink.on_bad_value`.
+    #[serde(default)]
+    pub(crate) bad_values: u64,
     /// Append: rows that are there as often as they should be, and whose values cannot be compared.
     pub(crate) only_counted: u64,
     /// Append: rows that were loaded without sums.

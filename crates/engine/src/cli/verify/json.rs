@@ -40,6 +40,7 @@ fn target(sweep: &Sweep, TargetReport { table, target, mode, outcome }: &TargetR
         "repaired": outcome.findings.iter().filter(|found| found.repaired).count(),
         "not_repaired": outcome.not_repaired,
         "recounted": outcome.tally.recounted,
+        "bad_values": outcome.bad_values,
         "omitted": outcome.tally.omitted,
         "kept": outcome.tally.kept,
         "only_counted": outcome.only_counted,

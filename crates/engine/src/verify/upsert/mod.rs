@@ -101,7 +101,7 @@ pub(crate) async fn repair_suspects(context: &mut Context, described: &Described
 fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) -> Result<Rows, Halt> {
     let TableReader { schema, codec, sql } = &*subject.table.access;
     let shaped = subject.mapping.shape().map(|shape| ShapedRows::new(schema, shape));
-    let layout = Layout::new(
+    let mut layout = Layout::new(
         shaped.as_ref().map_or(schema, ShapedRows::compared),
         &subject.plan,
         found,
@@ -110,6 +110,7 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
     )
     .map_err(|e| Halt::Failed(format!("column `{}` cannot be compared: {}", e.column, e.reason)))?
     .with_rules(&subject.values);
+    layout.expect_nulls(&subject.encoder);
     let layout = match &shaped {
         Some(shaped) => shaped.restrict(layout),
         None => layout,

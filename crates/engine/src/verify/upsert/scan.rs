@@ -86,9 +86,12 @@ impl Scan {
             self.chunk(context, rows, most, judged).await?
         };
         let (number, widest) = (count(read.len()), read.iter().map(|row| row.packet().len()).max());
-        let (rows, last) = (rows.selected(&read, RowText::hash), reach.is_none());
+        rows.layout.take_bad_values();
+        let (rows, bad_values, last) =
+            (rows.selected(&read, RowText::hash), rows.layout.take_bad_values(), reach.is_none());
         self.last_read = number;
-        context.progress.with(|_, cursor| {
+        context.progress.with(|outcome, cursor| {
+            outcome.bad_values = outcome.bad_values.saturating_add(if self.again { 0 } else { bad_values });
             cursor.read = cursor.read.saturating_add(count(rows.len()));
             cursor.expected = cursor.expected.saturating_add(if self.again { count(rows.len()) } else { 0 });
             cursor.widest = cursor.widest.max(widest.unwrap_or(0));
