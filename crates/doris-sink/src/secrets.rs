@@ -3,6 +3,8 @@
 //! Every HTTP reply passes through here before it is parsed, and every error of the SQL port before it becomes a
 //! [`SinkError`](crate::SinkError).
 
+use std::sync::{PoisonError, RwLock};
+
 use core::fmt;
 
 use base64::Engine as _;
@@ -21,7 +23,7 @@ const DATA: [&str; 5] = ["ip", "host", "http_port", "TxnId", "code"];
 /// What must not be shown of an account.
 pub(crate) struct Secrets {
     /// Texts to hide, each with whether it counts only as a whole word.
-    texts: Vec<(String, bool)>,
+    texts: RwLock<Vec<(String, bool)>>,
 }
 
 impl fmt::Debug for Secrets {
@@ -32,6 +34,14 @@ impl fmt::Debug for Secrets {
 
 impl Secrets {
     pub(crate) fn new(user: &str, password: &str) -> Self {
+        let secrets = Self { texts: RwLock::default() };
+        secrets.learn(user, password);
+        secrets
+    }
+
+    /// Adds a password. The last few stay hidden, because requests with them may still be answered.
+    pub(crate) fn learn(&self, user: &str, password: &str) {
+        const KEPT: usize = 12;
         let pair = format!("{user}:{password}");
         let basic = base64::engine::general_purpose::STANDARD_NO_PAD.encode(&pair);
         let mut texts = if password.is_empty() { Vec::new() } else { vec![(basic, false), (pair, false)] };
@@ -39,14 +49,18 @@ impl Secrets {
         if password.len() > 3 && password != user && !is_keyword(password) {
             texts.push((password.to_owned(), password.len() < DISTINCT));
         }
-        Self { texts }
+        let mut known = self.texts.write().unwrap_or_else(PoisonError::into_inner);
+        known.retain(|text| !texts.contains(text));
+        known.splice(..0, texts);
+        known.truncate(KEPT);
     }
 
     /// `text` without the password in any spelling, and without the credentials of any URL.
     pub(crate) fn hide(&self, text: &str) -> String {
         let (mut out, mut rest) = (String::with_capacity(text.len()), text);
+        let texts = self.texts.read().unwrap_or_else(PoisonError::into_inner);
         while let Some(first) = rest.chars().next() {
-            let behind = self.texts.iter().find_map(|(secret, is_word)| {
+            let behind = texts.iter().find_map(|(secret, is_word)| {
                 let behind = strip_spelled(rest, secret)?;
                 let is_joined = out.ends_with(char::is_alphanumeric) || behind.starts_with(char::is_alphanumeric);
                 let is_txn_id = out.ends_with('[') && secret.bytes().all(|b| b.is_ascii_digit());

@@ -58,6 +58,8 @@ pub use response::{
 pub use version::{Flavor, ServerVersion};
 
 #[cfg(feature = "client")]
+pub use io::password_source::{PasswordSource, PendingPassword};
+#[cfg(feature = "client")]
 pub use io::{
     BinlogPosition, BinlogStream, ByteStream, ClientCertificate, Connection, Cursor, Dial, Dialer, Dialing,
     LargePackets, ResultSet, Rows, Statement,

@@ -42,6 +42,8 @@ pub struct ConnectOptions {
     pub(crate) dialer: Dialer,
     pub(crate) user: String,
     pub(crate) password: Password,
+    #[cfg(feature = "client")]
+    pub(crate) password_source: Option<std::sync::Arc<dyn crate::io::password_source::PasswordSource>>,
     pub(crate) database: Option<String>,
     pub(crate) ssl_mode: SslMode,
     pub(crate) ssl_ca: Option<PathBuf>,
@@ -66,6 +68,8 @@ impl ConnectOptions {
             dialer: Dialer::default(),
             user: String::new(),
             password: Password::default(),
+            #[cfg(feature = "client")]
+            password_source: None,
             database: None,
             ssl_mode: SslMode::default(),
             ssl_ca: None,
@@ -118,6 +122,16 @@ impl ConnectOptions {
     #[must_use]
     pub fn password(mut self, password: impl Into<Password>) -> Self {
         self.password = password.into();
+        #[cfg(feature = "client")]
+        self.password_source.take();
+        self
+    }
+
+    /// Asks `source` for the password at each login. A later call of [`password`](Self::password) replaces it.
+    #[cfg(feature = "client")]
+    #[must_use]
+    pub fn password_source(mut self, source: std::sync::Arc<dyn crate::io::password_source::PasswordSource>) -> Self {
+        self.password_source = Some(source);
         self
     }
 

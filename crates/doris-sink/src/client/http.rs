@@ -11,14 +11,17 @@ use http::header::{ACCEPT, EXPECT, HOST, HeaderValue, LOCATION};
 use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Body as _;
+use millstream_wire::PasswordSource;
 use millstream_wire::{ByteStream, ClientCertificate, Dialer};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 
+use super::account::{Account, denies_login};
 use super::compression::RequestBody;
 use super::endpoint::Endpoint;
 use super::pool::{Link, Pool};
 use crate::error::{Kind, SinkError, Source};
+use crate::request::Credentials;
 use crate::response::{LoadStatus, parse_load};
 use crate::secrets::Secrets;
 
@@ -93,6 +96,7 @@ pub(crate) struct Transport {
     connect_timeout: Duration,
     tls: Arc<rustls::ClientConfig>,
     secrets: Arc<Secrets>,
+    pub(super) account: Option<Arc<Account>>,
 }
 
 impl fmt::Debug for Transport {
@@ -109,6 +113,7 @@ pub(crate) struct Connected {
     reused: bool,
     endpoint: Endpoint,
     secrets: Arc<Secrets>,
+    pub(super) account: Option<Arc<Account>>,
 }
 
 /// A PEM file of authorities, up to a limit: the path may name a device without an end.
@@ -147,7 +152,7 @@ impl Transport {
             })?
             .with_root_certificates(roots)
             .with_no_client_auth();
-        Ok(Self { dialer, pool: Pool::default(), connect_timeout, tls: Arc::new(config), secrets })
+        Ok(Self { dialer, pool: Pool::default(), connect_timeout, tls: Arc::new(config), secrets, account: None })
     }
 
     /// Shows a certificate to servers that ask for one.
@@ -163,6 +168,7 @@ impl Transport {
             reused,
             endpoint: endpoint.clone(),
             secrets: Arc::clone(&self.secrets),
+            account: self.account.clone(),
         };
         if let Some(link) = self.pool.take(endpoint) {
             return Ok(connected(link, true));
@@ -224,10 +230,15 @@ impl Connected {
         body: RequestBody,
         timeout: Duration,
     ) -> Result<Reply, SendError> {
-        let Self { link, pool, endpoint, secrets, .. } = self;
+        let Self { link, pool, endpoint, secrets, account, .. } = self;
         let has_body = !body.is_end_stream() || headers.contains_key(EXPECT);
         let failed =
             |reached: bool, source: Source| SendError { reached, what: format!("{method} to {endpoint}"), source };
+        let account = account.filter(|_| headers.contains_key(hyper::header::AUTHORIZATION));
+        if let Some(account) = &account {
+            let password = account.password().await.map_err(|error| failed(false, error.into()))?;
+            headers.extend(Credentials::new(&account.user, &password).headers());
+        }
         let mut request = Request::builder().method(method.clone()).uri(path);
         if let Ok(host) = HeaderValue::from_str(&endpoint.authority()) {
             headers.insert(HOST, host);
@@ -241,6 +252,11 @@ impl Connected {
         let source = match tokio::time::timeout(timeout, Box::pin(converse(link, request))).await {
             Ok(Ok((reply, link))) => {
                 let reply = Reply { body: secrets.hide_in_body(&reply.body), ..reply };
+                if let Some(pause) = account.filter(|_| denies_login(&reply.body)).and_then(|account| account.denied())
+                {
+                    tokio::time::sleep(pause).await;
+                    return Err(failed(true, "Access denied; check sink.user and its password".into()));
+                }
                 let is_loaded = || {
                     parse_load(reply.status.as_u16(), &reply.body).is_ok_and(|load| load.status == LoadStatus::Success)
                 };

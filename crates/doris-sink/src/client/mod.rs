@@ -1,5 +1,6 @@
 //! The Doris client. It performs the network I/O that the state machine and the reply classifiers decide on.
 
+mod account;
 mod alter;
 mod body;
 mod catalog;
@@ -61,6 +62,7 @@ pub use transaction::{Begun, POSITIONS, PositionRow, SqlCommit, SqlTransaction, 
 
 use ::http::{HeaderMap, HeaderName, HeaderValue};
 use millstream_wire::ClientCertificate;
+use millstream_wire::PasswordSource;
 
 use crate::error::SinkError;
 use crate::label::Label;
@@ -219,6 +221,19 @@ impl DorisClient {
         self.transport.show(certificate.clone());
         self.sql.configure(|options| options.client_certificate(Some(certificate.clone())));
         Ok(self)
+    }
+
+    /// Asks `source` for the password at each login and HTTP request, instead of using that of the options.
+    #[must_use]
+    pub fn with_password_source(mut self, source: Arc<dyn PasswordSource>) -> Self {
+        let account = Arc::new(account::Account {
+            user: self.options.user.clone(),
+            source,
+            secrets: Arc::clone(&self.sql.secrets),
+        });
+        self.sql.configure(|options| options.password_source(account.clone()));
+        self.transport.account = Some(account);
+        self
     }
 
     /// Allows sending the password in cleartext to the SQL port if the account requires it (LDAP). This happens only

@@ -38,6 +38,7 @@ impl Source {
         let options = options
             .user(self.user.as_str())
             .password(self.password.reveal())
+            .password_source(self.password.source())
             .ssl_mode(ssl_mode(self.ssl_mode))
             .allow_public_key_retrieval(self.allow_public_key_retrieval)
             .client_certificate(self.password.login().certificate.clone())
@@ -57,6 +58,14 @@ impl Source {
 }
 
 impl Config {
+    /// Sets whether a denied login is an outage, for this configuration and its clones.
+    pub(crate) fn retry_denied_logins(&self, retries: bool) {
+        self.source.password.set_has_run(retries);
+        if let Sink::Doris(doris) = &self.sink {
+            doris.password.set_has_run(retries);
+        }
+    }
+
     /// Creates a client for the Doris cluster. Returns `None` if the sink is not Doris.
     ///
     /// # Errors
@@ -69,7 +78,9 @@ impl Config {
     /// The same with other addresses or time limits.
     pub(crate) fn doris_client_with(&self, doris: &Doris, options: ClientOptions) -> Result<DorisClient, SinkError> {
         let login = doris.password.login();
-        let mut client = DorisClient::new(options)?.allow_cleartext_password(login.allow_cleartext);
+        let mut client = DorisClient::new(options)?
+            .with_password_source(doris.password.source())
+            .allow_cleartext_password(login.allow_cleartext);
         if let Some(certificate) = &login.certificate {
             client = client.with_client_certificate(certificate)?;
         }

@@ -127,7 +127,8 @@ pub(crate) struct Flush {
     pub(crate) bytes: Option<u64>,
 }
 
-const DORIS_KEYS: [&str; 30] = [
+const DORIS_KEYS: [&str; 31] = [
+    "password_command",
     "properties",
     "compression",
     "fe",

@@ -5,20 +5,31 @@ use std::path::Path;
 
 use millstream_wire::ClientCertificate;
 
+use super::expand::Context;
+use super::password_source::Origin;
 use crate::config::error::Problems;
 use crate::config::expand::is_indirect;
 use crate::config::password::{Login, Password};
 use crate::config::section::{Reading, Section};
 use crate::config::{Address, Doris, Source, SslMode, address, text_file};
 
-/// `password` or `password_file`.
+/// `password`, `password_file` or `password_command`.
 pub(super) fn password(r: &mut Reading<'_>, s: &mut Section) -> Option<Password> {
-    let text = match (s.string(r, "password"), s.path(r, "password_file")) {
+    let (text, file, key) = (s.string(r, "password"), s.path(r, "password_file"), s.key("password_command"));
+    if let Some(command) = s.strings(r, "password_command", Context::Plain) {
+        if text.is_some() || file.is_some() {
+            r.problems.push(&key, "cannot be used together with password or password_file: set only one of them");
+        } else if command.is_empty() {
+            r.problems.push(&key, "must list a program and its arguments, such as [\"vault\", \"read\", \"…\"]");
+        }
+        return Some(Password::default().with_origin(Origin::Command(key, command)));
+    }
+    let password = match (text, file) {
         (text, None) => return text.map(Password::new),
-        (None, Some(path)) => text_file::secret(&path),
+        (None, Some(path)) => text_file::secret(&path).map(|text| Password::new(text).with_origin(Origin::File(path))),
         (Some(_), Some(_)) => Err(format!("cannot be used together with {}: set only one of them", s.key("password"))),
     };
-    text.map_err(|message| r.problems.push(s.key("password_file"), message)).ok().map(Password::new)
+    password.map_err(|message| r.problems.push(s.key("password_file"), message)).ok()
 }
 
 /// The keys of a certificate, which have these names, and `allow_cleartext_password`.

@@ -18,6 +18,7 @@ pub(crate) mod on_existing;
 mod operation;
 mod pacing;
 mod password;
+mod password_source;
 mod pattern;
 mod position;
 mod protection;

@@ -1,16 +1,21 @@
 //! Stores passwords so that they are never printed.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
 use core::fmt;
 
 use millstream_wire::ClientCertificate;
+use millstream_wire::PasswordSource;
 use zeroize::Zeroizing;
 
+use super::password_source::{Current, Origin};
 use crate::config::expand::is_name;
 
 /// A password. It is erased from memory when dropped, and never printed. Only [`Password::reveal`] returns the text.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Password {
-    text: Zeroizing<String>,
+    current: Current,
     /// It stood in a URL, with characters that are written there in another way.
     escaped: bool,
     /// Here, as `Source` and `Doris` cannot grow, and whoever logs in has this.
@@ -29,7 +34,21 @@ impl Password {
     /// Wraps the text of a password.
     #[must_use]
     pub fn new(text: impl Into<String>) -> Self {
-        Self { text: Zeroizing::new(text.into()), ..Self::default() }
+        Self { current: Current { initial: Zeroizing::new(text.into()), ..Current::default() }, ..Self::default() }
+    }
+
+    pub(super) fn with_origin(mut self, origin: Origin) -> Self {
+        self.current.origin = origin;
+        self
+    }
+
+    /// Supplies the current password for each login.
+    pub(super) fn source(&self) -> Arc<dyn PasswordSource> {
+        Arc::new(self.current.clone())
+    }
+
+    pub(super) fn set_has_run(&self, has_run: bool) {
+        self.current.shared.has_run.store(has_run, Ordering::Relaxed);
     }
 
     pub(crate) fn with_login(self, login: Login) -> Self {
@@ -48,13 +67,13 @@ impl Password {
     /// What may be wrong with it where a login is refused, as the end of a message.
     pub(crate) fn doubts(&self) -> String {
         let mut doubts = String::new();
-        if self.text.trim() != self.text.as_str() {
+        if self.current.initial.trim() != self.current.initial.as_str() {
             doubts.push_str(
                 "; the password begins or ends with white space, such as the line break that many commands add to a \
                  file: remove it if it is not part of the password",
             );
         }
-        if self.text.strip_prefix('$').is_some_and(is_name) {
+        if self.current.initial.strip_prefix('$').is_some_and(is_name) {
             doubts.push_str(
                 "; the password looks like a variable without braces: write ${NAME}, because $NAME is not expanded",
             );
@@ -71,13 +90,13 @@ impl Password {
     /// Returns the password. Use it only to log in.
     #[must_use]
     pub fn reveal(&self) -> &str {
-        &self.text
+        &self.current.initial
     }
 
     /// Whether the password is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.text.is_empty()
+        self.current.initial.is_empty() && !matches!(self.current.origin, Origin::Command(..))
     }
 }
 

@@ -42,6 +42,7 @@ pub(crate) struct RunContext {
 impl RunContext {
     /// The caller holds the state's lock.
     pub(crate) fn open(config: &Config) -> Self {
+        config.retry_denied_logins(false);
         let board = Board::new(config);
         let (control, wishes) = Control::open(&config.state_dir, board.clone());
         let (source, host) = watch::channel(None);

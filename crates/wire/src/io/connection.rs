@@ -71,6 +71,19 @@ impl Connection {
     /// # Errors
     /// Returns an `is_connect` error if the server is unreachable, an `is_tls` or `is_auth` error, or a server error.
     pub async fn connect(options: &ConnectOptions) -> Result<Self, Error> {
+        let Some(source) = &options.password_source else { return Box::pin(Self::connect_in_time(options)).await };
+        let outage = |source| Error::new(Kind::Transport { during: crate::error::LOGIN, target: None, source });
+        let options = options.clone().password(source.password().await.map_err(outage)?);
+        let error = match Box::pin(Self::connect_in_time(&options)).await {
+            Err(error) if error.is_auth() => error,
+            result => return result,
+        };
+        let Some(pause) = source.denied() else { return Err(error) };
+        tokio::time::sleep(pause).await;
+        Err(outage(std::io::Error::other(error.to_string())))
+    }
+
+    async fn connect_in_time(options: &ConnectOptions) -> Result<Self, Error> {
         let after = options.connect_timeout;
         match tokio::time::timeout(after, Self::connect_now(options)).await {
             Ok(result) => result,

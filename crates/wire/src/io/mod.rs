@@ -7,6 +7,7 @@ mod connection;
 mod cursor;
 mod dial;
 mod large;
+pub(crate) mod password_source;
 mod position;
 mod result_set;
 mod rows;

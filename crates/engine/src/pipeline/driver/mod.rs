@@ -259,6 +259,7 @@ impl<'r, B: Backend> Driver<'r, B> {
             chunks = self.preparer.dialect.describe(),
             "running"
         );
+        self.preparer.config.retry_denied_logins(true);
         self.session.began_to_run(&self.plan.connect);
         let result = self.turn().await;
         self.cascades.warn(true);

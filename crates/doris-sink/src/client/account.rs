@@ -1,0 +1,30 @@
+//! An account whose password can change while the client runs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_wire::{PasswordSource, PendingPassword};
+
+use crate::secrets::Secrets;
+
+#[derive(Debug)]
+pub(super) struct Account {
+    pub(super) user: String,
+    pub(super) source: Arc<dyn PasswordSource>,
+    pub(super) secrets: Arc<Secrets>,
+}
+
+impl PasswordSource for Account {
+    fn password(&self) -> PendingPassword<'_> {
+        Box::pin(async { self.source.password().await.inspect(|password| self.secrets.learn(&self.user, password)) })
+    }
+
+    fn denied(&self) -> Option<Duration> {
+        self.source.denied()
+    }
+}
+
+/// Whether the body of an HTTP reply denies the login, and not just a privilege.
+pub(super) fn denies_login(body: &[u8]) -> bool {
+    str::from_utf8(body).is_ok_and(|text| text.contains("Access denied for ") && !text.contains(" to database "))
+}
