@@ -34,6 +34,10 @@ pub(crate) enum Remark {
     Resume,
     /// A [`ReplayHead`](super::resume::ReplayHead).
     ReplayHead,
+    /// Whether `source.on_purged`, and no user, has asked for the pending [`Rebuild`](Self::Rebuild).
+    RebuildIsAutomatic,
+    /// The last load of each table that may not have been visible at the last checkpoint.
+    Unpublished,
     /// A [`RebuildWhen`].
     Rebuild,
 }
@@ -60,6 +64,8 @@ impl Remark {
             | Self::Rebuild
             | Self::Resume
             | Self::ReplayHead
+            | Self::RebuildIsAutomatic
+            | Self::Unpublished
             | Self::Lineage
             | Self::Exposures => false,
         }
@@ -70,6 +76,8 @@ impl Remark {
             Self::History => "remark/history",
             Self::Resume => "remark/resume",
             Self::ReplayHead => "remark/replay_head",
+            Self::RebuildIsAutomatic => "remark/rebuild_is_automatic",
+            Self::Unpublished => "remark/unpublished",
             Self::Lineage => "remark/lineage",
             Self::Exposures => "remark/exposures",
             Self::Accepted => "remark/accepted",

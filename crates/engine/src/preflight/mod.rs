@@ -13,6 +13,7 @@ mod full_scan;
 pub(crate) mod generated;
 mod keys;
 pub(crate) mod login;
+mod oldest_binlog;
 mod partitions;
 mod planned;
 mod predict;

@@ -7,6 +7,7 @@ use millstream_wire::{ConnectOptions, Connection, Error};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use super::oldest_binlog::OldestBinlog;
 use crate::connect::connect;
 use crate::control::ProbeWishes;
 use crate::error::chain;
@@ -23,6 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Answers wishes from the host that `source` names, on the board.
 pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOptions>>, mut wishes: ProbeWishes) {
     let (mut asked, mut settings_asked) = (None, None);
+    let mut oldest = OldestBinlog::default();
     let is_old = |at: Option<Instant>, holds| at.is_none_or(|at| at.elapsed() >= holds);
     while let Some(done) = wishes.recv().await {
         let settings = is_old(settings_asked, SETTINGS_HOLD);
@@ -35,6 +37,9 @@ pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOp
                 board.source_log(|log| log.files.clear());
             } else if settings {
                 settings_asked = Some(Instant::now());
+                let files = board.source_log(|log| log.files.clone());
+                let age = timeout(CONNECT_PATIENCE, oldest.age(&options, &files)).await.ok().flatten();
+                board.source_log(|log| log.retention_seconds = log.retention_seconds.into_iter().chain(age).min());
             }
             asked = Some(Instant::now());
         }

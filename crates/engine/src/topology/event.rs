@@ -286,6 +286,8 @@ pub(crate) enum TableEvent {
     ChangesLost {
         table: QualifiedName,
         gap: String,
+        /// No user has consented, so histories stop, and removed masks stay in force.
+        is_automatic: bool,
         gone: bool,
         emptied: bool,
     },

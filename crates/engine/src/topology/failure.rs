@@ -232,16 +232,25 @@ impl Topology {
     pub(super) fn changes_lost(
         &mut self,
         name: &QualifiedName,
-        gap: String,
+        (gap, is_automatic): (String, bool),
         (gone, emptied): (bool, bool),
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         if !self.source(name)?.is_captured() {
             return if gone { self.vanished(name, context) } else { Ok(()) };
         }
-        let has_history = self.targets_of(self.source(name)?).any(|(_, d)| d.mode == TableMode::Append);
-        self.persist(TableWrite::Requests(vec![(name.clone(), Request::REFILL)]));
-        self.release(name, "resync --rebuild", context, |renewal| {
+        let histories = Vec::from_iter(
+            self.targets_of(self.source(name)?).filter(|(_, d)| d.mode == TableMode::Append).map(|(no, _)| no),
+        );
+        let has_history = !histories.is_empty();
+        if is_automatic {
+            let text = "the source has purged binlogs, so this history would have a gap".to_owned();
+            let failure = Failure { why: StopReason::LogPurged, text, cause: Cause::Decision };
+            histories.into_iter().try_for_each(|no| self.quarantine(no, &failure, context))?;
+        } else {
+            self.persist(TableWrite::Requests(vec![(name.clone(), Request::REFILL)]));
+        }
+        self.release(name, if is_automatic { "purged binlogs" } else { "resync --rebuild" }, context, |renewal| {
             (renewal.altered, renewal.gone, renewal.has_gap) = (true, gone, true);
             renewal.notes.keeps_rows &= !emptied;
             if renewal.notes.keeps_rows {

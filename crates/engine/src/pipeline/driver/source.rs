@@ -157,6 +157,7 @@ impl<B: Backend> Driver<'_, B> {
         if e.is_position_lost() {
             if self.limits.failover_after.is_some()
                 || self.dispatcher.is_replaying()
+                || self.preparer.config.recovery().rebuilds_if_purged
                 || self.store.remark::<Vec<String>>(Remark::Accepted)?.is_some()
             {
                 return Err(RunError::away(format!(

@@ -121,7 +121,10 @@ async fn predict(
         let mut places = served.map(|t| (t.target, t.state.clone())).collect();
         let stored = Stored::read(store, state, &resume(&state.stream, &mut places).passed, &places)?;
         match continuity::check(&mut Candidate { control, connect, facts, config }, &stored).await? {
-            Err(Unfit::Other(e)) if rebuild.is_some() && e.reason() == Some(StopReason::LogPurged) => {
+            Err(Unfit::Other(e))
+                if (rebuild.is_some() || config.recovery().rebuilds_if_purged)
+                    && e.reason() == Some(StopReason::LogPurged) =>
+            {
                 resumed.rebuilds_all = true;
             }
             Err(Unfit::Behind(e) | Unfit::Other(e)) => return Err(e),

@@ -113,7 +113,19 @@ pub(crate) async fn find_offset<B: Backend>(
                 return Ok(None);
             }
             Err(Unfit::Behind(e)) => return Err(hosts.wait_for(e)),
-            Err(Unfit::Other(e)) => return Err(hosts.refuse(e)),
+            Err(Unfit::Other(e)) => {
+                // The error has no reason while other hosts remain to be tried.
+                let error = hosts.refuse(e);
+                if error.reason() != Some(StopReason::LogPurged) || !config.recovery().rebuilds_if_purged {
+                    return Err(error);
+                }
+                tracing::error!(
+                    "the source has purged binlogs that this pipeline still needs; rebuilding the upsert targets (source.on_purged)"
+                );
+                store.set_remark(Remark::RebuildIsAutomatic, &true)?;
+                store.set_remark(Remark::Rebuild, &RebuildWhen::Always)?;
+                return Ok(None);
+            }
         }
         hosts.accept();
     }

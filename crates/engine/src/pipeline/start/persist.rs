@@ -59,6 +59,7 @@ pub(crate) async fn persist<B: Backend>(
     }
     store.set_source(era, &offset.source, &stream)?;
     store.clear_remark(Remark::Rebuild)?;
+    store.clear_remark(Remark::RebuildIsAutomatic)?;
     if store.begins_to_follow(era)? && past == StartMode::Kept {
         tracing::info!(
             "schema changes are now applied to the targets. To stop at a schema change as before, set schema.changes \

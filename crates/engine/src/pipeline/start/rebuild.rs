@@ -25,6 +25,7 @@ pub(super) async fn rebuild_all<B: Backend>(
     if store.remark::<ReplayHead>(Remark::ReplayHead)?.is_some() {
         store.end_replay(layout.era)?;
     }
+    let is_automatic = store.remark(Remark::RebuildIsAutomatic)?.unwrap_or(false);
     store.set_lineage(layout.era, &layout.survey.pending.lineage)?;
     let (Known { facts, state, .. }, Layout { era, executor, removal, recovered, .. }) = (&*known, &mut *layout);
     let (era, from, now) = (*era, resume(&state.stream, recovered), facts.now());
@@ -38,7 +39,7 @@ pub(super) async fn rebuild_all<B: Backend>(
         let found = catalog::is_table(&mut known.control, &table.database, &table.table, known.facts.case);
         let gone = found.await.map_err(unavailable)?.is_none();
         let emptied = gone && missing::remove_rows(known, layout, &table).await?;
-        layout.executor.apply(TableEvent::ChangesLost { table, gap: gap.clone(), gone, emptied })?;
+        layout.executor.apply(TableEvent::ChangesLost { table, gap: gap.clone(), gone, emptied, is_automatic })?;
     }
     layout.executor.persist(store)?;
     store.relocate(
@@ -57,7 +58,8 @@ pub(super) async fn rebuild_all<B: Backend>(
     tracing::warn!(
         gap,
         "continuing from the current binlog position. Upsert targets show their old rows until they are rebuilt. \
-         Append targets keep their rows, lack the changes of the gap, and get a new snapshot"
+         Append targets keep their rows, lack the changes of the gap, and {}",
+        if is_automatic { "are quarantined" } else { "get a new snapshot" }
     );
     Ok(())
 }
