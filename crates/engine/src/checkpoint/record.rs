@@ -44,7 +44,7 @@ impl<B: Backend> Store<B> {
     /// # Errors
     /// [`StoreError::Superseded`] when the writer's era is not the stored one; otherwise [`StoreError`].
     pub fn write_record(&mut self, era: u32, record: &EpochRecord) -> Result<CommitPermit, StoreError> {
-        self.stage_record(era, record, None)?;
+        self.stage_record(era, record, Vec::new())?;
         if self.lease().is_some() {
             self.backend.write(&[])?;
         }
@@ -58,8 +58,13 @@ impl<B: Backend> Store<B> {
         era: u32,
         record: &EpochRecord,
         history: &History,
+        unpublished: &[(TargetNo, String, String)],
     ) -> Result<Recording, StoreError> {
-        self.stage_record(era, record, Some(history))?;
+        self.stage_record(
+            era,
+            record,
+            vec![encode(Remark::History.key(), history)?, encode(Remark::Unpublished.key(), &unpublished)?],
+        )?;
         let lease = self.lease().filter(|_| !record.loads.is_empty());
         let (written, epoch) = (lease.map(remote::Lease::renew), record.epoch);
         Ok(Box::pin(async move {
@@ -70,7 +75,12 @@ impl<B: Backend> Store<B> {
         }))
     }
 
-    fn stage_record(&mut self, era: u32, record: &EpochRecord, history: Option<&History>) -> Result<(), StoreError> {
+    fn stage_record(
+        &mut self,
+        era: u32,
+        record: &EpochRecord,
+        remarks: Vec<(String, String)>,
+    ) -> Result<(), StoreError> {
         self.own(era)?;
         let brought = record.loads.iter().map(|load| (load.id.target, load.seq.1)).collect();
         let ((mut record, repeats), mut bases) = (self.compact(record)?, core::mem::take(&mut self.bases));
@@ -80,7 +90,7 @@ impl<B: Backend> Store<B> {
             encode(state::STREAM, &record.next)?,
             encode(state::XA, &record.xa.next)?,
         ]);
-        batch.extend(history.map(|history| encode(Remark::History.key(), history)).transpose()?);
+        batch.extend(remarks);
         batch.extend(repeats.values()?);
         batch.extend(self.changed_targets(&record.targets, &repeats, brought)?);
         self.stage(&batch, &remove)?;

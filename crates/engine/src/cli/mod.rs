@@ -15,6 +15,7 @@ mod selftest;
 mod state;
 mod status;
 mod verify;
+mod wait;
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -143,6 +144,8 @@ enum Commands {
     },
     /// Resume the quarantined targets of tables from the binlog, without reading the tables again
     Retry(recovery::RetryArgs),
+    /// Wait until the targets of a running pipeline show every change up to a point
+    Wait(wait::WaitArgs),
     /// Declare transactions harmless that the source lacks or has purged, so that the pipeline continues without them
     Accept(recovery::AcceptArgs),
     /// Release the Doris tables of a pipeline that no longer exists, so that another pipeline can write to them
@@ -187,6 +190,7 @@ impl Program {
             Commands::Accept(args) => return print_reply(recovery::accept(&locate(&args.config)?, &args.gtids)),
 
             Commands::Retry(args) => return print_reply(recovery::retry(&locate(&args.config)?, &args)),
+            Commands::Wait(args) => return wait::wait(locate(&args.config)?, &args),
             Commands::Retire(args) => return retire::retire(&args),
             Commands::Selftest(args) => return selftest::selftest(&args),
             Commands::Binlog(args) => Command::Binlog(args),

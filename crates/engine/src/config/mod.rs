@@ -62,6 +62,7 @@ pub(crate) use operation::MAX_THREADS;
 pub use operation::Operation;
 pub use password::Password;
 pub use pattern::{Pattern, TablePatterns};
+pub(crate) use position::start_time;
 pub use position::{Start, Until};
 pub(crate) use protection::{Origins, Protection};
 pub use route::{Route, Routes, TableMode, Target, TargetClash};

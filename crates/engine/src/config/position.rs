@@ -63,7 +63,7 @@ impl FromStr for Until {
 }
 
 /// Parses a `source.start` that looks like a date. [`Start`] cannot get a variant for it, as programs match it exhaustively.
-pub(super) fn start_time(text: &str) -> Option<Result<SystemTime, String>> {
+pub(crate) fn start_time(text: &str) -> Option<Result<SystemTime, String>> {
     let text = text.trim();
     let is_date = matches!(text.as_bytes(), [b'0'..=b'9', _, _, _, b'-', _, _, b'-', ..]);
     let parse = || {

@@ -26,6 +26,7 @@ pub(crate) enum Command {
     Rebuild(Resync),
     /// `resync --layout`.
     Layout(Resync),
+    Wait(super::wait::Wait),
     Retry(super::retry::Retry),
     /// The tables that the process's `exclude` rules name. `check` cannot read them from a locked state.
     Protected,
@@ -46,6 +47,7 @@ pub(crate) enum Command {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Answer {
     Done(String),
+    Wait(super::wait::WaitReply),
     Overview(Box<Overview>),
     Protected(Vec<String>),
     State(Vec<(String, String)>),

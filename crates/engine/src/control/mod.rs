@@ -12,6 +12,7 @@ pub mod protocol;
 pub(crate) mod recovery;
 pub(crate) mod resync;
 pub(crate) mod retry;
+pub(crate) mod wait;
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
@@ -55,6 +56,7 @@ pub(crate) enum Asked {
     /// A resync with options that [`Request::Resync`] does not have.
     Resync(protocol::Resync, resync::Options, oneshot::Sender<Result<String, String>>),
     Retry(retry::Retry, oneshot::Sender<Result<String, String>>),
+    Wait(wait::Wait, oneshot::Sender<wait::WaitReply>),
     Accept(String, oneshot::Sender<Result<String, String>>),
     Verify(serde_json::Value, oneshot::Sender<serde_json::Value>),
     State(oneshot::Sender<Result<Vec<(String, String)>, String>>),
@@ -217,6 +219,9 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
             .await
             .flatten()
             .map_or_else(Answer::Error, Answer::Done),
+        Command::Wait(wait) => {
+            ask_loop(observer, |reply| Asked::Wait(wait, reply)).await.map_or_else(Answer::Error, Answer::Wait)
+        }
         Command::Accept { gtids } => ask_loop(observer, |reply| Asked::Accept(gtids, reply))
             .await
             .flatten()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::checkpoint::remark::Remark;
+use crate::checkpoint::Remark;
 use crate::checkpoint::resume::ResumeRequest;
 use crate::checkpoint::{Backend, Store, StoreError};
 use crate::config::NameCase;

@@ -20,6 +20,8 @@ pub(crate) struct Activity {
     at_end: bool,
     /// The microseconds that the latest transaction took from its origin to the source.
     transit: u64,
+    /// When the origin committed the latest transaction that the source has replicated from it.
+    pub(crate) origin_time: Option<u64>,
     /// The server ID of the latest table map, and of the latest transaction that changed a captured table.
     writer: (u32, Option<u32>),
 }
@@ -77,6 +79,9 @@ impl Activity {
 
     /// The commit times of a transaction on the source and at its origin. 0 is unknown.
     pub(super) const fn set_transit(&mut self, immediate: u64, original: u64) {
+        if original != 0 && original != immediate {
+            self.origin_time = Some(original);
+        }
         self.transit = if original == 0 { 0 } else { immediate.saturating_sub(original) };
     }
 

@@ -162,7 +162,7 @@ pub(crate) enum Flow {
 }
 
 /// Which tables the configuration wants, for tables that appear later.
-pub(crate) trait Wanted: Send {
+pub(crate) trait Wanted: Send + Sync {
     fn wants(&self, database: &str, table: &str) -> bool;
     /// Whether it names this very table.
     fn names(&self, database: &str, table: &str) -> bool;

@@ -6,7 +6,7 @@ use std::time::UNIX_EPOCH;
 use millstream_binlog::Position;
 use millstream_wire::ConnectOptions;
 
-use crate::source::scan::file_created;
+use crate::source::file_created;
 
 /// Remembers the creation time of the oldest file, since reading it takes a binlog dump.
 #[derive(Default)]

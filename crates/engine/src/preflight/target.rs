@@ -132,12 +132,14 @@ async fn warn_of_definition(
         if is_configured && found.is_check { client.layout_differences(target, layout).await? } else { Vec::new() };
     if !differences.is_empty() {
         found.warnings.push(format!(
-            "{database}.{table} exists and differs from these settings: {}. To apply them, start or restart the pipeline and \
-             run `millstream resync -c FILE --layout {}`",
-differences.join("; "), argument(QualifiedName::of(&planned.schema))));
+            "{database}.{table} exists and differs from these settings: {}. To apply them, start or restart \
+             the pipeline and run `millstream resync -c FILE --layout {}`",
+            differences.join("; "),
+            argument(QualifiedName::of(planned.schema))
+        ));
     }
     if found.is_check {
-        let source = QualifiedName::of(&planned.schema).to_string();
+        let source = QualifiedName::of(planned.schema).to_string();
         found.warnings.extend(
             tablets::warning(client, &source, (database, table), there.partitions == Partitions::Automatic).await,
         );

@@ -55,6 +55,21 @@ pub(crate) enum Sink {
 }
 
 impl Sink {
+    /// Set with `sink.freshness_database`.
+    pub(crate) const fn freshness(&self) -> Option<&doris::freshness::FreshnessTable> {
+        if let Self::Doris(doris) = self { doris.freshness.as_ref() } else { None }
+    }
+
+    /// Whether all loads of a target that were committed before `time` are visible.
+    pub(crate) fn shows_commits(&self, target: &OpenLoad, time: Instant) -> bool {
+        !matches!(self, Self::Doris(doris) if [target.no, target.lane()].iter().any(|no| doris.publishing().has_unseen_before(*no, time)))
+    }
+
+    /// The last load of each table that may not be visible yet, with its database.
+    pub(crate) fn unseen_loads(&self) -> Vec<(TargetNo, String, String)> {
+        if let Self::Doris(doris) = self { doris.publishing().unseen_loads() } else { Vec::new() }
+    }
+
     /// Set with `sink.on_bad_value = "null"`.
     pub(crate) const fn errors(&self) -> Option<&doris::error_log::ErrorLog> {
         if let Self::Doris(doris) = self { doris.errors.as_ref() } else { None }

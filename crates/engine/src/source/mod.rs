@@ -12,6 +12,7 @@ pub(crate) mod monitor;
 pub(crate) mod pacer;
 mod past_start;
 mod payload;
+pub(crate) mod probe;
 mod reader;
 mod scan;
 mod start_time;

@@ -193,6 +193,11 @@ impl Upstream {
         self
     }
 
+    /// The number of its replication channels; `None` for a member of a cluster.
+    pub(crate) fn standalone_channels(&self) -> Option<usize> {
+        self.standalone_id.map(|_| self.channels.len())
+    }
+
     /// The replication filters that are set.
     pub(crate) fn filters(&self) -> Option<String> {
         self.channels.iter().flat_map(Filters::settings).reduce(|all, filter| format!("{all}; {filter}"))

@@ -13,6 +13,7 @@ mod print;
 mod snapshot;
 mod time;
 mod watchdog;
+pub(crate) mod watermark;
 pub(crate) mod zero_dates;
 
 pub(crate) use board::{Board, Pulse, Side};

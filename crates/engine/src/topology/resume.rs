@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{CaptureState, Cause, Context, DestinationState, Failure, Topology};
-use crate::checkpoint::notes::RetryPhase;
+use crate::checkpoint::RetryPhase;
 use crate::checkpoint::resume::Stop;
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;

@@ -165,8 +165,7 @@ fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
         (outcome.not_compared, "not compared: loaded without checksums, for example by an earlier release"),
     ];
     let counts = counts.into_iter().filter(|(n, _)| *n > 0).map(|(n, why)| format!("{} {why}", rows(n)));
-    let bad_values =
-        || format!("{} expected as NULL (sink.on_bad_value)", crate::text::plural(outcome.bad_values, "bad value"));
+    let bad_values = || format!("{} expected as NULL (sink.on_bad_value)", plural(outcome.bad_values, "bad value"));
     let counts = counts.chain((outcome.bad_values > 0).then(bad_values));
     let columns =
         outcome.columns_left_out.iter().map(|(column, why)| format!("column {column} is not compared: {why}"));

@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use crate::checkpoint::Backend;
-use crate::checkpoint::remark::Remark;
+use crate::checkpoint::Remark;
 use crate::checkpoint::resume::ResumeRequest;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status, TableState, TableStatus};
 use crate::control::resync::Options;
@@ -40,6 +40,11 @@ impl<B: Backend> Driver<'_, B> {
                 reply.send(retry.store(self.store, self.dispatcher.topology(), self.preparer.case, "now")).ok();
                 self.replay.requested =
                     self.store.remark::<ResumeRequest>(Remark::Resume)?.map(|request| request.not_before);
+                return Ok(());
+            }
+            Asked::Wait(wait, reply) => {
+                let (watermarks, view) = super::watermarks_of(self);
+                reply.send(watermarks.answer(view, &wait)).ok();
                 return Ok(());
             }
             Asked::State(reply) => {

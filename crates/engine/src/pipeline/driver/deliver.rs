@@ -334,7 +334,8 @@ impl<B: Backend> Driver<'_, B> {
                     self.verifier.recording(&record, &self.dispatcher).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
                     let history = self.dispatcher.history_for(&record);
-                    self.commits.recording = Some(self.store.begin_record(self.era, &record, &history)?);
+                    self.commits.recording =
+                        Some(self.store.begin_record(self.era, &record, &history, &self.sink.unseen_loads())?);
                     if let Some(permit) = self.commits.permit().now_or_never() {
                         self.recorded(permit?).await?;
                     }

@@ -16,6 +16,7 @@ mod report;
 mod source;
 mod stop;
 mod verify;
+mod watermarks;
 mod xa;
 
 use std::collections::BTreeSet;
@@ -35,6 +36,7 @@ use crate::metrics::Report;
 use crate::mutants::Rules;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::driver::replay::Replay;
+use crate::pipeline::driver::watermarks::{View, WatermarkTracker};
 use crate::pipeline::session::RunContext;
 use crate::reason::StopReason;
 use crate::sink::Sink;
@@ -174,6 +176,7 @@ pub(crate) struct Driver<'r, B> {
     inherited: Inherited,
     questions: Questions,
     replay: Replay,
+    watermarks: WatermarkTracker,
     cascades: cascades::CascadeState,
     /// The run is ending: nothing new is read, the epoch is closed.
     ending: bool,
@@ -215,6 +218,7 @@ impl<'r, B: Backend> Driver<'r, B> {
         Self {
             verifier: verify::verifier(&parts.preparer, &workers, throttle.clone(), era),
             throttle,
+            watermarks: WatermarkTracker::start(&parts.preparer),
             reporter: Reporter::new(dispatcher.closed_at().passed.clone(), now),
             dispatcher,
             sink,
@@ -272,6 +276,11 @@ impl<'r, B: Backend> Driver<'r, B> {
     }
 }
 
+fn watermarks_of<'d, B>(driver: &'d mut Driver<'_, B>) -> (&'d mut WatermarkTracker, View<'d>) {
+    let Driver { watermarks, dispatcher, sink, reporter, preparer, .. } = driver;
+    (watermarks, View { dispatcher, sink, committed: &reporter.freshness, preparer })
+}
+
 /// A decoder at the start of a stream.
 pub(crate) fn stream_decoder() -> EventDecoder {
     EventDecoder::new(DecoderOptions { stream_checksum: Some(Checksum::Crc32), ..DecoderOptions::default() })
@@ -308,6 +317,10 @@ impl<B: Backend> Driver<'_, B> {
                 self.look_before_stop().await;
                 self.report_snapshots(now, true)?;
                 Replay::restart(self)?;
+                if self.stop_seen.is_none() {
+                    let (watermarks, view) = watermarks_of(self);
+                    watermarks.finish(view).await;
+                }
                 return self.stopped.take().map_or(Ok(()), |(error, _)| Err(error));
             }
             self.ask_for_foreign_keys();
@@ -510,6 +523,8 @@ impl<B: Backend> Driver<'_, B> {
         self.look_after(now)?;
         self.advance_changes(now)?;
         Replay::tick(self, now)?;
+        let (watermarks, view) = watermarks_of(self);
+        watermarks.tick(view, now);
         self.check_precommit_age(now)?;
         if now >= self.commits.leftovers_at {
             self.commits.leftovers_at = now.checked_add(Duration::from_secs(600)).unwrap_or(now);
@@ -574,6 +589,7 @@ impl<B: Backend> Driver<'_, B> {
             // What is there of a table in one piece is emptied by the next start.
             self.chunks.in_one_piece.give_up();
         }
+        self.watermarks.pass(&self.dispatcher);
         self.close_epoch(now)
     }
 

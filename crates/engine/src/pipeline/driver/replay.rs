@@ -6,14 +6,14 @@ use tokio::time::Instant;
 
 use super::{Driver, StopCondition};
 use crate::checkpoint::Backend;
-use crate::checkpoint::remark::Remark;
+use crate::checkpoint::Remark;
 use crate::checkpoint::resume::ResumeRequest;
 use crate::control::retry::add_request;
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::clock::unix_seconds;
 use crate::reason::StopReason;
-use crate::status::time::Time;
+use crate::status::Time;
 use crate::topology::{Cause, Destination, Failure, TableEvent};
 
 /// How long a restart waits for the last epoch. Recovery finishes the rest.

@@ -313,6 +313,7 @@ impl<B: Backend> Driver<'_, B> {
         if let Sink::Doris(doris) = &mut self.sink {
             tables.warnings = doris.tablets.warnings();
         }
+        tables.warnings.extend(self.watermarks.problem.clone());
         tables.throttled = self.throttle.reason();
         board.set_tables(tables);
         Ok(())

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millstream_wire::LargePackets;
 use tokio::sync::watch;
 
-use crate::checkpoint::remark::Remark;
+use crate::checkpoint::Remark;
 use crate::pipeline::start::bounds::check_bounds;
 use crate::pipeline::start::identify::Known;
 use crate::pipeline::start::layout::Layout;
@@ -16,6 +16,7 @@ use crate::pipeline::start::{RetryState, lines};
 use crate::planner::StartPlan;
 use crate::sink::bulk::Bulk;
 use crate::sink::doris::error_log::ErrorLog;
+use crate::sink::doris::freshness::FreshnessTable;
 use crate::source::identity::{SourceFacts, prints_plain_doubles, unavailable, unread};
 
 use crate::cascades::Scope;
@@ -87,11 +88,24 @@ pub(crate) async fn build<'r, B: Backend>(
 
     let Known { control, connect, facts, upstream, parts_are_logged, state, doris: client, config, .. } = known;
     control.close().await;
-    let mut sink =
-        sink(&config, CommitStrategy::of(&config, store.lease()), hooks, marks, &state, &targets, era).await?;
-    if let (Sink::Doris(doris), Some(client), Some(limit)) = (&mut sink, &client, config.recovery().max_bad_values) {
+    let mut sink = sink(
+        &config,
+        CommitStrategy::of(&config, store.lease()),
+        hooks,
+        marks,
+        (&state, store.remark(Remark::Unpublished)?.unwrap_or_default()),
+        &targets,
+        era,
+    )
+    .await?;
+    if let (Sink::Doris(doris), Some(client)) = (&mut sink, &client) {
+        let (recovery, counts) = (config.recovery(), Arc::clone(&session.bad_values));
         doris.errors =
-            Some(ErrorLog::new(Arc::clone(client), config.name.clone(), limit, Arc::clone(&session.bad_values)));
+            recovery.max_bad_values.map(|limit| ErrorLog::new(Arc::clone(client), config.name.clone(), limit, counts));
+        doris.freshness = recovery
+            .freshness_database
+            .clone()
+            .map(|database| FreshnessTable::new(Arc::clone(client), database, config.name.clone()));
     }
     let SourceFacts { server_uuid, case, .. } = facts;
     // A chunk ends after a row that exceeds the chunk size, so that no reader waits for a second such row.
@@ -273,7 +287,7 @@ async fn sink(
     strategy: CommitStrategy,
     hooks: &Hooks,
     marks: Option<Marks>,
-    state: &StoredState,
+    (state, unpublished): (&StoredState, Vec<(TargetNo, String, String)>),
     targets: &[StoredTarget],
     era: u32,
 ) -> Result<Sink, RunError> {
@@ -308,7 +322,12 @@ async fn sink(
         (config::Sink::Doris(_), Some(marks)) => {
             let labels = sink::Labels::of(state, targets, era);
             sink::sweep(marks.client(), &labels, &[]).await?;
-            let mut last = BTreeMap::new();
+            let mut last = BTreeMap::from_iter(
+                unpublished
+                    .into_iter()
+                    .filter(|(no, ..)| targets.iter().any(|t| t.target == *no))
+                    .filter_map(|(no, database, label)| Some((no, (database, label.parse().ok()?)))),
+            );
             // A shared load is listed once for each shard.
             let mut seen = BTreeSet::new();
             for load in state.record.iter().flat_map(|r| &r.loads).filter(|l| !l.staged && seen.insert(&l.label)) {

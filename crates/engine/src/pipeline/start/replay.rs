@@ -8,8 +8,8 @@ use super::continuity::{Candidate, Continuation, Stored, check};
 use super::identify::Known;
 use super::layout::Layout;
 use super::uncertain::{Verdict, settle};
-use crate::checkpoint::relocate::Relocation;
-use crate::checkpoint::remark::Remark;
+use crate::checkpoint::Relocation;
+use crate::checkpoint::Remark;
 use crate::checkpoint::resume::{ReplayHead, ResumeRequest, Stop};
 use crate::checkpoint::{Backend, Store};
 use crate::delivery::{TargetNo, TargetState, resume};
@@ -161,7 +161,7 @@ pub(super) fn end<B: Backend>(
 /// The resumed targets that have not reached the head.
 fn behind(layout: &Layout, begin: &SourceOffset, head: &ReplayHead) -> impl Iterator<Item = TargetNo> {
     let is_behind =
-        |state: &TargetState| !state.ahead.as_ref().map_or(begin, |at| &at.passed).is_superset(&head.offset);
+        move |state: &TargetState| !state.ahead.as_ref().map_or(begin, |at| &at.passed).is_superset(&head.offset);
     head.targets.iter().copied().filter(move |no| layout.recovered.get(no).is_some_and(is_behind))
 }
 

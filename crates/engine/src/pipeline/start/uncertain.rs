@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use millstream_doris_sink::client::RowSet;
-use millstream_doris_sink::{DorisClient, Label, SinkError, TxnStatus};
+use millstream_doris_sink::txn::TxnStatus;
+use millstream_doris_sink::{DorisClient, Label, SinkError};
 
 use crate::checkpoint::resume::Stop;
 use crate::delivery::{LoadRecord, TableMode, TargetState, sink_mode};

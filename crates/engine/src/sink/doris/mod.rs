@@ -9,6 +9,7 @@ pub(crate) mod empty;
 pub(crate) mod error_log;
 pub(crate) mod finish;
 pub(crate) mod flight;
+pub(crate) mod freshness;
 pub(crate) mod load;
 pub(crate) mod load_log;
 pub(crate) mod look;
@@ -96,6 +97,7 @@ pub(crate) struct DorisSink {
     /// The sizes of the bulk loads in the load log that have not been sent.
     saved_bulk: BTreeMap<LoadId, u64>,
     flights: Flights,
+    pub(crate) freshness: Option<freshness::FreshnessTable>,
     pub(crate) errors: Option<error_log::ErrorLog>,
     pub(crate) tablets: TabletMonitor,
     publishing: Publishing,
@@ -150,6 +152,7 @@ impl DorisSink {
             saved_bulk: BTreeMap::new(),
             flights: Flights::default(),
             errors: None,
+            freshness: None,
             tablets: TabletMonitor::default(),
             uploads: BTreeMap::new(),
             rejected: None,

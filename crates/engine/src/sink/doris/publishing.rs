@@ -92,6 +92,19 @@ impl Publishing {
         lock(&self.known).unseen.get(&target).is_none_or(|unseen| unseen.first.epoch > epoch)
     }
 
+    pub(crate) fn has_unseen_before(&self, target: TargetNo, time: Instant) -> bool {
+        lock(&self.known).unseen.get(&target).is_some_and(|unseen| unseen.first.at <= time)
+    }
+
+    /// Like [`unseen`](Self::unseen), in the form that the state stores.
+    pub(crate) fn unseen_loads(&self) -> Vec<(TargetNo, String, String)> {
+        lock(&self.known)
+            .unseen
+            .iter()
+            .map(|(no, of)| (*no, of.database.clone(), of.rest.unwrap_or(of.first).label.to_string()))
+            .collect()
+    }
+
     /// Whether a target has a load that may not be visible yet.
     pub(super) fn is_unseen(&self, target: TargetNo) -> bool {
         lock(&self.known).unseen.contains_key(&target)

@@ -115,6 +115,12 @@ impl<B: Backend> Lifecycle<'_, B> {
             let (work, hooks, preparer) = (self.work(no)?, self.hooks.clone(), Arc::clone(self.preparer));
             let source = self.dispatcher.topology().source_of(no)?.clone();
             let stored = self.store.lease().map(|lease| lease.write_soon(false));
+            let destination = self.dispatcher.topology().destination(no)?;
+            let reset = self
+                .sink
+                .freshness()
+                .filter(|_| empties(destination))
+                .map(|table| table.reset(&destination.name.to_string()));
             self.background.steps.spawn(no, async move {
                 if let Some(stored) = stored {
                     stored.await.map_err(|e| e.to_string())?;
@@ -122,6 +128,9 @@ impl<B: Backend> Lifecycle<'_, B> {
                 let Some((mut work, names)) = work else { return Ok(Outcome::Done) };
                 if let Some(outcome) = super::claims::forbidden(&preparer, &source, &work).await? {
                     return Ok(outcome);
+                }
+                if let Some(reset) = reset {
+                    reset.await?;
                 }
                 // The step does not wait for the source: comments are copied later, and a size is optional.
                 if work.may_create()

@@ -1,0 +1,69 @@
+//! Implements `millstream wait`.
+
+use std::path::PathBuf;
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+
+use super::control::engine_dir;
+use super::file::DEFAULT;
+use super::{FAILED, Failure, print_reply};
+use crate::config::Locator;
+use crate::control::command::{Answer, Command};
+use crate::control::exchange;
+use crate::control::wait::{Goal, Wait};
+use crate::status::Time;
+
+const POLL: Duration = Duration::from_millis(200);
+
+/// `millstream wait`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Exits with 0 when the data is complete, 1 after the timeout, and 2 for an unknown table or an unsupported goal."
+)]
+pub(super) struct WaitArgs {
+    /// Configuration file (TOML)
+    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    pub(super) config: PathBuf,
+    /// current, GTIDs, a binlog FILE:OFFSET, or a time such as 2026-12-01T00:00:00+08:00
+    #[arg(long, value_name = "GOAL", default_value = "current")]
+    until: String,
+    /// How long to wait at most
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
+    timeout: Duration,
+    /// Source or target tables, as names or patterns. The default is all tables
+    #[arg(value_name = "DB.TABLE")]
+    tables: Vec<String>,
+}
+
+pub(super) fn wait(pipeline: Locator, args: &WaitArgs) -> Result<(), Failure> {
+    Goal::parse(&args.until).map_err(|why| Failure::refused(format!("--until: {why}")))?;
+    let command = Command::Wait(Wait { until: args.until.clone(), began: Time::now(), tables: args.tables.clone() });
+    let ((sender, answers), began) = (mpsc::channel(), Instant::now());
+    // On a thread, because a starting pipeline can take longer to answer than the timeout allows.
+    std::thread::spawn(move || {
+        while sender.send(exchange(&engine_dir(&pipeline), &command)).is_ok() {
+            std::thread::sleep(POLL);
+        }
+    });
+    let mut causes = vec!["the pipeline has not answered".to_owned()];
+    while let Ok(answer) = answers.recv_timeout(args.timeout.saturating_sub(began.elapsed())) {
+        causes = match answer {
+            Ok(Some(Answer::Wait(reply))) => match reply.invalid {
+                Some(why) => return Err(Failure::refused(why)),
+                None if !reply.blockers.is_empty() => reply.blockers,
+                None if reply.is_replica && args.until == "current" => {
+                    let text = "Complete up to the source's position. Warning: the source may be a replica, and behind its primary. \
+                                Pass the primary's GTIDs to --until instead.";
+                    return print_reply(Ok(text.to_owned()));
+                }
+                None => return print_reply(Ok(format!("Complete up to {}.", args.until))),
+            },
+            Ok(Some(Answer::Error(why))) | Err(why) => vec![why],
+            Ok(_) => vec!["the pipeline is not running on this host".to_owned()],
+        };
+    }
+    causes.insert(0, format!("not complete after {}", humantime::format_duration(args.timeout)));
+    Err(Failure::new(FAILED, &std::io::Error::other(crate::text::lines(&causes))))
+}

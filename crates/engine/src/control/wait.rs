@@ -1,0 +1,78 @@
+//! The question that `millstream wait` asks a running pipeline, and its answer.
+
+use std::time::UNIX_EPOCH;
+
+use millstream_binlog::MariaGtidPos;
+use serde::{Deserialize, Serialize};
+
+use crate::config::{Until, start_time};
+use crate::status::Time;
+use crate::status::watermark::{Clock, Probe, Watermark};
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Wait {
+    /// The text of `--until`.
+    pub(crate) until: String,
+    /// When the command began. Any later probe covers `current`, also after a restart or a failover.
+    pub(crate) began: Time,
+    pub(crate) tables: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct WaitReply {
+    /// Why the goal is not reached; empty once it is.
+    pub(crate) blockers: Vec<String>,
+    /// Why waiting is useless.
+    pub(crate) invalid: Option<String>,
+    pub(crate) is_replica: bool,
+}
+
+pub(crate) enum Goal {
+    Binlog(Until),
+    MariaGtids(MariaGtidPos),
+    /// Unix time in microseconds.
+    Time(u128),
+}
+
+impl Goal {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        if let Some(gtids) =
+            text.parse::<MariaGtidPos>().ok().filter(|gtids| !gtids.is_empty() && start_time(text).is_none())
+        {
+            return Ok(Self::MariaGtids(gtids));
+        }
+        if let Some(time) = start_time(text) {
+            return Ok(Self::Time(time?.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros()));
+        }
+        let form = "use current, GTIDs, a binlog FILE:OFFSET, or a time such as 2026-12-01T00:00:00Z";
+        text.parse().map(Self::Binlog).map_err(|_| format!("{text:?} is not allowed: {form}"))
+    }
+
+    /// Why the source of this probe can never show the goal.
+    pub(crate) const fn problem(&self, probe: &Probe, has_gtids: bool) -> Option<&'static str> {
+        match self {
+            Self::Binlog(Until::Gtids(_)) if !has_gtids => Some("a MySQL GTID set needs a source with gtid_mode = ON"),
+            Self::MariaGtids(_) if probe.maria_gtids.is_none() => Some("a MariaDB GTID needs a MariaDB source"),
+            Self::Time(_) if matches!(probe.clock, Clock::Unknown) => Some(
+                "this source is read-only, a replica or a cluster member, so it cannot prove a time. Use the primary's GTID",
+            ),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_reached(&self, mark: &Watermark, began: Time) -> bool {
+        match self {
+            Self::Binlog(Until::Current) => mark.probe.asked > began,
+            Self::Binlog(Until::Gtids(gtids)) => mark.offset.is_superset(&gtids.clone().into()),
+            Self::Binlog(Until::Position(position)) => mark.probe.end >= *position,
+            Self::MariaGtids(gtids) => gtids.iter().all(|wanted| {
+                mark.probe
+                    .maria_gtids
+                    .as_ref()
+                    .and_then(|logged| logged.domain(wanted.domain))
+                    .is_some_and(|last| last.sequence >= wanted.sequence)
+            }),
+            Self::Time(time) => mark.time.is_some_and(|reached| u128::from(reached) >= *time),
+        }
+    }
+}

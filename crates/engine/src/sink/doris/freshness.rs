@@ -1,0 +1,125 @@
+//! Publishes the freshness watermarks in the Doris table `ms_freshness`.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use millstream_doris_sink::DorisClient;
+use millstream_doris_sink::types::DorisType;
+
+use super::side_table::{SideTable, datetime};
+use super::txn::visible;
+use crate::error::chain;
+use crate::sink::shaper::now;
+
+const TABLE: SideTable<4> = SideTable {
+    name: "ms_freshness",
+    columns: [
+        ("pipeline", DorisType::VarChar(256)),
+        ("target_table", DorisType::VarChar(520)),
+        ("complete_until", DorisType::DateTime { fsp: 6 }),
+        ("binlog_position", DorisType::String),
+    ],
+    key_columns: 2,
+};
+/// The row for all tables of a pipeline.
+pub(crate) const ALL_TABLES: &str = "*";
+
+/// What is known of a table, from the least to the most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Completeness {
+    /// It lacks rows that an earlier watermark has promised.
+    Incomplete,
+    /// Whatever an earlier attempt has written still holds.
+    Unchanged,
+    /// Unix time in microseconds.
+    Until(u64),
+}
+
+#[derive(Default)]
+struct Written {
+    /// `None`: the last write may have failed.
+    rows: BTreeMap<String, Option<Completeness>>,
+    sequence: u64,
+}
+
+#[derive(Clone)]
+pub(crate) struct FreshnessTable {
+    client: Arc<DorisClient>,
+    database: String,
+    pipeline: String,
+    written: Arc<Mutex<Written>>,
+}
+
+impl FreshnessTable {
+    pub(crate) fn new(client: Arc<DorisClient>, database: String, pipeline: String) -> Self {
+        Self { client, database, pipeline, written: Arc::default() }
+    }
+
+    /// Starts a write. Its sequence number is the time, so a delayed write loses, even one from an earlier owner or state.
+    fn begin(&self) -> MutexGuard<'_, Written> {
+        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        written.sequence = written.sequence.saturating_add(1).max(now());
+        written
+    }
+
+    /// `None` deletes the row. An unknown time is 1970, because `MIN` would ignore NULL.
+    fn line(&self, table: &str, value: Option<Completeness>, position: Option<&str>, sequence: u64) -> String {
+        let time = if let Some(Completeness::Until(time)) = value { time } else { 0 };
+        // With the lowest number, a row is only written if there is none.
+        let sequence = if value == Some(Completeness::Unchanged) { 0 } else { sequence };
+        TABLE.line(
+            [self.pipeline.as_str().into(), table.into(), datetime(time), position.into()],
+            sequence,
+            value.is_none(),
+        )
+    }
+
+    /// Writes the rows that have changed, in one load.
+    pub(crate) fn publish(
+        &self,
+        rows: BTreeMap<String, Completeness>,
+        position: Option<&str>,
+    ) -> impl Future<Output = Result<(), String>> + use<> {
+        let (mut written, mut lines) = (self.begin(), String::new());
+        for (table, value) in &rows {
+            let position = position.filter(|_| table == ALL_TABLES);
+            if position.is_some() || written.rows.get(table) != Some(&Some(*value)) {
+                lines += &self.line(table, Some(*value), position, written.sequence);
+            }
+        }
+        lines.extend(
+            written
+                .rows
+                .keys()
+                .filter(|table| !rows.contains_key(*table))
+                .map(|table| self.line(table, None, None, written.sequence)),
+        );
+        written.rows = rows.into_iter().map(|(table, value)| (table, Some(value))).collect();
+        self.clone().write(lines)
+    }
+
+    /// Marks a table as incomplete. It may be emptied once this has succeeded.
+    pub(crate) fn reset(&self, table: &str) -> impl Future<Output = Result<(), String>> + use<> {
+        let mut written = self.begin();
+        written.rows.extend([table, ALL_TABLES].map(|name| (name.to_owned(), None)));
+        self.clone().write(
+            [table, ALL_TABLES]
+                .map(|name| self.line(name, Some(Completeness::Incomplete), None, written.sequence))
+                .concat(),
+        )
+    }
+
+    async fn write(self, lines: String) -> Result<(), String> {
+        if lines.is_empty() {
+            return Ok(());
+        }
+        let result = match TABLE.write(&self.client, &self.database, lines, &|_| ()).await {
+            Ok(label) => visible(&self.client, &self.database, label).await.map_err(|error| chain(&error)),
+            Err(error) => Err(chain(&error)),
+        };
+        result.map_err(|why| {
+            self.begin().rows.values_mut().for_each(|value| *value = None);
+            format!("cannot write {}.ms_freshness: {why}", self.database)
+        })
+    }
+}

@@ -1,0 +1,110 @@
+//! Freshness watermarks. A watermark T means that every change acknowledged before T is visible. Does no I/O.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use millstream_binlog::{MariaGtidPos, Position};
+
+use super::time::Time;
+use crate::offset::SourceOffset;
+
+/// The most probes that wait in each stage. Beyond that, every second one is dropped.
+const MAX_PROBES: usize = 1000;
+
+/// What a probe knows about time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Clock {
+    /// The source is the primary, and this was its Unix time in microseconds.
+    Own(u64),
+    /// It is a replica whose binlog has the primary's commit times, in order.
+    Origin,
+    Unknown,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Probe {
+    /// This machine's time before the probe.
+    pub(crate) asked: Time,
+    pub(crate) clock: Clock,
+    pub(crate) end: Position,
+    pub(crate) maria_gtids: Option<MariaGtidPos>,
+}
+
+/// A probe that the stream has passed.
+#[derive(Clone, Debug)]
+pub(crate) struct Watermark {
+    pub(crate) probe: Probe,
+    /// Unix time in microseconds.
+    pub(crate) time: Option<u64>,
+    /// The stream's position then, and the time of the cascade tracker.
+    pub(crate) offset: SourceOffset,
+    pub(crate) cascade_time: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Watermarks {
+    waiting: VecDeque<Probe>,
+    passed: VecDeque<Arc<Watermark>>,
+}
+
+fn push<T>(list: &mut VecDeque<T>, item: T) {
+    if list.len() >= MAX_PROBES {
+        *list = core::mem::take(list).into_iter().step_by(2).collect();
+    }
+    list.push_back(item);
+}
+
+impl Watermarks {
+    pub(crate) fn add(&mut self, probe: Probe) {
+        push(&mut self.waiting, probe);
+    }
+
+    /// The stream is between two transactions at `position`.
+    pub(crate) fn pass(
+        &mut self,
+        position: &Position,
+        offset: &SourceOffset,
+        origin_time: Option<u64>,
+        cascade_time: u64,
+    ) {
+        while let Some(probe) = self.waiting.pop_front_if(|probe| probe.end <= *position) {
+            let time = match probe.clock {
+                Clock::Own(time) => Some(time),
+                Clock::Origin => origin_time,
+                Clock::Unknown => None,
+            };
+            push(&mut self.passed, Arc::new(Watermark { probe, time, offset: offset.clone(), cascade_time }));
+        }
+    }
+
+    /// The newest one for a target that has committed `offset`, and lacks the cascades from `oldest_cascade` on.
+    pub(crate) fn newest(&self, offset: &SourceOffset, oldest_cascade: Option<u64>) -> Option<&Arc<Watermark>> {
+        let holds = |mark: &Arc<Watermark>| {
+            oldest_cascade.is_none_or(|oldest| oldest > mark.cascade_time) && offset.is_superset(&mark.offset)
+        };
+        self.passed.get(self.passed.partition_point(holds).checked_sub(1)?)
+    }
+
+    /// The latest probe.
+    pub(crate) fn last(&self) -> Option<&Probe> {
+        self.waiting.back().or_else(|| Some(&self.passed.back()?.probe))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_probe_counts_once_its_position_is_committed_and_its_cascades_are_applied() {
+        let (at, mut marks) = (|offset| Position::new("b.000001", offset), Watermarks::default());
+        for (clock, end) in [(Clock::Own(10), 100), (Clock::Origin, 200), (Clock::Own(30), 300)] {
+            marks.add(Probe { asked: Time(0.0), clock, end: at(end), maria_gtids: None });
+        }
+        marks.pass(&at(150), &at(150).into(), None, 1);
+        marks.pass(&at(299), &at(299).into(), Some(17), 2);
+        let time = |offset, cascade| marks.newest(&at(offset).into(), cascade).and_then(|mark| mark.time);
+        assert_eq!([time(149, None), time(150, None), time(999, None)], [None, Some(10), Some(17)]);
+        assert_eq!([time(999, Some(1)), time(999, Some(2))], [None, Some(10)]);
+    }
+}
