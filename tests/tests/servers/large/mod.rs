@@ -1,0 +1,9 @@
+//! The features of `docs/large-tables.md`, with sizes scaled down. The `large` benchmark runs the real sizes.
+
+mod buckets;
+mod bulk;
+mod flexible;
+mod layout;
+mod pipeline;
+mod scans;
+mod throttle;
