@@ -7,7 +7,7 @@ use millstream_tests::engine::{Engine, Home};
 use millstream_tests::proxy::Proxy;
 use millstream_tests::server::{self, Flavor, Seaweed, Server, ServerOptions, or_skip};
 
-use super::pipeline::{HOLD_MS, Pipeline, assert_contains, insert, is_long, wait_for_log};
+use super::pipeline::{HOLD_MS, Pipeline, assert_contains, insert, is_long, sample, wait_for_log};
 use crate::standby::store::Store;
 
 const BULK_BYTES: u64 = 128 << 10;
@@ -160,7 +160,7 @@ fn a_kill_with_bulk_loads_in_flight_rereads_no_visible_row() {
         ("exactly-once", SLOW, true),
         ("label", SLOW, false),
     ];
-    for (delivery, fault, is_merged) in cases.into_iter().take(if is_long() { usize::MAX } else { 2 }) {
+    for (delivery, fault, is_merged) in sample(cases, 2) {
         let Some(mut p) = pipeline(delivery, ROWS / 2) else { return };
         if is_merged {
             p.split_into_shards();
@@ -180,7 +180,8 @@ fn a_kill_with_bulk_loads_in_flight_rereads_no_visible_row() {
 #[test]
 fn repeated_kills_during_a_snapshot_and_a_backlog_leave_exact_targets_on_mysql_5_7() {
     let Some(server) = backlog_server() else { return };
-    for (delivery, is_backlog) in deliveries("exactly-once").flat_map(|delivery| [(delivery, false), (delivery, true)])
+    for (delivery, is_backlog) in
+        sample(DELIVERIES.into_iter().flat_map(|delivery| [(delivery, true), (delivery, false)]), 1)
     {
         let Some(mut p) = pipeline_on(&server, delivery, if is_backlog { 0 } else { ROWS }) else { return };
         let _proxy = is_backlog.then(|| write_backlog(&mut p));
@@ -206,7 +207,7 @@ fn ddl_statements_complete_during_bulk_loading() {
         ("TRUNCATE big; INSERT INTO big VALUES (5, '2024-01-01', 1, '')", "small"),
         ("RENAME TABLE big TO renamed; CREATE TABLE big LIKE renamed", "renamed"),
     ];
-    for ((statements, other), default) in cases.into_iter().zip(DELIVERIES.into_iter().cycle()) {
+    for ((statements, other), default) in sample(cases, 2).zip(DELIVERIES.into_iter().cycle()) {
         for delivery in deliveries(default) {
             let Some(mut p) = pipeline(delivery, ROWS / 2) else { return };
             p.rig.appends = false;
@@ -249,13 +250,22 @@ fn a_partial_row_during_bulk_loading_keeps_the_other_columns() {
 
 #[test]
 fn too_many_segments_make_bulk_loads_smaller() {
-    for delivery in deliveries("exactly-once") {
-        let Some(p) = pipeline(delivery, 600) else { return };
-        p.sim().set(Knob::always(Fault::TabletError { err: -238, above_rows: 110 }));
-        p.run();
-        assert!(p.sim().knobs_fired() > 0);
-        p.assert_exact();
-    }
+    let Some(p) = pipeline("exactly-once", 600) else { return };
+    p.sim().set(Knob::always(Fault::TabletError { err: -238, above_rows: 110 }));
+    p.run();
+    assert!(p.sim().knobs_fired() > 0);
+    p.assert_exact();
+}
+
+/// A saved load cannot be split, so its target is quarantined first.
+#[test]
+fn a_saved_bulk_load_with_too_many_segments_is_retried_in_smaller_loads() {
+    let Some(mut p) = pipeline("label", 600) else { return };
+    p.rig.appends = false;
+    p.rig.sink += "\nretry_quarantined = '1s'";
+    p.sim().set(Knob::always(Fault::TabletError { err: -238, above_rows: 110 }));
+    p.wait_until_equal(&mut p.spawn(), "big");
+    assert!(p.sim().knobs_fired() > 0);
 }
 
 #[test]
