@@ -1,0 +1,71 @@
+//! A proxy that stalls a binlog stream after a chosen transaction, so that a replay stops at a known position.
+
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::pipeline::Pipeline;
+
+const XID_EVENT: u8 = 16;
+
+#[derive(Clone, Default)]
+pub(super) struct Gate(Arc<Mutex<Vec<String>>>);
+
+impl Gate {
+    /// Puts a gate between the pipeline and its source.
+    pub(super) fn insert(pipeline: &mut Pipeline<'_>) -> Self {
+        let (gate, port) = (Self::default(), pipeline.server.port());
+        let listener = pipeline.rig.runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+        pipeline.edits.push((format!("127.0.0.1:{port}"), listener.local_addr().unwrap().to_string()));
+        let shared = gate.clone();
+        pipeline.rig.runtime.spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                tokio::spawn(shared.clone().serve(client, port));
+            }
+        });
+        gate
+    }
+
+    /// Writes a transaction to `b`, and waits until it is replicated. The next stream that reads it gets nothing more.
+    pub(super) fn stall_replay_here(&self, pipeline: &Pipeline<'_>) {
+        let marker = format!("marker {:016x}", fastrand::u64(..));
+        let id = fastrand::i32(1_000_000..);
+        pipeline.sql(&format!("INSERT INTO b (id, v) VALUES ({id}, '{marker}')"));
+        pipeline.catch_up(&["b"]);
+        self.0.lock().unwrap().push(marker);
+    }
+
+    /// The number of stalls that no stream has reached yet.
+    pub(super) fn remaining(&self) -> usize {
+        self.0.lock().unwrap().len()
+    }
+
+    async fn serve(self, mut client: TcpStream, port: u16) -> io::Result<()> {
+        let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
+        client.set_nodelay(true)?;
+        server.set_nodelay(true)?;
+        let ((mut from_client, to_client), (from_server, mut to_server)) = (client.split(), server.split());
+        tokio::select! {
+            copied = tokio::io::copy(&mut from_client, &mut to_server) => copied.map(drop),
+            ended = self.forward(BufReader::new(from_server), to_client) => ended,
+        }
+    }
+
+    async fn forward(&self, mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) -> io::Result<()> {
+        let mut is_marked = false;
+        loop {
+            let header = from.read_u32_le().await?;
+            let mut payload = vec![0; (header & 0xff_ffff) as usize];
+            from.read_exact(&mut payload).await?;
+            to.write_all(&[&header.to_le_bytes()[..], &payload].concat()).await?;
+            let is_here = |marker: &mut String| memchr::memmem::find(&payload, marker.as_bytes()).is_some();
+            is_marked |= self.0.lock().unwrap().extract_if(.., is_here).count() > 0;
+            // An event's type follows the OK byte and the timestamp.
+            if is_marked && payload.get(5) == Some(&XID_EVENT) {
+                return std::future::pending().await;
+            }
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Passwords that change while the pipeline runs.
+
+use millstream_tests::doris::Fault;
+use millstream_tests::guard::DirGuard;
+
+use super::pipeline::{Pipeline, assert_in_no_file};
+
+/// A part of every password in these tests.
+const SECRET: &str = "hunter2";
+
+/// Replaces the rig's passwords with these settings. The source gets a user of its own.
+fn log_in_with(p: &mut Pipeline<'_>, source: &str, sink: &str) {
+    p.sql("CREATE USER IF NOT EXISTS $db; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO $db");
+    p.rig.source_url = format!("mysql://$db@127.0.0.1:{}", p.server.port());
+    p.edits = vec![
+        (format!("password = \"{}\"", p.rig.cluster.password), sink.to_owned()),
+        ("[source]".to_owned(), format!("[source]\n{source}")),
+    ];
+}
+
+fn set_password(p: &Pipeline<'_>, side: &str, password: &str) {
+    if side == "sink" {
+        p.rig.sql(&format!("SET PASSWORD FOR '{}' = PASSWORD('{password}')", p.rig.cluster.user)).unwrap();
+        p.rig.sim().restart_fe();
+        return;
+    }
+    p.sql(&format!("ALTER USER $db IDENTIFIED BY '{password}'"));
+    for id in p.server.sql(&p.expand("SELECT id FROM information_schema.processlist WHERE user = '$db'")).concat() {
+        p.server.try_sql(&format!("KILL {id}")).ok();
+    }
+}
+
+/// `setting` reads the password from `PATH`.
+fn survives_rotation(mut p: Pipeline<'_>, setting: &str) {
+    let (dir, sides) = (DirGuard::temp().unwrap(), ["source", "sink"]);
+    let publish = |side, password: &str| std::fs::write(dir.path().join(side), format!("{password}\n")).unwrap();
+    let [source, sink] = sides.map(|side| setting.replace("PATH", dir.path().join(side).to_str().unwrap()));
+    log_in_with(&mut p, &source, &sink);
+    let (old, new) = (format!("old {SECRET}"), format!("new:@{SECRET}"));
+    for side in sides {
+        set_password(&p, side, &old);
+        publish(side, &old);
+    }
+    p.go_live();
+    for side in sides {
+        let logged = p.log().len();
+        set_password(&p, side, &new);
+        p.write(&["a", "b"]);
+        p.until("a denied login", || (p.log().split_off(logged) + &p.status().to_string()).contains("Access denied"));
+        publish(side, &new);
+        p.assert_exact(&["a", "b"]);
+    }
+    p.sql("ALTER TABLE a ADD w INT");
+    p.assert_resumed();
+    p.kill();
+    for side in sides {
+        publish(side, &old);
+        p.expect("run", 2, "Access denied");
+        publish(side, &new);
+    }
+    assert_in_no_file(p.rig.home.path(), SECRET);
+}
+
+#[test]
+fn password_command_supplies_rotated_passwords() {
+    let Some(p) = Pipeline::mysql() else { return };
+    survives_rotation(p, "password_command = [\"cat\", \"PATH\"]");
+}
+
+#[test]
+fn password_file_supplies_rotated_passwords_on_mariadb_10_11() {
+    let Some(p) = Pipeline::mariadb() else { return };
+    survives_rotation(p, "password_file = \"PATH\"");
+}
+
+#[test]
+fn wrong_password_command_stops_the_start_without_showing_secrets() {
+    let Some(mut p) = Pipeline::mysql() else { return };
+    let good = format!("password = \"{}\"", p.rig.cluster.password);
+    for (command, message) in [
+        ("[]", "must list a program"),
+        ("[\"echo\", \"hunter2\"]\npassword = \"x\"", "only one"),
+        ("[\"echo hunter2\"]", "cannot be started"),
+        ("[\"true\"]", "printed no password"),
+        ("[\"sh\", \"-c\", \"echo hunter2; echo hunter2 >&2; exit 7\"]", "exit status: 7"),
+    ] {
+        let bad = format!("password_command = {command}");
+        for (side, source, sink) in [("source", &*bad, &good), ("sink", "", &bad)] {
+            log_in_with(&mut p, source, sink);
+            for verb in ["check", "run"] {
+                let output = p.expect(verb, 2, message);
+                assert!(output.contains(&format!("{side}.password_command")) && !output.contains(SECRET), "{output}");
+            }
+        }
+    }
+}
+
+#[test]
+fn rejected_row_that_quotes_a_denied_login_is_no_outage() {
+    let Some(p) = Pipeline::mysql() else { return };
+    p.go_live();
+    let message = "[DATA_QUALITY_ERROR]too many filtered rows. src line [Access denied for user 'bob']".to_owned();
+    p.fault("$db.a", Fault::LoadFails { message });
+    p.write(&["a"]);
+    let reason = p.quarantined("a", 2)["reason"].to_string();
+    assert!(!reason.contains("sink.user"), "{reason}");
+}

@@ -1,0 +1,156 @@
+//! A replay that is interrupted: by the end of a slice, a kill, a takeover or a failover.
+
+use millstream_tests::engine::Home;
+use millstream_tests::server::{self, Flavor};
+use redb::{ReadableDatabase as _, TableDefinition};
+
+use super::gate::Gate;
+use super::pipeline::{Pipeline, own_server, replicate, wait_for_replica};
+use crate::standby::store::Store;
+
+const SHORT_SLICES: &str = "retry_max_delay = \"1s\"";
+
+fn stored_format(p: &Pipeline<'_>) -> String {
+    let state = redb::Database::open(p.rig.home.path().join("state/millstream.redb")).unwrap();
+    let values = state.begin_read().unwrap().open_table(TableDefinition::<&str, &str>::new("values")).unwrap();
+    values.get("format").unwrap().unwrap().value().to_owned()
+}
+
+/// Leaves the pipeline in the middle of a replay for `a`.
+pub(super) fn stall_in_a_replay(p: &mut Pipeline<'_>) {
+    let gate = Gate::insert(p);
+    p.go_live();
+    p.quarantine(&["a"]);
+    gate.stall_replay_here(p);
+    p.write(&["a", "b"]);
+    p.catch_up(&["b"]);
+    p.expect("retry --max-delay 1h $db.a", 0, "resumes");
+    p.until("the first replayed transaction", || {
+        p.query("SELECT id FROM log_$db.a").len() == 6 && gate.remaining() == 0
+    });
+}
+
+#[test]
+fn state_of_format_4_opens_and_continues() {
+    let Some(mut p) = Pipeline::mysql() else { return };
+    stall_in_a_replay(&mut p);
+    p.assert_blocked("$db.a", "the binlog has not been read that far");
+    p.kill();
+    assert_eq!(stored_format(&p), "4");
+    assert!(p.table_status("a").is_object());
+    p.expect("check", 0, "");
+    p.create(&["added"]);
+    p.write(&["added"]);
+    p.expect("run --until current", 0, "");
+    assert_eq!(stored_format(&p), "3");
+    p.start();
+    p.assert_resumed();
+    p.assert_exact(&["added"]);
+}
+
+#[test]
+fn settings_that_change_during_a_replay_are_applied_on_mariadb_10_11() {
+    let Some(mut p) = Pipeline::mariadb() else { return };
+    stall_in_a_replay(&mut p);
+    p.tail =
+        "[[table]]\nmatch = \"$db.b\"\ncolumns.twice = \"id * 2\"\n[[route]]\nmatch = \"$db.a\"\nto = \"up_$db.copy\""
+            .to_owned();
+    p.start();
+    p.assert_exact(&["a", "b"]);
+    assert_eq!(p.query("SELECT twice FROM up_$db.b WHERE id = 2"), ["4"]);
+    assert_eq!(p.query("SELECT id, n FROM up_$db.copy"), p.query("SELECT id, n FROM up_$db.a"));
+}
+
+/// There is one XA transaction for each pair of stages: before the resume point, in each of two slices, and after the head.
+fn xa_transactions_arrive_once(mut p: Pipeline<'_>) {
+    p.rig.sink = SHORT_SLICES.to_owned();
+    let gate = Gate::insert(&mut p);
+    let stage = |now: u32| {
+        for earlier in 1..now {
+            p.sql(&format!("XA COMMIT '$db {earlier}{now}'"));
+        }
+        for id in (now + 1..=4).map(|later| now * 10 + later) {
+            let changes = format!("INSERT INTO $db.a (id) VALUES ({id}); INSERT INTO $db.b (id) VALUES ({id})");
+            p.server.prepare_xa(
+                &p.expand(&format!("XA START '$db {id}'; {changes}; XA END '$db {id}'; XA PREPARE '$db {id}'")),
+            );
+        }
+    };
+    p.go_live();
+    stage(1);
+    p.catch_up(&[]);
+    p.quarantine(&["a"]);
+    stage(2);
+    gate.stall_replay_here(&p);
+    stage(3);
+    p.catch_up(&["b"]);
+    p.retry();
+    p.logs("is paused, so that the other tables can catch up");
+    stage(4);
+    p.assert_resumed();
+}
+
+#[test]
+fn xa_transactions_span_the_resume_point_a_slice_and_the_head() {
+    let Some(p) = server::exclusive().and_then(Pipeline::on) else { return };
+    xa_transactions_arrive_once(p);
+}
+
+#[test]
+fn xa_transactions_span_the_resume_point_a_slice_and_the_head_on_mariadb_10_11() {
+    let Some(server) = own_server(Flavor::Mariadb1011) else { return };
+    let Some(p) = Pipeline::on(&server) else { return };
+    xa_transactions_arrive_once(p);
+}
+
+#[test]
+fn five_slices_let_other_tables_advance_and_survive_a_takeover_and_a_failover() {
+    let (Some(primary), Some(replica)) = (own_server(server::mysql()), own_server(server::mysql())) else { return };
+    replicate(&replica, primary.port());
+    let (Some(mut p), store) = (Pipeline::on(&primary), Store::start()) else { return };
+    let gate = Gate::insert(&mut p);
+    p.rig.source_url += &format!(",127.0.0.1:{}", replica.port());
+    p.rig.sink = SHORT_SLICES.to_owned();
+    p.tail = format!(
+        "url = \"s3://states/shop\"\nendpoint = \"http://127.0.0.1:{}\"\nlease = \"3s\"\naccess_key = \"test\"\nsecret_key = \"test-secret\"",
+        store.port
+    );
+    p.go_live();
+    p.quarantine(&["a"]);
+    for _ in 0..4 {
+        gate.stall_replay_here(&p);
+        p.write(&["a", "b"]);
+    }
+    p.catch_up(&["b"]);
+    p.retry();
+    p.until("the first slice", || gate.remaining() < 4);
+    p.write(&["a", "b"]);
+    p.assert_exact(&["b"]);
+    assert_ne!(p.query("SELECT id FROM up_$db.a WHERE id = 1005"), ["1005"], "b has waited for the whole replay");
+
+    p.until("the second slice", || gate.remaining() < 3);
+    p.kill();
+    p.rig.home = Home::new().unwrap();
+    p.start();
+    wait_for_replica(&replica, &primary);
+    p.until("the fourth slice", || gate.remaining() == 0);
+    primary.kill().unwrap();
+    replica.sql("STOP REPLICA; RESET REPLICA ALL");
+    p.server = &replica;
+    p.assert_resumed();
+}
+
+#[test]
+fn advised_longer_delay_is_accepted_during_a_slice() {
+    let Some(mut p) = Pipeline::mysql() else { return };
+    p.rig.sink = SHORT_SLICES.to_owned();
+    let gate = Gate::insert(&mut p);
+    p.go_live();
+    p.quarantine(&["a"]);
+    (0..3).for_each(|_| gate.stall_replay_here(&p));
+    p.retry();
+    let advice = p.advice("a", "--max-delay");
+    p.until("the second slice", || gate.remaining() < 2);
+    let answer = p.follow(&advice, "retry");
+    assert!(!answer.contains("No target"), "{answer}");
+}
