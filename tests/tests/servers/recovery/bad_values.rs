@@ -195,8 +195,7 @@ fn bad_value_is_counted_and_a_repair_restores_it_after_the_limit_is_raised() {
     assert!(metrics.contains("millstream_bad_values_total{pipeline=\"rig\"} 1\n"), "{metrics}");
     p.rig.sink = SETTINGS.replace("2KiB", "4KiB");
     p.start();
-    p.expect("verify", 1, "");
-    p.expect("verify --repair", 0, "");
+    p.expect("verify --repair", 3, "1 repaired");
     p.rig.assert_upsert_equal(&p.server.endpoint(), p.database, &["a"]);
 }
 

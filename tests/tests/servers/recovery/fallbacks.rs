@@ -92,10 +92,11 @@ fn quarantine_during_a_rebuild_or_a_full_table_scan_needs_a_resync() {
     p.rig.appends = false;
     p.rig.sink = "keyless = \"append\"".to_owned();
     p.sql("CREATE TABLE keyless (n INT); INSERT INTO keyless VALUES (1), (1)");
+    p.sql("GRANT LOCK TABLES ON $db.* TO repl");
     p.fault("$db.keyless", REJECTED);
     p.start();
     p.catch_up(&["a", "b"]);
-    p.fault("$db.a", REJECTED);
+    p.fault("$db.ms_new_", REJECTED);
     p.sql("ALTER TABLE a MODIFY id BIGINT");
     p.quarantined("a", 1);
     p.quarantined("keyless", 1);

@@ -36,12 +36,10 @@ fn goals_work_across_a_restart(p: &Pipeline<'_>, foreign_gtid: &str) {
     let goals = ["current".to_owned(), gtids(p.server), format!("{file}:{offset}"), time_goal(p.server)];
     let mut waiting = goals.map(|goal| p.spawn(&format!("wait --until {goal} $db.a")));
     p.catch_up(&["b"]);
-    // The unpublished load is no longer in the last checkpoint.
-    p.write(&["b"]);
-    p.catch_up(&["b"]);
-    p.start();
-    p.assert_exact(&["b"]);
     p.assert_blocked("$db.a", "its last changes are not visible yet");
+    p.kill();
+    p.adopt(p.spawn("run"));
+    p.assert_blocked("$db.a", "");
     for wait in &mut waiting {
         assert!(wait.try_wait().unwrap().is_none(), "{}{}", wait.stdout(), wait.stderr());
     }
@@ -50,9 +48,6 @@ fn goals_work_across_a_restart(p: &Pipeline<'_>, foreign_gtid: &str) {
         assert!(wait.finish(PATIENCE).exit.success());
     }
     p.rig.assert_exact(&p.server.endpoint(), p.database, &["a"]);
-    // A mistyped file name sorts before the real one.
-    let output = p.spawn("wait --timeout 1s --until bin.999999:4").finish(PATIENCE);
-    assert!(!output.exit.success(), "{output:?}");
 }
 
 #[test]

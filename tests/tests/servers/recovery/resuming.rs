@@ -1,8 +1,15 @@
 //! Quarantined targets resume from the binlog: no row is read again, and a history has each change once.
 
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
 use millstream_tests::doris::{Fault, Knob, LostAt, Op, TxnState};
+use millstream_tests::workload::Workload;
 
 use super::pipeline::{Pipeline, REJECTED, variants};
+
+/// Without encoder threads, a row is encoded as soon as it is read, and not when its epoch closes.
+const NO_ENCODER_THREADS: &str = "threads = 1";
 
 fn resumes_automatically(mut p: Pipeline<'_>, delivery: &str) {
     p.rig.sink = format!("retry_quarantined = \"1s\"\ndelivery = \"{delivery}\"");
@@ -103,6 +110,7 @@ fn load_that_is_unanswered_at_the_quarantine_arrives_once() {
     for (delivery, op) in [("exactly-once", Op::Commit), ("exactly-once", Op::Load), ("label", Op::Load)] {
         let Some(mut p) = Pipeline::mysql() else { return };
         p.rig.sink = format!("delivery = \"{delivery}\"\nstring_limit = \"2KiB\"\nretry_quarantined = \"1h\"");
+        p.rig.top = NO_ENCODER_THREADS.to_owned();
         p.go_live();
         p.fault("$db.a", Fault::SlowReply { op, ms: 600_000 });
         p.write(&["a"]);
@@ -124,6 +132,7 @@ fn quarantine_between_two_loads_of_one_transaction_repeats_no_row() {
     let Some(mut p) = Pipeline::mysql() else { return };
     p.rig.sink = "delivery = \"label\"".to_owned();
     p.rig.flush = "{ interval = \"50ms\", bytes = \"64KiB\" }".to_owned();
+    p.rig.top = NO_ENCODER_THREADS.to_owned();
     p.go_live();
     // The first matching knob applies, so only the first load passes.
     p.rig.sim().set(Knob::once(Fault::FilterRows { rows: 0 }).table(&p.expand("log_$db.a")));
@@ -143,6 +152,7 @@ fn shard_resumes_after_a_shared_load_was_in_flight() {
         let Some(mut p) = Pipeline::mysql() else { return };
         let shards = ["shard_1", "shard_2"];
         p.create(&shards);
+        p.rig.top = NO_ENCODER_THREADS.to_owned();
         p.merge_shards();
         p.rig.sink = format!("delivery = \"{delivery}\"\nstring_limit = \"2KiB\"\nretry_quarantined = \"1h\"");
         p.go_live();
@@ -258,28 +268,51 @@ fn half_finished_snapshot_reads_no_finished_range_again() {
 }
 
 #[test]
-fn cascade_during_the_gap_is_repaired_also_after_a_failed_retry_on_mariadb_10_11() {
-    let Some(mut p) = Pipeline::mariadb() else { return };
-    p.rig.appends = false;
-    p.sql("ALTER TABLE a ADD parent INT, ADD FOREIGN KEY (parent) REFERENCES b (id) ON DELETE CASCADE; UPDATE a SET parent = id");
+fn masked_column_that_is_renamed_in_the_gap_stays_hidden() {
+    let Some(mut p) = Pipeline::mysql() else { return };
+    p.tail = "[[table]]\nmatch = \"$db.*\"\ncolumns.v = \"mask(v, 0, 0)\"".to_owned();
     p.go_live();
-    for (parent, fails_once) in [(1, false), (2, true)] {
-        p.fault("$db.a", REJECTED);
-        p.write(&["a"]);
-        p.quarantined("a", 1);
-        p.start();
-        p.sql(&format!("DELETE FROM b WHERE id = {parent}"));
-        p.catch_up(&["b"]);
-        if fails_once {
-            let fired = p.rig.sim().knobs_fired();
-            p.retry();
-            p.until("another rejection", || p.rig.sim().knobs_fired() > fired);
-            p.quarantined("a", 1);
-            p.catch_up(&["b"]);
-        }
+    p.quarantine(&["a"]);
+    p.sql("UPDATE a SET v = 'secret'; ALTER TABLE a RENAME COLUMN v TO w; UPDATE a SET w = 'secret too'");
+    p.catch_up(&["b"]);
+    p.retry();
+    p.logs("RENAME COLUMN");
+    p.catch_up(&["b"]);
+    let rows = ["up", "log"].map(|prefix| p.query(&format!("SELECT * FROM {prefix}_$db.a")).concat());
+    assert!(rows.iter().all(|rows| rows.contains("******") && !rows.contains("secret")), "{rows:?}");
+}
+
+fn random_workload_stays_exact(mut p: Pipeline<'_>, seed: u64, delivery: &str) {
+    let (source, mut random) = (p.server.endpoint(), fastrand::Rng::with_seed(seed));
+    let mut workload = Workload::new(p.database, seed, 2);
+    p.sql("DROP DATABASE $db");
+    workload.create(&source).unwrap();
+    workload.load(&source, 600, &AtomicU64::new(0)).unwrap();
+    p.rig.snapshot = "chunk_rows = 10\nrows_per_second = 200".to_owned();
+    p.rig.sink = format!("delivery = \"{delivery}\"\nretry_quarantined = \"1s\"\nretry_max_delay = \"1s\"");
+    let writers = workload.start(&source, Some(50.0));
+    p.start();
+    for _ in 0..variants([2, 5]).last().unwrap() {
+        let target =
+            format!("{}$db.{}", random.choice(["", "up_", "log_"]).unwrap(), random.choice(Workload::TABLES).unwrap());
+        let logged = p.log().len();
+        p.fault(&target, REJECTED);
+        p.until("a quarantine", || p.log().split_off(logged).contains("quarantined"));
         p.clear_faults();
-        p.retry();
-        p.catch_up(&[]);
-        p.rig.assert_upsert_equal(&p.server.endpoint(), p.database, &["a", "b"]);
+        p.expect("retry $db.*", 0, "");
+        // The pause selects a random moment of the retry for the kill.
+        std::thread::sleep(Duration::from_millis(random.u64(..400)));
+        p.start();
+    }
+    drop(writers.stop());
+    p.assert_exact(&Workload::TABLES);
+    p.expect("verify", 0, "");
+}
+
+#[test]
+fn random_workload_stays_exact_with_quarantines_and_kills() {
+    for (seed, delivery) in (1..).zip(variants(["exactly-once", "label", "exactly-once", "label"])) {
+        let Some(p) = (if seed <= 2 { Pipeline::mysql() } else { Pipeline::mariadb() }) else { return };
+        random_workload_stays_exact(p, seed, delivery);
     }
 }

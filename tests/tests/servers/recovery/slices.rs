@@ -1,11 +1,12 @@
 //! A replay that is interrupted: by the end of a slice, a kill, a takeover or a failover.
 
 use millstream_tests::engine::Home;
+use millstream_tests::rig::PATIENCE;
 use millstream_tests::server::{self, Flavor};
 use redb::{ReadableDatabase as _, TableDefinition};
 
 use super::gate::Gate;
-use super::pipeline::{Pipeline, own_server, replicate, wait_for_replica};
+use super::pipeline::{Pipeline, REJECTED, own_server, replicate, variants, wait_for_replica};
 use crate::standby::store::Store;
 
 const SHORT_SLICES: &str = "retry_max_delay = \"1s\"";
@@ -153,4 +154,58 @@ fn advised_longer_delay_is_accepted_during_a_slice() {
     p.until("the second slice", || gate.remaining() < 2);
     let answer = p.follow(&advice, "retry");
     assert!(!answer.contains("No target"), "{answer}");
+}
+
+#[test]
+fn cascade_in_the_gap_is_repaired_after_the_last_slice_on_mariadb_10_11() {
+    for (has_sibling, slices) in variants([(true, 2), (false, 2), (true, 1), (false, 1)]) {
+        let Some(mut p) = Pipeline::mariadb() else { return };
+        (p.rig.appends, p.rig.sink) = (has_sibling, SHORT_SLICES.to_owned());
+        let gate = Gate::insert(&mut p);
+        p.sql("ALTER TABLE a ADD parent INT, ADD FOREIGN KEY (parent) REFERENCES b (id) ON DELETE CASCADE");
+        p.sql("UPDATE a SET parent = id");
+        p.go_live();
+        p.fault("up_$db.a", REJECTED);
+        p.write(&["a"]);
+        p.quarantined("a", 1);
+        p.clear_faults();
+        p.start();
+        (1..slices).for_each(|_| gate.stall_replay_here(&p));
+        p.sql("DELETE FROM b WHERE id = 1");
+        p.catch_up(&["b"]);
+        // A run with a goal uses up its cascade suspects.
+        p.kill();
+        p.spawn("run --until current").finish(PATIENCE);
+        p.retry();
+        p.go_live();
+        p.rig.assert_upsert_equal(&p.server.endpoint(), p.database, &["a", "b"]);
+    }
+}
+
+#[test]
+fn schema_changes_in_the_gap_span_slices_and_a_kill() {
+    for change in
+        variants(["RENAME COLUMN v TO u", "MODIFY id BIGINT", "DROP v", "MODIFY n BIGINT", "MODIFY v MEDIUMTEXT"])
+    {
+        let Some(mut p) = Pipeline::mysql() else { return };
+        p.rig.sink = SHORT_SLICES.to_owned();
+        let gate = Gate::insert(&mut p);
+        p.go_live();
+        p.quarantine(&["a"]);
+        for statements in
+            ["ALTER TABLE a ADD w INT FIRST; ALTER TABLE b ADD w INT FIRST", &format!("ALTER TABLE a {change}")]
+        {
+            p.sql(statements);
+            p.write(&["a", "b"]);
+            gate.stall_replay_here(&p);
+        }
+        p.sql("ALTER TABLE a ADD x INT; ALTER TABLE b DROP w");
+        p.write(&["a", "b"]);
+        p.catch_up(&["b"]);
+        p.retry();
+        p.until("the second slice", || gate.remaining() == 0);
+        p.start();
+        p.write(&["a", "b"]);
+        p.assert_exact(&["a", "b"]);
+    }
 }
