@@ -55,7 +55,10 @@ fn every_fault_becomes_null(mut p: Pipeline<'_>, format: &str) {
     }
     p.expect("verify", 0, "bad values expected as NULL");
 
-    // A partial row must overwrite the old value. A history needs full row images.
+    // A partial row must overwrite the old value. Histories and forced CSV need full row images.
+    if format == "csv" {
+        return;
+    }
     p.rig.appends = false;
     p.start();
     p.sql("UPDATE a SET big = 1, note = 'x', raw = 'x', small = 1 WHERE id = 1; DELETE FROM a WHERE id = 5");
@@ -85,7 +88,7 @@ fn bad_values_become_null_in_json_on_mariadb_10_11() {
 
 #[test]
 fn every_null_has_one_record_after_kills_around_both_loads() {
-    for delivery in ["exactly-once", "label", "at-least-once"] {
+    for delivery in variants(["exactly-once", "label", "at-least-once"]) {
         let Some(mut p) = Pipeline::mysql() else { return };
         p.rig.appends = false;
         p.rig.sink = format!("{SETTINGS}delivery = \"{delivery}\"");

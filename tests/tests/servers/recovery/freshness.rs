@@ -1,5 +1,7 @@
 //! `millstream wait` and the table `ms_freshness` never claim more than is visible.
 
+use std::time::Duration;
+
 use millstream_tests::doris::{Fault, Op, Port};
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::PATIENCE;
@@ -116,7 +118,7 @@ fn snapshot_rebuild_sweep_and_schema_change_block_only_their_tables() {
         tables.iter().all(|table| output.contains(&format!(".{table}): ")))
     });
     p.clear_faults();
-    p.rig.sim().advance(std::time::Duration::from_secs(60));
+    p.rig.sim().advance(Duration::from_secs(60));
     p.expect("resume", 0, "");
     p.catch_up(&[]);
     p.rig.assert_upsert_equal(&p.server.endpoint(), p.database, &tables);
@@ -145,7 +147,11 @@ fn wait_returns_only_after_an_async_group_commit_is_visible() {
     let Some(mut p) = Pipeline::mysql() else { return };
     p.rig.appends = false;
     p.rig.sink = "delivery = \"at-least-once\"\ngroup_commit = \"async\"".to_owned();
-    p.go_live();
+    p.start();
+    p.until("the group of the snapshot", || {
+        p.rig.sim().advance(Duration::from_secs(10));
+        p.table_status("a")["state"] == "live"
+    });
     p.rig.sim().hold_publish();
     p.write(&["a"]);
     p.assert_blocked("$db.a", "not visible yet");

@@ -8,8 +8,15 @@ use millstream_tests::workload::Workload;
 
 use super::pipeline::{Pipeline, REJECTED, variants};
 
-/// Without encoder threads, a row is encoded as soon as it is read, and not when its epoch closes.
-const NO_ENCODER_THREADS: &str = "threads = 1";
+const SMALL_BATCHES: &str = "{ interval = \"50ms\", bytes = \"64KiB\" }";
+
+/// Inserts a value that exceeds a `string_limit` of 2 KiB, and waits for the quarantine.
+fn quarantine_for_a_value(p: &Pipeline<'_>, table: &str) {
+    // Encoders report a bad row when they are drained. Filling a batch forces that, even while an epoch cannot close.
+    p.sql(&format!("INSERT INTO {table} VALUES (3, 0, REPEAT('x', 3000))"));
+    p.sql("INSERT INTO b WITH RECURSIVE s(i) AS (SELECT 3 UNION SELECT i + 1 FROM s WHERE i < 900) SELECT i, 0, REPEAT('x', 2000) FROM s");
+    p.quarantined(table, 2);
+}
 
 fn resumes_automatically(mut p: Pipeline<'_>, delivery: &str) {
     p.rig.sink = format!("retry_quarantined = \"1s\"\ndelivery = \"{delivery}\"");
@@ -107,16 +114,15 @@ fn both_advised_fixes_for_a_bad_value_work() {
 
 #[test]
 fn load_that_is_unanswered_at_the_quarantine_arrives_once() {
-    for (delivery, op) in [("exactly-once", Op::Commit), ("exactly-once", Op::Load), ("label", Op::Load)] {
+    for (delivery, op) in variants([("label", Op::Load), ("exactly-once", Op::Commit), ("exactly-once", Op::Load)]) {
         let Some(mut p) = Pipeline::mysql() else { return };
         p.rig.sink = format!("delivery = \"{delivery}\"\nstring_limit = \"2KiB\"\nretry_quarantined = \"1h\"");
-        p.rig.top = NO_ENCODER_THREADS.to_owned();
+        p.rig.flush = SMALL_BATCHES.to_owned();
         p.go_live();
         p.fault("$db.a", Fault::SlowReply { op, ms: 600_000 });
         p.write(&["a"]);
         p.until("two unanswered requests", || p.rig.sim().knobs_fired() >= 2);
-        p.sql("INSERT INTO a VALUES (3, 0, REPEAT('x', 3000))");
-        p.quarantined("a", 2);
+        quarantine_for_a_value(&p, "a");
         p.kill();
         p.clear_faults();
         p.rig.sink = p.rig.sink.replace("2KiB", "4KiB");
@@ -131,13 +137,12 @@ fn load_that_is_unanswered_at_the_quarantine_arrives_once() {
 fn quarantine_between_two_loads_of_one_transaction_repeats_no_row() {
     let Some(mut p) = Pipeline::mysql() else { return };
     p.rig.sink = "delivery = \"label\"".to_owned();
-    p.rig.flush = "{ interval = \"50ms\", bytes = \"64KiB\" }".to_owned();
-    p.rig.top = NO_ENCODER_THREADS.to_owned();
+    p.rig.flush = SMALL_BATCHES.to_owned();
     p.go_live();
     // The first matching knob applies, so only the first load passes.
     p.rig.sim().set(Knob::once(Fault::FilterRows { rows: 0 }).table(&p.expand("log_$db.a")));
     p.fault("log_$db.a", REJECTED);
-    p.sql("INSERT INTO a WITH RECURSIVE s(i) AS (SELECT 3 UNION SELECT i + 1 FROM s WHERE i < 900) SELECT i, 0, REPEAT('x', 1000) FROM s");
+    p.sql("INSERT INTO a WITH RECURSIVE s(i) AS (SELECT 3 UNION SELECT i + 1 FROM s WHERE i < 900) SELECT i, 0, REPEAT('x', 5000) FROM s");
     p.quarantined("a", 1);
     let loaded = p.query("SELECT id FROM log_$db.a").len();
     assert!((3..900).contains(&loaded), "{loaded} rows");
@@ -152,15 +157,14 @@ fn shard_resumes_after_a_shared_load_was_in_flight() {
         let Some(mut p) = Pipeline::mysql() else { return };
         let shards = ["shard_1", "shard_2"];
         p.create(&shards);
-        p.rig.top = NO_ENCODER_THREADS.to_owned();
+        p.rig.flush = SMALL_BATCHES.to_owned();
         p.merge_shards();
         p.rig.sink = format!("delivery = \"{delivery}\"\nstring_limit = \"2KiB\"\nretry_quarantined = \"1h\"");
         p.go_live();
         p.fault("$db.merged", Fault::SlowReply { op, ms: 1500 });
         p.write(&shards);
         p.until("a shared load in flight", || p.rig.sim().knobs_fired() > 0);
-        p.sql("INSERT INTO shard_1 VALUES (3, 0, REPEAT('x', 3000))");
-        p.quarantined("shard_1", 2);
+        quarantine_for_a_value(&p, "shard_1");
         p.clear_faults();
         p.write(&shards);
         p.until("the healthy shard", || {
@@ -234,14 +238,9 @@ fn replays_only_its_own_statements(p: &Pipeline<'_>) {
 
 #[test]
 fn alter_and_truncate_are_replayed_only_for_resumed_tables() {
-    let Some(p) = Pipeline::mysql() else { return };
-    replays_only_its_own_statements(&p);
-}
-
-#[test]
-fn alter_and_truncate_are_replayed_only_for_resumed_tables_on_mariadb_10_11() {
-    let Some(p) = Pipeline::mariadb() else { return };
-    replays_only_its_own_statements(&p);
+    for p in variants([Pipeline::mysql, Pipeline::mariadb]).filter_map(|new| new()) {
+        replays_only_its_own_statements(&p);
+    }
 }
 
 #[test]

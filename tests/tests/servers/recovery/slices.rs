@@ -126,8 +126,8 @@ fn five_slices_let_other_tables_advance_and_survive_a_takeover_and_a_failover() 
     p.retry();
     p.until("the first slice", || gate.remaining() < 4);
     p.write(&["a", "b"]);
-    p.assert_exact(&["b"]);
-    assert_ne!(p.query("SELECT id FROM up_$db.a WHERE id = 1005"), ["1005"], "b has waited for the whole replay");
+    p.until("the new row of b", || p.query("SELECT id FROM up_$db.b WHERE id = 1005") == ["1005"]);
+    assert_ne!(p.query("SELECT id FROM up_$db.a WHERE id = 1004"), ["1004"], "b has waited for the whole replay");
 
     p.until("the second slice", || gate.remaining() < 3);
     p.kill();
@@ -144,14 +144,14 @@ fn five_slices_let_other_tables_advance_and_survive_a_takeover_and_a_failover() 
 #[test]
 fn advised_longer_delay_is_accepted_during_a_slice() {
     let Some(mut p) = Pipeline::mysql() else { return };
-    p.rig.sink = SHORT_SLICES.to_owned();
     let gate = Gate::insert(&mut p);
     p.go_live();
     p.quarantine(&["a"]);
     (0..3).for_each(|_| gate.stall_replay_here(&p));
-    p.retry();
+    // The pause between slices is as long as a slice, rounded down.
+    p.expect("retry --max-delay 2s $db.a", 0, "resumes");
     let advice = p.advice("a", "--max-delay");
-    p.until("the second slice", || gate.remaining() < 2);
+    p.until("the next slice", || gate.remaining() < 2 && p.table_status("a")["state"] == "live");
     let answer = p.follow(&advice, "retry");
     assert!(!answer.contains("No target"), "{answer}");
 }
