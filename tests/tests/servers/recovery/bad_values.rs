@@ -146,9 +146,15 @@ fn bad_key_partition_value_or_filter_and_a_flood_quarantine() {
               [[table]]\nmatch = \"$db.parted\"\npartition = { by = \"day\", every = \"month\" }"
         .to_owned();
     p.go_live();
-    p.sql("SET sql_mode = ALLOW_INVALID_DATES; INSERT INTO keyed VALUES ('2024-02-30'); INSERT INTO parted VALUES (1, '2024-02-30')");
+    p.sql(
+        "SET sql_mode = ALLOW_INVALID_DATES; INSERT INTO keyed VALUES ('2024-02-30'); \
+         INSERT INTO parted VALUES (1, '2024-02-30')",
+    );
     p.sql("UPDATE filtered SET n = 1000");
-    p.sql(&format!("INSERT INTO a WITH RECURSIVE s(i) AS (SELECT 3 UNION SELECT i + 1 FROM s WHERE i < 103) SELECT i, 0, {TOO_LONG} FROM s"));
+    p.sql(&format!(
+        "INSERT INTO a WITH RECURSIVE s(i) AS (SELECT 3 UNION SELECT i + 1 FROM s WHERE i < 103) \
+         SELECT i, 0, {TOO_LONG} FROM s"
+    ));
     for (table, cause) in
         [("keyed", "day"), ("parted", "day"), ("filtered", "filter"), ("a", "raise sink.max_bad_values")]
     {

@@ -32,7 +32,8 @@ fn swapped_and_recreated_source_tables_need_a_resync() {
     p.create(&tables[1..]);
     p.go_live();
     p.quarantine(&tables);
-    p.sql("DELETE FROM a WHERE id = 1; RENAME TABLE a TO t, swapped TO a, t TO swapped; DROP TABLE recreated; CREATE TABLE recreated LIKE b");
+    p.sql("DELETE FROM a WHERE id = 1; RENAME TABLE a TO t, swapped TO a, t TO swapped");
+    p.sql("DROP TABLE recreated; CREATE TABLE recreated LIKE b");
     p.write(&["a", "b", "recreated"]);
     p.assert_exact(&["b"]);
     p.expect("retry $db.*", 2, "stays quarantined");

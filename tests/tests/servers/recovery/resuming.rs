@@ -217,7 +217,8 @@ fn replays_only_its_own_statements(p: &Pipeline<'_>) {
     p.quarantine(&["a", "truncated"]);
     p.sql("ALTER TABLE a ADD w INT; INSERT INTO a VALUES (3, 0, 'x', 7); ALTER TABLE b ADD w INT; TRUNCATE truncated");
     p.write(&["a", "b", "recreated", "truncated"]);
-    p.sql("DROP TABLE recreated; CREATE TABLE recreated LIKE b; CREATE TABLE brief LIKE b; INSERT INTO brief (id) VALUES (1); DROP TABLE brief");
+    p.sql("DROP TABLE recreated; CREATE TABLE recreated LIKE b");
+    p.sql("CREATE TABLE brief LIKE b; INSERT INTO brief (id) VALUES (1); DROP TABLE brief");
     p.write(&["recreated"]);
     p.catch_up(&["b", "recreated"]);
     // The replay of its old DROP must not release this quarantine.

@@ -113,7 +113,8 @@ fn five_slices_let_other_tables_advance_and_survive_a_takeover_and_a_failover() 
     p.rig.source_url += &format!(",127.0.0.1:{}", replica.port());
     p.rig.sink = SHORT_SLICES.to_owned();
     p.tail = format!(
-        "url = \"s3://states/shop\"\nendpoint = \"http://127.0.0.1:{}\"\nlease = \"3s\"\naccess_key = \"test\"\nsecret_key = \"test-secret\"",
+        "url = \"s3://states/shop\"\nendpoint = \"http://127.0.0.1:{}\"\nlease = \"3s\"\n\
+         access_key = \"test\"\nsecret_key = \"test-secret\"",
         store.port
     );
     p.go_live();
