@@ -1,12 +1,28 @@
 //! The invariants, checked at transaction boundaries and at the end.
 
+use std::collections::BTreeSet;
+
 use millstream_engine::delivery::{TableMode, TargetNo};
 use millstream_engine::merge::RangeState;
 
 use crate::model::doris::{OutRow, State, fold};
-use crate::model::driver::{Engine, Run};
+use crate::model::driver::{Engine, OnWay, Run};
 use crate::model::server::{KEYS, Val, What};
 use crate::model::world::World;
+
+impl Run {
+    /// Checks that checkpoints stay bounded: one that repeats a target's loads adds none for it. Otherwise the list of a
+    /// target that is always late could grow with each checkpoint.
+    pub(crate) fn check_checkpoint(&mut self) -> Result<(), String> {
+        let OnWay::Write(record) = &self.on_way else { return Ok(()) };
+        let before = std::mem::replace(&mut self.listed, record.loads.iter().map(|load| load.id).collect());
+        let repeated = BTreeSet::from_iter(self.listed.intersection(&before).map(|id| id.target));
+        match self.listed.difference(&before).find(|id| repeated.contains(&id.target)) {
+            Some(id) => Err(format!("checkpoint {} grows: it adds {id:?} to loads that it repeats", record.epoch)),
+            None => Ok(()),
+        }
+    }
+}
 
 impl World {
     /// Rows of a target that are, or will be, visible, in the order in which they come.

@@ -1,7 +1,7 @@
 //! Models uploads, checkpoints and commits, including requests still in flight from a crashed engine.
 
 use millstream_engine::checkpoint::Mark;
-use millstream_engine::delivery::{Delivery, Step};
+use millstream_engine::delivery::{Delivery, Step, TargetNo};
 
 use crate::model::driver::{Alive, OnWay, Upload};
 use crate::model::flaws::Flaw;
@@ -17,7 +17,8 @@ impl World {
             }
             let is_pausing = run.is_pausing(world);
             if !world.draining && world.rng.percent(world.cfg.put_off) {
-                run.put_off(world);
+                let target = TargetNo(world.rng.below(world.cfg.targets.len()) as u32 + 1);
+                run.put_off(world, target);
             }
             match world.rng.below(6) {
                 0 => {
@@ -34,7 +35,13 @@ impl World {
                 2 | 3 => return Ok(world.upload(run.era, &mut run.delivery, &mut run.uploads)),
                 _ => {
                     let own = (run.era, Some(run.mark));
-                    return world.deliver(own, &mut run.delivery, &mut run.on_way, Some(&mut run.late_commits));
+                    let is_checkpoint = matches!(run.on_way, OnWay::Write(_));
+                    run.check_checkpoint()?;
+                    let alive = world.deliver(own, &mut run.delivery, &mut run.on_way, Some(&mut run.late_commits))?;
+                    if is_checkpoint {
+                        run.put_off_bulk_loads(world);
+                    }
+                    return Ok(alive);
                 }
             }
             Ok(Alive::Yes)

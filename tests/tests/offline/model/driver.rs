@@ -104,6 +104,8 @@ pub(crate) struct Run {
     pub late: BTreeMap<TargetNo, Vec<OutRow>>,
     pub uploads: Vec<Upload>,
     pub on_way: OnWay,
+    /// The loads that the last checkpoint lists.
+    pub listed: BTreeSet<LoadId>,
     /// Mutant: commits that were reported as done before they happened.
     pub late_commits: Vec<u64>,
     /// Targets' states and the stream's position as of the last closed epoch.
@@ -152,6 +154,7 @@ impl Run {
             late: BTreeMap::new(),
             uploads: Vec::new(),
             on_way: OnWay::Nothing,
+            listed: BTreeSet::new(),
             late_commits: Vec::new(),
             place: TargetOffset::boundary(begin.stream),
             last: begin.states.clone(),
@@ -438,7 +441,8 @@ impl Run {
                 let is_late = self.delivery.is_late(target);
                 let last = self.last.get(&target).cloned().unwrap_or_default();
                 let loaded = self.delivery.next_load(target).is_some_and(|id| id.part > 0);
-                if is_late && !loaded && (world.draining || world.rng.percent(70)) {
+                let waits = if world.cfg.bulk == Some(target) { 20 } else { 70 };
+                if is_late && !loaded && (world.draining || world.rng.percent(waits)) {
                     // A postponed target's rows stay in its buffer.
                     continue;
                 }
@@ -461,11 +465,18 @@ impl Run {
         let elsewhere = elsewhere.chain(self.delivery.late_places()).map(|place| &place.passed);
         let xa = self.xa.places.close(&self.xa.book, &next.passed, elsewhere);
         self.delivery.close(previous, next, changes, Extra { xa, ..Extra::default() });
+        self.put_off_bulk_loads(world);
+    }
+
+    /// Called before and after each checkpoint.
+    pub(crate) fn put_off_bulk_loads(&mut self, world: &mut World) {
+        if let Some(target) = world.cfg.bulk {
+            self.put_off(world, target);
+        }
     }
 
     /// Lets the closed epoch continue without a target whose loads are unfinished.
-    pub(crate) fn put_off(&mut self, world: &mut World) {
-        let target = TargetNo(world.rng.below(world.cfg.targets.len()) as u32 + 1);
+    pub(crate) fn put_off(&mut self, world: &mut World, target: TargetNo) {
         if let Some(off) = self.delivery.put_off(target) {
             say!(world, "engine: goes on without target {}, which stands at {}", target.0, off.stands.passed);
             self.xa.places.stands(&off.stands.passed);

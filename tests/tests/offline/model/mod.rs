@@ -145,6 +145,19 @@ fn filtered_and_partitioned_targets_are_exact_when_loads_are_lost() {
     }
 }
 
+/// Bulk loads are put off before and after each checkpoint.
+#[test]
+fn a_target_that_is_always_late_is_exact_and_checkpoints_stay_bounded() {
+    let histories = if number("MILLSTREAM_LONG").is_some() { 100_000 } else { 500 };
+    for target in [1, 2] {
+        assert_none(1..1 + histories, |c| {
+            c.bulk = Some(millstream_engine::delivery::TargetNo(target));
+            // Fast delivery gives many checkpoints.
+            c.speed[3] *= 4;
+        });
+    }
+}
+
 /// Copies of the state directory are restored or used concurrently.
 #[test]
 fn old_copies() {

@@ -64,6 +64,8 @@ pub(crate) struct Config {
     pub cut_connection: usize,
     /// The chance per delivery step, in percent, that the closed epoch postpones a target.
     pub put_off: usize,
+    /// A target with bulk loads: no epoch waits for it, and it seals further loads while it is late.
+    pub bulk: Option<TargetNo>,
     /// Weights of: server, stream, chunk workers, delivery (of the whole history's steps).
     pub speed: [usize; 4],
     pub rules: Rules,
@@ -133,6 +135,7 @@ impl Config {
             cut_load: [0, 5, 20][rng.below(3)],
             cut_connection: [0, 0, 4][rng.below(3)],
             put_off: [0, 10, 30][other.below(3)],
+            bulk: None,
             shaped: std::array::from_fn(|_| other.percent(25)),
             speed: [4 + rng.below(8), 1 + rng.below(6), 2 + rng.below(6), 1 + rng.below(6)],
             rules: Rules::default(),
