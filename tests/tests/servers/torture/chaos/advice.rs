@@ -5,6 +5,8 @@ use serde_json::Value;
 /// A quarantined target, or a refused table.
 pub(crate) struct Advice {
     pub(crate) table: String,
+    /// Empty for a refused table.
+    pub(crate) target: String,
     /// The reason and the way out, as `status` has them.
     pub(crate) text: String,
 }
@@ -14,13 +16,13 @@ impl Advice {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let mut all = Vec::new();
         for table in status["tables"].as_array().into_iter().flatten() {
-            let advice = |text| Self { table: table["table"].as_str().unwrap().to_owned(), text };
+            let advice = |target, text| Self { table: table["table"].as_str().unwrap().to_owned(), target, text };
             let quarantines = table["quarantine"].as_array().into_iter().flatten();
             match table["state"].as_str() {
-                Some("quarantined") => {
-                    all.extend(quarantines.map(|q| advice(text(&q["reason"]) + " " + &text(&q["way_out"]))))
-                }
-                Some("refused") => all.push(advice(text(&table["reason"]))),
+                Some("quarantined") => all.extend(
+                    quarantines.map(|q| advice(text(&q["target"]), text(&q["reason"]) + " " + &text(&q["way_out"]))),
+                ),
+                Some("refused") => all.push(advice(String::new(), text(&table["reason"]))),
                 _ => {}
             }
         }
@@ -29,12 +31,25 @@ impl Advice {
 
     /// Whether `status` promises that the target recovers without a person.
     pub(crate) fn is_automatic(&self) -> bool {
-        self.text.contains("rebuilds this target automatically")
+        let promises =
+            ["rebuilds this target automatically", "also does this automatically", "Wait: the replay continues"];
+        promises.iter().any(|promise| self.text.contains(promise))
     }
 
-    /// The first `resync` that it names, without the configuration file.
+    /// Whether the target resumes after a restart with `sink.on_bad_value = "null"`.
+    pub(crate) fn needs_setting(&self) -> bool {
+        self.text.contains("set sink.on_bad_value = \"null\" (not for keys and filters), and restart")
+    }
+
+    /// The `retry` that it names, without the configuration file.
+    pub(crate) fn retry(&self) -> Option<String> {
+        let (_, rest) = self.text.split_once("`millstream retry -c FILE ")?;
+        Some(format!("retry {}", rest.split_once('`')?.0))
+    }
+
+    /// The first command that it names for a person who corrects rows in the source and changes no setting.
     pub(crate) fn command(&self) -> Option<String> {
-        resyncs_in(&self.text).next()
+        self.retry().filter(|_| !self.needs_setting()).or_else(|| resyncs_in(&self.text).next())
     }
 
     /// The beginning of the reason without names, numbers and quoted text, so that equal causes can be counted together.

@@ -8,6 +8,7 @@ use millstream_tests::engine::{Engine, Home, Output};
 use millstream_tests::server::Seaweed;
 use serde_json::Value;
 
+use super::settings::without_key;
 use super::trace::Trace;
 use super::{Failure, patience};
 use crate::standby::store::Store;
@@ -15,6 +16,8 @@ use crate::standby::store::Store;
 const RESTART_DELAY: Duration = Duration::from_millis(500);
 /// Exit codes after which a service manager restarts the process: done, a temporary failure, SIGKILL and SIGTERM.
 const RESTARTED: [i32; 4] = [0, 1, 128 + 9, 128 + 15];
+/// The log has this once a start has succeeded.
+const RUNNING: &str = "loading into Doris";
 
 /// A host with its own state directory.
 struct Host {
@@ -65,12 +68,14 @@ impl<'r> Engines<'r> {
         for (number, host) in self.hosts.iter_mut().enumerate() {
             if let Some(exit) = host.process.as_mut().and_then(|process| process.try_wait().unwrap()) {
                 let log = host.process.take().unwrap().stderr();
-                self.trace.append(&format!("{}-{number}.log", self.name), &log);
+                self.trace.log(&format!("{}-{number}.log", self.name), &log);
                 self.trace.note(format!("{} {number} exited with {}", self.name, exit.code));
-                if !RESTARTED.contains(&exit.code)
+                let error = log.rsplit_once("\nerror").map_or(&*log, |(_, error)| error);
+                // During a password rotation, only a process that has been running waits for the new password.
+                let is_denied_start = error.contains("Access denied for") && !log.contains(RUNNING);
+                if !(RESTARTED.contains(&exit.code) || is_denied_start)
                     || ["panicked", "internal error"].iter().any(|text| log.contains(text))
                 {
-                    let error = log.rsplit_once("error:").map_or("", |(_, error)| error);
                     return Err(format!("the {} stopped with exit code {}:{error}", self.name, exit.code));
                 }
                 host.not_before = host.not_before.max(Instant::now() + RESTART_DELAY);
@@ -94,12 +99,22 @@ impl<'r> Engines<'r> {
     /// Replaces the sections at the end of the configuration, and kills every process.
     pub(super) fn restart_with(&mut self, sections: &str) {
         const MARK: &str = "\n# These change during the run.\n";
+        self.reconfigure(|config| [config.split(MARK).next().unwrap(), MARK, sections].concat());
+    }
+
+    /// Sets a key of `[sink]`, and kills every process.
+    pub(super) fn restart_with_sink_key(&mut self, key: &str, value: &str) {
+        self.trace.note(format!("sink.{key} = {value}"));
+        self.reconfigure(|config| without_key(config, key).replace("[sink]\n", &format!("[sink]\n{key} = {value}\n")));
+    }
+
+    fn reconfigure(&mut self, edit: impl Fn(&str) -> String) {
         for host in 0..self.hosts.len() {
             let file = self.hosts[host].home.path().join("millstream.toml");
             let (config, new) = (fs::read_to_string(&file).unwrap(), file.with_extension("new"));
             // A command may be reading the file. The copy has its permissions.
             fs::copy(&file, &new).unwrap();
-            fs::write(&new, [config.split(MARK).next().unwrap(), MARK, sections].concat()).unwrap();
+            fs::write(&new, edit(&config)).unwrap();
             fs::rename(new, file).unwrap();
             self.signal(host, "KILL");
         }
@@ -137,7 +152,7 @@ impl Drop for Engines<'_> {
     fn drop(&mut self) {
         for (number, host) in self.hosts.iter().enumerate() {
             if let Some(process) = &host.process {
-                self.trace.append(&format!("{}-{number}.log", self.name), &process.stderr());
+                self.trace.log(&format!("{}-{number}.log", self.name), &process.stderr());
             }
         }
     }

@@ -7,7 +7,8 @@ use millstream_tests::doris::{Fault, Knob, LostAt, Op, Side};
 use millstream_tests::proxy::Direction;
 
 use super::run::Run;
-use super::{Kind, kind};
+use super::schema_changes::ASIDE;
+use super::{Kind, heartbeat, kind};
 
 pub(super) type Event = fn(&mut Run<'_>, &mut Rng);
 
@@ -26,12 +27,21 @@ pub(super) const EVENTS: &[Kind<Event>] = &[
     kind("sql_fault", 3, sql_fault),
     kind("stop_be", 2, stop_be),
     kind("compact", 1, |run, _| run.rig.sim().compact()),
-    kind("reject_rows", 2, reject_rows),
+    kind("reject_rows", 4, reject_rows),
     kind("freeze_doris", 1, freeze_doris),
     kind("store_faults", 1, store_faults),
     kind("cut_source", 2, cut_source),
     kind("freeze_source", 1, freeze_source),
+    kind("layout", 2, layout),
+    kind("throttle", 1, throttle),
+    kind("retry", 1, |run, rng| run.start(if rng.bool() { "retry *.*" } else { "retry --max-delay 1s *.*" })),
+    kind("rotate_passwords", 2, rotate_passwords),
+    kind("purge", 1, purge),
+    kind("wait", 3, |run, _| run.start(&format!("wait --timeout 20s {}", heartbeat::TABLE))),
 ];
+
+/// The events that can recover a target, and so hide that it needs a person.
+pub(super) const RECOVERIES: [&str; 4] = ["resync", "sweep", "follow_advice", "retry"];
 
 fn a_few_seconds(rng: &mut Rng) -> Duration {
     Duration::from_millis(rng.u64(1000..5000))
@@ -141,10 +151,12 @@ fn stop_be(run: &mut Run<'_>, rng: &mut Rng) {
     run.later(a_few_seconds(rng), move |run| run.rig.sim().start_be(be));
 }
 
-/// Quarantines an upsert target, which has to recover without a person.
+/// Quarantines a target, which can then resume from the binlog.
 fn reject_rows(run: &mut Run<'_>, rng: &mut Rng) {
-    let (table, _) = &run.victims[rng.usize(..run.victims.len())];
-    run.rig.sim().set(Knob::once(Fault::FilterRows { rows: 1 }).table(&format!("up_{table}")).times(3));
+    let (table, has_history) = &run.victims[rng.usize(..run.victims.len())];
+    let target = format!("{}_{table}", if *has_history && rng.bool() { "log" } else { "up" });
+    run.trace.note(&target);
+    run.rig.sim().set(Knob::once(Fault::FilterRows { rows: 1 }).table(&target).times(rng.u32(1..=3)));
 }
 
 /// The simulator has one thread, so this stops all of it.
@@ -172,4 +184,50 @@ fn cut_source(run: &mut Run<'_>, rng: &mut Rng) {
 fn freeze_source(run: &mut Run<'_>, rng: &mut Rng) {
     run.proxy.freeze();
     run.later(a_few_seconds(rng), |run| run.proxy.thaw());
+}
+
+/// Restarts with another number of buckets, and copies a few tables to that layout.
+fn layout(run: &mut Run<'_>, rng: &mut Rng) {
+    run.engines.restart_with_sink_key("buckets", &rng.u8(4..12).to_string());
+    for (table, _) in rng.choose_multiple(run.victims.clone(), 3) {
+        run.later(a_few_seconds(rng), move |run| run.start(&format!("resync --layout {table}")));
+    }
+}
+
+/// The statement may fail, because the workload restarts the source.
+fn try_at_source(run: &Run<'_>, statement: &str) -> Vec<Vec<String>> {
+    run.server
+        .try_sql(statement)
+        .map_err(|error| run.trace.note(format!("rejected: {statement}: {error}")))
+        .unwrap_or_default()
+}
+
+fn throttle(run: &mut Run<'_>, rng: &mut Rng) {
+    try_at_source(run, &format!("UPDATE {ASIDE}.throttle SET busy_until = NOW(3) + INTERVAL {} SECOND", rng.u8(2..6)));
+}
+
+/// The files get the new passwords a few seconds after the servers.
+fn rotate_passwords(run: &mut Run<'_>, rng: &mut Rng) {
+    run.passwords.rotate(run.server, &run.rig);
+    run.proxy.cut_now();
+    run.later(a_few_seconds(rng), |run| run.passwords.write_files());
+}
+
+/// Purges the binlogs while the pipeline cannot reach the source.
+fn purge(run: &mut Run<'_>, rng: &mut Rng) {
+    if run.settings.get("on_purged") != "rebuild" {
+        return;
+    }
+    // `keep_deleted` cannot mark what it has not seen. A history must still be complete, or named by `status`.
+    run.resynced.extend(run.victims.iter().filter(|(_, has_history)| !has_history).map(|(table, _)| table.clone()));
+    run.proxy.refuse();
+    run.proxy.cut_now();
+    run.heartbeat.insert(run.server);
+    let files = try_at_source(run, "FLUSH BINARY LOGS; SHOW BINARY LOGS");
+    run.later(a_few_seconds(rng), move |run| {
+        if let Some(last) = files.last() {
+            try_at_source(run, &format!("PURGE BINARY LOGS TO '{}'", last[0]));
+        }
+        run.proxy.pass().unwrap();
+    });
 }

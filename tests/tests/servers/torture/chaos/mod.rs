@@ -3,8 +3,10 @@
 //! A run has several rounds. In each, one thread writes to the source and changes its schemas ([`workload`]), while another injects
 //! faults and runs commands against the real binary ([`events`]). Then everything comes to rest, the advice of `status` is followed,
 //! and every target must equal the source ([`rest`]). The [`oracle`] reads both sides itself and shares no code with the engine.
-//! A second pipeline, the [`neighbor`], writes to the same merged tables.
-
+//! A second pipeline, the [`neighbor`], writes to the same merged tables. The [`heartbeat`] checks `wait` and `ms_freshness`.
+//!
+//! `CHAOS_SET=config=init` uses the settings that `init` writes. Nobody then recovers a target during a round, and the run fails if an
+//! upsert target needs a person.
 //!
 //! To add a feature, add a row to one of these tables:
 //!
@@ -28,8 +30,10 @@ pub(crate) mod advice;
 mod cascades;
 mod engines;
 mod events;
+mod heartbeat;
 mod neighbor;
 mod oracle;
+pub(crate) mod passwords;
 mod rest;
 mod run;
 mod schema_changes;
@@ -50,7 +54,7 @@ use millstream_tests::engine;
 /// What the engine did wrong.
 type Failure = String;
 
-/// It chooses the default delivery, format and schema policy, and leads to quarantines and rebuilds.
+/// It chooses the default delivery, format and schema policy, and leads to bulk loads, quarantines and rebuilds.
 const CI_SEED: u64 = 11;
 
 fn number(name: &str) -> Option<u64> {

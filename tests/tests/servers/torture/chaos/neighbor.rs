@@ -90,7 +90,7 @@ impl<'r> Neighbor<'r> {
         }
         if !wrong.is_empty() {
             for advice in Advice::all(&self.engines.status()?).iter().filter(|advice| !advice.is_automatic()) {
-                self.trace.note(format!("PERSON {}: {}", advice.table, advice.text));
+                self.trace.intervention(advice);
                 advice.command().map(|command| self.engines.run(&command)).transpose()?;
             }
         }

@@ -53,6 +53,7 @@ fn read_source(server: &Server, table: &Table, target: &Target) -> Vec<Row> {
     let columns = columns_of(table, target);
     let expression = |c: &Column| match c.name.as_str() {
         "big0" if target.is_shaped => "LEFT(big0, 20)".to_owned(),
+        "day" => "IF(MONTH(day) = 0, NULL, day)".to_owned(),
         "second" => "big1".to_owned(),
         "tag" => "CONCAT('u', uid + ver)".to_owned(),
         name if c.ty.starts_with("VARBINARY") => format!("LOWER(HEX({name}))"),
@@ -82,14 +83,36 @@ pub(super) fn differences(server: &Server, doris: &DorisSim, table: &Table) -> V
     let of_target = |target: &Target| {
         let source = read_source(server, table, target);
         let wrong = match read_target(doris, table, target) {
-            Ok(rows) if target.is_history => replay(table, target, &source, rows),
-            Ok(rows) => [compare(&source, rows, |_, _| true), marks(doris, table, target)].concat(),
+            Ok(rows) if target.is_history => {
+                [unrecorded(doris, table, target, &rows), replay(table, target, &source, rows)].concat()
+            }
+            Ok(rows) => [
+                unrecorded(doris, table, target, &rows),
+                compare(&source, rows, |_, _| true),
+                marks(doris, table, target),
+            ]
+            .concat(),
             Err(error) => vec![error],
         };
         let first = wrong.iter().take(4).cloned().collect::<Vec<_>>().join("; ");
         (!wrong.is_empty()).then(|| format!("{} has {} difference(s): {first}", target.name, wrong.len()))
     };
     table.targets.iter().filter_map(of_target).collect()
+}
+
+/// Each row whose date was replaced with NULL must have a record in `ms_errors`. Only integer keys are compared.
+fn unrecorded(doris: &DorisSim, table: &Table, target: &Target, rows: &[Row]) -> Vec<String> {
+    let (database, name) = target.name.split_once('.').unwrap();
+    let query = format!(
+        "SELECT row_key FROM {database}.ms_errors \
+         WHERE target_table = '{name}' AND source_table = '{table}' AND column_name = 'day' AND reason = 'invalid_date'"
+    );
+    let keys = Vec::from_iter(doris.sql(&query).into_iter().flatten().flatten().map(Option::unwrap_or_default));
+    let has = |key: &str, id: &str| key.split(|c: char| !c.is_ascii_digit() && c != '-').any(|part| part == id);
+    let bad = rows.iter().filter(|row| table.bad_dates.contains(&(number(row, "uid"), number(row, "ver"))));
+    bad.filter(|row| !keys.iter().any(|key| row.get("id").is_none_or(|id| has(key, id))))
+        .map(|row| format!("the bad date of uid {} is not among the records {keys:?}", row["uid"]))
+        .collect()
 }
 
 /// With `keep_deleted`, a delete must have left a marked row if and only if its condition holds, unless the key was used again.

@@ -40,17 +40,40 @@ pub(super) fn wait_for_start(run: &mut Run<'_>) -> Result<(), Failure> {
 }
 
 pub(super) fn check(run: &mut Run<'_>, tables: &mut [Table], rng: &mut Rng) -> Result<(), Failure> {
+    // A restart of the source may have interrupted a rotation.
+    assert!(run.passwords.set_on_servers(run.server, &run.rig), "the passwords cannot be set");
     settle(run, tables)?;
+    wait_succeeds(run)?;
     verify::check(run, tables, rng)?;
     tables.iter_mut().for_each(|table| table.round = Round::default());
     Ok(())
 }
 
+fn wait_succeeds(run: &mut Run<'_>) -> Result<(), Failure> {
+    run.heartbeat.may_be_emptied = false;
+    run.heartbeat.insert(run.server);
+    eventually(run, |run| {
+        let output = run.engines.run("wait --timeout 10s")?;
+        Ok((!output.exit.success()).then(|| format!("`wait` fails at rest: {}{}", output.stdout, output.stderr)))
+    })?;
+    run.heartbeat.check_wait(run.rig.sim(), run.heartbeat.acknowledged())
+}
+
+/// What a person has done during one rest.
+#[derive(Default)]
+struct Followed {
+    /// Each command. A `retry` may be repeated for another cause, so it is listed with its cause.
+    commands: BTreeSet<(String, Option<String>)>,
+    /// The targets and causes that have been counted.
+    counted: BTreeSet<[String; 3]>,
+    has_changed_setting: bool,
+}
+
 /// Waits until every target is equal to the source. Each command that `status` advises is run once, and must be enough.
 pub(super) fn settle(run: &mut Run<'_>, tables: &mut [Table]) -> Result<(), Failure> {
-    let mut followed = BTreeSet::new();
+    let mut followed = Followed::default();
     eventually(run, |run| {
-        if ["resync", "status", "pause", "resume"].iter().any(|name| run.is_running(name)) {
+        if ["resync", "retry", "status", "pause", "resume"].iter().any(|name| run.is_running(name)) {
             return Ok(Some("a command does not end".to_owned()));
         }
         let status = run.engines.status()?;
@@ -76,7 +99,12 @@ pub(super) fn settle(run: &mut Run<'_>, tables: &mut [Table]) -> Result<(), Fail
         wrong.extend(super::cascades::differences(run.server, run.rig.sim()));
         Ok((!wrong.is_empty())
             .then(|| format!("wrong data, and `status` names no problem:\n{}\n{status}", wrong.join("\n"))))
-    })
+    })?;
+    if followed.has_changed_setting {
+        // The next round gets its quarantines too.
+        run.engines.restart_with_sink_key("on_bad_value", "\"fail\"");
+    }
+    Ok(())
 }
 
 fn is_caught_up(run: &Run<'_>, status: &Value) -> bool {
@@ -89,18 +117,29 @@ fn is_caught_up(run: &Run<'_>, status: &Value) -> bool {
 }
 
 /// Runs the advised commands that were not accepted before. Returns the failure in case the targets stay named.
-fn follow(run: &mut Run<'_>, named: &[Advice], followed: &mut BTreeSet<String>) -> Result<Failure, Failure> {
+fn follow(run: &mut Run<'_>, named: &[Advice], followed: &mut Followed) -> Result<Failure, Failure> {
     let mut failure = String::new();
-    for advice in named {
+    // A command for a history would also recover the other targets of its table.
+    let waits = run.settings.is_init() && named.iter().any(Advice::is_automatic);
+    for advice in named.iter().filter(|advice| !waits || advice.is_automatic()) {
         if advice.is_automatic() {
             failure = format!("{} does not recover automatically: {}", advice.table, advice.text);
             continue;
         }
-        let Some(command) = advice.command() else {
+        if followed.counted.insert([advice.table.clone(), advice.target.clone(), advice.cause()]) {
+            run.trace.intervention(advice);
+        }
+        let changes_setting = advice.needs_setting() && run.settings.get("bad_values") == "setting";
+        if changes_setting && !std::mem::replace(&mut followed.has_changed_setting, true) {
+            run.engines.restart_with_sink_key("on_bad_value", "\"null\"");
+            return Ok(format!("{} does not resume after a restart: {}", advice.table, advice.text));
+        }
+        let Some(command) = (if changes_setting { advice.retry() } else { advice.command() }) else {
             failure = format!("{} receives no rows, and `status` names no command: {}", advice.table, advice.text);
             continue;
         };
-        if followed.contains(&command) {
+        let entry = (command.clone(), command.starts_with("retry").then(|| advice.cause()));
+        if followed.commands.contains(&entry) {
             failure = format!("`{command}` has not recovered {}: {}", advice.table, advice.text);
             continue;
         }
@@ -109,8 +148,7 @@ fn follow(run: &mut Run<'_>, named: &[Advice], followed: &mut BTreeSet<String>) 
         run.trace.note(format!("millstream {command}: {}{}", output.stdout.trim(), output.stderr.trim()));
         failure = format!("the advised `{command}` exits with {}: {}", output.exit.code, output.stderr);
         if output.exit.success() {
-            run.note_intervention(advice);
-            followed.insert(command);
+            followed.commands.insert(entry);
         }
     }
     Ok(failure)

@@ -12,13 +12,15 @@ use millstream_tests::server::{self, Server};
 
 use super::advice::Advice;
 use super::engines::Engines;
-use super::events::EVENTS;
+use super::events::{EVENTS, RECOVERIES};
+use super::heartbeat::{self, Heartbeat};
 use super::neighbor::Neighbor;
+use super::passwords::Passwords;
 use super::schema_changes::ASIDE;
 use super::settings::Settings;
 use super::source::Source;
 use super::table::{self, DATABASE, Table};
-use super::trace::Trace;
+use super::trace::{Trace, UPSERT_INTERVENTIONS};
 use super::{Failure, Mix, cascades, rest, workload};
 use crate::standby::store::Store;
 
@@ -30,6 +32,9 @@ type Timer = (Instant, Box<dyn FnOnce(&mut Run<'_>)>);
 pub(super) struct Run<'r> {
     pub(super) engines: Engines<'r>,
     pub(super) neighbor: Neighbor<'r>,
+    pub(super) heartbeat: Heartbeat,
+    pub(super) passwords: Passwords,
+    pub(super) settings: &'r Settings,
     pub(super) rig: Rig,
     /// Between the engines and the source.
     pub(super) proxy: Proxy,
@@ -38,7 +43,8 @@ pub(super) struct Run<'r> {
     /// The tables that events may name, and whether each has a history.
     pub(super) victims: Vec<(String, bool)>,
     timers: Vec<Timer>,
-    commands: Vec<(String, Engine)>,
+    /// Each with the number of heartbeats before its start.
+    commands: Vec<(String, usize, Engine)>,
     /// The tables that a `resync` has named since the last check.
     pub(super) resynced: BTreeSet<String>,
     /// The outputs of `verify` commands that ran during the workload.
@@ -62,6 +68,8 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
     source.run(&format!(
         "CREATE DATABASE {DATABASE}; CREATE DATABASE {ASIDE}; GRANT LOCK TABLES ON {DATABASE}.* TO repl@'%'"
     ));
+    source.run(&format!("CREATE TABLE {ASIDE}.throttle (busy_until DATETIME(3))"));
+    source.run(&format!("INSERT INTO {ASIDE}.throttle VALUES (NOW())"));
     let mut tables = table::tables(&settings, &mut rng);
     workload::create_missing(&mut tables, &mut source, &mut rng);
     cascades::create(&mut source);
@@ -73,13 +81,14 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
                 // Every table is live now, and at this rate the sweep lasts through the round's schema changes and faults.
                 run.start("verify --json --show-values --rows-per-second 150");
             }
-            run.storm(&mut tables, &mut source, &settings, &mut rng.fork())?;
+            run.storm(&mut tables, &mut source, &mut rng.fork())?;
             trace.note("REST");
             rest::check(&mut run, &mut tables, &mut rng.fork())?;
             trace.count("rounds", 1);
             Ok(())
         })
     });
+    let result = result.and_then(|()| run.check_totals());
     drop(run);
 
     let verdict = result.as_ref().map_or_else(|failure| format!("FAILED: {failure:.300}"), |()| "passed".to_owned());
@@ -96,38 +105,69 @@ impl<'r> Run<'r> {
     fn new(
         server: &'r Server,
         rig: Rig,
-        (settings, seed): (&Settings, u64),
+        (settings, seed): (&'r Settings, u64),
         tables: &[Table],
         trace: &'r Trace,
     ) -> Self {
         let proxy = Proxy::to_port(server.port()).unwrap();
-        let url = rig.source_url.replace(&format!(":{}", server.port()), &format!(":{}", proxy.port()));
+        let has_histories = tables.iter().any(Table::has_history);
+        let (passwords, heartbeat) = (Passwords::new(server, &rig), Heartbeat::new(server, has_histories));
         let store = (settings.get("state") == "s3").then(Store::start);
-        let config = settings.config(&url, &rig.cluster, store.as_ref().map(|store| store.port), tables);
+        let config =
+            settings.config(proxy.port(), &passwords, &rig.cluster, store.as_ref().map(|store| store.port), tables)
+                + &heartbeat.routes();
         let victims = tables
             .iter()
             .filter(|t| !t.is_bystander)
             .map(|t| (t.to_string(), t.has_history()))
             .chain(cascades::VICTIMS.map(|table| (format!("{DATABASE}.{table}"), false)))
+            .chain(std::iter::repeat_n((heartbeat::TABLE.to_owned(), has_histories), 2))
             .collect();
         let engines = Engines::new("engine", &config, store, trace);
         let neighbor =
-            Neighbor::new(server, &settings.config(&rig.source_url, &rig.cluster, None, tables), seed, trace);
+            Neighbor::new(server, &settings.config(server.port(), &passwords, &rig.cluster, None, tables), seed, trace);
         let (timers, commands, resynced, verifications) = Default::default();
-        Self { engines, neighbor, rig, proxy, server, trace, victims, timers, commands, resynced, verifications }
+        Self {
+            engines,
+            neighbor,
+            heartbeat,
+            passwords,
+            settings,
+            rig,
+            proxy,
+            server,
+            trace,
+            victims,
+            timers,
+            commands,
+            resynced,
+            verifications,
+        }
+    }
+
+    /// What must hold for the run as a whole.
+    fn check_totals(&mut self) -> Result<(), Failure> {
+        rest::eventually(self, |run| {
+            let has_time = run.heartbeat.check_freshness(run.rig.sim())?;
+            Ok((!has_time).then(|| "ms_freshness has no time at rest".to_owned()))
+        })?;
+        let requests = self.rig.sim().requests();
+        let flexible = requests.iter().filter(|it| it.header("unique_key_update_mode").is_some()).count();
+        self.trace.count("requests for flexible updates", flexible);
+        if flexible == 0 && self.settings.get("image") == "MINIMAL" && self.settings.get("doris") == "4.0" {
+            return Err("no partial row image was sent as a flexible update".to_owned());
+        }
+        match self.trace.counted(UPSERT_INTERVENTIONS) {
+            count @ 1.. if self.settings.is_init() => Err(format!("upsert targets needed a person {count} time(s)")),
+            _ => Ok(()),
+        }
     }
 
     /// Runs the workload and the events side by side. All faults are over when it returns.
-    fn storm(
-        &mut self,
-        tables: &mut [Table],
-        source: &mut Source<'_>,
-        settings: &Settings,
-        rng: &mut Rng,
-    ) -> Result<(), Failure> {
-        let mut workload_rng = rng.fork();
+    fn storm(&mut self, tables: &mut [Table], source: &mut Source<'_>, rng: &mut Rng) -> Result<(), Failure> {
+        let (settings, mut workload_rng) = (self.settings, rng.fork());
         std::thread::scope(|scope| {
-            let workload = scope.spawn(|| workload::round(tables, source, settings.get("image"), &mut workload_rng));
+            let workload = scope.spawn(|| workload::round(tables, source, settings, &mut workload_rng));
             let result = self.inject_events(rng);
             // The workload may be waiting for a lock that a frozen engine holds.
             self.end_faults();
@@ -140,7 +180,8 @@ impl<'r> Run<'r> {
     }
 
     fn inject_events(&mut self, rng: &mut Rng) -> Result<(), Failure> {
-        let events = Mix::new(EVENTS, rng);
+        let mut events = Mix::new(EVENTS, rng);
+        events.0.retain(|event| !(self.settings.is_init() && RECOVERIES.contains(&event.name)));
         for _ in 0..EVENTS_PER_ROUND {
             if let Some(event) = events.draw(rng) {
                 self.trace.note(format!("event {}", event.name));
@@ -150,6 +191,7 @@ impl<'r> Run<'r> {
             let end = Instant::now() + Duration::from_millis(rng.u64(..1800));
             while Instant::now() < end {
                 self.neighbor.step();
+                self.heartbeat.step(self.server);
                 self.wait(TICK)?;
             }
         }
@@ -173,22 +215,24 @@ impl<'r> Run<'r> {
     pub(super) fn start(&mut self, command: &str) {
         self.trace.note(format!("millstream {command}"));
         self.note_resync(command);
-        self.commands.push((command.to_owned(), self.engines.spawn(command)));
+        self.commands.push((command.to_owned(), self.heartbeat.acknowledged(), self.engines.spawn(command)));
     }
 
     pub(super) fn note_resync(&mut self, command: &str) {
-        if command.starts_with("resync") {
+        if command.starts_with("resync") && !command.contains("--layout") {
+            self.heartbeat.may_be_emptied |= command.contains("--truncate") && command.ends_with(heartbeat::TABLE);
             self.resynced.extend(command.split_whitespace().last().map(str::to_owned));
         }
     }
 
     /// Whether a command is still running whose text begins with `name`.
     pub(super) fn is_running(&self, name: &str) -> bool {
-        self.commands.iter().any(|(command, _)| command.starts_with(name))
+        self.commands.iter().any(|(command, ..)| command.starts_with(name))
     }
 
     /// Keeps engines, timers and commands going for so long.
     pub(super) fn wait(&mut self, duration: Duration) -> Result<(), Failure> {
+        self.heartbeat.check_freshness(self.rig.sim())?;
         let end = Instant::now() + duration;
         loop {
             self.engines.supervise()?;
@@ -198,9 +242,9 @@ impl<'r> Run<'r> {
             for (_, action) in self.timers.extract_if(.., |(due, _)| *due <= now).collect::<Vec<_>>() {
                 action(self);
             }
-            let ended = self.commands.extract_if(.., |(_, process)| process.try_wait().unwrap().is_some());
-            for (command, process) in ended.collect::<Vec<_>>() {
-                self.command_ended(&command, process.finish(Duration::ZERO))?;
+            let ended = self.commands.extract_if(.., |(.., process)| process.try_wait().unwrap().is_some());
+            for (command, heartbeats, process) in ended.collect::<Vec<_>>() {
+                self.command_ended(&command, heartbeats, process.finish(Duration::ZERO))?;
             }
             if now >= end {
                 return Ok(());
@@ -209,7 +253,7 @@ impl<'r> Run<'r> {
         }
     }
 
-    fn command_ended(&mut self, command: &str, output: Output) -> Result<(), Failure> {
+    fn command_ended(&mut self, command: &str, heartbeats: usize, output: Output) -> Result<(), Failure> {
         let code = output.exit.code;
         self.trace.note(format!("`{command}` exited with {code} {}", output.stderr.lines().last().unwrap_or_default()));
         if !(0..=3).contains(&code) {
@@ -217,20 +261,20 @@ impl<'r> Run<'r> {
         }
         if command.starts_with("verify --json") {
             self.verifications.push(output);
+        } else if command.starts_with("wait") && code == 0 && !self.heartbeat.may_be_emptied {
+            self.trace.count("waits checked under load", 1);
+            self.heartbeat.check_wait(self.rig.sim(), heartbeats)?;
         } else if command.starts_with("status") {
             let mut started = BTreeSet::new();
             for advice in Advice::all(&serde_json::from_str(&output.stdout).unwrap_or_default()) {
                 if let Some(command) = advice.command().filter(|command| started.insert(command.clone())) {
-                    self.note_intervention(&advice);
+                    if !advice.is_automatic() {
+                        self.trace.intervention(&advice);
+                    }
                     self.start(&command);
                 }
             }
         }
         Ok(())
-    }
-
-    pub(super) fn note_intervention(&self, advice: &Advice) {
-        self.trace.note(format!("PERSON {}: {}", advice.table, advice.text));
-        self.trace.intervention(advice.cause());
     }
 }

@@ -8,12 +8,14 @@ use millstream_tests::doris::{DorisTarget, Profile};
 use millstream_tests::server::{Flavor, ServerOptions};
 
 use super::list;
+use super::passwords::{Passwords, source_url};
+use super::schema_changes::ASIDE;
 use super::table::{DATABASE, KEEP_DELETED, Key, SHAPE, Table};
 
 /// Each setting with its values. A value that is listed twice is twice as likely.
 pub(super) const CHOICES: &[(&str, &[&str])] = &[
     ("source", &["mysql-9.6", "mariadb-10.11"]),
-    // `mixed`: FULL, but some sessions use MINIMAL.
+    // `mixed`: FULL, but some sessions use MINIMAL. Doris 4.0 gets partial row images as flexible updates.
     ("image", &["FULL", "FULL", "FULL", "mixed", "MINIMAL"]),
     ("compress", &["OFF", "OFF", "ON"]),
     ("doris", &["4.0", "4.0", "3.0", "2.1"]),
@@ -31,7 +33,25 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     ("zone", &["+00:00", "+08:00", "-03:30"]),
     ("compression", &["none", "lz4", "gzip"]),
     ("threads", &["1", "2", "8"]),
+    // Bulk loads start after a quarter of this size.
+    ("bulk", &["0", "64KiB", "64KiB"]),
+    // `null`: `sink.on_bad_value`. Otherwise a person answers the quarantine with a `resync`, or with that `setting`.
+    ("bad_values", &["resync", "null", "setting"]),
+    ("retry", &["1s", "1s", "1s", "0s"]),
+    ("max_delay", &["1s", "60s"]),
+    ("password", &["file", "command"]),
+    // Binlogs are purged only with `rebuild`.
+    ("on_purged", &["stop", "stop", "rebuild"]),
+    // Or `init`.
+    ("config", &["random"]),
 ];
+
+/// The choices of `config=init`. Only `retry` is not what `init` gives, so that a run does not wait for minutes.
+const INIT: [(&str, &str); 5] =
+    [("state", "file"), ("bad_values", "null"), ("password", "file"), ("on_purged", "stop"), ("retry", "1s")];
+/// The keys that `init` leaves at their defaults.
+const INIT_OMITS: &str = "memory threads on_purged workers chunk_rows rows_per_second throttle_query drops on_invalid_date \
+    retry_max_delay delivery format compression flush";
 
 pub(super) struct Settings(BTreeMap<&'static str, String>);
 
@@ -47,7 +67,14 @@ impl Settings {
             // With partial row images, a transaction must fit into one load.
             settings.0.insert("load", "64MiB".to_owned());
         }
+        if settings.is_init() {
+            settings.0.extend(INIT.map(|(name, value)| (name, value.to_owned())));
+        }
         settings
+    }
+
+    pub(super) fn is_init(&self) -> bool {
+        self.get("config") == "init"
     }
 
     pub(super) fn get(&self, name: &str) -> &str {
@@ -77,7 +104,8 @@ impl Settings {
 
     pub(super) fn config(
         &self,
-        source_url: &str,
+        source_port: u16,
+        passwords: &Passwords,
         doris: &DorisTarget,
         store_port: Option<u16>,
         tables: &[Table],
@@ -85,7 +113,16 @@ impl Settings {
         let [memory, chunk, rate, drops, delivery, format, interval, load] =
             ["memory", "chunk", "rate", "drops", "delivery", "format", "interval", "load"].map(|name| self.get(name));
         let [zone, compression, threads] = ["zone", "compression", "threads"].map(|name| self.get(name));
-        let DorisTarget { fe_url, sql_addr, user, password, .. } = doris;
+        let [bulk, retry, max_delay, on_purged] =
+            ["bulk", "retry", "max_delay", "on_purged"].map(|name| self.get(name));
+        let on_bad_value = if self.get("bad_values") == "null" { "null" } else { "fail" };
+        let [source_password, sink_password] =
+            [&passwords.source_file, &passwords.sink_file].map(|file| match self.get("password") {
+                "file" => format!("password_file = {file:?}"),
+                _ => format!("password_command = [\"cat\", {file:?}]"),
+            });
+        let source_url = source_url(source_port);
+        let DorisTarget { fe_url, sql_addr, user, .. } = doris;
         let mut config = format!(
             r#"name = "chaos"
 memory = "{memory}"
@@ -94,11 +131,15 @@ shutdown_timeout = "5s"
 log_values = true
 [source]
 url = "{source_url}"
+{source_password}
+on_purged = "{on_purged}"
 tables = ["{DATABASE}.*"]
 [snapshot]
 workers = 2
 chunk_rows = {chunk}
 rows_per_second = {rate}
+max_threads_running = 32
+throttle_query = "SELECT NOW(3) < busy_until FROM {ASIDE}.throttle"
 [schema]
 drops = "{drops}"
 truncate_markers = true
@@ -107,19 +148,25 @@ type = "doris"
 fe = ["{fe_url}"]
 sql = "{sql_addr}"
 user = "{user}"
-password = "{password}"
+{sink_password}
+on_bad_value = "{on_bad_value}"
+freshness_database = "up_{DATABASE}"
 on_invalid_date = "fail"
 keyless = "append"
 time_zone = "{zone}"
-retry_quarantined = "1s"
+retry_quarantined = "{retry}"
+retry_max_delay = "{max_delay}"
 delivery = "{delivery}"
 format = "{format}"
 compression = "{compression}"
-flush = {{ interval = "{interval}", bytes = "{load}" }}
+flush = {{ interval = "{interval}", bytes = "{load}", bulk_bytes = "{bulk}" }}
 [state]
 dir = "state"
 "#
         );
+        if self.is_init() {
+            config = INIT_OMITS.split_whitespace().fold(config, |config, key| without_key(&config, key));
+        }
         if let Some(port) = store_port {
             writeln!(config, "url = \"s3://states/chaos\"\nendpoint = \"http://127.0.0.1:{port}\"\nlease = \"3s\"")
                 .unwrap();
@@ -153,6 +200,10 @@ dir = "state"
         }
         config
     }
+}
+
+pub(super) fn without_key(config: &str, key: &str) -> String {
+    config.split_inclusive('\n').filter(|line| !line.starts_with(&format!("{key} = "))).collect()
 }
 
 impl fmt::Display for Settings {

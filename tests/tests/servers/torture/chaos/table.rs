@@ -113,6 +113,8 @@ pub(super) struct Table {
     /// The slots that no row has taken since a delete, each with the `uid` and the generation of the deleted row. A rollback
     /// is not undone here.
     pub(super) vacated: BTreeMap<u16, (u64, u64)>,
+    /// The `uid` and `ver` of each row that was written with a date that Doris cannot store.
+    pub(super) bad_dates: Vec<(u64, u64)>,
     pub(super) generation: u64,
     clock: u64,
     pub(super) round: Round,
@@ -189,6 +191,7 @@ impl Table {
             rows: BTreeMap::new(),
             huge: None,
             vacated: BTreeMap::new(),
+            bad_dates: Vec::new(),
             generation: 0,
             clock: 0,
             round: Round::default(),

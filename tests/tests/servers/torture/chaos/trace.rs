@@ -8,6 +8,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::SystemTime;
 
+use super::advice::Advice;
+
+pub(super) const UPSERT_INTERVENTIONS: &str = "interventions for upsert targets";
+
+/// Log messages that show which features a run has reached, and their names in the summary.
+const COUNTED: [(&str, &str); 2] = [
+    ("switching to bulk loads", "switches to bulk loads"),
+    ("resuming a quarantined target from the binlog", "resumes from the binlog"),
+];
+
 pub(super) struct Trace {
     dir: PathBuf,
     counts: Mutex<BTreeMap<&'static str, u64>>,
@@ -29,7 +39,13 @@ impl Trace {
         self.append("trace.log", &format!("{hour:02}:{minute:02}:{second:02}.{:03} {text}\n", now.subsec_millis()));
     }
 
-    pub(super) fn append(&self, file: &str, text: &str) {
+    /// Keeps the log of a process.
+    pub(super) fn log(&self, file: &str, log: &str) {
+        self.append(file, log);
+        COUNTED.iter().for_each(|(message, what)| self.count(what, log.matches(message).count()));
+    }
+
+    fn append(&self, file: &str, text: &str) {
         let mut file = fs::File::options().create(true).append(true).open(self.dir.join(file)).unwrap();
         file.write_all(text.as_bytes()).unwrap();
     }
@@ -42,7 +58,11 @@ impl Trace {
         self.counts.lock().unwrap().get(what).copied().unwrap_or(0)
     }
 
-    pub(super) fn intervention(&self, reason: String) {
+    pub(super) fn intervention(&self, advice: &Advice) {
+        self.note(format!("PERSON {} {}: {}", advice.table, advice.target, advice.text));
+        let is_history = advice.target.starts_with("log_") || advice.table.ends_with(".keyless");
+        self.count(UPSERT_INTERVENTIONS, usize::from(!is_history));
+        let reason = format!("{}: {}", if is_history { "history" } else { "upsert" }, advice.cause());
         *self.interventions.lock().unwrap().entry(reason).or_default() += 1;
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use super::schema_changes::{self, SCHEMA_CHANGES};
+use super::settings::Settings;
 use super::source::Source;
 use super::table::Table;
 use super::writes::{self, Transaction, WRITES};
@@ -13,8 +14,11 @@ use super::{Mix, list};
 const TRANSACTIONS: u32 = 200;
 const PAUSE: Duration = Duration::from_millis(45);
 
-/// `image` is the setting of that name. All tables exist at the end.
-pub(super) fn round(tables: &mut [Table], source: &mut Source<'_>, image: &str, rng: &mut Rng) {
+/// All tables exist at the end.
+pub(super) fn round(tables: &mut [Table], source: &mut Source<'_>, settings: &Settings, rng: &mut Rng) {
+    let image = settings.get("image");
+    // In strict mode, the source cannot copy a table with such a date.
+    tables.iter_mut().for_each(|table| writes::correct_date(table, source, &mut rng.fork()));
     let (writes, schema_changes) = (Mix::new(WRITES, rng), Mix::new(SCHEMA_CHANGES, rng));
     let may_restart = !list("CHAOS_WITHOUT").iter().any(|name| name == "restart_source");
     let cascades = !list("CHAOS_WITHOUT").iter().any(|name| name == "cascades");
@@ -52,6 +56,9 @@ pub(super) fn round(tables: &mut [Table], source: &mut Source<'_>, image: &str, 
         std::thread::sleep(PAUSE);
     }
     create_missing(tables, source, rng);
+    if settings.get("bad_values") == "null" {
+        tables.iter_mut().for_each(|table| writes::write_bad_date(table, source, &mut rng.fork()));
+    }
 }
 
 pub(super) fn create_missing(tables: &mut [Table], source: &mut Source<'_>, rng: &mut Rng) {

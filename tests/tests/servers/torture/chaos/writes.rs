@@ -95,6 +95,8 @@ impl<'t> Transaction<'t> {
         let mut values = self.table.key_values(slot, rng);
         let fixed = [("uid", uid), ("ver", 0), ("gen", self.table.generation), ("wid", uid)];
         values.extend(fixed.map(|(name, value)| (name.to_owned(), value.to_string())));
+        // A snapshot of such rows is large enough for bulk loads.
+        values.push((BIG[2].to_owned(), "REPEAT('w', 400)".to_owned()));
         for column in &self.table.columns {
             // The others get their defaults.
             if rng.u8(..5) > 0 {
@@ -191,14 +193,30 @@ fn undone(table: &mut Table, source: &mut Source<'_>, _: &mut Rng) {
     finish(vec![transaction], source, None, false);
 }
 
-/// A date that Doris cannot store, which quarantines the table's targets. The row is then corrected or deleted.
+/// A date that Doris cannot store, which quarantines the table's targets or becomes NULL. The row is then corrected or deleted.
 fn partial_date(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
+    write_bad_date(table, source, rng);
+    correct_date(table, source, rng);
+}
+
+fn day(value: &str) -> Vec<(String, String)> {
+    vec![("day".to_owned(), value.to_owned())]
+}
+
+pub(super) fn write_bad_date(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     let Some(uid) = rng.choice(table.rows.keys().copied()) else { return };
-    let day = |value: &str| vec![("day".to_owned(), value.to_owned())];
     let mut transaction = Transaction::on(table);
     transaction.update(&[uid], day("'2024-00-00'"));
     if finish(vec![transaction], source, Some("sql_mode = ''"), true) {
-        let deletes = rng.bool();
-        insist(table, source, |fix| if deletes { fix.delete(uid) } else { fix.update(&[uid], day("NULL")) });
+        source.trace.count("bad dates", 1);
+        table.bad_dates.push((uid, table.rows[&uid].ver));
     }
+}
+
+/// Corrects or deletes the row that has a bad date, if there is one.
+pub(super) fn correct_date(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
+    let is_current = |(uid, ver): &(u64, u64)| table.rows.get(uid).is_some_and(|row| row.ver == *ver);
+    let Some((uid, _)) = table.bad_dates.last().copied().filter(is_current) else { return };
+    let deletes = rng.bool();
+    insist(table, source, |fix| if deletes { fix.delete(uid) } else { fix.update(&[uid], day("NULL")) });
 }
