@@ -9,7 +9,7 @@ use std::time::Duration;
 use millstream_tests::server::Server;
 
 use super::cell::Combination;
-use super::kind::Feature;
+use super::kind::PIPELINE_FEATURES;
 use super::run::Run;
 
 /// Starts and waits cost the same for any number of cells, but a failure of the whole pipeline repeats all of them.
@@ -27,7 +27,10 @@ pub(super) struct Verdict {
 pub(super) fn batches(combinations: &[Combination]) -> Vec<Vec<Combination>> {
     let mut groups: BTreeMap<_, Vec<Combination>> = BTreeMap::new();
     for it in combinations {
-        groups.entry((it.condition, it.event.group(), it.kind.has(Feature::Never))).or_default().push(*it);
+        groups
+            .entry((it.condition, it.event.group(), PIPELINE_FEATURES.map(|feature| it.kind.has(feature))))
+            .or_default()
+            .push(*it);
     }
     let even = |group: &Vec<Combination>| group.len().div_ceil(group.len().div_ceil(CELLS_PER_PIPELINE));
     groups.values().flat_map(|group| group.chunks(even(group)).map(<[_]>::to_vec)).collect()

@@ -62,6 +62,8 @@ pub(super) struct Settings {
     pub(super) is_keyed_by_uid: bool,
     /// `types` maps `BIGINT UNSIGNED`.
     pub(super) maps_types: bool,
+    /// `resync --layout` applies it.
+    pub(super) buckets: Option<u32>,
 }
 
 /// Where the rows of one source table go.
@@ -110,6 +112,7 @@ impl Cell {
             renames: false,
             is_keyed_by_uid: false,
             maps_types: false,
+            buckets: None,
         };
         let mut cell = Self { combination, prefix, tables, settings, failure: None, interventions: Vec::new() };
         (combination.event.prepare)(&mut cell);

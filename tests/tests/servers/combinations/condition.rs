@@ -2,13 +2,14 @@
 
 use std::fmt;
 
+use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::wait;
 
 use super::Stop;
 use super::kind::{Feature, Kind};
 use super::run::Run;
 use super::settle::Goal;
-use super::table::Step;
+use super::table::{ASIDE, Step};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Condition {
@@ -17,34 +18,61 @@ pub(super) enum Condition {
     Snapshot,
     /// It was quarantined, the advice was followed, and the snapshot for that is paused.
     Rebuilding,
+    /// It is quarantined for a value, and a person later runs `resync`.
     Quarantined,
     Stopped,
     /// The process is stopped, and the binlog with the event is purged before it starts again.
     Purged,
+    /// The same with `source.on_purged = "rebuild"`.
+    AutoRebuild,
+    /// Its first snapshot waits for `snapshot.throttle_query`.
+    Throttled,
+    /// It is quarantined for a value, and a person later corrects the setting, so that it resumes from the binlog.
+    Corrected,
+    /// It is quarantined because Doris has rejected a load, and a person later runs `retry`.
+    Rejected,
 }
 
 impl Condition {
-    pub(super) const ALL: [Self; 6] =
-        [Self::Live, Self::Snapshot, Self::Rebuilding, Self::Quarantined, Self::Stopped, Self::Purged];
+    pub(super) const ALL: [Self; 10] = [
+        Self::Live,
+        Self::Snapshot,
+        Self::Rebuilding,
+        Self::Quarantined,
+        Self::Stopped,
+        Self::Purged,
+        Self::AutoRebuild,
+        Self::Throttled,
+        Self::Corrected,
+        Self::Rejected,
+    ];
 
     pub(super) fn fits(self, kind: Kind) -> bool {
-        self != Self::Snapshot || !kind.has(Feature::Never)
+        match self {
+            Self::Snapshot | Self::Throttled | Self::AutoRebuild => !kind.has(Feature::Never),
+            Self::Rebuilding | Self::Quarantined | Self::Corrected => !kind.has(Feature::BadValue),
+            Self::Live | Self::Stopped | Self::Purged | Self::Rejected => true,
+        }
+    }
+
+    pub(super) const fn is_purged(self) -> bool {
+        matches!(self, Self::Purged | Self::AutoRebuild)
     }
 
     /// Starts the pipeline and brings the first table of each cell into the condition.
     pub(super) fn enter(self, run: &mut Run<'_>) -> Result<(), Stop> {
-        if self == Self::Snapshot {
-            run.start_with_paused_snapshots()?;
-            run.write(Step::AfterStart);
-            return run.settle(Goal::Reading);
-        }
-        run.start_first()?;
-        run.write(Step::AfterStart);
-        run.settle(Goal::Equal)?;
         match self {
-            Self::Live | Self::Snapshot => Ok(()),
-            Self::Stopped | Self::Purged => run.pipeline.stop(),
-            Self::Quarantined => quarantine(run),
+            Self::Snapshot => run.start_with_paused_snapshots()?,
+            Self::Throttled => run.start_throttled()?,
+            _ => run.start_first()?,
+        }
+        run.write(Step::AfterStart);
+        run.settle(if matches!(self, Self::Snapshot | Self::Throttled) { Goal::Reading } else { Goal::Equal })?;
+        match self {
+            Self::Live | Self::Snapshot | Self::Throttled => Ok(()),
+            Self::Stopped | Self::Purged | Self::AutoRebuild => run.pipeline.stop(),
+            Self::Quarantined | Self::Corrected => quarantine(run),
+            Self::Rejected => reject_loads(run),
             Self::Rebuilding => {
                 quarantine(run)?;
                 run.pipeline.command("pause snapshots")?;
@@ -56,13 +84,18 @@ impl Condition {
     /// Lets the pipeline continue. A quarantine ends later, when the advice is followed.
     pub(super) fn leave(self, run: &mut Run<'_>) -> Result<(), Stop> {
         match self {
-            Self::Live | Self::Quarantined => Ok(()),
+            Self::Live | Self::Quarantined | Self::Corrected | Self::Rejected => Ok(()),
+            Self::Throttled => {
+                run.settle(Goal::CaughtUp)?;
+                run.sql(&format!("DELETE FROM {ASIDE}.throttle"));
+                Ok(())
+            }
             Self::Snapshot | Self::Rebuilding => {
                 run.settle(Goal::CaughtUp)?;
                 run.pipeline.command("resume").map(drop)
             }
             Self::Stopped => run.start(),
-            Self::Purged => {
+            Self::Purged | Self::AutoRebuild => {
                 purge(run);
                 run.start()
             }
@@ -77,9 +110,20 @@ impl fmt::Display for Condition {
 }
 
 fn quarantine(run: &mut Run<'_>) -> Result<(), Stop> {
-    let statements: String = run.cells.iter().map(|cell| cell.tables[0].poison()).collect();
+    let statements: String = run.cells.iter().map(|cell| cell.tables[0].transient_row("2026-00-01")).collect();
     run.sql(&statements);
     run.settle(Goal::Quarantined)
+}
+
+fn reject_loads(run: &mut Run<'_>) -> Result<(), Stop> {
+    for cell in &run.cells {
+        run.rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table(&cell.prefix));
+    }
+    let statements: String = run.cells.iter().map(|cell| cell.tables[0].transient_row("2026-01-01")).collect();
+    run.sql(&statements);
+    run.settle(Goal::Quarantined)?;
+    run.rig.sim().clear_knobs();
+    Ok(())
 }
 
 fn purge(run: &mut Run<'_>) {

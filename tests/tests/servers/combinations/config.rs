@@ -4,21 +4,39 @@ use millstream_tests::doris::DorisTarget;
 
 use super::cell::{Cell, DORIS_DATABASE};
 use super::kind::Feature;
-use super::table::DATABASE;
+use super::table::{ASIDE, DATABASE};
+use crate::torture::chaos::passwords::{Passwords, source_url};
 
 /// The table that belongs to no cell, and must keep running.
 pub(super) const BYSTANDER: &str = "bystander";
 
 /// The settings that all cells share.
 pub(super) struct Shared {
-    pub(super) source_url: String,
+    pub(super) source_port: u16,
+    pub(super) passwords: Passwords,
     pub(super) takes_snapshots: bool,
     pub(super) time_zone: &'static str,
+    pub(super) has_bulk_loads: bool,
+    pub(super) nulls_bad_values: bool,
+    pub(super) rebuilds_if_purged: bool,
+    pub(super) has_throttle: bool,
+    pub(super) has_freshness: bool,
 }
 
 pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> String {
-    let Shared { source_url, takes_snapshots, time_zone } = shared;
-    let DorisTarget { fe_url, sql_addr, user, password, .. } = doris;
+    let Shared { passwords: Passwords { source_file, sink_file, .. }, takes_snapshots, time_zone, .. } = shared;
+    let source_url = source_url(shared.source_port);
+    let source = lines(&[(shared.rebuilds_if_purged, "on_purged = \"rebuild\"")]);
+    let snapshot = lines(&[
+        (shared.has_bulk_loads, "chunk_rows = 2"),
+        (shared.has_throttle, &format!("throttle_query = \"SELECT COUNT(*) FROM {ASIDE}.throttle\"")),
+    ]);
+    let sink = lines(&[
+        (shared.has_bulk_loads, "flush.bytes = \"64KiB\"\nflush.bulk_bytes = \"64KiB\""),
+        (shared.nulls_bad_values, "on_bad_value = \"null\""),
+        (shared.has_freshness, &format!("freshness_database = \"{DORIS_DATABASE}\"")),
+    ]);
+    let DorisTarget { fe_url, sql_addr, user, .. } = doris;
     let captured = || cells.iter().filter(|cell| cell.settings.is_captured);
     let tables: String = captured().map(|cell| format!(", \"{DATABASE}.{}*\"", cell.prefix)).collect();
     let sections: String = captured().map(sections).collect();
@@ -30,22 +48,24 @@ threads = 1
 [source]
 url = "{source_url}"
 tables = ["{DATABASE}.{BYSTANDER}"{tables}]
-[snapshot]
+password_file = {source_file:?}
+{source}[snapshot]
 mode = "{mode}"
-[schema]
+{snapshot}[schema]
 truncate_markers = true
 [sink]
 type = "doris"
 fe = ["{fe_url}"]
 sql = "{sql_addr}"
 user = "{user}"
-password = "{password}"
+password_file = {sink_file:?}
 time_zone = "{time_zone}"
 on_invalid_date = "fail"
 retry_quarantined = "0s"
 loads_per_minute = 0
-flush = {{ interval = "100ms" }}
-[state]
+retry_max_delay = "1s"
+flush.interval = "100ms"
+{sink}[state]
 dir = "state"
 [[route]]
 match = "{DATABASE}.{BYSTANDER}"
@@ -79,6 +99,7 @@ fn sections(cell: &Cell) -> String {
         (cell.has(Feature::Mask), &format!("columns.phone{n} = \"mask(phone{n}, 3, {})\"", settings.mask_tail)),
         (cell.has(Feature::KeepDeleted), "keep_deleted = \"true\""),
         (cell.has(Feature::Partitioned), &format!("partition = {{ by = \"day{n}\", every = \"month\" }}")),
+        (settings.buckets.is_some(), &format!("buckets = {}", settings.buckets.unwrap_or_default())),
         (settings.computes, "columns.twice = \"a * 2\""),
         (settings.renames, "rename = { a = \"amount\" }"),
         (settings.maps_types, "types = { \"bigint unsigned\" = \"bigint\" }"),

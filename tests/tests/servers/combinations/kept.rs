@@ -17,7 +17,8 @@ pub(super) fn rows(doris: &DorisSim, cell: &Cell) -> BTreeSet<String> {
     let Combination { event, condition, .. } = cell.combination;
     let keeps_partition = event.name.starts_with("drop_partition")
         && !cell.settings.follows_drops
-        && !matches!(condition, Condition::Purged | Condition::Snapshot);
+        && !condition.is_purged()
+        && !matches!(condition, Condition::Snapshot | Condition::Throttled);
     let kept = |row: Row| {
         // Marked rows move with a renamed shard.
         let shard = row.get("_ms_shard").map(|shard| shard.trim_end_matches('2'));

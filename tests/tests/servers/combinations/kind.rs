@@ -2,7 +2,10 @@
 
 use std::fmt;
 
-use Feature::{Cascade, Filter, History, KeepDeleted, Keyless, Mask, MyIsam, Never, Partitioned, Shard, TakenOver};
+use Feature::{
+    BadValue, Bulk, Cascade, Filter, History, KeepDeleted, Keyless, Mask, Minimal, MyIsam, Never, Partitioned, Shard,
+    TakenOver,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Feature {
@@ -20,9 +23,18 @@ pub(super) enum Feature {
     TakenOver,
     /// `snapshot.mode = "never"`.
     Never,
+    /// Its snapshot is large enough for bulk loads.
+    Bulk,
+    /// It gets partial row images, which become flexible updates.
+    Minimal,
+    /// Some rows have a date that Doris cannot store, and `sink.on_bad_value = "null"`.
+    BadValue,
 }
 
-const FEATURES: [(Feature, &str); 11] = [
+/// These need settings for the whole pipeline.
+pub(super) const PIPELINE_FEATURES: [Feature; 4] = [Never, Bulk, Minimal, BadValue];
+
+const FEATURES: [(Feature, &str); 14] = [
     (History, "history"),
     (Filter, "filter"),
     (Mask, "mask"),
@@ -34,10 +46,13 @@ const FEATURES: [(Feature, &str); 11] = [
     (MyIsam, "myisam"),
     (TakenOver, "taken_over"),
     (Never, "never"),
+    (Bulk, "bulk"),
+    (Minimal, "minimal"),
+    (BadValue, "bad_value"),
 ];
 
 /// The pairs that the manual or the server rules out.
-const INVALID: [(Feature, Feature); 9] = [
+const INVALID: [(Feature, Feature); 19] = [
     // A table without a key always has a history.
     (History, Keyless),
     // These need an upsert target.
@@ -51,6 +66,18 @@ const INVALID: [(Feature, Feature); 9] = [
     // `on_existing = "replace"` needs a snapshot and a table of its own.
     (TakenOver, Shard),
     (TakenOver, Never),
+    // Bulk loads need a snapshot in chunks, and full row images.
+    (Bulk, Never),
+    (Bulk, Keyless),
+    (Bulk, MyIsam),
+    (Bulk, Minimal),
+    // These need full row images.
+    (Minimal, History),
+    (Minimal, Keyless),
+    (Minimal, Filter),
+    (Minimal, KeepDeleted),
+    (Minimal, Partitioned),
+    (Minimal, Never),
 ];
 
 /// A set of features.

@@ -7,6 +7,8 @@
 //! - after the advice of `status` is followed, it equals its source, also after more writes and after a restart ([`settle`]);
 //! - marked rows and histories stay, unless a command removes them ([`kept`]);
 //! - no masked value is in Doris, the state directory or any output ([`secrets`]);
+//! - a target that can resume from the binlog does so, and its history has no gap ([`recovery`]);
+//! - `wait` and `ms_freshness` call no target complete that differs ([`completeness`]);
 //! - other tables keep running;
 //! - `check` predicts whether each start succeeds, and which tables it reads or stops ([`prediction`]).
 //!
@@ -20,16 +22,19 @@
 
 mod batch;
 mod cell;
+mod completeness;
 mod condition;
 mod config;
 mod events;
 mod kept;
 mod kind;
+mod large;
 mod lists;
 mod oracle;
 mod pipeline;
 mod planted;
 mod prediction;
+mod recovery;
 mod report;
 mod run;
 mod secrets;

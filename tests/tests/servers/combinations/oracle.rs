@@ -57,6 +57,7 @@ pub(super) fn expected(source: &mut Session, cell: &Cell, target: &Target<'_>, t
     let shaped = |&Column { name, origin, .. }: &Column| match origin {
         "note" if settings.excludes => None,
         "a" if settings.renames => Some(("amount", name.to_owned())),
+        "seen" => Some((name, format!("IF(MONTH({name}) = 0, NULL, {name})"))),
         "stamp" => Some((name, format!("CONVERT_TZ({name}, '+00:00', '{time_zone}')"))),
         "phone" if cell.has(Feature::Mask) => {
             let tail = settings.mask_tail;
@@ -98,9 +99,28 @@ pub(super) fn difference(doris: &DorisSim, cell: &Cell, target: &Target<'_>, exp
     if cell.is_append() {
         rows = replay(rows, &mut wrong);
     }
+    if cell.has(Feature::BadValue) {
+        wrong.extend(unrecorded(doris, cell, &rows));
+    }
     compare(expected, rows, &target.table.leeway, &mut wrong);
     let first = wrong.iter().take(3).cloned().collect::<Vec<_>>().join("; ");
     (!wrong.is_empty()).then(|| format!("{target} has {} difference(s) from {}: {first}", wrong.len(), target.table))
+}
+
+/// The first row whose date was replaced with NULL without a record in `ms_errors`.
+fn unrecorded(doris: &DorisSim, cell: &Cell, rows: &[Row]) -> Option<String> {
+    let mut records = read(doris, "ms_errors").unwrap_or_default();
+    records.retain(|it| {
+        it["target_table"].starts_with(&cell.prefix) && it["column_name"] == "seen" && it["reason"] == "invalid_date"
+    });
+    let has_key = |record: &Row, uid: u64| {
+        cell.has(Feature::Keyless)
+            || record["row_key"].split(|c: char| !c.is_ascii_digit()).any(|part| part.parse() == Ok(uid))
+    };
+    let mut replaced =
+        rows.iter().filter(|row| row.get("seen").is_some_and(|seen| seen == "NULL")).map(|row| number(row, "uid"));
+    let uid = replaced.find(|uid| uid % 100 == 7 && !records.iter().any(|record| has_key(record, *uid)))?;
+    Some(format!("the bad value of uid {uid} has no record"))
 }
 
 /// The rows that a history ends with. A row may be in several snapshots, but no change may be repeated.

@@ -20,6 +20,7 @@ use super::pipeline::{Pipeline, error_in};
 use super::settle::Goal;
 use super::table::{ASIDE, DATABASE, QUIET_ROW, Step};
 use crate::torture::chaos::advice::resyncs_in;
+use crate::torture::chaos::passwords::Passwords;
 
 /// The tables of another tool are replaced only at the first start.
 const FIRST_START: &str = "--on-existing replace";
@@ -46,16 +47,27 @@ pub(super) struct Run<'s> {
 }
 
 impl<'s> Run<'s> {
-    /// The combinations must have the same condition, group of events and snapshot mode. `None`: the test is skipped.
+    /// The combinations must have the same condition, group of events and pipeline features. `None`: the test is skipped.
     pub(super) fn new(server: &'s Server, combinations: &[Combination], patience: Duration) -> Option<Self> {
         let rig = Rig::simulated(server, &["*.*"])?;
-        let takes_snapshots = !combinations[0].kind.has(Feature::Never);
+        let Combination { condition, event, kind } = combinations[0];
+        let shared = Shared {
+            source_port: server.port(),
+            passwords: Passwords::new(server, &rig),
+            takes_snapshots: !kind.has(Feature::Never),
+            time_zone: "+00:00",
+            has_bulk_loads: kind.has(Feature::Bulk),
+            nulls_bad_values: kind.has(Feature::BadValue),
+            rebuilds_if_purged: condition == Condition::AutoRebuild,
+            has_throttle: false,
+            has_freshness: matches!(event.action, Action::Wait),
+        };
         let mut run = Self {
             pipeline: Pipeline::new(),
             cells: combinations.iter().enumerate().map(|(number, it)| Cell::new(number, *it)).collect(),
             server,
             source: server.session().unwrap(),
-            shared: Shared { source_url: rig.source_url.clone(), takes_snapshots, time_zone: "+00:00" },
+            shared,
             rig,
             patience,
             tick: 0,
@@ -64,6 +76,8 @@ impl<'s> Run<'s> {
             has_lost_binlog: false,
             has_new_settings: false,
         };
+        let image = if kind.has(Feature::Minimal) { "MINIMAL" } else { "FULL" };
+        run.sql(&format!("SET GLOBAL binlog_row_image = {image}; SET binlog_row_image = FULL"));
         run.create_tables();
         Some(run)
     }
@@ -112,17 +126,21 @@ impl<'s> Run<'s> {
         self.prediction = None;
         self.events()?;
         self.write(Step::AfterEvent);
+        self.apply_layouts()?;
+        self.check_completeness(false)?;
         condition.leave(self)?;
         self.settle(Goal::EqualOrNamed)?;
         self.search_secrets()?;
         // `check` does not read the binlog, and does not guess renames.
         self.compare_prediction(|event| {
-            condition == Condition::Purged && event.name != "rename_inputs"
-                || !matches!(event.action, Action::Source(_))
+            condition.is_purged() && event.name != "rename_inputs" || !matches!(event.action, Action::Source(_))
         })?;
         self.correct_settings()?;
         self.settle(Goal::Recovered)?;
+        self.check_recovery();
+        self.finish_layouts()?;
         self.write(Step::AfterRecovery);
+        self.check_completeness(true)?;
         self.settle(Goal::Equal)?;
 
         self.start()?;
@@ -135,6 +153,7 @@ impl<'s> Run<'s> {
             }
         }
         self.pipeline.stop()?;
+        self.check_load_kinds()?;
         self.search_secrets()
     }
 
@@ -155,6 +174,12 @@ impl<'s> Run<'s> {
                     self.has_new_settings = true;
                 }
                 Action::Restart(how) => restart = Some(how),
+                Action::RotatePasswords if number == 0 => {
+                    assert!(self.shared.passwords.rotate(self.server, &self.rig), "the passwords cannot be set");
+                    self.server.end_dumps();
+                    self.shared.passwords.write_files();
+                }
+                Action::RotatePasswords | Action::Wait => {}
             }
         }
         self.pipeline.note(format!("events\n{statements}"));
@@ -195,7 +220,7 @@ impl<'s> Run<'s> {
 
     /// The changes around the event are never read. Histories lack them, and so does every target if there are no snapshots.
     pub(super) fn skip_changes(&mut self) {
-        self.has_lost_binlog = true;
+        self.has_lost_binlog = !self.shared.rebuilds_if_purged;
         for cell in &mut self.cells {
             let (is_append, is_never) = (cell.is_append(), cell.has(Feature::Never));
             for leeway in cell.tables.iter_mut().map(|table| &mut table.leeway) {
@@ -215,6 +240,9 @@ impl<'s> Run<'s> {
                 correct(cell);
                 self.has_new_settings = true;
             }
+        }
+        if self.cells[0].combination.condition == Condition::Corrected {
+            (self.shared.nulls_bad_values, self.has_new_settings) = (true, true);
         }
         if self.has_new_settings { self.start() } else { Ok(()) }
     }
@@ -281,14 +309,26 @@ impl<'s> Run<'s> {
         result.and_then(|_| self.settle(Goal::Started))
     }
 
+    fn copy_bystander(&mut self) -> Result<(), Stop> {
+        self.pipeline.configure(&config::file(&self.shared, &self.rig.cluster, &[]));
+        self.pipeline.command("run --until current").map(drop)
+    }
+
+    /// The bystander is live, and table reads are throttled.
+    pub(super) fn start_throttled(&mut self) -> Result<(), Stop> {
+        self.copy_bystander()?;
+        self.sql(&format!("CREATE TABLE {ASIDE}.throttle (n INT); INSERT INTO {ASIDE}.throttle VALUES (1)"));
+        self.shared.has_throttle = true;
+        self.start_first()
+    }
+
     /// The bystander is live, and no row of a cell has been read.
     pub(super) fn start_with_paused_snapshots(&mut self) -> Result<(), Stop> {
-        self.pipeline.configure(&config::file(&self.shared, &self.rig.cluster, &[]));
-        self.pipeline.command("run --until current")?;
+        self.copy_bystander()?;
 
         // The start waits for the source, and meanwhile accepts the command.
-        let (proxy, direct) = (Proxy::to_port(self.server.port()).unwrap(), self.shared.source_url.clone());
-        self.shared.source_url = direct.replace(&format!(":{}", self.server.port()), &format!(":{}", proxy.port()));
+        let proxy = Proxy::to_port(self.server.port()).unwrap();
+        self.shared.source_port = proxy.port();
         self.configure();
         proxy.freeze();
         self.pipeline.launch(FIRST_START);

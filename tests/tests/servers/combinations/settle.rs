@@ -156,9 +156,10 @@ impl Run<'_> {
         let mut commands: BTreeMap<String, Vec<(usize, String)>> = BTreeMap::new();
         for &number in settling.pending.keys() {
             let cell = &mut self.cells[number];
-            for advice in named.iter().filter(|advice| advice.table.contains(&cell.prefix)) {
+            for advice in named.iter().filter(|advice| advice.table.contains(&cell.prefix) && !advice.is_automatic()) {
+                let retry = advice.retry().filter(|_| self.shared.nulls_bad_values);
                 // For a refused table without targets, only the text form of `status` names the command.
-                let command = advice.command().unwrap_or_else(|| format!("resync {}", advice.table));
+                let command = retry.or_else(|| advice.command()).unwrap_or_else(|| format!("resync {}", advice.table));
                 if settling.followed.insert(command.clone()) {
                     let (options, table) = command.rsplit_once(' ').unwrap();
 

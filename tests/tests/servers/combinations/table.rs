@@ -67,6 +67,7 @@ pub(super) struct Table {
     pub(super) keys: Vec<String>,
     pub(super) options: &'static str,
     parent: Option<String>,
+    kind: Kind,
     /// It was dropped, or renamed to another table of the cell.
     pub(super) is_gone: bool,
     /// Its `phone` is masked throughout, and contains [`SECRET`].
@@ -83,12 +84,18 @@ impl Table {
         if kind.has(Feature::Never) {
             leeway.may_lack(Step::BeforeStart);
         }
+        let pad = kind.has(Feature::Bulk).then_some(("pad", "TEXT"));
         Self {
             name,
-            columns: COLUMNS.map(|(name, definition)| Column { name, origin: name, definition }).to_vec(),
+            columns: COLUMNS
+                .into_iter()
+                .chain(pad)
+                .map(|(name, definition)| Column { name, origin: name, definition })
+                .collect(),
             keys: primary.into_iter().chain(foreign).collect(),
             options: if kind.has(Feature::MyIsam) { "ENGINE = MyISAM" } else { "" },
             parent,
+            kind,
             is_gone: false,
             has_secrets: kind.has(Feature::Mask),
             leeway,
@@ -131,8 +138,10 @@ impl Table {
     pub(super) fn insert(&self, name: &str, step: Step, base: u32) -> String {
         let written = Vec::from_iter(self.columns.iter().filter(|column| !column.origin.is_empty()));
         let row = |uid| {
-            Vec::from_iter(written.iter().map(|column| {
-                value(if self.has_secrets && column.origin == "phone" { SECRET } else { column.origin }, step, uid)
+            Vec::from_iter(written.iter().map(|column| match column.origin {
+                "phone" if self.has_secrets => value(SECRET, step, uid),
+                "seen" if self.kind.has(Feature::BadValue) && uid % 100 == 7 => "'2026-00-01'".to_owned(),
+                origin => value(origin, step, uid),
             }))
             .join(", ")
         };
@@ -160,16 +169,26 @@ impl Table {
             Some(format!("{name} = {value}"))
         };
         let changes = Vec::from_iter(self.columns.iter().filter_map(change)).join(", ");
-        sql += &format!("UPDATE {self} SET {changes} WHERE uid IN ({moved}, {leaves}, {enters}, {rekeyed});\n");
+        if self.kind.has(Feature::Minimal) {
+            // Two sets of columns in one transaction. A change of the key needs a full image.
+            let update = format!("UPDATE {self} SET step = {}", step as u32);
+            sql += &format!(
+                "SET binlog_row_image = MINIMAL; BEGIN; {update}, seen = NULL WHERE uid = {moved};\n\
+                 {update}, big = 1 WHERE uid = {leaves}; COMMIT; SET binlog_row_image = FULL;\n\
+                 UPDATE {self} SET {changes} WHERE uid IN ({enters}, {rekeyed});\n"
+            );
+        } else {
+            sql += &format!("UPDATE {self} SET {changes} WHERE uid IN ({moved}, {leaves}, {enters}, {rekeyed});\n");
+        }
         sql += &format!("DELETE FROM {self} WHERE uid = {deleted};\n");
         sql.extend(self.parent.iter().map(|parent| format!("DELETE FROM {parent} WHERE id = {before};\n")));
         sql
     }
 
-    /// Logs a row that Doris cannot store, and deletes it again, so that a resync can succeed.
-    pub(super) fn poison(&self) -> String {
+    /// Logs a row with this date, and deletes it again, so that a resync can succeed.
+    pub(super) fn transient_row(&self, seen: &str) -> String {
         format!(
-            "INSERT INTO {self} (id, uid, step, flag, day, seen) VALUES (9999, 9999, 0, 1, '2026-01-01', '2026-00-01');\n\
+            "INSERT INTO {self} (id, uid, step, flag, day, seen) VALUES (9999, 9999, 0, 1, '2026-01-01', '{seen}');\n\
              DELETE FROM {self} WHERE uid = 9999;\n"
         )
     }
@@ -202,6 +221,9 @@ fn value(origin: &str, step: Step, uid: u32) -> String {
         "size" => ["'s'", "'l'"][n as usize % 2].to_owned(),
         "big" => (uid + 4000).to_string(),
         "stamp" => format!("'2026-01-01 20:00:0{n}'"),
+        // Two such rows fill a load.
+        "pad" if step == Step::BeforeStart => format!("REPEAT('{n}', 35000)"),
+        "pad" => "NULL".to_owned(),
         "added" => (uid + 5000).to_string(),
         _ => panic!("there are no values for {origin}"),
     }

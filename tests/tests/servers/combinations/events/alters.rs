@@ -4,7 +4,6 @@ use super::super::cell::Cell;
 use super::super::kind::Feature::{Filter, Keyless, Mask, Shard};
 use super::super::table::Step::BeforeEvent;
 use super::{Event, follow_drops, in_history, settings, source};
-use crate::combinations::condition::Condition;
 
 pub(super) const EVENTS: &[Event] = &[
     source("add_index", |cell| alter(cell, "ADD INDEX (a), COMMENT 'indexed'")),
@@ -35,7 +34,7 @@ pub(super) const EVENTS: &[Event] = &[
     })
     .corrected_by(|cell| {
         // Otherwise the settings follow the renames.
-        if cell.combination.condition == Condition::Purged {
+        if cell.combination.condition.is_purged() {
             cell.settings.input_suffix = "2";
         }
     }),

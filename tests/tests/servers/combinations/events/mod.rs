@@ -32,6 +32,10 @@ pub(super) enum Action {
     Settings(fn(&mut Cell)),
     /// A restart that affects every table, so other events cannot share its pipeline.
     Restart(Restart),
+    /// Both accounts get new passwords, and the binlog connection is closed.
+    RotatePasswords,
+    /// A scheduler asks `wait` and `ms_freshness` whether the data is complete.
+    Wait,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,7 +72,7 @@ impl Event {
         match self.action {
             Action::Source(_) | Action::Doris(_) | Action::Resync(_) => "tables",
             Action::Settings(_) => "settings",
-            Action::Restart(_) => self.name,
+            Action::Restart(_) | Action::RotatePasswords | Action::Wait => self.name,
         }
     }
 }

@@ -12,4 +12,6 @@ pub(super) const EVENTS: &[Event] = &[
     Event::new("resync_all_rebuild", Action::Restart(Restart::Resync("resync --all --rebuild"))),
     Event::new("resync_all_truncate", Action::Restart(Restart::Resync("resync --all --truncate"))),
     Event::new("kill", Action::Restart(Restart::Killed)),
+    Event::new("rotate_passwords", Action::RotatePasswords),
+    Event::new("wait", Action::Wait),
 ];

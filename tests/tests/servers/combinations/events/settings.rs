@@ -1,7 +1,9 @@
 //! Each change in "Changing the configuration" of docs/configuration.md that affects targets.
 
 use super::super::cell::Cell;
-use super::super::kind::Feature::{self, Filter, History, KeepDeleted, Keyless, Mask, Never, Partitioned, Shard};
+use super::super::kind::Feature::{
+    self, Filter, History, KeepDeleted, Keyless, Mask, Minimal, Never, Partitioned, Shard,
+};
 use super::super::oracle::Leeway;
 use super::super::table::Step::{AfterEvent, BeforeEvent};
 use super::{Action, Event, Restart};
@@ -18,7 +20,7 @@ pub(super) const EVENTS: &[Event] = &[
     })
     .only(|kind| !kind.has(Keyless) && kind.toggled(History).is_valid()),
     change("set_key", |cell| cell.settings.is_keyed_by_uid = true)
-        .only(|kind| !kind.has(Shard))
+        .only(|kind| !kind.has(Shard) && !kind.has(Minimal))
         .after(|cell| cell.subject().keys.extend(["UNIQUE (uid)".to_owned()])),
     change("set_shard_name", |cell| {
         cell.settings.shard_prefix = "new_";
@@ -34,8 +36,11 @@ pub(super) const EVENTS: &[Event] = &[
     change("add_computed", |cell| {
         cell.settings.computes = true;
         differs(cell, "twice");
-    }),
-    change("remove_computed", |cell| cell.settings.computes = false).after(|cell| cell.settings.computes = true),
+    })
+    .only(|kind| !kind.has(Minimal)),
+    change("remove_computed", |cell| cell.settings.computes = false)
+        .after(|cell| cell.settings.computes = true)
+        .only(|kind| !kind.has(Minimal)),
     change("set_rename", |cell| {
         cell.settings.renames = true;
         // A merged table only gets the new name.
@@ -47,7 +52,7 @@ pub(super) const EVENTS: &[Event] = &[
         cell.settings.maps_types = true;
         differs(cell, "big");
     }),
-    change("toggle_filter", toggle_filter),
+    change("toggle_filter", toggle_filter).only(|kind| !kind.has(Minimal)),
     change("set_filter", |cell| {
         cell.settings.rejected_flag = 2;
         has_other_rows(cell);
@@ -61,7 +66,8 @@ pub(super) const EVENTS: &[Event] = &[
     .only(|kind| kind.has(Mask)),
     change("toggle_keep_deleted", |cell| toggle(cell, KeepDeleted)).only(|kind| kind.toggled(KeepDeleted).is_valid()),
     // A merged table is never rebuilt.
-    change("toggle_partition", |cell| toggle(cell, Partitioned)).only(|kind| !kind.has(Shard)),
+    change("toggle_partition", |cell| toggle(cell, Partitioned)).only(|kind| !kind.has(Shard) && !kind.has(Minimal)),
+    change("resync_layout", |cell| cell.settings.buckets = Some(5)),
     Event::new("set_time_zone", Action::Restart(Restart::TimeZone("+08:00"))),
 ];
 
