@@ -156,7 +156,8 @@ fn reject_rows(run: &mut Run<'_>, rng: &mut Rng) {
     let (table, has_history) = &run.victims[rng.usize(..run.victims.len())];
     let target = format!("{}_{table}", if *has_history && rng.bool() { "log" } else { "up" });
     run.trace.note(&target);
-    run.rig.sim().set(Knob::once(Fault::FilterRows { rows: 1 }).table(&target).times(rng.u32(1..=3)));
+    // The engine sends a rejected load again a few times before it gives up.
+    run.rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table(&target).lasting(a_few_seconds(rng) * 2));
 }
 
 /// The simulator has one thread, so this stops all of it.

@@ -115,6 +115,16 @@ fn unrecorded(doris: &DorisSim, table: &Table, target: &Target, rows: &[Row]) ->
         .collect()
 }
 
+/// Returns whether an automatic rebuild has moved marked rows to a dated table, or has marked rows whose deletes it could not decode.
+pub(super) fn note_rebuilds(doris: &DorisSim, table: &mut Table) -> bool {
+    let names =
+        table.targets.iter().filter(|target| target.keeps_deleted).filter_map(|target| target.name.split_once('.'));
+    let dated =
+        |(database, name)| doris.tables(database).iter().filter(|it| it.starts_with(&format!("{name}_until_"))).count();
+    let Some(count) = names.map(dated).reduce(|a, b| a + b) else { return false };
+    std::mem::replace(&mut table.dated_tables, count) != count || table.round.had_unlogged_change
+}
+
 /// With `keep_deleted`, a delete must have left a marked row if and only if its condition holds, unless the key was used again.
 fn marks(doris: &DorisSim, table: &Table, target: &Target) -> Vec<String> {
     if !target.keeps_deleted {

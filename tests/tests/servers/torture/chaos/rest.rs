@@ -88,7 +88,8 @@ pub(super) fn settle(run: &mut Run<'_>, tables: &mut [Table]) -> Result<(), Fail
             return follow(run, &named, &mut followed).map(Some);
         }
         for table in tables.iter_mut() {
-            if run.resynced.remove(&table.to_string()) {
+            let has_other_marks = oracle::note_rebuilds(run.rig.sim(), table);
+            if run.resynced.remove(&table.to_string()) || has_other_marks {
                 table.forget_history();
             }
             table.expect_round();
@@ -119,15 +120,17 @@ fn is_caught_up(run: &Run<'_>, status: &Value) -> bool {
 /// Runs the advised commands that were not accepted before. Returns the failure in case the targets stay named.
 fn follow(run: &mut Run<'_>, named: &[Advice], followed: &mut Followed) -> Result<Failure, Failure> {
     let mut failure = String::new();
+    for advice in named.iter().filter(|advice| !advice.is_automatic()) {
+        if followed.counted.insert([advice.table.clone(), advice.target.clone(), advice.cause()]) {
+            run.trace.intervention(advice);
+        }
+    }
     // A command for a history would also recover the other targets of its table.
     let waits = run.settings.is_init() && named.iter().any(Advice::is_automatic);
     for advice in named.iter().filter(|advice| !waits || advice.is_automatic()) {
         if advice.is_automatic() {
             failure = format!("{} does not recover automatically: {}", advice.table, advice.text);
             continue;
-        }
-        if followed.counted.insert([advice.table.clone(), advice.target.clone(), advice.cause()]) {
-            run.trace.intervention(advice);
         }
         let changes_setting = advice.needs_setting() && run.settings.get("bad_values") == "setting";
         if changes_setting && !std::mem::replace(&mut followed.has_changed_setting, true) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
-use millstream_tests::doris::{BeHosts, SimOptions};
+use millstream_tests::doris::{BeHosts, Fault, Knob, SimOptions};
 use millstream_tests::engine::{Engine, Output};
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::Rig;
@@ -80,6 +80,11 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
             if round % 2 == 0 {
                 // Every table is live now, and at this rate the sweep lasts through the round's schema changes and faults.
                 run.start("verify --json --show-values --rows-per-second 150");
+            }
+            if round % 3 == 0 {
+                // Random rejections often end before the engine gives up. This one lasts long enough for a replay.
+                let rejection = Knob::always(Fault::FilterRows { rows: 1 }).table(heartbeat::TABLE);
+                run.rig.sim().set(rejection.lasting(Duration::from_secs(8)));
             }
             run.storm(&mut tables, &mut source, &mut rng.fork())?;
             trace.note("REST");

@@ -115,6 +115,8 @@ pub(super) struct Table {
     pub(super) vacated: BTreeMap<u16, (u64, u64)>,
     /// The `uid` and `ver` of each row that was written with a date that Doris cannot store.
     pub(super) bad_dates: Vec<(u64, u64)>,
+    /// How many dated tables its `keep_deleted` targets had at the last check.
+    pub(super) dated_tables: usize,
     pub(super) generation: u64,
     clock: u64,
     pub(super) round: Round,
@@ -192,6 +194,7 @@ impl Table {
             huge: None,
             vacated: BTreeMap::new(),
             bad_dates: Vec::new(),
+            dated_tables: 0,
             generation: 0,
             clock: 0,
             round: Round::default(),

@@ -48,7 +48,10 @@ fn no_alarm_during_workload(run: &mut Run<'_>, tables: &[Table]) -> Result<(), F
     let status = run.engines.status()?;
     let differs = |table: &&Value| table["verified"]["differing"].as_u64() > Some(0) && !is_excused(&table["table"]);
     match status["tables"].as_array().into_iter().flatten().find(differs) {
-        Some(table) => Err(format!("a background verification has reported a difference: {table}")),
+        Some(table) => {
+            let (output, _) = verdict(run, "")?;
+            Err(format!("a background verification has reported a difference: {table}\nNow: {}", not_equal(&output)))
+        }
         None => Ok(()),
     }
 }
