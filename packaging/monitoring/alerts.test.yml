@@ -126,3 +126,23 @@ tests:
           - exp_labels: { pipeline: bad, severity: critical }
             exp_annotations: { summary: "The owner of bad has stopped writing the state, and no standby has taken over" }
       - { alertname: MillstreamNothingCommitted, eval_time: 30m, exp_alerts: [] }
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_bad_values_total{pipeline="early"}', values: 3x180 }
+      - { series: 'millstream_start_time_seconds{pipeline="early"}', values: 0x180 }
+      - { series: 'millstream_bad_values_total{pipeline="late"}', values: 0x80 1x100 }
+      - { series: 'millstream_start_time_seconds{pipeline="late"}', values: 0x180 }
+      - { series: 'millstream_bad_values_total{pipeline="well"}', values: 0x180 }
+      - { series: 'millstream_start_time_seconds{pipeline="well"}', values: 0x180 }
+    alert_rule_test:
+      - alertname: MillstreamBadValues
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { pipeline: early, severity: warning }
+            exp_annotations: { summary: "early wrote NULL for values that Doris cannot store; see the table ms_errors" }
+      - alertname: MillstreamBadValues
+        eval_time: 90m
+        exp_alerts:
+          - exp_labels: { pipeline: late, severity: warning }
+            exp_annotations: { summary: "late wrote NULL for values that Doris cannot store; see the table ms_errors" }
+      - { alertname: MillstreamBadValues, eval_time: 180m, exp_alerts: [] }

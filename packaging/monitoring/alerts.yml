@@ -47,6 +47,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.pipeline }}: {{ $labels.table }} differs between the source and Doris (keys: {{ $value }})"
+      - alert: MillstreamBadValues
+        # increase() misses the values that a process wrote before its first scrape.
+        expr: >-
+          increase(millstream_bad_values_total[1h]) > 0
+          or (millstream_bad_values_total > 0 and time() - millstream_start_time_seconds < 3600)
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.pipeline }} wrote NULL for values that Doris cannot store; see the table ms_errors"
       - alert: MillstreamLogRetention
         expr: (millstream_replication_lag_seconds > 60) > millstream_source_log_retention_seconds / 2
         for: 1m
