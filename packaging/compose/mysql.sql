@@ -1,4 +1,4 @@
--- The source database of the quickstart, and the user with the privileges of docs/security.md.
+-- The source database of the quickstart, and the user with the privileges of docs/getting-started.md.
 CREATE DATABASE shop;
 CREATE TABLE shop.orders (
   id BIGINT AUTO_INCREMENT PRIMARY KEY,
@@ -9,5 +9,6 @@ CREATE TABLE shop.orders (
 INSERT INTO shop.orders (status, total) VALUES ('new', 19.90), ('paid', 250.00), ('shipped', 7.45);
 
 CREATE USER 'millstream'@'%' IDENTIFIED BY 'quickstart';
-GRANT REPLICATION SLAVE, REPLICATION CLIENT, XA_RECOVER_ADMIN ON *.* TO 'millstream'@'%';
+GRANT REPLICATION SLAVE, REPLICATION CLIENT, XA_RECOVER_ADMIN, BACKUP_ADMIN ON *.* TO 'millstream'@'%';
+GRANT SELECT ON performance_schema.log_status TO 'millstream'@'%';
 GRANT SELECT ON shop.* TO 'millstream'@'%';

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the manifests for one pipeline per MySQL server, all with one configuration. See docs/shards-servers.md.
+# Prints the manifests for one pipeline per MySQL server, all with one configuration. See docs/shards.md.
 set -euo pipefail
 
 fail() {

@@ -63,7 +63,7 @@ spec:
           # Sized for the default, memory = "128MiB".
           resources:
             # Rows that wait for Doris are spilled to the emptyDir.
-            requests: { cpu: 250m, memory: 256Mi, ephemeral-storage: 4Gi }
+            requests: { cpu: 250m, memory: 256Mi, ephemeral-storage: 10Gi }
             limits: { memory: 512Mi }
           securityContext:
             allowPrivilegeEscalation: false
