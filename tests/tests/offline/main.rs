@@ -6,6 +6,7 @@ mod engine_runner;
 mod every_io;
 mod layering;
 mod layout;
+mod manual;
 mod markdown;
 mod model;
 mod outsider;

@@ -1,0 +1,86 @@
+//! Pastes every TOML example of the manual into a configuration, as a reader would, and loads the result.
+
+use std::fs;
+use std::path::Path;
+
+use millstream_engine::config::Config;
+use millstream_tests::paths::repo_root;
+
+/// The reader's file, with the sections that `init` writes.
+const BASE: &str = r#"name = "shop"
+
+[source]
+url = "mysql://millstream@mysql:3306"
+tables = ["shop.*"]
+
+[snapshot]
+
+[schema]
+
+[sink]
+type = "doris"
+fe = ["http://doris:8030"]
+sql = "doris:9030"
+user = "millstream"
+
+[state]
+dir = "./state"
+"#;
+
+/// An example is a whole file, keys to add to a section, a replacement for a section, or sections to append.
+fn paste(example: &str) -> String {
+    let first = example.lines().next().unwrap();
+    if first.starts_with("name = ") {
+        example.to_owned()
+    } else if let Some(header) = first.strip_prefix("# Add to the end of ") {
+        BASE.replace(section(header), &format!("{}\n{example}", section(header)))
+    } else if let Some(header) = first.strip_prefix("# Replaces ") {
+        BASE.replace(section(header), example)
+    } else {
+        format!("{BASE}{example}")
+    }
+}
+
+fn section(header: &str) -> &'static str {
+    BASE.split("\n\n").find(|section| section.starts_with(header)).unwrap()
+}
+
+fn load(example: &str) -> Result<(), String> {
+    const SECRET: &str = "0123456789abcdef0123456789abcdef";
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, SECRET).unwrap();
+    let with_secret_file = |line: &str| match line.split_once("_file = ") {
+        Some((key, _)) => format!("{key}_file = '{}'\n", file.path().display()),
+        None => format!("{line}\n"),
+    };
+    let text: String = paste(example).lines().map(with_secret_file).collect();
+    let variables = ["MYSQL_PASSWORD", "DORIS_PASSWORD", "SERVER", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+    let env = |name: &str| variables.contains(&name).then(|| SECRET.to_owned());
+    Config::parse(Path::new("millstream.toml"), &text, &env).map(drop).map_err(|error| error.to_string())
+}
+
+#[test]
+fn every_toml_example_loads() {
+    let (mut examples, mut failures) = (0, Vec::new());
+    let entries = ["", "docs", "docs/internals"].into_iter().flat_map(|d| fs::read_dir(repo_root().join(d)).unwrap());
+    for page in entries.map(|entry| entry.unwrap().path()).filter(|path| path.extension().is_some_and(|e| e == "md")) {
+        for block in fs::read_to_string(&page).unwrap().split("```toml").skip(1) {
+            let example = block.split_once("```").unwrap().0.split_once('\n').unwrap().1.trim_start();
+            examples += 1;
+            failures.extend(load(example).err().map(|error| format!("{}:\n{example}{error}", page.display())));
+        }
+    }
+    assert!(examples > 10, "found only {examples} examples");
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+#[test]
+fn examples_that_cannot_be_pasted_fail() {
+    for (example, error) in [
+        ("filter = 'id > 0'", "unknown key"),
+        ("[sink]\ntime_zone = 'UTC'", "duplicate"),
+        ("# Add to the end of [sink]\ntime_zoen = 'UTC'", "unknown key"),
+    ] {
+        assert!(load(example).unwrap_err().contains(error), "{example}");
+    }
+}
