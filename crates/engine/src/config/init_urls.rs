@@ -49,19 +49,30 @@ fn split(url: &str, form: &str, variable: &str) -> Result<(String, String, Optio
     Ok((decoded(user)?, format!("{scheme}://{hosts}"), Some(database).filter(|name| !name.is_empty())))
 }
 
+/// Rewrites a JDBC URL, a `mariadb://` URL or an address without a scheme as a `mysql://` URL.
+fn with_mysql_scheme(source: &str) -> Option<String> {
+    let (scheme, rest) = source.split_once("://").unwrap_or(("mysql", source));
+    matches!(scheme, "mysql" | "mariadb" | "jdbc:mysql" | "jdbc:mariadb").then(|| format!("mysql://{rest}"))
+}
+
 impl InitUrls {
     /// Parses the values of `--source`, `--doris` and `--sql`.
     pub(crate) fn parse(source: &str, doris: &str, sql: Option<&str>) -> Result<Self, String> {
         let (of_source, of_doris) = (|e| format!("--source {e}"), |e| format!("--doris {e}"));
-        if !source.starts_with("mysql://") {
+        let Some(source) = with_mysql_scheme(source) else {
             return Err(format!("--source must be of the form {SOURCE_FORM}"));
-        }
-        let (source_user, url, database) = split(source, SOURCE_FORM, "MYSQL_PASSWORD").map_err(of_source)?;
+        };
+        let doris = if doris.contains("://") { doris.to_owned() } else { format!("http://{doris}") };
+        let (source_user, url, database) = split(&source, SOURCE_FORM, "MYSQL_PASSWORD").map_err(of_source)?;
         let database = database.ok_or_else(|| format!("--source names no database: use {SOURCE_FORM}"))?;
         let url = mysql_url(&url).map_err(of_source)?;
-        let (doris_user, fe, target) = split(doris, DORIS_FORM, "DORIS_PASSWORD").map_err(of_doris)?;
+        let (doris_user, fe, target) = split(&doris, DORIS_FORM, "DORIS_PASSWORD").map_err(of_doris)?;
         let fe = http_endpoint(&fe, 8030).map_err(of_doris)?;
         let sql = match sql {
+            Some(port) if port.bytes().all(|byte| byte.is_ascii_digit()) => {
+                let port = port.parse::<u16>().ok().filter(|&port| port != 0);
+                HostPort { host: fe.at.host.clone(), port: port.ok_or("--sql needs a port from 1 to 65535")? }
+            }
             Some(sql) => sql_port(sql).map_err(|e| format!("--sql {e}"))?,
             None => HostPort { host: fe.at.host.clone(), port: 9030 },
         };
@@ -86,6 +97,17 @@ mod tests {
             [urls.fe.to_string(), urls.sql.to_string(), urls.target.unwrap()],
             ["https://fe:8030", "fe:9030", "ods"]
         );
+    }
+
+    #[test]
+    fn other_schemes_and_a_bare_sql_port_are_accepted() {
+        for scheme in ["", "mariadb://", "jdbc:mysql://", "jdbc:mariadb://"] {
+            let urls = InitUrls::parse(&format!("{scheme}u@h:3307/d"), "u@f", Some("9031")).unwrap();
+            assert_eq!([urls.hosts[0].to_string(), urls.database], ["h:3307", "d"]);
+            assert_eq!([urls.fe.to_string(), urls.sql.to_string()], ["http://f:8030", "f:9031"]);
+        }
+        InitUrls::parse("postgres://u@h/d", "u@f", None).unwrap_err();
+        InitUrls::parse("u@h/d", "u@f", Some("0")).unwrap_err();
     }
 
     #[test]
