@@ -1,10 +1,11 @@
 //! Replicates MySQL and MariaDB into Apache Doris, exactly once. This is the library behind the `millstream` binary.
 //!
 //! A pipeline reads one binlog stream and, concurrently, many snapshot chunks. The modules that make decisions
-//! ([`merge`], [`delivery`]) do no I/O. Only the drivers use sockets, the clock and the disk.
+//! (`merge`, `delivery`) do no I/O. Only the drivers use sockets, the clock and the disk.
 #![forbid(unsafe_code)]
 
 pub(crate) mod cascades;
+#[doc(hidden)]
 pub mod checkpoint;
 pub mod cli;
 pub mod config;
@@ -13,13 +14,17 @@ pub mod control;
 #[cfg(feature = "cost")]
 #[doc(hidden)]
 pub mod cost;
+#[doc(hidden)]
 pub mod delivery;
 pub(crate) mod dispatch;
 pub(crate) mod error;
 pub(crate) mod expr;
+#[doc(hidden)]
 pub mod failpoint;
 pub(crate) mod http;
+#[doc(hidden)]
 pub mod key;
+#[doc(hidden)]
 pub mod merge;
 pub(crate) mod metrics;
 pub(crate) mod mutants;
@@ -29,13 +34,16 @@ mod planner;
 pub mod preflight;
 pub(crate) mod random;
 pub mod reason;
+#[doc(hidden)]
 pub mod schema;
 #[doc(hidden)]
 #[allow(clippy::disallowed_methods, reason = "it works only on its own scratch tables")]
 pub mod selftest;
 pub(crate) mod sink;
 pub(crate) mod slots;
+#[doc(hidden)]
 pub mod snapshot;
+#[doc(hidden)]
 pub mod source;
 pub(crate) mod standby;
 pub(crate) mod status;
