@@ -65,7 +65,7 @@ reasons! {
          stayed prepared for that long."
         "To copy every table again, run `millstream resync -c FILE --all --rebuild`, then start millstream again. To \
          prevent this error, increase `binlog_expire_logs_seconds`, or the binlog retention setting of your managed \
-         service.";
+         service. With `source.on_purged` set to `rebuild`, upsert targets are copied again automatically.";
     GtidsTurnedOff "E0104" "GTIDs were turned off on the source"
         "The pipeline started with `gtid_mode = ON`, and tracks its position only by GTIDs."
         "Set `gtid_mode = ON` again. Or, to copy every table again, run `millstream resync -c FILE --all --rebuild`, \
@@ -122,12 +122,14 @@ reasons! {
     LoadRefused "E0204" "Doris rejects the loads of a table"
         "Doris repeatedly rejected rows or the whole table, or accepted no load for this table for 15 minutes while \
          it accepted loads for other tables."
-        "Fix the Doris error that the message quotes. If the run has stopped, start millstream again. For a \
-         quarantined target, run the command that `millstream status` shows.";
+        "Fix the Doris error that the message quotes. If the run has stopped, start millstream again. A \
+         quarantined target usually resumes after `sink.retry_quarantined`, or on `millstream retry`. If it does not, \
+         run the command that `millstream status` shows.";
     ValueRefused "E0205" "a value cannot be stored in Doris unchanged"
         "The value is an invalid date, a text that exceeds the size limit of STRING, or a text that is not valid in \
          its character set."
-        "Set `sink.on_invalid_date` or `sink.string_limit` (see docs/types.md), or add the column to `exclude`, then \
+        "Set `sink.on_bad_value`, `sink.on_invalid_date` or `sink.string_limit` (see docs/types.md), then restart \
+         millstream: the target usually resumes from the binlog. Or add the column to `exclude`, then \
          start millstream again. You can also fix the row in the source. If the run has stopped, then run `millstream \
          resync -c FILE --rebuild DB.TABLE` to skip the old value. For a quarantined target, run the command that \
          `millstream status` shows.";
