@@ -38,15 +38,15 @@ use crate::topology::Description;
 /// Why a table is not prepared.
 #[derive(Debug)]
 pub(crate) enum PrepareError {
-    /// It is not there, or may not be seen: if the stream does not say up to this end of the log that it is gone, it is the latter.
+    /// The table is missing from the catalog. Unless the binlog drops it by this position, a privilege is missing.
     Gone(Position),
-    /// It is a view or a sequence, whose rows are nobody's.
+    /// It is a view or a sequence, and has no rows to replicate.
     NoTable,
     /// It has no key, and `sink.keyless` skips it.
     Skipped,
     /// It cannot be captured, and why.
     Refused(String),
-    /// Not now: the source or the sink is away, or the table changes.
+    /// A temporary failure: the source or the sink is unreachable, or the table is being altered.
     Later(String),
 }
 
@@ -156,7 +156,7 @@ impl TablePreparer {
         let version =
             table.version(&self.config, self.case, &collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
         let access = &version.access;
-        // A right that is missing, or a condition that does not fit, must not stop the run later.
+        // Try a read now, so that a missing privilege or an invalid condition cannot stop the run later.
         let tried = if access.is_whole() { Ok(access.sql.none()) } else { access.sql.chunk(None, None, 0) };
         if let Ok(tried) = tried {
             connection.execute(&tried).await?;
@@ -181,8 +181,8 @@ impl TablePreparer {
         Ok((Description { table: table.stored(), notes, fence, routes, excluded: table.excluded_names() }, collations))
     }
 
-    /// `notes` with the further key columns of upsert targets that a user has created. A table that was a target before
-    /// counts only if it is partitioned and empty, which is how a user replaces one. Its key may just be an outdated one.
+    /// Returns `notes` with the extra key columns of upsert targets that a user has created. A table that was a target before counts only
+    /// if it is partitioned and empty, which is how a user replaces one. Its key may just be an outdated one.
     async fn adopt_keys(
         &self,
         table: &TableSpec,
@@ -206,14 +206,14 @@ impl TablePreparer {
             match further.await {
                 Ok(further) if !further.is_empty() => notes.adopt_key(sink, further),
                 Err(e) if e.is_retryable() => return Err(PrepareError::Later(e.to_string())),
-                // Any other error comes again when the target is used.
+                // Any other error recurs when the target is used.
                 _ => {}
             }
         }
         Ok(notes)
     }
 
-    /// What the catalog says of the objects of a statement.
+    /// Looks up the objects that a statement names in the catalog.
     pub(crate) async fn answer(&self, question: &Question) -> Result<Facts, PrepareError> {
         let mut connection = self.connection().await?;
         let mut facts = reach::answer(&mut connection, question).await?;
@@ -249,7 +249,7 @@ impl TablePreparer {
         Ok(facts)
     }
 
-    /// How the texts of a table's key are ordered.
+    /// Reads the collations of a table's text key columns.
     pub(crate) async fn collations(&self, schema: &TableSchema) -> Result<Collations, RunError> {
         let read = async {
             let mut connection = crate::connect::connect(&self.connect).await?;
@@ -289,8 +289,8 @@ impl TablePreparer {
         Err(PrepareError::Later(format!("the source is now a different server ({uuid})")))
     }
 
-    /// Creates, compares, empties or keeps the new destinations of a table that is about to be added: not before, as it may change until
-    /// then. Returns the least era whose sequence numbers are above those that they hold, and whether they keep rows.
+    /// Creates, compares, empties or keeps the new destinations of a table that is about to be added. This happens last, because the table
+    /// may still change. Returns the lowest era whose sequence numbers are above those that they hold, and whether they keep rows.
     pub(crate) async fn make_targets(
         &self,
         Description { table, notes, .. }: Description,
@@ -347,7 +347,7 @@ impl TablePreparer {
                 });
             }
         };
-        // A name may hold a `*`, which is a pattern then.
+        // A `*` in a name would be treated as a wildcard.
         let same =
             |t: &CatalogTable| self.case.same(&t.schema.database, &key.0) && self.case.same(&t.schema.table, &key.1);
         let found = tables.into_iter().find(same).map(|table| (table, collations));

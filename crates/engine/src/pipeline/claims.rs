@@ -46,7 +46,7 @@ pub(super) struct StartClaims {
     client: Arc<DorisClient>,
     /// The targets that this start creates or empties.
     new: Vec<Wanted>,
-    /// Those of them that the state does not have yet.
+    /// The new targets that are not in the state yet.
     unstored: BTreeSet<Slot>,
 }
 
@@ -112,8 +112,8 @@ impl StartClaims {
         Err(RunError::away("another new pipeline with the same name has claimed the targets"))
     }
 
-    /// Claims the other targets, and then lets `prepare` create, check or empty them. Raises the least era that it returns
-    /// above those of earlier owners.
+    /// Claims the other targets, and then lets `prepare` create, check or empty them. Raises the lowest era that it returns above those of
+    /// earlier owners.
     pub(super) async fn claim_and_prepare<T>(
         &mut self,
         (config, source): (&Config, &ConnectOptions),
@@ -141,7 +141,7 @@ impl StartClaims {
         prepared.map(|(least_era, rest)| (least_era.max(self.least_era), rest))
     }
 
-    /// The start has chosen the era in which it loads.
+    /// Returns the ledger, set to the era that the start has chosen.
     pub(super) fn into_ledger(self, era: u32) -> Arc<Ledger> {
         self.ledger.set_era(era);
         self.ledger

@@ -25,7 +25,7 @@ pub(crate) struct ClearTextSearch {
     exposures: Option<Vec<Exposure>>,
     /// When the last search ended.
     ended: Option<Instant>,
-    /// How many of their targets were being changed when it began.
+    /// How many affected targets were being changed when the last search began.
     changing: usize,
     running: JoinSet<Vec<Exposure>>,
 }
@@ -83,7 +83,7 @@ impl ClearTextSearch {
         !self.exposures().is_empty() && (self.ended.is_none() || self.changing != self.changing_now(topology))
     }
 
-    /// At every tick: stores a result, and starts the next search when it is due.
+    /// Runs at every tick: stores a result, and starts the next search when it is due.
     pub(crate) fn tick<B: Backend>(
         &mut self,
         client: &Arc<DorisClient>,

@@ -27,13 +27,13 @@ use crate::topology::TableEvent;
 use crate::topology::names::dated_name;
 use crate::topology::{SourceTable, Topology};
 
-/// How a table has lost its name.
+/// Whether a table was dropped or renamed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate<'n> {
     Dropped,
     /// With the new name, if that is captured.
     Renamed(Option<&'n QualifiedName>),
-    /// The binlog does not tell. It may be any of these new tables.
+    /// The binlog does not show which. It may have been renamed to any of these new tables.
     Unknown(&'n [TableKey]),
 }
 

@@ -31,7 +31,7 @@ use tokio::time::Instant;
 
 pub use crate::error::{RunError, RunErrorKind};
 use crate::reason::StopReason;
-// As earlier releases called them.
+// Re-exported under the paths that earlier releases used.
 pub use crate::metrics::{Quarantined, Report};
 #[doc(hidden)]
 pub use crate::{control, failpoint as hooks};
@@ -70,7 +70,7 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
-    /// How long servers are waited for at the start: for ever, unless the run has an end.
+    /// The timeout for connecting at startup. Only a run with an end position, or a snapshot-only run, has one.
     fn connect_limit(&self, config: &Config) -> Option<Duration> {
         (self.until.is_some() || config.snapshot.mode == SnapshotMode::Only)
             .then_some(config.operation().connect_timeout)
@@ -119,7 +119,7 @@ pub async fn run(config: &Config, options: &RunOptions) -> Result<Report, RunErr
     watched(config, options, &mut store, signals, std::io::stderr().is_terminal()).await
 }
 
-/// [`run`] behind its preflight, as the command does it. `terminal`: standard error may have a line that is redrawn.
+/// Runs preflight and then [`run`], as the CLI does. `terminal` allows a progress line on standard error.
 pub(crate) async fn check_and_run(
     config: &mut Config,
     options: &RunOptions,
@@ -142,7 +142,7 @@ pub(crate) async fn check_and_run(
     let ended = beside(config, Box::pin(work), observer, (signals, sender), terminal).await;
     drop(session);
     match &ended {
-        // A pipeline that never began leaves nothing behind.
+        // Remove the state file if the pipeline never started.
         Err(_) if !had_file && matches!(store.read(), Ok(None)) => {
             FileBackend::discard(dir);
             if !had_dir {
@@ -155,7 +155,7 @@ pub(crate) async fn check_and_run(
     ended
 }
 
-/// Keeps why a run has ended, for `status`. Where the state cannot be written, the error alone tells it.
+/// Stores why a run ended, for `status`. If that write fails, only the returned error reports it.
 fn remember_stop<B: Backend>(store: &mut Store<B>, e: &RunError) {
     if e.reason() != Some(StopReason::OtherPipeline) && matches!(store.read(), Ok(Some(_))) {
         store.set_remark(Remark::LastStop, &Problem::stop(e.reason(), e.to_string())).ok();
@@ -190,7 +190,7 @@ async fn watched<B: Backend>(
     .await
 }
 
-/// Does `work` while its progress is told, and no longer than a stop allows.
+/// Runs `work` while reporting its progress and enforcing the stop timeout.
 async fn beside(
     config: &Config,
     work: impl Future<Output = Result<Report, RunError>>,
@@ -199,7 +199,7 @@ async fn beside(
     terminal: bool,
 ) -> Result<Report, RunError> {
     tokio::select! {
-        // A loop that is always busy must not keep the others from their turn.
+        // A busy main loop must not starve the other futures.
         biased;
         error = signals.overdue(stop, observer.board(), config.operation().shutdown_timeout) => Err(error),
         never = progress::tell(observer.clone(), terminal) => match never {},
@@ -207,7 +207,7 @@ async fn beside(
     }
 }
 
-/// Shows the tables as the state has them, until a loop knows better.
+/// Puts the stored table states on the board, until the main loop updates them.
 fn show_stored<B: Backend>(store: &Store<B>, board: &Board) {
     if let Some(tables) = store.read().ok().flatten().and_then(|state| control::stored_tables(store, &state).ok()) {
         board.set_tables(tables);
@@ -228,7 +228,7 @@ fn report_retry(board: &Board, error: &RunError, pause: Duration) {
         tracing::warn!(reason = %error, retry_in_ms, "restarting from the last checkpoint");
     }
     match sides {
-        // Every attempt speaks to the source first.
+        // Every attempt connects to the source first.
         Some((Side::Doris, other)) => board.connected(other),
         Some((Side::Source, other)) => board.not_asked(other),
         _ => {}
@@ -249,7 +249,7 @@ async fn attempts<B: Backend>(
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
     let mut carried = start::RetryState::new(&config.source);
     carried.total.guarantee = config.guarantee();
-    // The transaction that cannot be followed, and why.
+    // The transaction that cannot be replicated, and why.
     let mut barrier: Option<(TxnId, RunError)> = None;
     loop {
         let began = Instant::now();
@@ -264,13 +264,13 @@ async fn attempts<B: Backend>(
                 barrier = barred;
                 e
             }
-            // However it ended: nothing behind the barrier can be delivered.
+            // Whatever the result, nothing after that transaction can be delivered.
             (_, Some((_, stopped))) => return Err(stopped),
             (Ok(()), None) => return Ok(carried.total),
             (Err(e), None) => {
                 let Some(txn) = e.stopped_inside() else { return Err(e) };
-                // Rows of the transaction are among those of earlier ones: once more, and only up to it, so that what came
-                // before is delivered.
+                // The batches mix this transaction's rows with earlier ones. Run again and stop just before it, so that the earlier ones
+                // are delivered.
                 barrier = Some((txn, e));
                 continue;
             }
@@ -302,7 +302,7 @@ async fn attempts<B: Backend>(
     }
 }
 
-/// Opens the state. `millstream status` and `resync` hold it for a moment where no engine runs.
+/// Opens the state. `millstream status` and `resync` lock it briefly while the pipeline is stopped.
 async fn open_state(config: &Config) -> Result<FileBackend, RunError> {
     Locator::from(config).require_own_state().map_err(|why| StopReason::StateDirectory.refused(why))?;
     let mut tries = 0u32;

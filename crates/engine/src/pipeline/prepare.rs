@@ -81,8 +81,8 @@ pub(crate) struct NewRoute<'t> {
     pub(crate) mode: TableMode,
 }
 
-/// Creates, empties or keeps the tables of new targets. Returns the least era allowed, and the shards that do not fit
-/// their merged table, by index and with the reason. `all_notes` are those of the source tables.
+/// Creates, empties or keeps the tables of new targets. Returns the lowest era allowed, and the shards that do not fit their merged table,
+/// by index and with the reason. `all_notes` are those of the source tables.
 pub(crate) async fn prepare_targets(
     (config, client): (&Config, &DorisClient),
     (targets, annotations): (&[NewRoute<'_>], &Annotations),
@@ -101,7 +101,7 @@ pub(crate) async fn prepare_targets(
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
                 client.ensure_database(database).await.map_err(failed)?;
-                // Before anything is created or emptied.
+                // Check the privilege before anything is created or emptied.
                 client.may_load(database, table).await.map_err(failed)?;
                 new.insert(client.replication(database).await.map_err(failed)?)
             }

@@ -14,7 +14,7 @@ const TICK: Duration = Duration::from_millis(500);
 /// How often the source is asked while the stream is not read, or sizes of tables are missing.
 const PROBE: Duration = Duration::from_secs(4);
 
-/// How often the log tells of a phase.
+/// The interval between progress log lines in a phase.
 const fn every(phase: Phase) -> Duration {
     Duration::from_secs(match phase {
         Phase::Stopping => 3,
@@ -23,7 +23,8 @@ const fn every(phase: Phase) -> Duration {
     })
 }
 
-/// Runs in the task of the loop, so that the board sees whether that turns. `terminal`: standard error may have a line that is redrawn.
+/// Reports progress. Runs in the main loop's task, so that the board can detect a stalled loop. `terminal` allows a progress line on
+/// standard error.
 pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
     let board = observer.board();
     let bar = terminal.then(|| {

@@ -17,13 +17,13 @@ use crate::status::Board;
 use crate::status::CascadeStatus;
 use crate::{http, preflight};
 
-/// What outlives the attempts of a run.
+/// The state shared by all attempts of a run.
 pub(crate) struct RunContext {
     pub(crate) control: Control,
     pub(crate) rate: RowRate,
     /// Chunk readers.
     pub(crate) workers: usize,
-    /// The transaction that cannot be followed: the stream ends before it.
+    /// The transaction that cannot be replicated: the stream ends before it.
     pub(crate) barrier: Option<TxnId>,
     pub(crate) board: Board,
     pub(crate) bad_values: error_log::Counts,
@@ -68,12 +68,12 @@ impl RunContext {
         }
     }
 
-    /// A start has come through, with this host of the source.
+    /// Records a successful start and the source host that it uses.
     pub(crate) fn began_to_run(&self, source: &ConnectOptions) {
         self.source.send_replace(Some(source.clone()));
     }
 
-    /// The rate's clock.
+    /// The time on the rate limiter's clock.
     pub(crate) fn clock(&self, now: Instant) -> Duration {
         now.saturating_duration_since(self.began)
     }

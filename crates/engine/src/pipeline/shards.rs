@@ -48,7 +48,7 @@ pub(super) fn permit_to_truncate() -> Result<Permit<'static>, RunError> {
     grant(Reason::Requested, archive).ok_or_else(|| impossible("existing rows may not be removed on request"))
 }
 
-/// Creates or grows the merged tables. Returns the least era allowed, and adds the shards that do not fit to `unfit`.
+/// Creates or grows the merged tables. Returns the lowest era allowed, and adds the shards that do not fit to `unfit`.
 pub(super) async fn prepare(
     (config, client): (&Config, &DorisClient),
     shards: &[PlannedShard<'_>],
@@ -68,7 +68,7 @@ pub(super) async fn prepare(
             None => create(client, merged, new.len()).await?,
         };
         let mode = if found.table.sequence_type.is_some() { Mode::Upsert } else { Mode::Append };
-        // A table without such numbers fits no shard.
+        // A table without sequence numbers fits no shard.
         let has_rows = match client.max_sequence(database, table, mode).await {
             Err(e) if e.is_retryable() => return Err(failed(e)),
             greatest => greatest.is_ok_and(|greatest| greatest.is_some()),
@@ -124,7 +124,7 @@ async fn grow(client: &DorisClient, plan: &TargetTable, found: &mut FoundTable) 
     Ok((!differences.is_empty()).then(|| does_not_fit(plan, &differences)))
 }
 
-/// Applies `sink.on_existing` to a new shard. Returns the least era whose numbers are above those of its rows.
+/// Applies `sink.on_existing` to a new shard. Returns the lowest era whose numbers are above those of its rows.
 async fn existing_rows(
     (config, client): (&Config, &DorisClient),
     PlannedShard { name, plan, spec, .. }: &PlannedShard<'_>,

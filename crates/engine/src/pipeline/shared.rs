@@ -21,7 +21,7 @@ use crate::status::Side;
 /// How long a stop that is overdue waits for the store, to spare a standby the rest of the lease.
 const RELEASE_PATIENCE: Duration = Duration::from_millis(700);
 
-/// Points `config.state_dir` to the directory that this engine has got.
+/// Points `config.state_dir` to the directory that this process has locked.
 pub(super) async fn run(
     config: &mut Config,
     remote: &RemoteState,
@@ -68,7 +68,7 @@ impl Run<'_> {
             self.lease = None;
             match (ended, released) {
                 (Some(ended), Ok(())) | (Some(ended @ Ok(_)), _) => return ended,
-                // What an engine has met that may have been superseded says nothing about the pipeline.
+                // Ignore the run's result: errors of a process that was replaced say nothing about the pipeline.
                 (_, Err(e @ StoreError::TakenBy { .. })) => tracing::warn!("{e}; waiting as a standby"),
                 (_, Err(e)) if *self.stop.borrow() => {
                     return Err(StopReason::StoppedInside.stopped(format!("stopped after a state store error: {e}")));

@@ -10,7 +10,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::status::{Board, Phase};
 
-/// How long a start may go on after a signal. It has nothing to finish, and ends more cleanly from its loop.
+/// How long a start may continue after a signal. It has nothing to finish, and ends more cleanly from its loop.
 const START_PATIENCE: Duration = Duration::from_secs(5);
 
 fn listen(kind: SignalKind) -> Result<Signal, RunError> {
@@ -49,7 +49,7 @@ impl Signals {
         }
     }
 
-    /// Passes the first signal on; ends where the run has not ended a little before `timeout` after it.
+    /// Forwards the first signal to `stop`. Completes shortly before `timeout` has passed since then.
     pub(super) async fn overdue(mut self, stop: watch::Sender<bool>, board: &Board, timeout: Duration) -> RunError {
         self.next().await;
         stop.send_replace(true);

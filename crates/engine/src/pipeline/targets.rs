@@ -26,7 +26,7 @@ use crate::sink::throttle::Throttle;
 use crate::topology::Topology;
 
 impl TableSpec {
-    /// The table as it is until a statement makes it another one.
+    /// Builds the version of a table that is valid until its next schema change.
     pub(crate) fn version(
         &self,
         config: &Config,
@@ -72,7 +72,7 @@ pub(crate) fn encode_options(config: &Config) -> EncodeOptions {
     EncodeOptions { invalid_date, format: doris.format, binary: doris.binary, string_limit: doris.string_limit }
 }
 
-/// A target as it writes rows of `table`, from `at` on. It has no group yet.
+/// Builds the output of a target for the rows of `table`, starting at `at`. It has no group yet.
 pub(crate) fn output(
     config: &Config,
     pipeline: u64,

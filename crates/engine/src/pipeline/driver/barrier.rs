@@ -36,7 +36,7 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Applies what the start has found. Nothing has been read yet, so this is a barrier too.
+    /// Applies the table events found at startup. Nothing has been read yet, so this counts as a barrier.
     pub(crate) async fn begin(&mut self, events: Vec<TableEvent>) -> Result<(), RunError> {
         events.into_iter().try_for_each(|event| self.lifecycle().apply(event))?;
         match AllCommitted::when(self.dispatcher.delivery().is_at_rest()) {
@@ -59,14 +59,14 @@ impl<B: Backend> Driver<'_, B> {
         {
             self.lifecycle().apply(TableEvent::Passed(here))?;
         }
-        // Loads that Doris does not accept are waited for while the stream continues.
+        // Do not pause for a barrier while loads are late. The stream continues until Doris accepts them.
         let wants_barrier = self.lifecycle().wants_barrier() && !self.dispatcher.delivery().has_late();
         self.pausing = !self.ending
             && (self.dispatcher.is_held() || wants_barrier || self.dispatcher.topology().is_altering_atomic());
         Ok(())
     }
 
-    /// Whether the stream pauses, and everything before that is committed.
+    /// Returns a proof if the stream is paused and everything before the pause is committed.
     fn settled(&self) -> Option<AllCommitted> {
         let Self { dispatcher, commits, .. } = self;
         AllCommitted::when(
@@ -87,7 +87,7 @@ impl<B: Backend> Driver<'_, B> {
                 self.at(Point::BeforeSchemaChange).await?;
                 self.lifecycle().apply_statement(&held, proof).await?;
                 self.at(Point::AfterSchemaChange).await?;
-                // A transaction may continue after it.
+                // The transaction may continue after the statement.
                 self.dispatcher.pass(held)?;
             } else {
                 self.lifecycle().barrier(proof).await?;
@@ -101,10 +101,10 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// At every tick.
+    /// Advances pending table changes. Runs at every tick.
     pub(super) fn advance_changes(&mut self, now: Instant) -> Result<(), RunError> {
         if self.pausing || !self.stream.backlog.is_empty() {
-            // The statement for which readers of a table wait may still be ahead, however long the way.
+            // Restart the timeout: the DDL statement that a table's readers wait for may still be far ahead in the binlog.
             self.chunks.altered.values_mut().for_each(|(since, ..)| *since = now);
         }
         let seconds = unix_seconds();

@@ -20,17 +20,17 @@ use crate::sink::{Failed, Stuck};
 use crate::status::delay::Retrying;
 use crate::topology::{Cause, Failure, TableEvent};
 
-/// How long the stream waits in front of a statement for a table whose loads are not taken.
+/// How long the stream waits at a DDL statement for a table whose loads Doris rejects.
 const STATEMENT_PATIENCE: Duration = Duration::from_secs(10);
 
-/// Tables that the log names at a time: where there are more, the trouble is not theirs.
+/// The most tables to log at a time. If more are stuck, the cause is not specific to them.
 const NAMED: usize = 8;
 
-/// Why, where Doris says nothing.
+/// The reason reported when Doris does not respond.
 const SILENT: &str = "no response";
 
 impl CommitState {
-    /// A load with these parts is committed.
+    /// Records that a load with these parts is committed.
     pub(super) fn accepted(&mut self, target: &OpenLoad, parts: impl Iterator<Item = LoadId>) {
         if !self.refused.is_empty()
             && parts.filter_map(|part| self.refused.remove(&part.target)).count() > 0
@@ -48,7 +48,7 @@ impl CommitState {
 }
 
 impl<B: Backend> Driver<'_, B> {
-    /// Looks after loads and commits that are not taken.
+    /// Handles loads and commits that Doris does not accept.
     pub(crate) fn look_after(&mut self, now: Instant) -> Result<(), RunError> {
         let (stuck, orphans): (Vec<Stuck>, Vec<Stuck>) =
             self.sink.stuck(now).into_iter().partition(|s| self.dispatcher.delivery().has(s.load));
@@ -70,7 +70,7 @@ impl<B: Backend> Driver<'_, B> {
             .for_each(|reason| self.commits.schedule.refused(reason));
         let targets: Vec<TargetNo> = self.commits.stuck.keys().copied().collect();
         let others = self.dispatcher.targets().any(|t| !self.commits.stuck.contains_key(&t.no));
-        // Where none is taken, nothing is gained by going on.
+        // If Doris accepts no load at all, continuing without the stuck targets gains nothing.
         let mut lanes = BTreeSet::new();
         for no in targets {
             if self.dispatcher.numbered(no).is_some() {
@@ -101,9 +101,9 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// A statement in the log that changes tables waits until everything in front of it is committed, and the stream with it. One that
-    /// needs a person anyway does not wait for a table whose loads are refused while others are committed. A schema change does, for as
-    /// long as they are sent again.
+    /// Handles stuck loads that block a DDL statement, which pauses the stream until everything before it is committed. A statement that
+    /// needs manual action anyway does not wait for a table whose loads are rejected while others commit. A schema change waits as long as
+    /// the loads are retried.
     fn is_waited_for(&mut self, stuck: &[Stuck], now: Instant) -> Result<(), RunError> {
         if !self.dispatcher.held_tables().iter().any(|table| table.follow == Follow::LeaveOut) {
             self.commits.held_since = None;
@@ -127,11 +127,11 @@ impl<B: Backend> Driver<'_, B> {
         self.fail_load(load, &text)
     }
 
-    /// What a load or a commit that failed means for the run.
+    /// Handles a failed load or commit.
     pub(crate) fn sink_failed(&mut self, id: LoadId, failed: Failed, bytes: usize) -> Result<(), RunError> {
         let rejected = self.sink.take_rejected().filter(|upload| upload.id == id);
         let parts: Vec<LoadId> = self.dispatcher.delivery().parts(id).collect();
-        // Of a target that is detached already.
+        // The load may belong to a target that is already detached.
         let Some((no, index)) =
             parts.iter().find_map(|part| Some((part.target, self.dispatcher.find_target(part.target)?)))
         else {
@@ -173,7 +173,7 @@ impl<B: Backend> Driver<'_, B> {
         })
     }
 
-    /// A target's table in Doris does not take its rows: it is quarantined, or the run stops.
+    /// Quarantines a target whose Doris table rejects its rows, or stops the run.
     pub(crate) fn fail(&mut self, no: TargetNo, why: StopReason, text: String) -> Result<(), RunError> {
         self.lifecycle().apply(TableEvent::Failed(no, Failure { why, text, cause: Cause::Destination }))
     }
@@ -201,7 +201,7 @@ impl<B: Backend> Driver<'_, B> {
             && self.dispatcher.topology().may_retry(no)
     }
 
-    /// Whether all that is left to do is late.
+    /// Whether only late loads remain.
     pub(crate) fn is_only_late(&self) -> bool {
         let dispatcher = &self.dispatcher;
         let lanes = dispatcher.delivery().late_lanes();

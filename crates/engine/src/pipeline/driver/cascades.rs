@@ -33,7 +33,7 @@ type Answer = Result<(Definitions, bool), RunError>;
 #[derive(Default)]
 pub(super) struct CascadeState {
     reading: JoinSet<Answer>,
-    /// What a warning has named or will name, and the part of it that is still to be logged.
+    /// The unreplicated cascades that a warning covers. Some may not be logged yet.
     reported: Option<Unfollowed>,
     unreported: Option<(Unfollowed, Instant)>,
     /// When the run reached its goal, in the time of [`Cascades::now`].
@@ -45,7 +45,7 @@ impl CascadeState {
         !self.reading.is_empty()
     }
 
-    /// Cancel-safe.
+    /// Waits for the result of the foreign key query. Cancel-safe.
     pub(super) async fn next(&mut self) -> Answer {
         match self.reading.join_next().await {
             Some(answer) => answer.map_err(unread)?,
@@ -95,7 +95,7 @@ pub(crate) async fn start(
 }
 
 impl<B: Backend> Driver<'_, B> {
-    /// At every turn of the loop, before tables are changed.
+    /// Runs at every turn of the loop, before tables are changed.
     pub(super) fn serve_cascades(&mut self) -> Result<(), RunError> {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         self.dispatcher.cascades_mut().set_time(crate::pipeline::driver::millis(now));
@@ -164,7 +164,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// A run has reached its goal: whether the cascades up to there are in the targets.
+    /// Whether all cascades up to the run's end position have been applied to the targets.
     pub(super) fn are_cascades_followed(&mut self) -> bool {
         let cascades = self.dispatcher.cascades();
         let since = *self.cascades.goal_since.get_or_insert_with(|| cascades.now());

@@ -20,47 +20,46 @@ use crate::reason::StopReason;
 use crate::snapshot::pool::{Failure, Job, Outcome, TableReader};
 use crate::snapshot::rate_limit::Reads;
 
-/// How long a table that was altered rests before it is asked for again, and how long this goes on without a word in the log.
+/// The delay before an altered table is read again, and how long to retry while the binlog shows no DDL for it.
 const AGAIN: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How long one reader more is not tried after the source let in no more connections, at first and at most.
+/// The initial and maximum delay before trying to add a reader after the source's connection limit was hit.
 const MORE_READERS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
 
-/// The source lets in fewer readers than are wanted.
+/// The state of a reader pool that is reduced by the source's connection limit.
 pub(crate) struct Fewer {
     wanted: usize,
-    /// When one more is tried.
+    /// When to try adding a reader.
     again_at: Instant,
     backoff: Backoff,
 }
 
-/// Which rows of tables are being read, and what came of them.
+/// Tracks the chunks being read and their results.
 pub(super) struct ChunkScheduler {
     pub(super) outcomes: VecDeque<Outcome>,
-    /// Tables of which a range is being cut: nothing of theirs is read meanwhile.
+    /// Tables with a range that is being split. They are not read meanwhile.
     pub(super) cutting: BTreeSet<GroupId>,
-    /// Tables whose first Unread range was just looked at: it is read before it is cut again.
+    /// Tables whose first Unread range was just considered for a split. It is read before the next split.
     pub(super) whole: BTreeSet<GroupId>,
-    /// Tables that are not what they were when their rows were asked for: since when, when they are asked for again, and
-    /// the source's error.
+    /// Tables whose schema changed during a read: when that was first seen, when to retry, and the source's error.
     pub(super) altered: BTreeMap<GroupId, (Instant, Instant, String)>,
     /// Rows per chunk where held changes forced smaller ones.
     pub(super) rows: BTreeMap<GroupId, u64>,
-    /// Bytes of a row in memory, as the last chunk of each table had them.
+    /// The in-memory size of a row, measured from each table's last chunk.
     pub(super) row_bytes: BTreeMap<GroupId, usize>,
-    /// Bytes of chunks that were read and have not entered.
+    /// The sizes of chunks that were read but not yet emitted.
     pub(super) pending: BTreeMap<ChunkId, usize>,
     pub(super) tables: BTreeMap<ChunkId, GroupId>,
-    /// Bytes that a chunk may have, by those that came last.
+    /// The expected size of a chunk in bytes, based on recent chunks.
     pub(super) size: usize,
     pub(super) pause_until: Option<Instant>,
     pub(super) in_one_piece: FullScans,
     pub(super) backoff: Backoff,
-    /// Set once the source let in fewer readers than were wanted.
+    /// Set once the source's connection limit has reduced the number of readers.
     pub(super) fewer: Option<Fewer>,
     pub(super) snapshot_began: Option<Instant>,
-    /// Rows that chunks on their way have paid for.
+    /// The rows that each chunk in flight has reserved from the rate limiter.
     pub(super) paid: BTreeMap<ChunkId, u64>,
 }
 
@@ -92,7 +91,7 @@ impl ChunkScheduler {
         chunks
     }
 
-    /// A group no longer exists.
+    /// Drops the state of a group that no longer exists.
     pub(super) fn forget(&mut self, group: GroupId) {
         self.abandon_all(group);
         self.cutting.remove(&group);
@@ -111,7 +110,7 @@ impl<B: Backend> Driver<'_, B> {
         self.abandon_chunk(chunk);
     }
 
-    /// From now on chunks of this one's table have half as many rows.
+    /// Halves the rows per chunk for this chunk's table.
     fn smaller_chunks(&mut self, chunk: ChunkId) {
         if let Some(table) = self.chunks.tables.get(&chunk).copied() {
             let rows = self.chunks.rows.entry(table).or_insert(self.limits.chunk_rows);
@@ -185,7 +184,7 @@ impl<B: Backend> Driver<'_, B> {
                 }
                 match table {
                     Some(table) if error.is_altered() => self.table_altered(table, &error, now)?,
-                    // The stream came to the statement first.
+                    // The stream has already processed the DDL statement.
                     None if error.is_altered() => {}
                     _ => self.chunk_failed(error, now)?,
                 }
@@ -194,7 +193,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// A table was altered or dropped while it is read. The stream says which when it comes there; until then the others are read.
+    /// Postpones a table that was altered or dropped during its snapshot, until the stream reaches the statement.
     pub(crate) fn table_altered(&mut self, id: GroupId, error: &Failure, now: Instant) -> Result<(), RunError> {
         let Some((table, ..)) = self.dispatcher.group(id) else { return Ok(()) };
         let (since, until, why) = self.chunks.altered.entry(id).or_insert_with(|| (now, now, String::new()));
@@ -215,7 +214,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// The source lets this account, or anybody, open no more connections: those that it has go on. Whether there are any.
+    /// Shrinks the pool after the source has hit a connection limit. Returns whether any reader remains.
     fn fewer_readers(&mut self, error: &Failure, now: Instant) -> bool {
         let code = if let Failure::Wire(e) = error { e.server_error().map(|e| e.code) } else { None };
         if !matches!(code, Some(1040 | 1203 | 1226)) {
@@ -244,7 +243,7 @@ impl<B: Backend> Driver<'_, B> {
         self.workers.running() > 0
     }
 
-    /// Others may have closed connections since: one reader more is tried from time to time.
+    /// Periodically tries to add a reader, since other clients may have closed connections.
     fn more_readers(&mut self, now: Instant) {
         let readers = self.workers.count();
         let Some(fewer) = self.chunks.fewer.as_mut().filter(|f| readers < f.wanted && now >= f.again_at) else {
@@ -324,16 +323,16 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// So many rows take a little less than the bytes of a chunk. One that is cut by its bytes costs the server what it has
-    /// read beyond them, and the reader its connection.
+    /// A row count that stays just below the chunk's byte limit. Hitting that limit wastes the rows that the server has read ahead, and
+    /// closes the reader's connection.
     fn fitting_rows(&self, table: GroupId) -> u64 {
         let bytes = self.limits.chunk_bytes.saturating_sub(self.limits.chunk_bytes / 8);
         let rows = self.chunks.row_bytes.get(&table).and_then(|of_row| bytes.checked_div(*of_row));
         rows.map_or(u64::MAX, |rows| u64::try_from(rows).unwrap_or(u64::MAX).max(1))
     }
 
-    /// The next range to read or to cut: the first Unread one. Where there are fewer ranges than idle readers, the range
-    /// is cut first, so that the others have work too.
+    /// The next range to read or to split: the first Unread one. Where there are fewer ranges than idle readers, the range is split first,
+    /// so that the others have work too.
     pub(crate) fn next_job(&mut self, now: Instant) -> Option<Job> {
         let idle = self.workers.count().saturating_sub(self.workers.running());
         let mut ranges = 0usize;
@@ -364,7 +363,7 @@ impl<B: Backend> Driver<'_, B> {
             return Some(Job::Cut { id, access, range, pieces });
         }
         let rows = self.chunks.rows.get(&id).copied().unwrap_or(self.limits.chunk_rows).min(self.fitting_rows(id));
-        // A chunk that nobody pays for is not marked: its changes would be held for nothing.
+        // Reserve rows from the rate limiter before opening the chunk, or its changes would be held needlessly.
         let rows = self.session.rate.take(Reads::Ranges, rows, self.session.clock(now))?;
         let Some(opening) = self.dispatcher.open_chunk(id, range.clone()) else {
             self.session.rate.give_back(rows);
@@ -372,7 +371,7 @@ impl<B: Backend> Driver<'_, B> {
         };
         self.chunks.paid.insert(opening.chunk, rows);
         self.chunks.tables.insert(opening.chunk, id);
-        // What is left of the range may be cut again.
+        // The rest of the range may be split again.
         self.chunks.whole.remove(&id);
         Some(Job::Chunk {
             chunk: opening.chunk,

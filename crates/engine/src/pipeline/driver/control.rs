@@ -16,7 +16,7 @@ use crate::schema::ident::QualifiedName;
 use crate::topology::{SourceTable, TableEvent};
 
 impl<B: Backend> Driver<'_, B> {
-    /// Carries a request out, or begins to.
+    /// Executes or starts a control request.
     pub(crate) fn on_request(&mut self, asked: Asked) -> Result<(), RunError> {
         let (request, reply) = match asked {
             Asked::Request(request, reply) => (request, reply),
@@ -67,7 +67,7 @@ impl<B: Backend> Driver<'_, B> {
                 self.request_resync(&resync, Options::default())?.map_or_else(Reply::Error, Reply::Done)
             }
         };
-        // Whoever asked may be gone by now.
+        // The client may have disconnected.
         reply.send(answer).ok();
         Ok(())
     }

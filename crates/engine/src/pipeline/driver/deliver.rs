@@ -25,37 +25,37 @@ use crate::status::Phase;
 use crate::status::delay::Retrying;
 use crate::verify::Verifier;
 
-/// How long a stop waits for loads that Doris does not take, when everything else is done.
+/// How long a stop waits for loads that Doris does not accept, when everything else is done.
 const LATE_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Loads and commits on their way.
+/// Loads and commits in flight.
 pub(super) struct CommitState {
     pub(super) committing: FxHashSet<LoadId>,
     /// The last step found only commits that are in flight. The next one visits every load, so it waits for an answer
     /// or a change of the epoch, but at most for a second.
     pub(super) awaits_commits: bool,
-    /// It is being asked for the columns of the closed epoch's tables: its record waits.
+    /// The column check for the closed epoch's tables is running. The checkpoint waits for it.
     pub(super) looking: bool,
-    /// Its record is on its way to an object store.
+    /// The checkpoint that is being written to the object store.
     pub(super) recording: Option<Recording>,
-    /// Targets with a load that Doris does not take, and its words.
+    /// Targets with a load that Doris does not accept, each with Doris' error message.
     pub(super) stuck: BTreeMap<TargetNo, Option<String>>,
     /// Targets that were stuck, and have had no commit since.
     pub(super) refused: BTreeMap<TargetNo, Retrying>,
-    /// Since when a statement waits, and the stream with it.
+    /// When the stream paused for the pending statement.
     pub(super) held_since: Option<Instant>,
-    /// The staged rows of the epoch whose record is written, until their transaction begins.
+    /// The staged rows of the epoch whose checkpoint is written, until their transaction begins.
     pub(super) group: Option<Group>,
     pub(super) uploading_bytes: usize,
-    /// Loads of some columns, which wait until the epoch before theirs is committed.
+    /// Partial update loads, which wait until the epoch before theirs is committed.
     pub(super) waiting_uploads: Vec<Upload>,
     pub(super) schedule: Schedule,
-    /// Why tables are loaded less often than configured, as it was last told.
+    /// The last logged reason why tables are loaded less often than configured.
     strain: Option<&'static str>,
     pub(super) leftovers_at: Instant,
-    /// Whether it was said that loads wait for their commit for long.
+    /// Whether the warning about old pre-committed loads was logged.
     precommit_warned: bool,
-    /// The second of the clock in which that was last checked.
+    /// When the pre-commit age was last checked, in seconds since the attempt began.
     precommit_checked: u64,
     began: Instant,
 }
@@ -87,7 +87,7 @@ impl CommitState {
         millis(now.duration_since(self.began))
     }
 
-    /// Hands the loads that were cut to the sink.
+    /// Passes the sealed loads to the sink.
     pub(super) fn send_uploads(
         &mut self,
         dispatcher: &mut Dispatcher,
@@ -112,7 +112,7 @@ impl CommitState {
         Ok(())
     }
 
-    /// Sends loads, and those that have waited, as far as they may go.
+    /// Sends the new and the waiting loads, except those that must wait longer.
     pub(super) fn send(&mut self, new: Vec<Upload>, dispatcher: &mut Dispatcher, sink: &mut Sink) {
         for upload in &new {
             self.uploading_bytes = self.uploading_bytes.saturating_add(upload.weight());
@@ -128,7 +128,7 @@ impl CommitState {
             }
         }
         let (waiting, delivery) = (core::mem::take(&mut self.waiting_uploads), dispatcher.delivery());
-        // Rows that are changed in part must find the rows that earlier epochs brought.
+        // Partial updates must see the rows loaded by earlier epochs.
         let parts = waiting.iter().chain(&new).any(|upload| upload.columns.is_some());
         let before = if parts { delivery.first_uncommitted() } else { BTreeMap::new() };
         let must_wait = |id: LoadId| before.get(&id.target).is_some_and(|epoch| *epoch < id.epoch);
@@ -143,7 +143,7 @@ impl CommitState {
         }
     }
 
-    /// A target gets no more rows, and `delivery` has dropped its loads.
+    /// Drops the state of a detached target, after `delivery` has dropped its loads.
     pub(super) fn forget(&mut self, target: TargetNo, delivery: &Delivery) {
         self.awaits_commits = false;
         self.committing.retain(|id| delivery.has(*id));
@@ -154,7 +154,7 @@ impl CommitState {
         }
     }
 
-    /// Waits for ever when no record is on its way. Cancel-safe.
+    /// Waits for the checkpoint write. Never completes if there is none. Cancel-safe.
     pub(super) async fn permit(&mut self) -> Result<CommitPermit, StoreError> {
         match &mut self.recording {
             Some(recording) => recording.await,
@@ -164,7 +164,7 @@ impl CommitState {
 }
 
 impl<B: Backend> Driver<'_, B> {
-    /// Cuts loads where batches take too much.
+    /// Seals or spills batches when they use too much memory.
     pub(crate) fn make_room(&mut self) -> Result<(), RunError> {
         while self.dispatcher.outputs().memory() > self.limits.output / 2 && self.dispatcher.make_room()? {
             if self.sink.shows_at_once() {
@@ -206,7 +206,7 @@ impl<B: Backend> Driver<'_, B> {
             self.commits.awaits_commits = false;
             self.report_close();
         }
-        // The first change after a quiet time goes at once; rows that wait are looked at again a tick later.
+        // The first change after an idle period is sent at once. Waiting rows are checked again a tick later.
         if closed || close == Close::Overflow || self.dispatcher.outputs().active().any(|(_, t)| t.held) {
             self.commits.schedule.closed(close, clock, overflow);
         }
@@ -272,7 +272,7 @@ impl<B: Backend> Driver<'_, B> {
                 }
             }
             SinkEvent::Committed { id, result } => {
-                // What was written ahead cannot be cut any more.
+                // A load in the load log can no longer be split.
                 if let Err(failed) = result {
                     return self.sink_failed(id, failed, 0);
                 }
@@ -315,7 +315,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// Record, commit, mark: whatever the epoch's next step is.
+    /// Runs the epoch's next step: write the checkpoint, commit the loads, or mark the checkpoint as committed.
     pub(crate) async fn deliver(&mut self) -> Result<(), RunError> {
         if let Some(targets) = self.dispatcher.delivery_mut().gather() {
             self.look(&targets);
@@ -347,7 +347,7 @@ impl<B: Backend> Driver<'_, B> {
                             continue;
                         }
                         if self.dispatcher.delivery().is_staged(id) {
-                            // All of them are here; the first one takes the others along.
+                            // The list has all staged loads. One transaction, started for the first, publishes them all.
                             if let (Some(permit), Some(group)) =
                                 (self.dispatcher.delivery().permit(), self.commits.group.take())
                             {
@@ -406,7 +406,7 @@ impl<B: Backend> Driver<'_, B> {
         if idle && self.stop_seen.is_none() && self.replay.restarting.is_none() {
             self.sink.wait_visible().await?;
         } else if idle {
-            // What is committed comes by itself.
+            // A timeout is harmless: committed loads become visible without further action.
             tokio::time::timeout(patience, self.sink.wait_visible()).await.unwrap_or(Ok(()))?;
         }
         let stopped = self.stop_seen.is_some_and(|seen| seen.elapsed() > patience);

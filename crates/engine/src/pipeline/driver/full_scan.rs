@@ -22,17 +22,17 @@ use crate::snapshot::full_scan::{Piece, Quota, WholeEvent, WholeReader};
 use crate::snapshot::pool::Failure;
 use crate::snapshot::rate_limit::Reads;
 
-/// Rows that are asked for at a time, where their bytes do not end it before.
+/// The most rows to request at a time. The byte limit may end a batch earlier.
 const ROWS: u64 = 1_000_000;
-/// The pauses between tries to lock a table.
+/// The initial and maximum delay between attempts to lock a table.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
-/// Tables that are read in one piece.
+/// The state of all full table scans.
 #[derive(Default)]
 pub(crate) struct FullScans {
-    /// Those that are being read, as many beside each other as there are readers of chunks.
+    /// The running scans, at most as many as there are chunk readers.
     reading: Vec<Reading>,
-    /// Those that could not be locked: when each is tried again.
+    /// The retry time of each table that could not be locked.
     paused: BTreeMap<GroupId, (Instant, Backoff)>,
 }
 
@@ -42,15 +42,15 @@ struct Reading {
     /// `db.table`.
     name: String,
     reader: WholeReader,
-    /// Where its snapshot stands in the log, once it has begun.
+    /// The binlog position of its snapshot, once the scan has begun.
     hw: Option<Position>,
-    /// Rows that were paid for and have not come.
+    /// Rows reserved from the rate limiter and not yet received.
     asked: Option<u64>,
     piece: Option<Piece>,
 }
 
 impl FullScans {
-    /// What comes next of the tables that are being read; waits for ever without one. Cancel-safe.
+    /// Waits for the next event of any scan. Never completes if none is running. Cancel-safe.
     pub(crate) async fn next(&mut self) -> (GroupId, WholeEvent) {
         core::future::poll_fn(|context| {
             let next = self.reading.iter_mut().find_map(|reading| match reading.reader.poll_next(context) {
@@ -62,12 +62,12 @@ impl FullScans {
         .await
     }
 
-    /// How many are being read.
+    /// The number of running scans.
     pub(crate) const fn count(&self) -> usize {
         self.reading.len()
     }
 
-    /// What is there of them is emptied by the next start.
+    /// Abandons all scans. The next start empties their partly filled targets.
     pub(crate) fn give_up(&mut self) {
         self.reading.clear();
     }
@@ -93,7 +93,7 @@ impl FullScans {
 }
 
 impl<B: Backend> Driver<'_, B> {
-    /// Begins to read tables that no key leads through.
+    /// Starts full scans of tables without a usable key.
     pub(crate) fn begin_whole(&mut self, now: Instant) {
         if self.stream.source.is_none() {
             return;
@@ -129,7 +129,7 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// At once, wherever the stream is: a lock waits for it.
+    /// Handles a scan event immediately, even inside a transaction, because a table lock may be held until then.
     pub(crate) fn on_scan_event(&mut self, id: GroupId, event: WholeEvent) -> Result<(), RunError> {
         let now = Instant::now();
         let state = &mut self.chunks.in_one_piece;
@@ -138,10 +138,10 @@ impl<B: Backend> Driver<'_, B> {
         match event {
             WholeEvent::Locked { hw, seen, noted } => {
                 if noted.send(()).is_err() {
-                    // It was given back already, and says so.
+                    // The lock was already released, which the scan reports itself.
                     return Ok(());
                 }
-                // No event is judged between the note and this.
+                // No binlog event is processed between recording the position and this call.
                 if self.dispatcher.open_full_scan(id, hw.clone(), seen) {
                     tracing::info!(
                         table = reading.name,
@@ -228,7 +228,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// Between transactions: rows that came enter the output, others are asked for. Whether a table has become live.
+    /// Emits the received scan rows and requests more. Call it between transactions. Returns whether a table became live.
     pub(crate) fn whole_rows(&mut self, now: Instant) -> Result<bool, RunError> {
         let mut at = 0;
         while at < self.chunks.in_one_piece.count() {
@@ -238,7 +238,7 @@ impl<B: Backend> Driver<'_, B> {
                 at = at.saturating_add(1);
                 continue;
             };
-            // Otherwise its targets are left out, or it is to be read again.
+            // False if its targets were quarantined, or the scan must restart.
             let mut goes_on = self.dispatcher.merge().reads_whole(reading.id);
             if goes_on && let Some(piece) = reading.piece.take() {
                 self.dispatcher.enter_whole(reading.id, &piece.rows, hw)?;
@@ -265,12 +265,13 @@ impl<B: Backend> Driver<'_, B> {
         self.dispatcher.finish_whole()
     }
 
-    /// jsonl: writes the lines that lie in a file, which come before any others are written. No epoch can end between them, and nothing else comes there.
+    /// jsonl: writes the spilled lines, which precede all other pending lines. No epoch can end and no other line can be written between
+    /// them.
     pub(crate) async fn write_pieces(&mut self) -> Result<(), RunError> {
         while let Some(piece) = self.dispatcher.outputs_mut().next_piece() {
             for part in piece.parts() {
                 self.sink.write_lines(&part.map_err(lost)?)?;
-                // There may be many: whoever keeps connections alive goes on meanwhile.
+                // There may be many pieces, so let the keep-alive tasks run.
                 tokio::task::yield_now().await;
             }
         }

@@ -10,9 +10,9 @@ use crate::checkpoint::Backend;
 use crate::pipeline::driver::Driver;
 
 const TICK: Duration = Duration::from_millis(50);
-/// Ticks that follow anything else. They close its epoch, and tell that the source has no more.
+/// The number of regular ticks after any activity. They close its epoch and detect that the source is idle.
 const SETTLING: u32 = 2;
-/// A source that lives sends a heartbeat sooner. One that does not is to be reported.
+/// The longest idle wait. A healthy source sends a heartbeat sooner, and a silent one must be reported.
 const REST: Duration = Duration::from_millis(1250);
 
 /// How the loop waits for its next tick.
@@ -21,7 +21,7 @@ pub(super) enum TickWait {
     /// It has events to process, so it needs no timer.
     No,
     Tick,
-    /// It has processed live traffic, and needs no tick for so long. More traffic brings one, without a wake-up of its own.
+    /// It has processed live traffic, and needs no tick for this long. More traffic brings one, without a wake-up of its own.
     Traffic(Duration),
     /// It is idle.
     Rest,
@@ -29,7 +29,7 @@ pub(super) enum TickWait {
 
 pub(super) struct Ticks {
     due: Instant,
-    /// How many have come since anything else did.
+    /// The number of consecutive ticks without other activity.
     in_a_row: u32,
 }
 
@@ -38,12 +38,12 @@ impl Ticks {
         Self { due: Instant::now(), in_a_row: 0 }
     }
 
-    /// The wait is over, by a tick or not.
+    /// Records whether the wait ended with a tick.
     pub(super) const fn end_wait(&mut self, ticked: bool) {
         self.in_a_row = if ticked { self.in_a_row.saturating_add(1) } else { 0 };
     }
 
-    /// The next one. A `stop` ends a longer wait. Cancel-safe.
+    /// Waits for the next tick. A `stop` ends a longer wait. Cancel-safe.
     pub(super) async fn next(&mut self, wait: TickWait, stop: &mut watch::Receiver<bool>) {
         let stopped = async {
             if stop.wait_for(|stop| *stop).await.is_err() {
@@ -74,7 +74,7 @@ impl<B: Backend> Driver<'_, B> {
     /// How to wait when there are no events to process.
     pub(super) fn next_wait(&self, ticks: &Ticks) -> TickWait {
         let dispatcher = &self.dispatcher;
-        // After a heartbeat, ticks find out that the source has no more.
+        // After a heartbeat, ticks find out that the source is idle.
         let follows_traffic = !dispatcher.activity().is_at_end() && !self.is_stream_awaited();
         let until_close = Duration::from_millis(self.commits.schedule.until_due(self.commits.clock(Instant::now())));
         if ticks.in_a_row >= SETTLING && self.is_settled() && self.is_all_closed() {

@@ -14,7 +14,7 @@ use crate::sink::{Changed, Matter, Watched};
 use std::collections::BTreeSet;
 
 impl<B: Backend> Driver<'_, B> {
-    /// Begins to look at the tables of these targets. The epoch's record waits for the answer.
+    /// Starts the column check for these targets. The epoch's checkpoint waits for the result.
     pub(crate) fn look(&mut self, targets: &[TargetNo]) {
         let mut lanes = BTreeSet::new();
         let tables = targets.iter().filter_map(|no| self.dispatcher.numbered(*no)).filter(|t| lanes.insert(t.lane()));
@@ -31,7 +31,8 @@ impl<B: Backend> Driver<'_, B> {
         self.commits.looking = self.sink.look(watched);
     }
 
-    /// The answer is here: a table that lacks a column is left out of the epoch, whose transactions can still be aborted.
+    /// Handles the result of the column check. A table that lacks a column is removed from the epoch, whose transactions can still be
+    /// aborted.
     pub(crate) fn looked(&mut self, changed: Vec<Changed>) -> Result<(), RunError> {
         self.commits.looking = false;
         for changed in changed {
@@ -67,7 +68,7 @@ impl<B: Backend> Driver<'_, B> {
     }
 }
 
-/// What keeps rows from a target's table as it is `now`; `late`: some are there already.
+/// Why the table definition `now` cannot store the target's rows, if so. `late`: some rows are already visible.
 fn wrong(target: &OpenLoad, now: Option<&ExistingTable>, late: bool) -> Option<String> {
     let name = format!("{}.{}", target.database, target.table);
     let Some(now) = now else { return Some(format!("{name} no longer exists in Doris")) };

@@ -66,18 +66,17 @@ use crate::source::unwanted::Unwanted;
 use crate::source::{SourceReader, StreamPlan};
 use xa::XaTimers;
 
-/// Events handled before the loop looks at everything else again.
+/// The most events to handle before the loop polls its other inputs.
 const EVENTS_PER_TURN: usize = 4096;
 
-/// While an event waits for the weights of its keys: how many of those behind it are looked at, and how many texts are asked
-/// for at once.
+/// While an event waits for collation weights: how many later events to scan, and how many strings to request in one query.
 const LOOK_AHEAD_EVENTS: usize = 2000;
 const LOOK_AHEAD_TEXTS: usize = 500;
 
-/// When the run ends by itself.
+/// The condition that ends a run automatically.
 #[derive(Clone, Debug)]
 pub(crate) enum StopCondition {
-    /// Never.
+    /// The run has no end.
     None,
     /// When every table is live and these transactions are visible.
     Reached(SourceOffset),
@@ -98,24 +97,24 @@ pub(crate) struct Limits {
     pub(crate) chunks: usize,
     /// Bytes of batches and bodies.
     pub(crate) output: usize,
-    /// Bytes of rows of prepared XA transactions; what is more goes to files.
+    /// Bytes of rows of prepared XA transactions; the excess is spilled.
     pub(crate) xa: usize,
-    /// Bytes of known weights of key text.
+    /// Bytes of cached collation weights.
     pub(crate) weights: usize,
     /// Rows of a chunk.
     pub(crate) chunk_rows: u64,
     /// Bytes of a chunk.
     pub(crate) chunk_bytes: usize,
-    /// How long the source may be away before another of its hosts is tried; `None`: there is no other.
+    /// How long the source may be unreachable before another of its hosts is tried; `None`: there is no other.
     pub(crate) failover_after: Option<Duration>,
 }
 
-/// Bytes of a chunk, for so many readers that share `chunks`.
+/// The size limit of a chunk when `workers` readers share a budget of `chunks` bytes.
 pub(crate) fn chunk_bytes(chunks: usize, workers: usize) -> usize {
     chunks.checked_div(workers.max(1).saturating_mul(2)).unwrap_or(0).max(64 * 1024)
 }
 
-/// What a loop turns over, made by the start.
+/// The components of the main loop, built at startup.
 pub(crate) struct Parts<'r, B> {
     pub(crate) dispatcher: Dispatcher,
     pub(crate) sink: Sink,
@@ -132,13 +131,13 @@ pub(crate) struct Parts<'r, B> {
     pub(crate) hooks: Hooks,
     pub(crate) session: &'r mut RunContext,
     pub(crate) preparer: Arc<TablePreparer>,
-    /// How texts of keys are ordered.
+    /// The collations of text key columns.
     pub(crate) collations: Collations,
     pub(crate) rules: Rules,
     pub(crate) inherited: Inherited,
 }
 
-/// How an attempt ended, and what the next one keeps of it.
+/// The result of an attempt, and the state carried over to the next one.
 pub(crate) struct Ended {
     pub(crate) result: Result<(), RunError>,
     pub(crate) report: Report,
@@ -183,7 +182,7 @@ pub(crate) struct Driver<'r, B> {
     stop_seen: Option<Instant>,
     /// The error of an event that cannot be applied, and since when. The run ends with it once everything before it is delivered.
     stopped: Option<(RunError, Instant)>,
-    /// A change waits until everything judged is committed: nothing more is judged, no chunk begins or enters.
+    /// A table change is waiting for a barrier. No event is processed, and no chunk is started or emitted.
     pausing: bool,
 }
 
@@ -253,7 +252,7 @@ impl<'r, B: Backend> Driver<'r, B> {
         }
     }
 
-    /// Runs to its end, however that comes.
+    /// Runs the attempt until it finishes or fails.
     pub(crate) async fn run(mut self) -> Ended {
         tracing::debug!(era = self.era, "attempt started");
         tracing::info!(
@@ -281,7 +280,6 @@ fn watermarks_of<'d, B>(driver: &'d mut Driver<'_, B>) -> (&'d mut WatermarkTrac
     (watermarks, View { dispatcher, sink, committed: &reporter.freshness, preparer })
 }
 
-/// A decoder at the start of a stream.
 pub(crate) fn stream_decoder() -> EventDecoder {
     EventDecoder::new(DecoderOptions { stream_checksum: Some(Checksum::Crc32), ..DecoderOptions::default() })
 }
@@ -329,7 +327,7 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// A place of the driver's own is reached.
+    /// Triggers a failpoint of the driver.
     pub(crate) async fn at(&self, point: Point) -> Result<(), RunError> {
         Ok(self.hooks.at(point, Subject::Stream { position: self.dispatcher.merge().position() }).await?)
     }
@@ -376,7 +374,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// Whether more of the stream may be judged now.
+    /// Whether more of the stream may be processed now.
     fn may_read(&self) -> bool {
         let closing = self.ending
             || self.reporter.paused().stream
@@ -396,11 +394,11 @@ impl<B: Backend> Driver<'_, B> {
         self.dispatcher.outputs().memory().saturating_add(self.commits.uploading_bytes)
     }
 
-    /// Judges events of the backlog until something else has to be done.
+    /// Processes buffered events until other work is due.
     fn events(&mut self) -> Result<(), RunError> {
         let judged = self.process_events();
         if judged.is_err() || self.stopped.is_some() {
-            // A row that cannot be written comes before an event that cannot be followed.
+            // Report an encoding error of an earlier row before the error of this event.
             self.dispatcher.drain_encoders()?;
         } else {
             self.dispatcher.collect_encoded()?;
@@ -423,7 +421,7 @@ impl<B: Backend> Driver<'_, B> {
             let flow = match next {
                 Ok(flow) => flow,
                 Err(e) if e.kind() == RunErrorKind::Stopped && self.dispatcher.discard_open_txn() => {
-                    // What came before it is delivered first.
+                    // Deliver everything before the failed event first.
                     self.stopped = Some((e, Instant::now()));
                     self.ending = true;
                     self.stream.backlog = Events::default();
@@ -469,7 +467,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// Asks for what the event that waits needs, and for what those behind it will need.
+    /// Requests the collation weights for the waiting event and for the events after it.
     fn ask_for_weights(&mut self) {
         let Self { dispatcher, stream, .. } = self;
         for raw in stream.backlog.iter().take(LOOK_AHEAD_EVENTS) {
@@ -535,7 +533,7 @@ impl<B: Backend> Driver<'_, B> {
         self.report_snapshots(now, false)
     }
 
-    /// Everything that belongs between transactions.
+    /// Does the work that is only allowed between transactions.
     async fn boundary(&mut self, now: Instant) -> Result<(), RunError> {
         while let Some(outcome) = self.chunks.outcomes.pop_front() {
             self.on_chunk(outcome, now)?;
@@ -561,7 +559,7 @@ impl<B: Backend> Driver<'_, B> {
             self.chunks.pending.retain(|chunk, _| merge.is_open(*chunk));
             self.chunks.tables.retain(|chunk, _| merge.is_open(*chunk));
             if !was_live && self.dispatcher.is_live() {
-                // A full disk is told instead of the good news, not after it.
+                // Flush first, so that a full disk is reported before success is logged.
                 self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
                 if matches!(self.sink, Sink::Jsonl(_)) && self.dispatcher.outputs().has_emitted() {
                     self.session.board.committed();
@@ -586,7 +584,7 @@ impl<B: Backend> Driver<'_, B> {
             }
         }
         if self.ending {
-            // What is there of a table in one piece is emptied by the next start.
+            // The next start empties the targets of unfinished full table scans.
             self.chunks.in_one_piece.give_up();
         }
         self.watermarks.pass(&self.dispatcher);

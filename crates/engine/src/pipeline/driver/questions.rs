@@ -10,7 +10,7 @@ use crate::pipeline::add_table::{PrepareError, TablePreparer};
 use crate::pipeline::driver::Driver;
 use crate::schema::ddl::{Facts, Question};
 
-/// Questions on their way to the catalog.
+/// Catalog queries in flight.
 #[derive(Default)]
 pub(crate) struct Questions {
     tasks: JoinSet<Result<Facts, PrepareError>>,
@@ -26,11 +26,11 @@ impl Questions {
         !self.tasks.is_empty()
     }
 
-    /// The next answer. Waits for ever when nothing is asked. Cancel-safe.
+    /// Waits for the next result. Never completes if no query is running. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Result<Facts, PrepareError> {
         match self.tasks.join_next().await {
             Some(Ok(answer)) => answer,
-            // A task never panics by itself.
+            // These tasks do not panic.
             Some(Err(_)) | None => core::future::pending().await,
         }
     }

@@ -18,7 +18,7 @@ use crate::topology::{Cause, Destination, Failure, TableEvent};
 
 /// How long a restart waits for the last epoch. Recovery finishes the rest.
 const FLUSH_TIME: Duration = Duration::from_secs(10);
-/// An automatic replay starts only while the stream is less than so many seconds behind, or after the longest wait.
+/// An automatic replay starts only while the stream is less than this many seconds behind, or after the longest wait.
 const CURRENT: f64 = 10.0;
 const MAX_WAIT: u64 = 1800;
 

@@ -19,11 +19,11 @@ use crate::status::delay::Retrying;
 use crate::status::zero_dates::ZeroDates;
 use crate::status::{Board, Freshness, Paused, Pulse, Reached, Side, Tables, Time};
 
-/// An idle source sends a heartbeat every second. It counts as idle for so long after one.
+/// An idle source sends a heartbeat every second. It counts as idle for this long after one.
 const HEARTBEAT: Duration = Duration::from_millis(2500);
-/// A heartbeat that has waited in a buffer is followed by more within this time.
+/// If a heartbeat was delayed in a buffer, more events follow it within this time.
 const DRAINED: Duration = Duration::from_millis(40);
-/// A stream that brings nothing for so long is reported as away.
+/// A stream that is silent for this long is reported as an outage.
 const SILENCE: Duration = Duration::from_secs(7);
 /// How often the rows of snapshots are counted, and how often that count is kept for the next start.
 const COUNT: Duration = Duration::from_secs(1);
@@ -32,20 +32,20 @@ const KEEP: Duration = Duration::from_secs(10);
 /// For how many seconds a transaction that arrived late shows that an idle source is behind its origin.
 const TRANSIT_HOLDS: f64 = 10.0;
 
-/// What the loop keeps for its reports.
+/// The main loop's state for status reports.
 pub(super) struct Reporter {
     pub(super) freshness: Freshness,
     paused: Paused,
     /// Seconds by which the source's clock is ahead.
     clock_ahead: f64,
-    /// The last moment at which the source had nothing that was not read.
+    /// The last time at which the stream was fully caught up.
     idle_at: Option<Time>,
-    /// When the stream last brought something, and when the loop last did not wait for it.
+    /// When the stream last delivered data, and when the loop was last not waiting for it.
     heard: Instant,
     busy: Instant,
     /// Tables that are being read, each with its name, its count when that began, and the rows that earlier runs read.
     reading: BTreeMap<usize, (TableKey, u64, u64)>,
-    /// Those of them that have rows, and how many.
+    /// The tables in `reading` that have produced rows, with their row counts.
     begun: BTreeMap<usize, (TableKey, u64)>,
     /// The count of each table when it was last live.
     read_before: BTreeMap<usize, u64>,
@@ -83,17 +83,17 @@ impl Reporter {
         self.freshness.committed().passed.to_string()
     }
 
-    /// The time of the source that a target shows, in Unix seconds.
+    /// The source time up to which a target is current, in Unix seconds.
     pub(super) fn as_of(&self, target: TargetNo) -> Option<u64> {
         Some(Duration::try_from_secs_f64(self.freshness.of(target).as_of?.0).ok()?.as_secs())
     }
 
-    /// A target gets no rows any more.
+    /// Drops the state of a detached target.
     pub(super) fn forget(&mut self, target: TargetNo) {
         self.freshness.forget(target);
     }
 
-    /// A table's index is free for another one.
+    /// Clears a table's state so that its index can be reused.
     pub(super) fn forget_table(&mut self, index: usize, board: &Board) {
         self.read_before.remove(&index);
         let rows = self.begun.remove(&index).map_or(0, |(_, rows)| rows);
@@ -112,20 +112,20 @@ impl Reporter {
         }
     }
 
-    /// A time of the source on this machine's clock. A session can set any time for its statements.
+    /// Converts a source time to the local clock. A session can set any time for its statements.
     fn local(&self, micros: u64) -> Time {
         Time((Time::from_micros(micros).0 - self.clock_ahead).min(Time::now().0))
     }
 }
 
 impl<B: Backend> Driver<'_, B> {
-    /// The stream has brought something.
+    /// Records that the stream has delivered data.
     pub(super) fn heard(&mut self) {
         self.reporter.heard = Instant::now();
         self.session.board.connected(Side::Source);
     }
 
-    /// The last moment of the source up to which the stream is read.
+    /// The source time up to which the stream has been read.
     pub(super) fn read_as_of(&self) -> Option<Time> {
         let latest = self.dispatcher.activity().times().map(|(_, latest)| self.reporter.local(latest));
         if latest > self.reporter.idle_at { latest } else { self.reporter.idle_at }
@@ -159,7 +159,7 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Brings the board up to date, but for the tables.
+    /// Updates the board, except for the per-table status.
     pub(super) fn pulse(&mut self, now: Instant) {
         let at_end = self.report_source(now);
         match self.sink.outage(now) {
@@ -196,7 +196,7 @@ impl<B: Backend> Driver<'_, B> {
         });
     }
 
-    /// Reports a stream that is silent. Whether the source has nothing more to send.
+    /// Reports a silent stream. Returns whether the source has nothing more to send.
     fn report_source(&mut self, now: Instant) -> bool {
         if !self.may_read() || self.dispatcher.is_paused() {
             self.reporter.busy = now;

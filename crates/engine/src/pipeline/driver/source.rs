@@ -17,7 +17,7 @@ use crate::source::{ReadAhead, SourceReader, StreamEnd, pacer};
 use crate::status::Side;
 use millstream_binlog::GtidSet;
 
-/// What comes next; waits for ever without a stream. Cancel-safe.
+/// Waits for the next batch of events. Never completes without a stream. Cancel-safe.
 pub(crate) async fn next_batch(source: &mut Option<SourceReader>) -> Option<Result<ReadAhead, StreamEnd>> {
     match source {
         Some(source) => source.next_events().await,
@@ -25,18 +25,18 @@ pub(crate) async fn next_batch(source: &mut Option<SourceReader>) -> Option<Resu
     }
 }
 
-/// The source's stream, and what came of it that is not judged yet.
+/// The binlog stream and its unprocessed events.
 pub(super) struct StreamState {
     pub(super) source: Option<SourceReader>,
     pub(super) reconnect_at: Option<Instant>,
-    /// Since when nothing has come.
+    /// When the stream was lost.
     pub(super) lost_at: Option<Instant>,
     pub(super) backoff: Backoff,
     /// How long the reader may let live traffic accumulate.
     max_delay: Duration,
     /// The transactions that were last reported as missing from the binlog.
     unlogged: GtidSet,
-    /// Events of the current batch that are not judged yet, and its share of the budget.
+    /// Events of the current batch that are not processed yet, and its share of the budget.
     pub(super) backlog: Events,
     pub(super) memory: Option<OwnedSemaphorePermit>,
 }
@@ -64,7 +64,7 @@ impl<B: Backend> Driver<'_, B> {
                 self.stream.backoff.reset();
                 self.stream.lost_at = None;
                 self.dispatcher.prefetch(&events);
-                // Nothing is left of the one before.
+                // The previous batch is fully processed.
                 (self.stream.backlog, self.stream.memory) = (events, Some(memory));
                 Ok(())
             }
@@ -135,7 +135,7 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// The same check when the user stops the run, which must not wait long for it.
+    /// Checks for unlogged transactions when the user stops the run, which must not wait long for it.
     pub(super) async fn look_before_stop(&mut self) {
         if self.stop_seen.is_some() && self.dispatcher.merge().judged().gtids().is_some() {
             let seen = tokio::time::timeout(Duration::from_millis(500), look(&self.plan.connect)).await.ok().flatten();
@@ -147,8 +147,8 @@ impl<B: Backend> Driver<'_, B> {
 
     async fn lost(&mut self, e: millstream_wire::Error) -> Result<(), RunError> {
         if e.server_error().is_some_and(|e| e.message.contains("more GTIDs than")) {
-            // A transaction can be sent before the source lists it as executed. The next start waits for that, and
-            // stops by name if the source really lacks it.
+            // A transaction can be sent before the source lists it as executed. The next start waits for that, and stops with a specific
+            // error if the source really lacks it.
             return Err(RunError::away(format!(
                 "the source has not yet listed as executed all transactions that it sent: {e}"
             ))
@@ -193,15 +193,15 @@ impl<B: Backend> Driver<'_, B> {
                 .stopped(format!("the source closed the binlog stream: {e}"))
                 .with_source(e));
         }
-        // Two that end each other's stream must not do it many times a second.
+        // Two replicas with the same server ID disconnect each other, so limit the reconnection rate.
         let least = if e.is_duplicate_replica() { Duration::from_secs(5) } else { Duration::ZERO };
         self.source_lost(&chain(&e), least)
     }
 
-    /// The stream will be opened again from the last whole transaction, `least` from now at the earliest; chunks begin
+    /// Schedules a reconnection after at least `least`. The stream resumes after the last complete transaction, and open chunks are read
     /// again.
     pub(crate) fn source_lost(&mut self, why: &str, least: Duration) -> Result<(), RunError> {
-        // A full scan that the stream has not reached may have seen what the server has forgotten since.
+        // A full scan that the stream has not reached may have seen transactions that the server has since lost.
         let ahead: Vec<_> = self.dispatcher.merge().whole_ahead().collect();
         self.lifecycle().interrupt_scans(&ahead, why)?;
         self.stream.source = None;

@@ -10,11 +10,11 @@ use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
 use crate::status::{Phase, Wait};
 
-/// How long a sink is waited for that takes nothing.
+/// How long a stop waits for a sink that rejects everything.
 const REFUSED_PATIENCE: Duration = Duration::from_secs(10);
 
 impl<B: Backend> Driver<'_, B> {
-    /// Begins to end where a stop is asked for, says what an ending run waits for, and gives up where waiting is of no use.
+    /// Starts a requested shutdown, logs what it is waiting for, and gives up when waiting cannot help.
     pub(super) fn heed_stop(&mut self, now: Instant) -> Result<(), RunError> {
         let timeout = self.preparer.config.operation().shutdown_timeout;
         if *self.stop.borrow() && self.stop_seen.is_none() {
@@ -37,7 +37,7 @@ impl<B: Backend> Driver<'_, B> {
             None => "the last rows to become visible".to_owned(),
         };
         self.session.board.enter(Phase::Stopping, Some(format!("waiting for {awaited}")));
-        // The error is the news. Rows in front of it that are not committed by now come again at the next start.
+        // Reporting the error has priority. The next start reads the uncommitted rows before it again.
         if let Some((error, _)) = self.stopped.take_if(|(_, since)| now.duration_since(*since) > timeout) {
             tracing::warn!("stopping after an error; no longer waiting for {awaited}");
             return Err(error);

@@ -13,7 +13,7 @@ use crate::verify::Verifier;
 use crate::verify::link::{Setup, Stream};
 use crate::verify::protocol::Reply;
 
-/// A target that a verification waits for is loaded early, but not more often: in milliseconds.
+/// The minimum interval in milliseconds between early loads of a target that `verify` waits for.
 const EARLY: u64 = 1000;
 
 pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, throttle: ReadThrottle, era: u32) -> Verifier {
@@ -60,7 +60,7 @@ impl<B: Backend> Driver<'_, B> {
         serde_json::to_value(reply).unwrap_or_default()
     }
 
-    /// Whether an epoch is to be closed out of turn, for the target that a verification waits for.
+    /// Whether an epoch is to be closed early, for the target that a verification waits for.
     pub(super) fn hurry_for_verifier(&mut self, clock: u64) -> bool {
         self.verifier.awaited().into_iter().flatten().filter(|index| self.hurry(*index, clock)).count() > 0
     }
@@ -73,7 +73,7 @@ impl<B: Backend> Driver<'_, B> {
         })
     }
 
-    /// A run has reached its goal: whether it has no sweep to wait for.
+    /// Whether a run that has reached its end position has no sweep left to wait for.
     pub(super) fn is_last_sweep_over(&mut self) -> bool {
         self.preparer.config.operation().last_sweep.is_none_or(|id| self.verifier.last_sweep(id, &self.dispatcher))
     }

@@ -17,22 +17,22 @@ use crate::reason::StopReason;
 use crate::snapshot::pool::Failure;
 use crate::snapshot::xa_recover::Answer;
 
-/// While transactions that were listed stay prepared.
+/// The polling interval while listed XA transactions remain prepared.
 const LIST_EVERY: Duration = Duration::from_millis(250);
 /// An XA transaction that is prepared for longer is reported; in seconds.
 const XA_WARN_AFTER: u64 = 3600;
 const LOOK_FOR_OLD_EVERY: Duration = Duration::from_secs(1);
 
-/// How long a chunk waits for XA transactions that it may have seen. One that is in the middle of its XA COMMIT is in the log by then;
+/// How long a chunk waits for XA transactions that it may have seen. One that is in the middle of its XA COMMIT is in the binlog by then;
 /// others stay prepared.
 const UNLOGGED_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Chunks whose SELECT may have seen XA transactions of which the log did not say that they are committed
+/// Chunks whose SELECT may have seen XA transactions whose commit was not in the binlog yet
 /// ([`WatermarkReader::unlogged`](crate::snapshot::watermark::WatermarkReader::unlogged)).
 #[derive(Default)]
 pub(crate) struct Unlogged {
     chunks: BTreeMap<ChunkId, Waiting>,
-    /// Tables that are not read before these are decided.
+    /// Tables whose snapshot waits until these transactions commit or roll back.
     tables: BTreeMap<GroupId, BTreeSet<Xid>>,
 }
 
@@ -54,11 +54,11 @@ impl Unlogged {
     }
 }
 
-/// When XA transactions are looked after, and the chunks that wait for them.
+/// The timers of XA checks, and the chunks that wait for XA transactions.
 pub(super) struct XaTimers {
-    /// Chunks that wait for what the log does not say yet.
+    /// Chunks that wait for an XA COMMIT to appear in the binlog.
     pub(super) unlogged: Unlogged,
-    /// When prepared XA transactions are listed again, and when it is looked for old ones.
+    /// When to list prepared XA transactions next, and when to check for old ones.
     pub(super) list_at: Instant,
     pub(super) old_at: Instant,
     pub(super) told: bool,
@@ -71,7 +71,7 @@ impl XaTimers {
 }
 
 impl<B: Backend> Driver<'_, B> {
-    /// Between transactions: lets chunks enter once the log has said all that they may have seen. What is still prepared when the
+    /// Between transactions: releases chunks once the binlog has every commit that they may have seen. What is still prepared when the
     /// stream has passed HW was prepared below it, so its table is known.
     pub(crate) fn let_chunks_in(&mut self, now: Instant) {
         let mut given_up = Vec::new();
@@ -110,7 +110,7 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Has prepared transactions listed, once the stream has passed P0 and while a table waits for it.
+    /// Requests the list of prepared transactions while a table needs it, once the stream has passed the start fence (P0).
     pub(crate) fn ask_for_xa(&mut self, now: Instant) {
         if now < self.xa.list_at || !self.dispatcher.xa_book().wants_list() {
             return;
@@ -137,7 +137,7 @@ impl<B: Backend> Driver<'_, B> {
                 }
             }
             Answer::Refused(e) => {
-                // The preflight has warned of it.
+                // Preflight has already warned about this.
                 tracing::debug!(reason = %e, "prepared XA transactions cannot be listed");
                 self.dispatcher.xa_not_listed();
             }

@@ -16,8 +16,8 @@ use crate::reason::StopReason;
 use crate::snapshot::weights::{batch, fetch_weights};
 use crate::text::advice::argument;
 
-/// Compares the stored bounds of tables that are still being read with what the source says of their texts. A server whose
-/// collation has other weights than the one that the snapshot began with would route changes to the wrong side of a bound.
+/// Compares the stored bounds of tables that are still being read with the source's current collation weights. A server whose collation has
+/// other weights than the one that the snapshot began with would route changes to the wrong side of a bound.
 pub(crate) async fn check_bounds(
     control: &mut Connection,
     tables: &[TableSpec],
@@ -82,7 +82,7 @@ pub(crate) async fn check_bounds(
     Ok(())
 }
 
-/// The way on where one table's ranges mean nothing any more.
+/// The recovery advice for a table whose stored ranges are no longer valid.
 fn read_again(table: &TableSchema) -> String {
     format!(
         "Run `millstream resync -c FILE --rebuild {}` (with the jsonl sink, resync all tables: `--all --truncate`)",

@@ -70,7 +70,7 @@ async fn dry_run(config: &Config, store: &mut Store<MemoryBackend>, checked: &mu
         identity::check_xa(&mut control).await?;
     }
     if let Some(state) = stored.as_ref().filter(|_| past != StartMode::New) {
-        // Of several hosts a run takes the one that fits. A dump would disconnect a running process.
+        // With several hosts, a run selects a suitable one. A binlog dump would disconnect a running process.
         let checks_binlog = is_continued(facts.case) && !hosts.are_several() && !checked.is_running;
         let source = (&mut control, checks_binlog.then_some(&connect), &mut facts);
         predict(config, source, (store, state, past), &mut checked.predictions).await?;

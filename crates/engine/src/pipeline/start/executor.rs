@@ -16,7 +16,7 @@ use crate::topology::{Cause, Context, Failure, Policy, TableAction, TableEvent, 
 
 pub(crate) struct Executor {
     topology: Topology,
-    /// What Doris is known to have of each target, and where those stand that have no position of their own.
+    /// The committed state of each target, and the position of targets without an explicit one.
     committed: BTreeMap<TargetNo, TargetState>,
     stream: TargetOffset,
     /// For the targets of a checkpoint that is not recovered yet.
@@ -63,7 +63,7 @@ impl Executor {
         (self.stream, self.era) = (state.stream.clone(), state.era);
     }
 
-    /// The last checkpoint is recovered: the stream and the targets stand here.
+    /// Sets the positions of the stream and the targets after the last checkpoint is recovered.
     pub(crate) fn recovered(&mut self, stream: &TargetOffset, states: &BTreeMap<TargetNo, TargetState>) {
         self.stream.clone_from(stream);
         self.points.clear();

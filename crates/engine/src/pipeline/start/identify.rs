@@ -24,21 +24,21 @@ use crate::snapshot::reader;
 use crate::source::failover::Hosts;
 use crate::source::upstream::Upstream;
 
-/// What a start knows of them.
+/// The connections and facts that the first step of a start produces.
 pub(crate) struct Known {
-    /// A connection to the source, for questions.
+    /// A source connection for metadata queries.
     pub(crate) control: Connection,
     pub(crate) connect: ConnectOptions,
     pub(crate) facts: SourceFacts,
     pub(crate) upstream: Upstream,
-    /// Where the source's log ended at first.
+    /// The end of the binlog when the start connected.
     pub(crate) fence: Position,
-    /// The source may log some columns of a row alone.
+    /// The source may log partial row images.
     pub(crate) parts_are_logged: bool,
     pub(crate) past: StartMode,
     pub(crate) state: StoredState,
     pub(crate) doris: Option<Arc<DorisClient>>,
-    /// As it is for this source and this cluster.
+    /// The configuration, with defaults resolved for this source and cluster.
     pub(crate) config: Config,
 }
 
@@ -58,7 +58,7 @@ pub(crate) async fn identify<B: Backend>(
     let past = past(facts.case);
     let fence = facts.end.clone();
     if stored.as_ref().is_none_or(|s| s.source.is_none()) {
-        // Before anything is written: the next start would take the file for this pipeline's own.
+        // Check before the state is written, or the next start would treat the file as this pipeline's output.
         output_is_new(config)?;
     }
     let state = match stored {
@@ -80,7 +80,7 @@ pub(crate) async fn identify<B: Backend>(
     }
     if state.source.as_ref().is_some_and(|s| s.server_uuid != facts.server_uuid) {
         tracing::warn!(host = %hosts, server_uuid = facts.server_uuid, "the source is now a different server");
-        // A setting or a right that it lacks must not lose what the server before it would have sent.
+        // Check this host too: a wrong setting or missing privilege must not lose changes that the previous host would have sent.
         let address = hosts.address().unwrap_or(&config.source.address);
         match preflight::another_server(config, address, &mut control).await.map_err(unavailable)? {
             Ok(()) => {}
@@ -116,7 +116,7 @@ fn doris_client(config: &Config, lease: Option<&Lease>) -> Result<Option<Arc<Dor
     Ok(client.map(fenced).map(Arc::new))
 }
 
-/// The configuration with what follows from the cluster's version where nothing else is said.
+/// Fills in the defaults that depend on the Doris version.
 async fn as_the_cluster_is(config: &Config, client: Option<&DorisClient>) -> Result<Config, RunError> {
     let mut config = config.clone();
     if let (config::Sink::Doris(doris), Some(client)) = (&mut config.sink, client) {

@@ -31,7 +31,7 @@ use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
 use crate::sink::wait_published;
 use crate::topology::QuarantinedTarget;
 
-/// What was found of them.
+/// The tables and targets of a run, with their recovered positions.
 pub(crate) struct Layout {
     pub(crate) era: u32,
     pub(crate) marks: Option<Marks>,
@@ -40,7 +40,7 @@ pub(crate) struct Layout {
     pub(crate) executor: Executor,
     /// The writes that remove what the configuration no longer has.
     pub(crate) removal: Vec<TableWrite>,
-    /// Where each target stands that gets rows.
+    /// The position of each target that receives rows.
     pub(crate) recovered: BTreeMap<TargetNo, TargetState>,
     /// New shards that do not fit their merged table, each with the reason.
     pub(crate) unfit: Vec<(TargetNo, String)>,
@@ -68,7 +68,7 @@ pub(crate) async fn lay_out<B: Backend>(
             (store.next_era()?, None, Found::default())
         }
     };
-    // Read again: until the era was raised, a predecessor could still write its record.
+    // Read again: until the era was raised, a predecessor could still write its checkpoint.
     if let Some(now) = store.read()? {
         *state = now;
     }
@@ -144,7 +144,7 @@ impl Layout {
         StartClaims::resume((config, client, claimant), store, (*past, self.era), all).await
     }
 
-    /// Finishes the last epoch, and finds where each stored target stands.
+    /// Finishes the last epoch, and finds each stored target's position.
     async fn recover<B: Backend>(
         &mut self,
         Known { state, config, past, parts_are_logged, .. }: &mut Known,
@@ -165,7 +165,7 @@ impl Layout {
             let Some(state) = self.recovered.get_mut(&target.target) else { continue };
             let more = found.more.contains(&target.target);
             state.may_hold_more |= more;
-            // Rows that are changed in part may be gone by now, and only the whole table has what they lack.
+            // Replayed partial updates may refer to rows that are deleted by now. Only a new snapshot has their missing columns.
             let lacks =
                 more && *parts_are_logged && !plan.tables.iter().any(|t| t.is_whole() && t.is_source_of(target));
             if lacks || found.emptied.contains(&target.target) {
@@ -186,7 +186,7 @@ impl Layout {
         wait_published(client, labels.collect::<Vec<_>>().into_iter()).await
     }
 
-    /// Compares the stored targets with Doris, and claims and prepares the new ones. Returns the least era allowed.
+    /// Compares the stored targets with Doris, and claims and prepares the new ones. Returns the lowest era allowed.
     async fn prepare<B: Backend>(
         &mut self,
         Known { control, state, config, connect, .. }: &mut Known,

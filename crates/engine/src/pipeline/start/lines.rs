@@ -6,10 +6,10 @@ use std::path::Path;
 
 use crate::checkpoint::era_of;
 
-/// So much of the file is looked at. A line that is longer tells nothing.
+/// How many bytes at the end of the file are checked. A longer line is ignored.
 const TAIL: u64 = 1 << 16;
 
-/// Whether what the first `keep` bytes of the file end with was written in `era` or later, which begins now.
+/// Whether the last line within the first `keep` bytes was written in `era`, which is just starting, or in a later one.
 pub(crate) fn began_anew(path: &Path, keep: u64, era: u32) -> io::Result<bool> {
     if keep == 0 {
         return Ok(false);
@@ -32,7 +32,7 @@ mod tests {
     use crate::checkpoint::SEQUENCE_BITS;
 
     #[test]
-    fn the_last_line_tells_when_the_file_was_written() {
+    fn last_line_reveals_a_file_from_a_later_era() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("out.jsonl");
         let line = |era: i64| format!("{{\"op\":\"c\",\"seq\":\"{}\"}}\n", (era << SEQUENCE_BITS) | 7);

@@ -46,21 +46,21 @@ use crate::sink::doris::takeover::Hold;
 use crate::sink::throttle::Throttles;
 use crate::source::failover::Hosts;
 
-/// What one attempt leaves to the next.
+/// The state carried from one attempt to the next.
 pub(crate) struct RetryState {
     /// Which host of the source is used.
     pub(crate) hosts: Hosts,
     /// Where the run ends, once that is known.
     goal: Option<StopCondition>,
-    /// What was counted so far.
+    /// The counters of all attempts so far.
     pub(crate) total: Report,
     /// How fast targets are loaded.
     paces: Throttles,
     /// Targets that got partial row images, although the server's default is FULL.
     partial_updates: BTreeSet<TargetNo>,
-    /// Whether the pipeline is this process' own.
+    /// How far this process has got in taking ownership of the pipeline.
     hold: Hold,
-    /// It was said that no mark can be left.
+    /// The warning that no ownership mark can be written was logged.
     told: bool,
 }
 
@@ -78,7 +78,7 @@ impl RetryState {
     }
 }
 
-/// One attempt: from the last durable record to the goal, a stop, the session's barrier, or an error.
+/// One attempt: from the last durable checkpoint to the goal, a stop, the session's barrier, or an error.
 pub(crate) async fn run_once<B: Backend>(
     config: &Config,
     options: &RunOptions,

@@ -25,7 +25,6 @@ use crate::schema::ident::QualifiedName;
 use crate::source::failover::Hosts;
 use crate::topology::TableEvent;
 
-/// Where that is.
 pub(crate) struct Offset {
     pub(crate) begin: SourceOffset,
     pub(crate) source: SourceState,
@@ -33,7 +32,8 @@ pub(crate) struct Offset {
     pub(crate) history: History,
 }
 
-/// Finds it, and what every table was there. `None`: the stored positions were replaced, so the start must begin again.
+/// Finds the start position, and each table's schema at that position. `None`: the stored positions were replaced, so the start must begin
+/// again.
 pub(crate) async fn find_offset<B: Backend>(
     known: &mut Known,
     layout: &mut Layout,
@@ -140,7 +140,7 @@ pub(crate) async fn find_offset<B: Backend>(
     Ok(Some(offset))
 }
 
-/// Gives each table the schema that it had where its targets stand. The statements after that come again.
+/// Restores each table's schema as of its targets' position. Later statements are read again.
 fn rewind<B: Backend>(
     config: &Config,
     Layout { survey, executor, recovered, .. }: &mut Layout,

@@ -18,8 +18,7 @@ use crate::sink;
 use crate::sink::doris::takeover::{Found, Hold, Marks, Search};
 use crate::source::identity::SourceFacts;
 
-/// Takes the pipeline over, for this process or for another attempt of it. `parts_are_logged`: the source may log some columns of a row
-/// alone.
+/// Takes the pipeline over, for this process or for another attempt of it. `parts_are_logged`: the source may log partial row images.
 pub(crate) async fn own<B: Backend>(
     config: &Config,
     store: &mut Store<B>,
@@ -65,7 +64,7 @@ pub(super) fn databases(
     sinks.map(|(database, _)| database.clone()).collect()
 }
 
-/// Targets that are to hold what the state says: not those that are left out, and none that is emptied before it is loaded.
+/// The targets whose rows must match the state. Excludes quarantined targets and those that are emptied before loading.
 fn kept<'t>(
     (state, pending): (&'t StoredState, &PendingChanges),
     targets: &[StoredTarget],

@@ -26,7 +26,7 @@ use crate::source::identity::check_xa;
 use crate::topology::{AllCommitted, TableEvent, impossible};
 use crate::verify::files::REPAIRS;
 
-/// Stores it. Returns the targets that begin with this start.
+/// Stores the result of the start. Returns the new targets.
 pub(crate) async fn persist<B: Backend>(
     known: &mut Known,
     layout: &mut Layout,
@@ -47,7 +47,7 @@ pub(crate) async fn persist<B: Backend>(
         store.accept(era, is_early(config), &marks.left())?;
         *hold = Hold::Known;
     }
-    // Whatever was written ahead is in the tables, or of an epoch that never was.
+    // Every load in the load log is either committed or belongs to an epoch without a checkpoint.
     LoadLog::new(&config.state_dir).shared(store.lease()).clear().map_err(|e| {
         StopReason::StateDirectory
             .stopped(format!("cannot clean up {}: {e}", config.state_dir.display()))
@@ -68,7 +68,7 @@ pub(crate) async fn persist<B: Backend>(
     }
     release_vanished(known, layout).await?;
     if past == StartMode::Dropped {
-        // The requests are there until all of this is durable: a crash before that begins it again.
+        // The resync requests stay stored until all of this is durable, so a crash repeats the resync.
         store.forget_past(era, &stream)?;
         layout.executor.apply(layout.survey.plan.resync_begun(&layout.survey.pending))?;
         store.write_tables(era, &layout.executor.take_writes(), Vec::new())?;

@@ -24,10 +24,10 @@ use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::Owned;
 use crate::sink::{self, Ahead, Failed};
 
-/// In place of the transaction of a saved load that Doris does not accept now. Its rows come from the source again.
+/// The placeholder transaction ID of a saved load that Doris does not accept now. Its rows come from the source again.
 const ABANDONED: u64 = u64::MAX;
 
-/// Finds out what became of the last record's loads, finishes what can be finished, and says where every target stands.
+/// Finds the outcome of the last checkpoint's loads, commits those that it can, and returns each target's position.
 pub(crate) async fn recover(
     (state, pending): (&StoredState, &PendingChanges),
     client: &DorisClient,
@@ -40,7 +40,7 @@ pub(crate) async fn recover(
     let mut targets: BTreeMap<TargetNo, TargetState> = included.map(|t| (t.target, t.state.clone())).collect();
     let Some(record) = state.record.as_ref().filter(|r| !r.committed) else { return Ok(targets) };
     let record = &without(record, executor);
-    // A table that is gone can tell nothing of its loads, and is quarantined.
+    // The loads of a dropped table cannot be checked, so it is quarantined.
     let mut exists = BTreeMap::new();
     for change in &record.targets {
         let Some(target) = state.targets.iter().find(|t| t.target == change.target) else { continue };
@@ -73,7 +73,7 @@ pub(crate) async fn recover(
         }
         None => LoadFate::Done,
     };
-    // A commit can fail between the look and the act; then everything is looked at again.
+    // A transaction can change state between the lookup and the commit. All lookups are then repeated.
     for _ in 0..5 {
         let fates = fates(&without(record, executor), (state, pending), client, staged).await?;
         let plan = loop {
@@ -113,7 +113,7 @@ pub(crate) async fn recover(
     Err(RunError::away("the last epoch could not be finished"))
 }
 
-/// Sends the loads that were written ahead again. Returns the record with those marked that are [`ABANDONED`].
+/// Resends the loads in the load log. Returns the checkpoint, with rejected loads marked as [`ABANDONED`].
 async fn resend(
     record: &EpochRecord,
     (state, pending): (&StoredState, &PendingChanges),
@@ -123,7 +123,7 @@ async fn resend(
     let mut resent = record.clone();
     let (mut last, mut abandoned) = (BTreeMap::new(), BTreeSet::new());
     let mut loads: Vec<_> = resent.loads.iter_mut().filter(|l| l.txn == LoadRecord::AHEAD && !l.staged).collect();
-    // Targets that an earlier epoch went on without come last: the others show whether Doris works.
+    // Late targets come last: the others show whether Doris works.
     let late: BTreeSet<TargetNo> = loads.iter().filter(|l| l.id.epoch < record.epoch).map(|l| l.id.target).collect();
     loads.sort_by_key(|load| late.contains(&load.id.target));
     // The shards of a merged table share loads. Each is sent once.
@@ -133,7 +133,7 @@ async fn resend(
         let Some(target) = state.targets.iter().find(|t| t.target == no && !executor.is_out(no)) else {
             continue;
         };
-        // An upsert target may get rows twice. A history may not, and an earlier request may still be on its way.
+        // An upsert target may get rows twice. An append target may not, and an earlier request may still be in flight.
         let patience = if load.mode == TableMode::Upsert {
             let bytes = load_log.size(&load.label)?;
             PATIENCE.saturating_add(Duration::from_secs(bytes >> 20))
@@ -175,8 +175,8 @@ async fn resend(
     Ok(resent)
 }
 
-/// The record as far as it is about targets that are not quarantined and have loads in it. The state has where the others stand, and a
-/// rebuild may have changed that since.
+/// Restricts the checkpoint to targets that have loads in it and are not quarantined. The others use their stored positions, which a
+/// rebuild may have changed since.
 fn without(record: &EpochRecord, executor: &Executor) -> EpochRecord {
     let loaded: BTreeSet<TargetNo> = record.loads.iter().map(|load| load.id.target).collect();
     EpochRecord {
@@ -191,7 +191,7 @@ fn without(record: &EpochRecord, executor: &Executor) -> EpochRecord {
     }
 }
 
-/// A load that was written ahead: unless it is in the table, its bytes are sent again under its label.
+/// Resends a load from the load log under its label, unless it is already committed.
 async fn finish_ahead(
     load: &LoadRecord,
     (target, pending): (&StoredTarget, &PendingChanges),
@@ -247,7 +247,7 @@ async fn fates(
             fates.insert(load.txn, LoadFate::Lost { maybe: true });
             continue;
         }
-        // Sent again where it was missing.
+        // A load from the load log has already been resent if it was missing.
         if load.txn == LoadRecord::AHEAD {
             fates.insert(load.txn, LoadFate::Done);
             continue;

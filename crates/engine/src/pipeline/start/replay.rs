@@ -19,12 +19,12 @@ use crate::pipeline::clock::unix_seconds;
 use crate::reason::StopReason;
 use crate::topology::TableEvent;
 
-/// An upsert target below this compressed size, about 1 GiB in the source, is rebuilt after so many failed replays.
-/// The source may have corrected the row that Doris rejects.
+/// An upsert target below this compressed size, about 1 GiB in the source, is rebuilt after this many failed replays. The source may have
+/// corrected the row that Doris rejects.
 const SMALL_TABLE: u64 = 200 << 20;
 const FAILURES_BEFORE_REBUILD: u32 = 3;
 
-/// The positions with one more target, which stands at `state`.
+/// Returns the positions with target `no` added at `state`.
 fn rewound(from: &Relocation, no: TargetNo, state: &TargetState, xa: &XaCheckpoint) -> Relocation {
     let mut to = Relocation { notes: BTreeMap::new(), ..from.clone() };
     to.targets.insert(no, state.clone());
@@ -183,7 +183,7 @@ pub(super) fn abandon<B: Backend>(
     layout.executor.persist(store)
 }
 
-/// Gives up the points that lie before a schema change which needed no step in Doris. This start forgets earlier schemas.
+/// Gives up the resume points before a schema change which needed no step in Doris. This start forgets earlier schemas.
 pub(super) fn forget_outdated_points<B: Backend>(layout: &mut Layout, store: &Store<B>) -> Result<(), RunError> {
     let points = layout.executor.topology().all_resumable().map(|stop| (stop.target, stop.point.progress.offset()));
     for (no, at) in Vec::from_iter(points) {

@@ -21,10 +21,10 @@ use crate::schema::{storage, trusted_key};
 use crate::source::identity::SourceFacts;
 use crate::topology::{Cause, Destination, Failure, TableEvent, Topology, impossible};
 
-/// The plan of a start, with what it was made from.
+/// The plan of a start, and its inputs.
 pub(crate) struct Survey {
     pub(crate) plan: StartPlan,
-    /// With the notes as the planner wants them.
+    /// Includes the planner's updates to the notes.
     pub(crate) pending: PendingChanges,
     /// The notes before planning.
     pub(crate) stored_notes: BTreeMap<TableKey, TableNotes>,
@@ -147,7 +147,7 @@ impl Survey {
         reshape::plan([former, config], (&state, &store.pending_changes()?), (&self.plan, &self.pending.notes))
     }
 
-    /// Whether the table of a target is about to be changed or emptied, and is looked at then.
+    /// Whether the table of a target is about to be changed or emptied, and is checked then.
     pub(super) fn is_changing(&self, target: &StoredTarget) -> bool {
         self.pending.altering.contains_key(&target.target) || self.pending.begins_empty(target)
     }

@@ -9,7 +9,7 @@ use crate::sink::evolve::run::kept_table;
 use crate::sink::unanswered;
 use crate::topology::{Outcome, TableEvent};
 
-/// Ends the rebuilds whose table has taken the place of the old one before that was stored.
+/// Completes rebuilds whose table swap happened in Doris but was not stored.
 pub(super) async fn complete(client: &DorisClient, executor: &mut Executor) -> Result<(), RunError> {
     let changing: Vec<_> = executor.topology().changing().map(|(no, destination)| (no, destination.clone())).collect();
     for (no, destination) in changing {

@@ -27,7 +27,7 @@ pub(super) fn offsets(of: &mut Relocation) -> impl Iterator<Item = &mut SourceOf
     [&mut of.stream.passed].into_iter().chain(&mut of.xa.read_from).chain(targets).chain(tables)
 }
 
-/// The starts of the transactions that targets have in part.
+/// The start positions of partly delivered transactions.
 fn partial_starts(of: &mut Relocation) -> impl Iterator<Item = &mut Position> {
     let partial = of.targets.values_mut().filter_map(|state| state.ahead.as_mut()?.partial.as_mut());
     partial.filter_map(|partial| if let TxnId::At(start) = &mut partial.txn { Some(start) } else { None })

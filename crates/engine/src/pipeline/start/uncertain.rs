@@ -74,7 +74,7 @@ pub(super) async fn settle(
             || stop.point.progress.loads.last().is_some_and(|load| load.seq.1 < stop.last_sequence);
         return Ok(Verdict::Resume(Box::new(progress.state)));
     }
-    // Doris forgets labels, but a history keeps the sequence numbers of its rows.
+    // Doris forgets labels, but an append target keeps the sequence numbers of its rows.
     let mut after = None;
     while let Some((first, last)) = progress.loads.first().map(|load| load.seq) {
         after = Some(last);

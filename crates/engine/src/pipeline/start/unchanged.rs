@@ -13,7 +13,7 @@ use crate::pipeline::targets::planned;
 use crate::planner::{TableSpec, by_name};
 use crate::sink::doris::checked::{FEW_TARGETS, digests};
 
-/// Which targets are as an earlier start found them.
+/// The targets that are unchanged since an earlier start checked them.
 #[derive(Default)]
 pub(super) struct Unchanged {
     same: BTreeMap<TargetNo, u64>,
@@ -46,7 +46,7 @@ impl Unchanged {
         self.same.contains_key(&target)
     }
 
-    /// Remembers these for the next start, with those of the others that `are_fit` now.
+    /// Stores the unchanged targets for the next start, together with those that passed the check (`are_fit`).
     pub(super) async fn keep<B: Backend>(
         mut self,
         client: &DorisClient,

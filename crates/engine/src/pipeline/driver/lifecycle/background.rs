@@ -32,7 +32,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 const CONCURRENT_DESCRIPTIONS: usize = 2;
 
 pub(crate) enum Finished {
-    /// It may have emptied MEMORY tables without logging that.
+    /// The source may have emptied MEMORY tables without logging that.
     SourceRestarted,
     Described(Box<Answer>),
     Step(TargetNo, StepResult),
@@ -48,9 +48,9 @@ pub(crate) struct Answer {
 
 #[derive(Default)]
 pub(crate) struct Background {
-    /// Tables to describe, each with its ticket and the time from which on.
+    /// Tables to describe, each with its ticket and the earliest start time.
     waiting: VecDeque<(QualifiedName, u64, Instant)>,
-    /// Tables whose next description waits a moment, as the last one came to nothing.
+    /// Tables whose next description is delayed because the last attempt failed.
     postponed: BTreeMap<QualifiedName, Instant>,
     /// Why these tables could not be added.
     pub(crate) not_added: BTreeMap<QualifiedName, Retrying>,
@@ -63,7 +63,7 @@ pub(crate) struct Background {
     pub(crate) claims: super::claims::ClaimKeeper,
     pub(crate) comments: super::comments::CommentCopier,
     pub(crate) clear_text: crate::pipeline::clear_text::ClearTextSearch,
-    /// Something may be ready to begin.
+    /// Background work may be ready to start.
     pub(crate) is_due: bool,
     /// A table is about to be emptied, and the ownership marks were not renewed for that yet.
     pub(super) will_empty: bool,
@@ -83,7 +83,7 @@ impl Background {
         !self.watching.is_empty()
     }
 
-    /// What ends next. Waits for ever if nothing runs. Cancel-safe.
+    /// Waits for the next task to finish. Never completes if nothing runs. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Finished {
         tokio::select! {
             biased;
@@ -163,7 +163,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             if !self.dispatcher.topology().awaits(&table, ticket) {
                 continue;
             }
-            // The table that it helps to migrate may have appeared after it.
+            // This may be a migration's helper table that appeared before the table being migrated.
             if self.dispatcher.leaves_to_migration(&table.database, &table.table) {
                 self.apply(TableEvent::Described { table, ticket, renewal: None, found: Described::NoTable })?;
                 continue;

@@ -27,7 +27,7 @@ use crate::topology::{Description, NotCreated, Outcome, TableEvent};
 const INTERVAL: Duration = Duration::from_secs(60);
 const FIRST_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The same while a table waits for another pipeline's claim.
+/// The interval while a table waits for another pipeline's claim.
 const WAITING_INTERVAL: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
@@ -42,7 +42,7 @@ pub(crate) struct ClaimKeeper {
 }
 
 impl ClaimKeeper {
-    /// A table may have gone, or was not added.
+    /// Schedules a search for unused claims, after a table was removed or could not be added.
     pub(super) const fn touch(&mut self) {
         self.is_tidy = false;
     }
@@ -173,7 +173,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         }
     }
 
-    /// At every tick: takes the results of the background work, and starts what is due.
+    /// Runs at every tick: takes the results of the background work, and starts what is due.
     pub(crate) fn keep_claims(&mut self, now: Instant) -> Result<(), RunError> {
         let Some(ledger) = self.preparer.claims.clone() else {
             self.background.claims.is_tidy = true;

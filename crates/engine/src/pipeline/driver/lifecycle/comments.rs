@@ -22,7 +22,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::layout::ColumnNames;
 use crate::sink::open_load::Writer;
 
-/// The targets of one task.
+/// The most targets that one task handles.
 const AT_ONCE: usize = 1000;
 /// How long the source, or Doris for one target, may take.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -37,7 +37,7 @@ pub(crate) struct CommentCopier {
 }
 
 impl CommentCopier {
-    /// The comments of a target or of its source may have changed.
+    /// Queues a target whose comments, or whose source's comments, may have changed.
     pub(super) fn add(&mut self, target: TargetNo) {
         self.due.insert(target);
     }
@@ -76,7 +76,7 @@ impl Job {
 
     async fn copy(&self, client: &DorisClient, wanted: &Comments) -> Result<CopiedComments, SinkError> {
         let cluster = client.cluster().await?;
-        // What Doris makes of a text in a column definition, and in MODIFY COMMENT.
+        // The forms in which Doris stores a comment from a column definition and from MODIFY COMMENT.
         let forms = |text: &str| [text.to_owned(), text.replace('\\', ""), cluster.storable_comment(text)];
         let texts: BTreeSet<u32> = wanted.texts().flat_map(forms).map(|text| hash([&*text])).collect();
         let is_copy = |text: &str| [&texts, &self.copied.texts].iter().any(|all| all.contains(&hash([text])));
@@ -126,7 +126,7 @@ async fn copy_all(preparer: Arc<TablePreparer>, client: Arc<DorisClient>, jobs: 
 }
 
 impl<B: Backend> Lifecycle<'_, B> {
-    /// At every tick: stores what has been copied, and starts what is due.
+    /// Runs at every tick: stores what has been copied, and starts what is due.
     pub(crate) fn copy_comments(&mut self, now: Instant) -> Result<(), RunError> {
         let copier = &mut self.background.comments;
         copier.due.extend(self.dispatcher.take_altered_targets());

@@ -40,7 +40,7 @@ use crate::status::Board;
 use crate::topology::{AllCommitted, Barrier, Description, NotCreated, TableAction, TableEvent, impossible};
 use crate::verify::Verifier;
 
-/// What is known of targets from before this attempt.
+/// Target state carried over from earlier attempts.
 #[derive(Default)]
 pub(crate) struct Inherited {
     pub(crate) paces: Throttles,
@@ -49,7 +49,7 @@ pub(crate) struct Inherited {
     pub(crate) partial_updates: BTreeSet<TargetNo>,
 }
 
-/// The parts of the loop that a table's life touches.
+/// The parts of the main loop that lifecycle actions use.
 pub(super) struct Lifecycle<'d, B> {
     pub(super) dispatcher: &'d mut Dispatcher,
     pub(super) sink: &'d mut Sink,
@@ -70,7 +70,7 @@ pub(super) struct Lifecycle<'d, B> {
 }
 
 impl<B: Backend> Lifecycle<'_, B> {
-    /// Applies an event and carries out its actions, then does the same for whatever else has been found.
+    /// Applies an event and carries out its actions, then applies any other pending events.
     pub(super) fn apply(&mut self, event: TableEvent) -> Result<(), RunError> {
         self.apply_one(event)?;
         self.apply_found()
@@ -134,7 +134,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         while self.wants_barrier() {
             let renamable = self.dispatcher.topology().renamable().cloned().collect();
             let shared = Arc::new(claims::shared(self.preparer, renamable).await?);
-            // For a truncation marker.
+            // Reserve a sequence number for a truncation marker.
             self.dispatcher.outputs_mut().next_seq()?;
             let barrier = Barrier {
                 shared,
@@ -194,13 +194,13 @@ impl<B: Backend> Lifecycle<'_, B> {
         })
     }
 
-    /// A captured table as the state has it.
+    /// Reads a captured table's stored definition.
     fn stored(&self, name: &QualifiedName) -> Result<(TableSpec, TableNotes), RunError> {
         let (table, notes) = self.store.table(&name.database, &name.table)?;
         Ok((TableSpec::new(&self.preparer.config, self.preparer.case, table, &notes)?, notes))
     }
 
-    /// A target as it writes rows of `table` into its destination.
+    /// Builds the output of a target for the rows of `table`.
     fn output(&self, no: TargetNo, table: &TableSpec, state: TargetState) -> Result<OpenLoad, RunError> {
         let target = output(
             &self.preparer.config,
@@ -276,7 +276,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         let Some(&(first, _)) = targets.first() else { return Ok(()) };
         let (table, _) = self.stored(self.dispatcher.topology().source_of(first)?)?;
         let (source, mut indexes) = (self.target(first)?.source, Vec::new());
-        // No row in the old form may reach a batch later.
+        // No row with the old schema may reach a batch later.
         self.dispatcher.drain_encoders()?;
         for (no, state) in targets {
             let (index, group) = (self.index_of(no)?, self.target(no)?.group);

@@ -40,7 +40,7 @@ struct Evolved {
 }
 
 impl<B: Backend> Lifecycle<'_, B> {
-    /// Applies the statement that waits to each of its tables.
+    /// Applies the pending statement to each of its tables.
     pub(crate) async fn apply_statement(&mut self, held: &Held, proof: AllCommitted) -> Result<(), RunError> {
         let behind = self.dispatcher.behind(held);
         if let Some(history) = self.dispatcher.history_with(&behind) {
@@ -76,7 +76,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         })
     }
 
-    /// A table is dropped or renamed, or another one has its name.
+    /// Handles a table that was dropped, renamed, or replaced by another table.
     async fn replace(&mut self, changed: &ChangedTable, proof: AllCommitted) -> Result<(), RunError> {
         let ChangedTable { name, gone, statement, follow, .. } = changed.clone();
         let preparer = self.preparer;
@@ -106,7 +106,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         self.apply(TableEvent::Replaced { proof, table: name, statement, gone, emptied })
     }
 
-    /// A table is what `evolution` says from `behind` on.
+    /// Applies `evolution` to a table. The new schema is valid from the position `behind`.
     async fn evolve(
         &mut self,
         (index, changed): (usize, &ChangedTable),
@@ -149,7 +149,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(())
     }
 
-    /// The same without a pause of the stream, where no target has anything to do. Returns whether that was so; if not, nothing is done.
+    /// Applies a schema change without pausing the stream. Returns `false` and changes nothing if any target needs work.
     pub(crate) fn evolve_in_place(&mut self, changed: &ChangedTable) -> Result<bool, RunError> {
         let (Follow::Evolve(evolution), Some(txn), Some(index)) =
             (&changed.follow, self.dispatcher.open_transaction(), self.dispatcher.served(&changed.name))
@@ -205,7 +205,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(true)
     }
 
-    /// What a table is after a statement, and what becomes of its targets; or why it cannot be captured like that.
+    /// Computes a table's schema after a statement and the plan for each target, or why the table can no longer be captured.
     fn plan(
         &self,
         (index, marker): (usize, Marker),
@@ -301,7 +301,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(plan)
     }
 
-    /// Rows are decoded and read by the new schema from here on. Chunks that are on their way may have been read on either side.
+    /// Switches decoding and snapshot reads to the new schema. Chunks in flight may have been read with either schema.
     fn switch_schema(
         &mut self,
         name: &QualifiedName,
@@ -324,7 +324,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         self.dispatcher.note_origin(index, notes, &self.preparer.server_uuid);
     }
 
-    /// What is done for a statement, in one line.
+    /// Summarizes the plans for a statement in one line.
     fn summary(&self, plans: &[(TargetNo, Result<Plan, String>)], statement: &str) -> String {
         let targets =
             plans.iter().filter_map(|(no, plan)| Some((self.dispatcher.numbered(*no)?, plan.as_ref().ok()?.done)));
@@ -347,7 +347,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         self.groups_of(table).into_iter().filter(is_read).collect()
     }
 
-    /// The full table scans of these groups broke off. None of them can complete before its targets are emptied.
+    /// The full table scans of these groups were interrupted. None of them can complete before its targets are emptied.
     pub(crate) fn interrupt_scans(&mut self, groups: &[GroupId], why: &str) -> Result<(), RunError> {
         for &group in groups {
             tracing::warn!(

@@ -29,7 +29,7 @@ fn empties(destination: &Destination) -> bool {
 }
 
 impl<B: Backend> Lifecycle<'_, B> {
-    /// A destination has another state.
+    /// Reacts to a change of a destination's state.
     pub(super) fn advance(&mut self, no: TargetNo) -> Result<(), RunError> {
         let (index, topology) = (self.index_of(no)?, self.dispatcher.topology());
         let (gate, destination) = (topology.gate(no), topology.destination(no)?);
@@ -62,7 +62,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(())
     }
 
-    /// Whether nothing of a target is on its way, or will be. For the atomic database the stream has to pause.
+    /// Whether a target has no load in flight or about to be sent. For the atomic database, the stream must be paused.
     fn rests(&self, no: TargetNo, settled: Option<AllCommitted>) -> bool {
         let delivery = self.dispatcher.delivery();
         self.dispatcher.numbered(no).is_some_and(|target| match target.staging {
@@ -71,7 +71,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         })
     }
 
-    /// Takes rebuilds and refills that have all of their rows towards the swap or the sweep.
+    /// Advances completed rebuilds and refills to their swap or sweep.
     pub(crate) fn finish_rebuilds(&mut self, settled: Option<AllCommitted>) -> Result<(), RunError> {
         let rebuilt = self.dispatcher.topology().changing().filter(|(_, destination)| destination.has_last_step());
         for no in rebuilt.map(|(no, _)| no).collect::<Vec<_>>() {
@@ -95,7 +95,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         let now = Instant::now();
         self.background.is_due = false;
         self.begin_descriptions(now)?;
-        // An epoch on its way checks the marks as they were.
+        // Wait until no epoch is in flight, because it would expect the old ownership marks.
         if self.background.will_empty && self.dispatcher.delivery().is_idle() {
             self.sink.will_empty(self.store).await?;
             self.background.will_empty = false;
