@@ -4,11 +4,11 @@
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TableActivity {
     pub(crate) changes: u64,
-    /// When the last one was committed, in microseconds of the source's Unix time.
+    /// When the last change was committed, in microseconds of the source's Unix time.
     pub(crate) last: Option<u64>,
 }
 
-/// Of the whole stream.
+/// Change counts and commit times of the whole stream.
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
     tables: Vec<TableActivity>,
@@ -16,7 +16,7 @@ pub(crate) struct Activity {
     touched: Vec<usize>,
     /// When the first and the latest transaction were committed.
     times: Option<(u64, u64)>,
-    /// The source has said that it has nothing more, and no transaction came since.
+    /// The source has reported the end of its binlog, and no transaction has arrived since.
     at_end: bool,
     /// The microseconds that the latest transaction took from its origin to the source.
     transit: u64,
@@ -27,7 +27,7 @@ pub(crate) struct Activity {
 }
 
 impl Activity {
-    /// A transaction begins: its `ordinals`, the changes of each table, are all 0.
+    /// Starts a transaction, and resets `ordinals`, the per-table change counts.
     pub(super) fn begin(&mut self, ordinals: &mut [u32], time: Option<u64>) {
         for table in self.touched.drain(..) {
             if let Some(ordinal) = ordinals.get_mut(table) {
@@ -40,7 +40,7 @@ impl Activity {
         }
     }
 
-    /// Rows of a table are about to be counted in `ordinals`.
+    /// Call this before counting a table's rows in `ordinals`.
     pub(super) fn touch(&mut self, table: usize, ordinals: &[u32]) {
         if ordinals.get(table) == Some(&0) && self.touched.last() != Some(&table) {
             self.touched.push(table);
@@ -57,7 +57,7 @@ impl Activity {
         }
     }
 
-    /// A table's index is free for another one.
+    /// Clears a table's state so that its index can be reused.
     pub(super) fn forget(&mut self, table: usize) {
         if let Some(of) = self.tables.get_mut(table) {
             *of = TableActivity::default();

@@ -39,7 +39,7 @@ impl Dispatcher {
         self.cascades.parent_rows(rows, captured).map_err(|e| self.broken(e))
     }
 
-    /// Stops the captured tables below a table that is written to. Returns whether it is a MERGE table.
+    /// Stops the captured members of a MERGE table that is written to. Returns whether it is a MERGE table.
     pub(super) fn stop_members(&mut self, (database, table): (&str, &str)) -> bool {
         let members = self.cascades.members((database, table));
         for member in &members {
@@ -56,8 +56,7 @@ impl Dispatcher {
         !members.is_empty()
     }
 
-    /// Where Doris has further key columns, a new row does not replace a kept row with the same source key. Rounds then
-    /// remove the kept one.
+    /// Where Doris has extra key columns, a new row does not replace a kept row with the same source key. Rounds then remove the kept one.
     pub(crate) fn watch_kept_keys(&mut self, no: TargetNo) {
         let Some(target) =
             self.numbered(no).filter(|t| t.mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty()))
@@ -72,7 +71,7 @@ impl Dispatcher {
         }
     }
 
-    /// The reader has kept only the head of a large event.
+    /// Handles a large event of which the reader has kept only the start.
     pub(super) fn note_skipped(&mut self, head: &[u8]) -> Result<(), RunError> {
         let Some(table_id) = unwanted::table_id(head) else { return Ok(()) };
         self.cascades.count(None);

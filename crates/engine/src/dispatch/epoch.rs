@@ -12,8 +12,8 @@ use crate::merge::{Entry, GroupId};
 use crate::snapshot::values::select_values;
 
 impl Dispatcher {
-    /// Brings every chunk that is due into the output, as long as that takes less than `room` bytes: others wait, as the
-    /// stream does. Between transactions only.
+    /// Emits the chunks that are due while the output uses less than `room` bytes. The other chunks and the stream wait. Call it between
+    /// transactions only.
     pub(crate) fn emit_ready_chunks(&mut self, room: usize) -> Result<u64, RunError> {
         if self.merge.entry_due().is_none() {
             return Ok(0);
@@ -21,7 +21,7 @@ impl Dispatcher {
         self.drain_encoders()?;
         let mut entered = 0u64;
         while let Some(table) = self.merge.entry_due().filter(|_| self.outputs.memory() < room) {
-            // A load that was cut inside a chunk would have an end that is nobody's, so cut before it where needed.
+            // A load sealed inside a chunk would have no valid end position, so seal before the chunk if needed.
             let targets = self.targets_of(table);
             for target in &targets {
                 if self.outputs.batch_bytes(*target) > self.outputs.load_limit(*target) / 2 {
@@ -94,7 +94,7 @@ impl Dispatcher {
         self.group(table).map_or_else(Vec::new, |(_, _, g)| g.targets.to_vec())
     }
 
-    /// Where the stream stands, between transactions or (for one table) inside one.
+    /// The stream's position, between transactions or (for one table) inside one.
     pub(crate) fn here(&self, source: usize) -> TargetOffset {
         let open = self.transaction.as_ref().filter(|t| !t.known).map(|t| &t.origin.txn);
         let lost = self.again.as_ref();
@@ -105,7 +105,7 @@ impl Dispatcher {
         TargetOffset { passed: self.merge.judged().clone(), partial }
     }
 
-    /// Cuts a load from one target's batch, now. For a shard, the load also takes the rows of the other shards.
+    /// Seals a target's batch into a load. For a shard, the load also takes the rows of the other shards.
     pub(crate) fn seal_load(&mut self, target: usize) -> Result<(), RunError> {
         if self.outputs.batch_bytes(target) == 0 {
             return Ok(());
@@ -125,7 +125,7 @@ impl Dispatcher {
         self.outputs.seal_load(target, &mut self.delivery, at, self.merge.durable_ranges(group))
     }
 
-    /// Completes the report with where the run stands.
+    /// Adds the run's current progress to the report.
     pub(crate) fn finish_report(&mut self) {
         self.report.position = self.merge.position().map(ToString::to_string);
         self.report.gtids = self.closed_at.passed.gtids().map(ToString::to_string).unwrap_or_default();
@@ -169,7 +169,7 @@ impl Dispatcher {
         for target in active {
             let Some(t) = self.outputs.target_mut(target) else { continue };
             if t.held {
-                // Its rows wait in its batch: it stays where the last epoch left it, and says so while the stream moves on.
+                // The target's rows stay in its batch, so the checkpoint keeps its earlier position while the stream advances.
                 t.dirty = true;
                 if t.last.ahead.is_none() {
                     let behind = TargetState { ahead: Some(self.closed_at.clone()), ..t.last.clone() };
@@ -186,7 +186,7 @@ impl Dispatcher {
                 continue;
             }
             let mut state = self.merge.checkpoint(t.group);
-            // One that is late has a place of its own until it goes along again.
+            // A late target has an explicit position until it catches up.
             let behind = self.delivery.is_late(t.no);
             if behind {
                 state.ahead.get_or_insert_with(|| next.clone());

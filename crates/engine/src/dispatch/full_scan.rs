@@ -12,7 +12,7 @@ use crate::error::RunError;
 use crate::merge::GroupId;
 
 impl Dispatcher {
-    /// Brings rows of the snapshot at `hw` into the output, between transactions. They may be in any number of epochs.
+    /// Emits rows of the scan taken at `hw`, between transactions. A scan may span any number of epochs.
     pub(crate) fn enter_whole(&mut self, id: GroupId, rows: &[Row], hw: &Position) -> Result<(), RunError> {
         self.drain_encoders()?;
         self.note_progress(id);
@@ -62,13 +62,13 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Tables whose last row is in the output and whose snapshot the stream has reached are live, once what waited has followed. All
-    /// of that is in one epoch. Whether there was one.
+    /// Makes tables live whose scan is fully emitted and whose scan position the stream has reached. Their deferred changes are emitted
+    /// first, in the same epoch. Returns whether any table became live.
     pub(crate) fn finish_whole(&mut self) -> Result<bool, RunError> {
         let mut any = false;
         while let Some(id) = self.next_finished() {
             for target in self.targets_of(id) {
-                // Its loads end before the table is Done.
+                // Seal its last load before the table is marked Done.
                 self.seal_load(target)?;
                 while self.outputs.flush_deferred(target)? {
                     self.seal_load(target)?;
@@ -76,7 +76,7 @@ impl Dispatcher {
                 if let Some(t) = self.outputs.target_mut(target) {
                     t.dirty = true;
                     if t.partial_updates {
-                        // Rows that are changed in part must find those that came now.
+                        // Later partial updates must see the rows that were just emitted.
                         self.outputs.close_soon();
                     }
                 }
@@ -92,7 +92,7 @@ impl Dispatcher {
 
     fn next_finished(&self) -> Option<GroupId> {
         let may_follow = |target: &usize| self.outputs.may_follow(*target, &self.delivery);
-        // The log still has to say what the snapshot has seen: once the table is live that would come again.
+        // Wait for the XA commits that the scan has seen. Once the table is live, they would be applied twice.
         let is_logged = |id: &GroupId| self.prepared_for(*id, self.merge.seen_whole(*id)).is_none();
         let is_whole = |id: &GroupId| self.group(*id).is_some_and(|(_, _, group)| self.may_fill(group));
         self.merge.whole_due().find(|id| is_whole(id) && is_logged(id) && self.targets_of(*id).iter().all(may_follow))

@@ -14,7 +14,7 @@ use crate::sink::open_load::OpenLoad;
 /// With more tables than this, the log has summaries at INFO level instead of a line for each table.
 pub(crate) const LOGGED_TABLES: usize = 20;
 
-/// What is gone with a target.
+/// The result of detaching a target.
 pub(crate) struct Detached {
     pub(crate) target: OpenLoad,
     /// Its transactions that are still open in Doris.
@@ -37,7 +37,7 @@ impl Dispatcher {
         let index = self.tables.insert(Captured { version, groups: SmallVec::new(), snapshot_rows: 0 });
         self.names.tables.insert(name, index);
         self.ordinals.resize(self.tables.end(), 0);
-        // Every table is named again before its rows.
+        // This is safe, because every transaction repeats its table maps.
         self.maps.clear();
         index
     }
@@ -52,14 +52,14 @@ impl Dispatcher {
         self.form_groups(table, &targets);
     }
 
-    /// These targets of a table begin again at their `last` states. Returns the groups that no longer exist.
+    /// Resets these targets of a table to their `last` states. Returns the groups that no longer exist.
     pub(crate) fn regroup(&mut self, table: usize, targets: &[usize]) -> Vec<GroupId> {
         let gone = targets.iter().filter_map(|target| self.leave_group(*target)).collect();
         self.form_groups(table, targets);
         gone
     }
 
-    /// Targets that stand at the same place share chunks and verdicts.
+    /// Groups targets by position. A group shares chunks and verdicts.
     fn form_groups(&mut self, table: usize, targets: &[usize]) {
         let mut groups: Vec<(TargetState, Vec<usize>)> = Vec::new();
         for (index, state) in targets.iter().filter_map(|index| Some((*index, &self.outputs.target(*index)?.last))) {
@@ -125,7 +125,7 @@ impl Dispatcher {
         Some(Detached { open: self.delivery.drop_target(no).0, target, group, table })
     }
 
-    /// A table has another schema from here on, between transactions.
+    /// Switches a table to a new schema, between transactions.
     pub(crate) fn evolve(&mut self, table: usize, version: TableVersion) {
         if let Some(captured) = self.tables.get_mut(table) {
             captured.version = version;
@@ -137,12 +137,11 @@ impl Dispatcher {
                 }
             }
         }
-        // Every table is named again before its rows.
+        // This is safe, because every transaction repeats its table maps.
         self.maps.clear();
     }
 
-    /// Forgets where a table of which nothing is read was cut into ranges: its key has another order now. Returns the groups that no
-    /// longer exist.
+    /// Discards the range splits of an unread table whose key order has changed. Returns the groups that no longer exist.
     pub(crate) fn forget_cuts(&mut self, table: usize) -> Vec<GroupId> {
         let is_unread = |index: &usize| self.target(*index).is_some_and(|t| !self.merge.is_live(t.group));
         let unread: Vec<usize> = self.of_table(table).into_iter().filter(is_unread).collect();
@@ -154,7 +153,7 @@ impl Dispatcher {
         self.tables.get(table).into_iter().flat_map(|t| &t.groups).flat_map(|group| &group.targets).copied().collect()
     }
 
-    /// Their numbers.
+    /// The numbers of a table's targets.
     pub(crate) fn numbers_of(&self, table: usize) -> Vec<TargetNo> {
         self.of_table(table).into_iter().filter_map(|index| Some(self.target(index)?.no)).collect()
     }
@@ -168,12 +167,12 @@ impl Dispatcher {
         self.progressed.extend(self.table_of.get(&group));
     }
 
-    /// The tables whose snapshots may stand elsewhere than when this was asked last.
+    /// The tables whose snapshot progress may have changed since the last call.
     pub(crate) fn take_progressed(&mut self) -> BTreeSet<usize> {
         core::mem::take(&mut self.progressed)
     }
 
-    /// A group, with its table and that one's index.
+    /// Looks up a group, with its table and the table's index.
     pub(crate) fn group(&self, id: GroupId) -> Option<(usize, &Captured, &Group)> {
         let index = *self.table_of.get(&id)?;
         let table = self.tables.get(index)?;
@@ -197,7 +196,7 @@ impl Dispatcher {
             .filter(|(_, id)| self.merge.may_open(*id) && self.xa.book.may_open(*id))
     }
 
-    /// A group's last snapshot row is in the output. Its targets do not wait for their intervals.
+    /// Records that a group's snapshot is fully emitted. Its targets are flushed without waiting for their intervals.
     pub(super) fn became_live(&mut self, id: GroupId) {
         for index in self.targets_of(id) {
             if let Some(target) = self.outputs.target_mut(index) {

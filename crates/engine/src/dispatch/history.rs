@@ -17,7 +17,7 @@ pub(super) enum Id {
     MariaDb(MariaGtid),
 }
 
-/// A [`Fingerprint`] that is cheap to make for every transaction. Its time is 0 until it is known.
+/// A [`Fingerprint`] that is cheap to make forevery transaction. Its time is 0 until it is known.
 #[derive(Clone, Copy)]
 struct Seen {
     id: Id,
@@ -60,7 +60,7 @@ impl HistoryTracker {
         }
     }
 
-    /// The GTID_LIST of a file gives the state if the start could not.
+    /// Sets the GTID state from a file's GTID_LIST, if it was unknown at startup.
     pub(super) fn state_is(&mut self, state: MariaGtidList) {
         self.state.get_or_insert(state);
     }
@@ -175,7 +175,7 @@ impl HistoryTracker {
     }
 }
 
-/// Where the transaction begins that a position is inside of.
+/// The start of the transaction that contains `offset`, if it is inside one.
 fn open_at(offset: &TargetOffset) -> Option<&Position> {
     match &offset.partial.as_ref()?.txn {
         TxnId::At(position) => Some(position),

@@ -61,7 +61,7 @@ use crate::source::events::EventRef;
 use crate::source::unwanted;
 use crate::topology::{TableEvent, Topology};
 
-/// Table maps that are kept at most.
+/// The maximum number of cached table maps.
 const TABLE_MAPS: usize = 10_000;
 
 /// A row that waits: read by a chunk, or held from the stream.
@@ -69,26 +69,26 @@ const TABLE_MAPS: usize = 10_000;
 pub(crate) enum BufferedRow {
     /// From a chunk's SELECT.
     Select(millstream_wire::Row),
-    /// From the stream, in bytes of its own.
+    /// A full row image, copied from the stream.
     Stream(SharedRow),
-    /// From the stream, of an insert that left out columns which have their defaults.
+    /// An insert image that omits columns with default values.
     Inserted(SharedRow),
-    /// From the stream, of an update: what either image lacks is in the other one, or as it was before.
+    /// An update with partial images. A column missing from one image is in the other, or is unchanged.
     Updated { before: SharedRow, after: SharedRow },
     /// A row, and an update of it.
     Patched { base: Box<Self>, by: Box<Self> },
 }
 
-/// Targets of one table that stand at the same place.
+/// Targets of one table that have the same position.
 pub(crate) struct Group {
     pub(crate) id: GroupId,
     pub(crate) targets: SmallVec<[usize; 2]>,
-    /// Every change of the current event is emitted without a look at its key.
+    /// Every change of the current event is emitted without checking its key.
     plain: bool,
 }
 
-/// What a captured table is between two statements about it: how its rows are decoded, completed and read. Each of its targets has an
-/// encoder that is made from the same.
+/// One schema version of a captured table: how its rows are decoded, completed and read. Its targets' encoders are built from the same
+/// version.
 #[derive(Clone)]
 pub(crate) struct TableVersion {
     pub(crate) schema: Arc<TableSchema>,
@@ -96,9 +96,9 @@ pub(crate) struct TableVersion {
     pub(crate) index: Option<String>,
     /// Each column's default.
     pub(crate) defaults: Arc<[ColumnDefault]>,
-    /// The column that says until when a row is current, if the table keeps its history.
+    /// The row end column of a system-versioned table.
     pub(crate) row_end: Option<usize>,
-    /// Columns that only the log knows.
+    /// Hidden columns, which appear only in the binlog.
     pub(crate) unseen: Unseen,
     pub(crate) access: Arc<TableReader>,
 }
@@ -107,7 +107,7 @@ pub(crate) struct TableVersion {
 pub(crate) struct Captured {
     pub(crate) version: TableVersion,
     pub(crate) groups: SmallVec<[Group; 1]>,
-    /// Rows that chunks have brought since the start.
+    /// Rows read by snapshot chunks since the start.
     pub(crate) snapshot_rows: u64,
 }
 
@@ -124,35 +124,35 @@ enum Mapped {
     Captured {
         table: usize,
         schema: Arc<TableSchema>,
-        /// The map's own bytes: an equal map needs no second look.
+        /// The raw table map. An identical map need not be checked again.
         definition: Box<[u8]>,
     },
     /// Matches the configuration but is not captured: it appeared later.
     Late,
-    /// All of its targets are left out.
+    /// All of its targets are quarantined.
     Asleep,
-    /// Nobody wants it.
+    /// The table does not match the configuration.
     Other { definition: Box<[u8]> },
 }
 
 /// The open transaction.
 struct Transaction {
-    /// What its rows say of where they come from.
+    /// The source metadata of its rows.
     origin: Origin,
-    /// A BEGIN came: it ends by XID, COMMIT, ROLLBACK or XA PREPARE, not with its first statement.
+    /// It started with BEGIN, so it ends with XID, COMMIT, ROLLBACK or XA PREPARE, not with its first statement.
     begun: bool,
-    /// It was judged before a restart, and comes again for the sake of what it says of XA.
+    /// It was processed before a restart, and is read again only to restore the XA state.
     known: bool,
-    /// The part of an ALTER TABLE that it is, where a MariaDB logs its begin and its end.
+    /// Its phase in a MariaDB two-phase ALTER TABLE.
     alter: Option<TwoPhaseAlter>,
 }
 
-/// The server's own limit of an event's bytes.
+/// The server's maximum event size in bytes.
 const MAX_EVENT: usize = 1 << 30;
-/// Kept events of an XA transaction that are judged before the driver looks at everything else.
+/// The most buffered XA events to process before the driver polls its other inputs.
 const INNER_EVENTS_PER_TURN: usize = 64;
 
-/// What an event did.
+/// The transaction state after an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flow {
     /// A transaction is open.
@@ -164,17 +164,17 @@ pub(crate) enum Flow {
 /// Which tables the configuration wants, for tables that appear later.
 pub(crate) trait Wanted: Send + Sync {
     fn wants(&self, database: &str, table: &str) -> bool;
-    /// Whether it names this very table.
+    /// Whether the configuration names this table explicitly.
     fn names(&self, database: &str, table: &str) -> bool;
 }
 
 pub(crate) struct Dispatcher {
     decoder: EventDecoder,
-    /// For statements and rows that MariaDB has packed; taken out while it lends an event.
+    /// Decompresses MariaDB's compressed events. It is taken out while an event borrows from it.
     inflater: Option<Inflater>,
     maps: FxHashMap<u64, Mapped>,
     topology: Topology,
-    /// What the stream has found, until the driver applies it. No further event is read before that.
+    /// Table events that the driver has not applied yet. The stream waits for them.
     events: VecDeque<TableEvent>,
     tables: Slots<Captured>,
     names: Names,
@@ -182,7 +182,7 @@ pub(crate) struct Dispatcher {
     table_of: FxHashMap<GroupId, usize>,
     /// No id is used twice: a reader may still answer for a group that is gone.
     next_group: GroupId,
-    /// Groups that are not live and are read in one piece.
+    /// Groups that are not live and use a full table scan.
     full_scans: BTreeSet<GroupId>,
     /// Tables whose snapshots have begun, got rows or ended since the driver asked.
     progressed: BTreeSet<usize>,
@@ -199,30 +199,30 @@ pub(crate) struct Dispatcher {
     ordinals: Vec<u32>,
     activity: Activity,
     history: HistoryTracker,
-    /// After a lost connection: the transaction that was open, and how many changes of each table were judged.
+    /// After a lost connection: the transaction that was open, and how many changes of each table were processed.
     again: Option<(TxnId, Vec<u32>)>,
     /// Prepared XA transactions, and their rows.
     xa: Xa,
     rollbacks: rollback::Rollbacks,
-    /// Where the stream stood at the last closed epoch.
+    /// The stream's position at the last closed epoch.
     closed_at: TargetOffset,
     /// The stream ends before this transaction.
     barrier: Option<TxnId>,
-    /// The source prints whole doubles inside of JSON as MySQL 5.7 does, and so must the stream.
+    /// The source prints integral doubles in JSON as MySQL 5.7 does, and so must the stream.
     plain_doubles: bool,
     wanted: Box<dyn Wanted>,
     /// Wanted tables that `sink.keyless` skips.
     skipped: BTreeSet<crate::schema::ident::QualifiedName>,
     key: Vec<u8>,
-    /// Weights of key text.
+    /// Collation weights of text keys.
     weights: Weights,
-    /// An event that waits for weights, or for the catalog: nothing of it is judged.
+    /// An unprocessed event that waits for collation weights or for a catalog query.
     unweighed: Option<PendingEvent>,
     statements: Statements,
     replay_head: Option<Box<ReplayHead>>,
-    /// What holds for single tables.
+    /// Per-table settings.
     rules: TableRules,
-    /// While a target is verified or repaired.
+    /// Set while a target is being verified or repaired.
     tap: Option<Box<verify::Taps>>,
     cascades: crate::cascades::Cascades,
 }
@@ -230,7 +230,7 @@ pub(crate) struct Dispatcher {
 /// An event that waits for weights.
 struct PendingEvent {
     raw: Bytes,
-    /// Out of a compressed transaction.
+    /// The event comes from a compressed transaction.
     inner: bool,
 }
 
@@ -296,7 +296,7 @@ impl Dispatcher {
         self.transaction.is_some() || self.again.is_some()
     }
 
-    /// Whether everything judged is in a closed epoch; `but_altering`: but for rows of targets whose tables are being changed.
+    /// Whether all processed changes are in a closed epoch. `but_altering` ignores targets whose tables are being altered.
     pub(crate) fn is_clean(&self, but_altering: bool) -> bool {
         self.is_clean_but(|target| but_altering && target.gate.holds_loads())
     }
@@ -322,7 +322,7 @@ impl Dispatcher {
         self.at.position().clone()
     }
 
-    /// The connection was lost: the open transaction will come again from its start.
+    /// Handles a lost connection. The open transaction will be read again from its start.
     pub(crate) fn connection_lost(&mut self, decoder: EventDecoder) {
         self.decoder = decoder;
         self.activity.set_at_end(false);
@@ -335,7 +335,7 @@ impl Dispatcher {
             tap.connection_lost();
         }
         if self.transaction.as_ref().is_some_and(|t| t.known) {
-            // Nothing of it is judged.
+            // None of its changes has been processed.
             self.transaction = None;
         }
         if let Some(t) = self.transaction.take() {
@@ -343,7 +343,7 @@ impl Dispatcher {
             if let Some((lost, before)) = &self.again
                 && *lost == t.origin.txn
             {
-                // Lost again before the old place was reached.
+                // The connection was lost again before the previous position was reached.
                 for (now, before) in judged.iter_mut().zip(before) {
                     *now = (*now).max(*before);
                 }
@@ -353,8 +353,8 @@ impl Dispatcher {
         }
     }
 
-    /// After an event that cannot be followed: goes back to the start of its transaction, if no row of it was judged.
-    /// Whether no transaction is open then.
+    /// After an unsupported event, rewinds to the start of its transaction if none of its rows was processed. Returns whether the stream is
+    /// now between transactions.
     pub(crate) fn discard_open_txn(&mut self) -> bool {
         if self.again.is_none() && self.ordinals.iter().all(|n| *n == 0) {
             self.transaction = None;
@@ -368,7 +368,7 @@ impl Dispatcher {
         self.transaction.as_ref().map(|t| t.origin.txn.clone())
     }
 
-    /// One event of the stream.
+    /// Processes one binlog event.
     #[inline(always)]
     pub(crate) fn handle_event(
         &mut self,
@@ -385,7 +385,7 @@ impl Dispatcher {
             Ok(ref event) => event,
             Err(e) => return self.undecoded(raw, e),
         };
-        // A compressed transaction lies in the log as a whole.
+        // Events inside a compressed transaction have no binlog position of their own.
         if !raw.inner {
             self.at.follow(event);
         }
@@ -400,7 +400,7 @@ impl Dispatcher {
         Ok(self.flow())
     }
 
-    /// An event that cannot be decoded is broken, unless the stream has kept its head alone.
+    /// Handles a decoding error. The event is corrupt, unless the reader has deliberately kept only its start.
     #[cold]
     fn undecoded(&mut self, raw: EventRef<'_>, e: millstream_binlog::Error) -> Result<Flow, RunError> {
         let header = unwanted::skipped(raw.bytes).ok_or_else(|| self.broken(e))?;
@@ -412,7 +412,7 @@ impl Dispatcher {
         Ok(self.flow())
     }
 
-    /// An event, which lies in `raw`, whose body may be packed.
+    /// Applies an event that borrows from `raw`, decompressing its body if needed.
     #[inline]
     fn inflate_and_apply(&mut self, event: &Event<'_>, raw: &Bytes) -> Result<(), RunError> {
         match event.body {
@@ -442,12 +442,12 @@ impl Dispatcher {
         if self.is_inside() { Flow::Inside } else { Flow::Boundary }
     }
 
-    /// Whether an event waited, or kept rows are being judged; [`Self::resume`] comes before the next event.
+    /// Whether an event is pending or buffered rows are being processed. If so, call [`Self::resume`] before the next event.
     pub(crate) const fn is_paused(&self) -> bool {
         self.unweighed.is_some() || self.xa.is_replaying()
     }
 
-    /// Whether an event waits for weights or for the catalog; nothing of the stream is judged before they are here.
+    /// Whether the stream is blocked on collation weights or on a catalog query.
     pub(crate) const fn is_waiting(&self) -> bool {
         self.weights.is_waiting() || self.statements.is_waiting()
     }
@@ -458,7 +458,7 @@ impl Dispatcher {
         }
     }
 
-    /// The event that waited, or the next kept rows.
+    /// Processes the pending event, or the next buffered rows.
     pub(crate) fn resume(&mut self) -> Result<Flow, RunError> {
         if let Some(PendingEvent { raw, inner }) = self.unweighed.take() {
             let event = if inner { self.decoder.decode_inner(&raw) } else { self.decoder.decode_again(&raw) };
@@ -485,14 +485,14 @@ impl Dispatcher {
         why.stopped(format!("stopped at {}{open}: {what}", self.at.position()))
     }
 
-    /// Where an event that lies in the log begins.
+    /// The binlog position at which an event starts.
     fn begins(&self, event: &Event<'_>) -> Position {
         let mut at = self.position();
         at.offset = at.offset.saturating_sub(u64::from(event.header.length));
         at
     }
 
-    /// The FORMAT_DESCRIPTION of the file that is read. In a log that was RESET the same name stands for another file.
+    /// Handles a file's FORMAT_DESCRIPTION. After a RESET of the binlog, the same name can refer to a different file.
     fn file_begins(&mut self, created: u32) -> Result<(), RunError> {
         match self.merge.file_created(&self.at.position().file, created) {
             Ok(()) => Ok(()),
@@ -617,7 +617,7 @@ impl Dispatcher {
                 self.report.skip("rows_query");
                 Ok(())
             }
-            // Of a statement that follows as QUERY or EXECUTE_LOAD_QUERY, which decides.
+            // Context for the QUERY or EXECUTE_LOAD_QUERY event that follows, which is where the statement is handled.
             EventBody::IntVar(_) | EventBody::Rand(_) | EventBody::UserVar(_) => {
                 self.report.skip("statement-context");
                 Ok(())
@@ -644,7 +644,7 @@ impl Dispatcher {
     }
 }
 
-/// When an event was written, in microseconds of Unix time: whole seconds, as the log has them.
+/// When an event was written, in microseconds of Unix time: whole seconds, as the binlog has them.
 fn written_at(event: &Event<'_>) -> Option<u64> {
     (event.header.timestamp > 0).then(|| u64::from(event.header.timestamp).saturating_mul(1_000_000))
 }

@@ -22,15 +22,15 @@ struct Lane {
 }
 
 impl Dispatcher {
-    /// Chooses which targets the next close goes without: those whose rows are not due, and in turn those that would be
-    /// too many open transactions for one database. Returns whether there are any of the latter.
+    /// Selects the targets that the next epoch skips: those that are not due and, in rotation, those that would exceed a database's open
+    /// transactions. Returns whether that limit was hit.
     pub(crate) fn select_throttled(&mut self, schedule: &Schedule, close: Close, now: u64) -> bool {
         let mut open: BTreeMap<String, usize> = BTreeMap::new();
         for (_, t) in
             self.outputs.active().filter(|(_, t)| t.loads > 0 && t.staging.is_none() && t.shared_lane.is_none())
         {
             let n = open.entry(t.database.clone()).or_default();
-            // And the one that is cut at the end.
+            // Add one for the load that is sealed when the epoch closes.
             *n = n.saturating_add(t.loads).saturating_add(1);
         }
         let (mut first_refused, close_soon) = (None, self.outputs.wants_close());
@@ -49,10 +49,10 @@ impl Dispatcher {
             }
             let urgent = close_soon && t.partial_updates;
             t.held = if t.loads > 0 {
-                // A target with loads in this epoch has its place in it.
+                // A target that already has loads in this epoch cannot be skipped.
                 false
             } else if t.gate.holds_loads() || t.throttle.is_behind() && !urgent {
-                // Its rows wait until that is over.
+                // Its rows wait until the schema change ends or its late loads are accepted.
                 true
             } else if !waits || t.staging.is_some() || t.shared_lane.is_some() {
                 // An atomic database shows all of an epoch or nothing, and its loads leave no transaction open.
@@ -92,7 +92,7 @@ impl Dispatcher {
             if goes {
                 let n = open.entry(lane.database).or_default();
                 *n = n.saturating_add(lane.loads).saturating_add(lane.has_rows.into());
-                // Merged tables come last, so the turn of other tables must not keep them out for ever.
+                // Merged tables come last, so the rotation of other tables must not starve them.
                 goes = must_go || first_refused.is_some() || *n <= schedule.open_loads();
                 first_refused = first_refused.or_else(|| lane.shards.first().copied().filter(|_| !goes));
             }

@@ -21,7 +21,7 @@ use crate::text::advice::argument;
 /// Values by ordinal, in order.
 type Values<'v> = Vec<(usize, ColumnValue<'v>)>;
 
-/// `first`, and of `second` what `first` lacks.
+/// Merges two partial rows, preferring the values of `first`.
 fn joined<'v>(
     first: impl Iterator<Item = (usize, ColumnValue<'v>)>,
     second: impl Iterator<Item = (usize, ColumnValue<'v>)>,
@@ -41,7 +41,7 @@ fn defaults<'v>(schema: &TableSchema, defaults: &'v [ColumnDefault]) -> impl Ite
 }
 
 impl BufferedRow {
-    /// What is known of the row, by ordinal.
+    /// The row's known values, by ordinal.
     pub(crate) fn values<'v>(&'v self, schema: &'v TableSchema, of: &'v [ColumnDefault]) -> Values<'v> {
         match self {
             Self::Select(row) => selected(schema, row).collect(),
@@ -55,7 +55,7 @@ impl BufferedRow {
         }
     }
 
-    /// Bytes that are held.
+    /// The row's size in bytes.
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Select(row) => row.packet().len(),
@@ -76,7 +76,7 @@ impl BufferedRow {
     /// The row `base`, changed by `by`.
     pub(crate) fn onto(base: Self, by: Self) -> Self {
         match base {
-            // What is written over again is forgotten, so that a row that changes all the time does not grow.
+            // Drop a fully overwritten update, so that a frequently updated row does not grow.
             base if by.covers(&base) => by,
             Self::Patched { base: first, by: then } if by.covers(&then) => {
                 Self::Patched { base: first, by: Box::new(by) }
@@ -87,7 +87,7 @@ impl BufferedRow {
 }
 
 impl Dispatcher {
-    /// Rows of an event whose images lack columns.
+    /// Processes an event with partial row images.
     pub(crate) fn image_rows(
         &mut self,
         table: usize,

@@ -7,7 +7,7 @@ use crate::schema::ident::QualifiedName;
 use crate::topology::TableEvent;
 
 impl Dispatcher {
-    /// The head, until every resumed target has committed it.
+    /// The position at which the replay ends (the head), until every resumed target has committed it.
     pub(crate) fn replay_head(&self) -> Option<&ReplayHead> {
         self.replay_head.as_deref()
     }
@@ -28,7 +28,7 @@ impl Dispatcher {
             .is_some_and(|head| self.transaction.as_ref().is_some_and(|open| head.offset.contains(&open.origin.txn)))
     }
 
-    /// The same if this table has no resumed target.
+    /// Whether the open transaction is being replayed and this table has no resumed target.
     pub(super) fn is_replayed_for_others(&self, table: usize) -> bool {
         let is_resumed = |head: &ReplayHead| self.numbers_of(table).into_iter().any(|no| head.targets.contains(&no));
         self.is_replayed() && !self.replay_head().is_some_and(is_resumed)
@@ -39,7 +39,8 @@ impl Dispatcher {
         matches!(self.maps.get(&table_id), Some(Mapped::Captured { table, .. }) if self.has_passed(*table))
     }
 
-    /// A table's suspects are about to be used up. The binlog cannot bring these cascades to its quarantined targets.
+    /// Records that a cascade round is about to consume a table's suspect rows. The binlog cannot bring these cascades to its quarantined
+    /// targets.
     pub(crate) fn note_cascade_round(&mut self, table: &QualifiedName) {
         let stops = self.topology.find(table).into_iter().flat_map(|table| self.topology.resumable_of(table));
         let is_upsert =

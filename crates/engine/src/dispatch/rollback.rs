@@ -31,7 +31,6 @@ impl Rollbacks {
         Self { buffers: report.skipped.contains_key(RULE), ..Self::default() }
     }
 
-    /// A transaction begins.
     pub(super) fn begin(&mut self) {
         if !self.savepoints.is_empty() {
             self.savepoints = HashMap::new();

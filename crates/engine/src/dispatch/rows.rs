@@ -26,7 +26,7 @@ use crate::source::events::EventRef;
 use crate::text::advice::argument;
 use crate::topology::{Cause, Failure};
 
-/// Why a table stops at a row image that nothing can complete.
+/// The error message for a partial row image that cannot be completed.
 pub(super) fn lacking(schema: &TableSchema, what: &str) -> String {
     let name = QualifiedName::of(schema);
     format!(
@@ -51,7 +51,7 @@ fn fail_partial(outputs: &mut Batcher, group: &Group, schema: &TableSchema, is_s
 impl Dispatcher {
     pub(crate) fn table_map(&mut self, map: &TableMap<'_>) -> Result<(), RunError> {
         let id = map.table_id;
-        // Nearly every map repeats one that was looked at: whatever gives a name another meaning forgets the maps.
+        // Nearly every map repeats a cached one. The cache is cleared whenever a table name changes its meaning.
         if let Some(Mapped::Captured { definition, .. } | Mapped::Other { definition }) = self.maps.get(&id)
             && **definition == *map.definition()
         {
@@ -69,8 +69,8 @@ impl Dispatcher {
             let resolved = if by_primary_key && captured.row_end.is_none() && captured.unseen.is_none() {
                 map.resolve(&captured.schema)
             } else {
-                // The log may name no key, or the first unique one, which need not be ours; a table that no key leads through may have
-                // one there, and the key of one that keeps its history has the end of its rows in it.
+                // The binlog's key may differ from ours: it may be absent or the first unique index, may exist for a table that needs a
+                // full scan, and includes the row end column of a system-versioned table.
                 let (logged, known) = (map.schema().ok(), &captured.schema);
                 let schema = logged.as_ref().map_or_else(|| (**known).clone(), |l| captured.unseen.filled(known, l));
                 let may_have_row_id = captured.index.is_some() || captured.access.is_whole();
@@ -81,7 +81,7 @@ impl Dispatcher {
             let schema = match resolved {
                 Ok(schema) => schema,
                 Err(e) => {
-                    // What came before a statement that it has followed is in its targets.
+                    // Rows from before an applied schema change are already in the targets.
                     if !self.has_passed(index) {
                         let what = format!("the binlog rows of {database}.{table} do not match its known schema ({e})");
                         self.leave_out_changed(index, &what)?;
@@ -91,7 +91,7 @@ impl Dispatcher {
                 }
             };
             let definition = map.definition().into();
-            // What the key is found by is known for this very one.
+            // Reuse the same `Arc`, since the key's layout is known for that instance.
             let schema = if schema == *captured.schema { Arc::clone(&captured.schema) } else { Arc::new(schema) };
             self.maps.insert(id, Mapped::Captured { table: index, schema, definition });
             return Ok(());
@@ -120,7 +120,7 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Whether rows that name the table by this id are not looked at; then they are counted.
+    /// Whether rows with this table ID are skipped. If so, counts the skip.
     pub(crate) fn is_ignored(&mut self, table_id: u64) -> bool {
         match self.maps.get(&table_id) {
             Some(Mapped::Asleep) => self.report.skip("quarantined"),
@@ -167,7 +167,7 @@ impl Dispatcher {
         if self.may_encode_apart(table, rows) {
             return self.encode(rows, raw);
         }
-        // What was judged before comes first.
+        // Earlier rows must enter the batches first.
         self.drain_encoders()?;
         if !rows.is_full_image() {
             return self.image_rows(table, &schema, rows);
@@ -195,14 +195,14 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Whether all that is to be done with the rows is to write them: their table is live, and no load will be cut between them.
+    /// Whether the rows can go to the encoder pool: their table is live, and no load will be sealed between them.
     fn may_encode_apart(&self, table: usize, rows: &RowsEvent<'_>) -> bool {
         let small = rows.data().len() <= LARGE_EVENT && rows.is_full_image() && !rows.is_partial();
         let takes = |group: &Group| group.plain && group.targets.iter().all(|t| self.outputs.takes_lines(*t));
         small && self.again.is_none() && self.tables.get(table).is_some_and(|t| t.groups.iter().all(takes))
     }
 
-    /// Counts the rows of an event of a captured table, and has them encoded.
+    /// Counts the rows of a captured table's event, and submits them for encoding.
     fn encode(&mut self, rows: &RowsEvent<'_>, raw: &Bytes) -> Result<(), RunError> {
         let Some(&Mapped::Captured { table, ref schema, .. }) = self.maps.get(&rows.table_id) else { return Ok(()) };
         let row_end = self.tables.get(table).and_then(|t| t.row_end);
@@ -238,7 +238,7 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Takes rows that were encoded meanwhile into the batches.
+    /// Adds the rows of finished encoder jobs to the batches.
     pub(crate) fn collect_encoded(&mut self) -> Result<(), RunError> {
         if self.outputs.collect_encoded() || self.outputs.is_far_ahead() {
             return self.drain_encoders();
@@ -246,7 +246,7 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Brings the rows that are being encoded into the batches, and cuts loads from those that are full.
+    /// Waits for all encoder jobs, adds their rows to the batches, and seals full batches.
     pub(crate) fn drain_encoders(&mut self) -> Result<(), RunError> {
         for target in self.outputs.drain_encoders()? {
             if self.outputs.is_full(target) {
@@ -256,8 +256,7 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// The after image with differences of JSON documents applied to those of the before image. If that is impossible,
-    /// the table fails.
+    /// Completes the after image by applying its JSON diffs to the before image. If that is impossible, the table fails.
     pub(crate) fn whole_documents<'a, 't>(
         &mut self,
         (table, schema): (usize, &TableSchema),
@@ -278,7 +277,7 @@ impl Dispatcher {
         None
     }
 
-    /// Whether changes of the table are judged by weights of its key's text.
+    /// Whether the merge needs collation weights to place this table's changes.
     fn needs_weights(&self, table: usize) -> bool {
         self.tables.get(table).is_some_and(|captured| {
             captured.groups.iter().any(|g| !g.plain && self.merge.needs_key(g.id))
@@ -305,15 +304,15 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Wants the weights of an event that comes behind one that waits, so that many are asked at once. What cannot be told
-    /// yet (its table is not named, it is compressed) is asked when its turn comes.
+    /// Collects the keys of an upcoming event, so that their weights are fetched in one query. Events that are compressed or have an
+    /// unknown table ID request theirs later.
     pub(crate) fn look_ahead(&mut self, raw: EventRef<'_>) {
         let event = if raw.inner { self.decoder.decode_inner(raw.bytes) } else { self.decoder.decode_again(raw.bytes) };
         let Ok(Event { body: EventBody::Rows(rows), .. }) = event else { return };
         let Some(Mapped::Captured { table, schema, .. }) = self.maps.get(&rows.table_id) else { return };
         let (table, schema) = (*table, Arc::clone(schema));
         if self.needs_weights(table) {
-            // An event that is broken says so in its turn.
+            // A corrupt event is reported when it is processed.
             self.prefetch_weights(table, &schema, &rows).ok();
         }
     }
@@ -435,7 +434,7 @@ impl Dispatcher {
                             }
                         }
                         if whole.is_some() && outputs.has_scan_rows(*target) {
-                            // Where the load ends says nothing: nothing of the table is Done.
+                            // The load's end position is irrelevant, because no range of the table is Done.
                             let at = TargetOffset::boundary(merge.judged().clone());
                             history.note(&at);
                             let at = merge.place(group.id, at);
@@ -475,9 +474,9 @@ impl Dispatcher {
     }
 }
 
-/// A row as the log has it.
+/// A row image from the binlog.
 pub(crate) trait RowImage {
-    /// `None`: every column is there, or known. Else whether the row was there before under the same key, and keeps the rest.
+    /// `None` if all columns are known. Otherwise, whether the row already exists under the same key and keeps its other columns.
     fn some(&self) -> Option<bool>;
     fn values(&self) -> impl Iterator<Item = (usize, ColumnValue<'_>)> + Clone;
     /// Appends its key.
@@ -487,9 +486,9 @@ pub(crate) trait RowImage {
         weight: impl FnMut(WeighedPart, &'v [u8]) -> Option<&'w [u8]>,
         out: &mut Vec<u8>,
     ) -> Result<(), KeyError>;
-    /// Its bytes, about.
+    /// Its approximate size in bytes.
     fn size(&self) -> usize;
-    /// The row in bytes of its own, so that a small row does not keep its whole packet.
+    /// Copies the row, so that a small row does not keep its whole packet alive.
     fn held(&self, schema: &Arc<TableSchema>) -> BufferedRow;
 }
 
@@ -520,11 +519,11 @@ impl RowImage for Row<'_, '_> {
     }
 }
 
-/// A row that its image does not show whole.
+/// A row from a partial image.
 pub(crate) struct Image<'v> {
     pub(crate) some: Option<bool>,
     values: &'v [(usize, ColumnValue<'v>)],
-    /// Of the images that they are from.
+    /// The size of the images that the values come from.
     bytes: usize,
     held: &'v dyn Fn() -> BufferedRow,
 }

@@ -31,34 +31,34 @@ use crate::snapshot::sql::quoted;
 use crate::topology::{Cause, Failure, TableEvent};
 use past::Past;
 
-/// Tables that a message names.
+/// The most tables that one message lists.
 const NAMED: usize = 20;
 
-/// What the judging of statements remembers.
+/// The state of statement processing.
 #[derive(Default)]
 pub(crate) struct Statements {
     writer: Writer,
     /// The sink is JSON Lines.
     pub(super) writes_lines: bool,
-    /// What the catalog said since the last change of a schema.
+    /// Catalog results cached since the last schema change.
     facts: Facts,
-    /// What the statement that waits has to know.
+    /// The catalog query that the pending statement needs.
     asked: Option<Question>,
     waits: bool,
-    /// The statement that waits perhaps needs no change of any target.
+    /// Set if the pending statement may need no change to any target.
     proposal: Option<Proposal>,
     held: Option<Held>,
     /// Temporary tables that have the name of a captured one, by session.
     temporary: BTreeSet<(u32, Name)>,
     /// Targets whose source tables were altered, perhaps only in their comments.
     altered: BTreeSet<TargetNo>,
-    /// What was warned of.
+    /// The names that a warning was already logged for.
     told: BTreeSet<Name>,
     past: Past,
     lineage: lineage::Tracer,
 }
 
-/// A statement that the driver is asked to follow without a pause.
+/// A statement that the driver is asked to apply without pausing the stream.
 enum Proposal {
     Made(ChangedTable),
     Followed,
@@ -66,7 +66,7 @@ enum Proposal {
 }
 
 impl Statements {
-    /// Who writes the log.
+    /// Records which server version wrote the binlog.
     pub(crate) fn written_by(&mut self, log: &FormatDescription<'_>) {
         let mut numbers = log.server_version.split(|c: char| !c.is_ascii_digit()).map_while(|n| n.parse().ok());
         let version = [(); 3].map(|()| numbers.next().unwrap_or(0)).into();
@@ -82,7 +82,7 @@ impl Statements {
         self.waits
     }
 
-    /// A table's index is free for another one.
+    /// Clears a table's state so that its index can be reused.
     pub(super) fn forget(&mut self, table: usize) {
         self.past.forget(table);
     }
@@ -94,11 +94,11 @@ impl Statements {
     }
 }
 
-/// A statement that waits until everything before it is committed.
+/// A pending statement until everything before it is committed.
 pub(crate) struct Held {
     transaction: Transaction,
     pub(crate) tables: Vec<ChangedTable>,
-    /// Its lines of JSON.
+    /// Its JSON lines.
     events: events::Events,
 }
 
@@ -114,19 +114,19 @@ impl Held {
 pub(crate) struct ChangedTable {
     pub(crate) name: QualifiedName,
     pub(crate) reason: String,
-    /// The source has it no more: its targets are right as they are.
+    /// The table no longer exists in the source, so its targets miss no changes.
     pub(crate) gone: bool,
     /// Its new name, if it was renamed.
     pub(crate) renamed: Option<QualifiedName>,
-    /// How its targets can follow.
+    /// How its targets can apply the change.
     pub(crate) follow: Follow,
-    /// What the statement is to the table.
+    /// A description of the statement's effect on the table.
     pub(crate) what: String,
-    /// Its text.
+    /// The statement's SQL text.
     pub(crate) statement: String,
 }
 
-/// The captured tables, as statements are judged by them.
+/// Looks up captured tables by name for statement analysis.
 struct ByName<'a> {
     names: &'a Names,
     tables: &'a Slots<Captured>,
@@ -165,7 +165,7 @@ impl ddl::Tables for ByName<'_> {
 }
 
 impl Dispatcher {
-    /// A statement that neither begins nor ends a transaction.
+    /// Handles a statement that neither begins nor ends a transaction.
     pub(crate) fn statement(&mut self, statement: &Statement, query: &Query<'_>, sql: &[u8]) -> Result<(), RunError> {
         let database = String::from_utf8_lossy(query.schema).into_owned();
         let truncate = self.implicit_truncate(statement, sql);
@@ -242,7 +242,7 @@ impl Dispatcher {
             table.renamed =
                 renamed(statement, &database, (&table.name, self.names.case)).filter(|new| *new != table.name);
         }
-        // Many need nothing of Doris, and so no pause.
+        // Many schema changes need no work in Doris, and therefore no pause.
         if let [ChangedTable { follow: Follow::Evolve(_), .. }] = tables.as_slice() {
             (self.statements.proposal, self.statements.waits) = (tables.pop().map(Proposal::Made), true);
             return Ok(());
@@ -271,7 +271,7 @@ impl Dispatcher {
         }
     }
 
-    /// A statement outside of a transaction is one.
+    /// Finishes a statement. Outside BEGIN, it is a transaction of its own.
     fn statement_done(&mut self) -> Result<(), RunError> {
         match &self.transaction {
             Some(t) if !t.begun => self.commit(),
@@ -279,7 +279,7 @@ impl Dispatcher {
         }
     }
 
-    /// Whether a statement does nothing whatever it says, and by which rule.
+    /// Returns the name of the rule by which a statement is skipped, if any.
     fn is_passed_over(
         &mut self,
         statement: &Statement,
@@ -311,7 +311,7 @@ impl Dispatcher {
                 }
                 return Some(SkipRule::TemporaryTable.name());
             }
-            // After a restart the server says so of each table in memory. Whoever deletes rows does it in a transaction.
+            // After a restart, the server logs this for each MEMORY table. A user's DELETE would be inside a transaction.
             Statement::Dml { writes, .. }
                 if self.transaction.as_ref().is_some_and(|t| !t.begun)
                     && writes.tables.iter().all(|t| full(&t.table).is_none() && sql == emptied(&t.table)) =>
@@ -342,12 +342,12 @@ impl Dispatcher {
         }
     }
 
-    /// The tables that a statement has changed in ways that rows do not show; stops where the run may not go on behind it.
+    /// Returns the tables that a statement changed without row events. Fails if the run cannot continue past the statement.
     fn changed_tables(&self, effect: Effect, text: &str, is_change: bool) -> Result<Vec<ChangedTable>, RunError> {
         let mut tables = Vec::from_iter(effect.defaults.and_then(|evolution| self.with_defaults(evolution, text)));
         for harm in effect.harms {
             let (database, name) = &harm.table;
-            // A restart may begin in front of a statement that a table has followed.
+            // A restart may read a statement again that was already applied to the table.
             let Some(table) = self.names.find(database, name).filter(|table| !self.has_passed(*table)) else {
                 continue;
             };
@@ -402,7 +402,7 @@ impl Dispatcher {
         })
     }
 
-    /// Lets the statement wait for these tables until everything before it is committed; without any, passes it.
+    /// Holds the statement until everything before it is committed. If `tables` is empty, continues at once.
     fn hold_for(&mut self, tables: Vec<ChangedTable>, events: events::Events) -> Result<(), RunError> {
         let before_loss = self.again.iter().flat_map(|(_, judged)| judged);
         let untouched = self.ordinals.iter().chain(before_loss).all(|n| *n == 0) && !self.xa.is_open();
@@ -444,7 +444,7 @@ impl Dispatcher {
         Ok(QualifiedName::of(&found.schema))
     }
 
-    /// Whether no table of the statement that waits is still being altered for an earlier one.
+    /// Whether no table of the pending statement is still being altered for an earlier one.
     pub(crate) fn is_ready_for_held(&self) -> bool {
         let sources = self.held_tables().iter().filter_map(|changed| self.topology.source(&changed.name).ok());
         let mut upserts = self.held_tables().iter().flat_map(|changed| self.topology.upserts_of(&changed.name));
@@ -452,8 +452,8 @@ impl Dispatcher {
             && upserts.all(|(_, table, _)| self.topology.exclusive_shard(&table).is_none())
     }
 
-    /// Whether everything before the statement that waits is committed, apart from late loads of other tables. Those
-    /// have their own positions, as do targets that are being altered.
+    /// Whether everything before the pending statement is committed, apart from late loads of other tables. Those have their own positions,
+    /// as do targets that are being altered.
     pub(crate) fn awaits_only_others(&self) -> bool {
         if !self.is_held() || !self.delivery.has_late() || !self.delivery.is_marked() || self.is_inside() {
             return false;
@@ -465,20 +465,20 @@ impl Dispatcher {
             && self.is_clean_but(|target| target.gate.holds_loads() || is_late(target.no))
     }
 
-    /// Where a table stands that has followed the statement.
+    /// A table's position after it has applied the statement.
     pub(crate) fn behind(&self, held: &Held) -> TargetOffset {
         let mut passed = self.merge.judged().clone();
         passed.pass(&held.transaction.origin.txn, &self.position());
         TargetOffset::boundary(passed)
     }
 
-    /// Whether the run goes on without these tables.
+    /// Whether the run can continue without these tables.
     fn may_go_without(&self, tables: &[usize]) -> bool {
         let targets: Vec<_> = tables.iter().flat_map(|table| self.numbers_of(*table)).collect();
         targets.is_empty() || self.topology.may_quarantine(&targets, Cause::Source)
     }
 
-    /// A table's rows cannot be read any more: it is described again, or quarantined, or the run stops.
+    /// Handles a table whose rows can no longer be decoded: describes it again, quarantines it, or stops the run.
     pub(crate) fn leave_out_changed(&mut self, table: usize, what: &str) -> Result<(), RunError> {
         let indexes = self.of_table(table);
         let targets = || indexes.iter().filter_map(|index| self.target(*index));
@@ -493,7 +493,7 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// No target of a table can get its next change.
+    /// Fails all targets of a table.
     pub(crate) fn fail_table(&mut self, table: usize, why: StopReason, text: &str) {
         for target in self.of_table(table) {
             self.outputs.fail(target, Failure { why, text: text.to_owned(), cause: Cause::Source }, None);
@@ -509,18 +509,18 @@ impl Dispatcher {
         core::mem::take(&mut self.statements.altered)
     }
 
-    /// What the catalog has to be asked before the stream can go on.
+    /// Takes the catalog query that the stream is waiting for.
     pub(crate) fn take_question(&mut self) -> Option<Question> {
         self.statements.asked.take()
     }
 
-    /// A statement that perhaps needs no change of any target.
+    /// Takes the schema change that may need no work in any target.
     #[inline(always)]
     pub(crate) fn take_proposed(&self) -> Option<ChangedTable> {
         if let Some(Proposal::Made(left)) = &self.statements.proposal { Some(left.clone()) } else { None }
     }
 
-    /// Whether its table has followed it.
+    /// Reports whether the proposed schema change was applied.
     pub(crate) fn proposed(&mut self, followed: bool) {
         self.statements.waits = false;
         self.statements.proposal = match self.statements.proposal.take() {
@@ -529,7 +529,7 @@ impl Dispatcher {
         };
     }
 
-    /// The catalog has answered.
+    /// Stores the result of a catalog query.
     pub(crate) fn learn(&mut self, facts: Facts) {
         self.statements.facts.learn(facts);
         self.statements.waits = false;
@@ -540,12 +540,12 @@ impl Dispatcher {
         self.statements.held.is_some()
     }
 
-    /// The tables of the statement that waits.
+    /// The tables of the pending statement.
     pub(crate) fn held_tables(&self) -> &[ChangedTable] {
         self.statements.held.as_ref().map_or(&[], |held| &held.tables)
     }
 
-    /// The statement that waits. Once its tables are left out, [`pass`](Self::pass) goes on behind it.
+    /// Takes the pending statement. After its tables are handled, [`pass`](Self::pass) continues past it.
     pub(crate) fn take_held(&mut self) -> Option<Held> {
         self.statements.held.take()
     }
@@ -567,12 +567,12 @@ fn renamed(statement: &Statement, database: &str, (table, case): (&QualifiedName
     Some(QualifiedName::from(&last))
 }
 
-/// How a server says that a table in memory is empty.
+/// The statement that a server logs for a MEMORY table emptied by a restart.
 fn emptied(TableName { database, table }: &TableName) -> Vec<u8> {
     format!("DELETE FROM {}.{}", quoted(database.as_deref().unwrap_or_default()), quoted(table)).into_bytes()
 }
 
-/// Some of them, and how many there are besides.
+/// Formats the first few items and the number of remaining ones.
 fn listed(all: impl ExactSizeIterator<Item = String>) -> String {
     let more = all.len().saturating_sub(NAMED);
     let some = all.take(NAMED).collect::<Vec<_>>().join(", ");

@@ -15,12 +15,12 @@ impl Dispatcher {
         &self.topology
     }
 
-    /// Whether the stream or the output has found something that the topology does not know yet.
+    /// Whether any table event is waiting to be applied to the topology.
     pub(crate) fn has_events(&self) -> bool {
         !self.events.is_empty() || self.outputs.has_failed()
     }
 
-    /// The next of these, with the transaction at which the run stops if it has to.
+    /// Takes the next table event, with the transaction at which the run stops if it has to.
     pub(crate) fn next_event(&mut self) -> Option<(TableEvent, Option<TxnId>)> {
         while let Some((no, failure, txn)) = self.outputs.next_failed() {
             // An earlier event may have released it.
@@ -49,7 +49,7 @@ impl Dispatcher {
             let progress = delivery
                 .progress(no, TargetState { ahead: Some(last.ahead.unwrap_or_else(|| closed_at.clone())), ..last });
             let mut state = xa.places.at(&progress.offset().passed);
-            // The stream has read everything before the point, and nothing was prepared there.
+            // The stream has read everything before the resume point, and nothing was prepared there.
             state.read_from.take_if(|_| !xa.has_prepared && activity.times().is_some());
             Some(ResumePoint { progress, xa: state, as_of: as_of(no) })
         };
@@ -134,13 +134,13 @@ impl Dispatcher {
         }
     }
 
-    /// Whether a table may be added here: between transactions. One that is not read (`live`), only while nothing is prepared
-    /// whose rows have passed by; others wait for it themselves.
+    /// Whether a table may be added now, which requires a transaction boundary. A table without a snapshot (`live`) must also wait for
+    /// prepared XA transactions whose rows were skipped. Other tables wait for these before their snapshot.
     pub(crate) fn may_add_table(&self, live: bool) -> bool {
         !self.is_inside() && (!live || self.xa.book.undecided().next().is_none())
     }
 
-    /// XA transactions that are prepared and not decided.
+    /// XA transactions that are prepared and not yet committed or rolled back.
     pub(crate) fn undecided(&self) -> Vec<String> {
         self.xa.book.undecided().map(ToString::to_string).collect()
     }

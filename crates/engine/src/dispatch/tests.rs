@@ -41,7 +41,7 @@ impl Dispatcher {
     }
 }
 
-/// A core that captures no table, of a source with GTIDs.
+/// A dispatcher without captured tables, for a source with GTIDs.
 fn dispatcher() -> Dispatcher {
     core_at(SourceOffset::default())
 }
@@ -65,7 +65,7 @@ fn core_at(begin: SourceOffset) -> Dispatcher {
     )
 }
 
-/// An event, its end 100 bytes behind the last.
+/// Builds an event that ends at `log_pos`.
 fn event(ty: u8, flags: u16, log_pos: u32, body: &[u8]) -> Bytes {
     let mut raw = vec![0; 19];
     raw[4] = ty;
@@ -113,7 +113,7 @@ fn table_maps_do_not_pile_up() {
 /// Conformance: E12, E14, E15
 /// Bug: 87, 88
 #[test]
-fn what_says_nothing_about_rows_is_skipped_and_counted_by_its_rule() {
+fn events_without_rows_are_skipped_and_counted_by_rule() {
     let mut dispatcher = dispatcher();
     dispatcher.event(&rotate("binlog.000001")).unwrap();
     let skipped = [
@@ -137,7 +137,7 @@ fn what_says_nothing_about_rows_is_skipped_and_counted_by_its_rule() {
 
 /// Conformance: E3
 #[test]
-fn what_the_engine_cannot_follow_stops_it_by_name() {
+fn unsupported_events_stop_the_run_with_a_specific_error() {
     let maria_gtid = [&[1, 0, 0, 0, 0, 0, 0, 0][..], &[0; 11]].concat();
     let rows = [5, 0, 0, 0, 0, 0, 1, 0, 1, 1, 0x81, 5];
     for (ty, body, text) in [
@@ -184,17 +184,16 @@ fn format_description(timestamp: u32) -> Bytes {
     body.extend_from_slice(b"5.6.24-log");
     body.resize(52, 0);
     body.extend_from_slice(&[0, 0, 0, 0, 19, 56, 13, 0, 8]);
-    // Checksum: none, and its field.
+    // The checksum algorithm (none) and the checksum field.
     body.extend_from_slice(&[0, 0, 0, 0, 0]);
     let mut raw = event(15, 0, 0, &body).to_vec();
     raw[0..4].copy_from_slice(&timestamp.to_le_bytes());
     Bytes::from(raw)
 }
 
-/// Of a source without GTIDs a transaction begins where its first event does: a BEGIN, a statement of its own, an anonymous
-/// GTID, or MariaDB's.
+/// Without GTIDs, a transaction starts at its first event: a BEGIN, a standalone statement, an anonymous GTID or a MariaDB GTID.
 #[test]
-fn without_gtids_transactions_are_known_by_where_they_begin() {
+fn transactions_without_gtids_are_identified_by_start_position() {
     let place = |offset| Position::new("binlog.000001", offset);
     let maria =
         |flags: u8, log_pos| event(162, 0, log_pos, &[&7u64.to_le_bytes()[..], &[0; 4], &[flags], &[0; 6]].concat());
@@ -231,7 +230,7 @@ fn without_gtids_transactions_are_known_by_where_they_begin() {
 }
 
 #[test]
-fn a_file_of_the_same_name_and_another_age_stops_the_stream() {
+fn a_recreated_binlog_file_stops_the_stream() {
     let mut dispatcher = core_at(Position::new("binlog.000001", 500).into());
     dispatcher.event(&rotate("binlog.000001")).unwrap();
     dispatcher.event(&format_description(1_700_000_000)).unwrap();
@@ -244,7 +243,7 @@ fn a_file_of_the_same_name_and_another_age_stops_the_stream() {
     );
 }
 
-/// A live append target of table `no`, in a core whose stream stands at the first file.
+/// Adds a live append target for table `no`. The stream must be in the first file.
 fn add_target(dispatcher: &mut Dispatcher, no: u32) {
     let id = Column {
         name: "id".into(),
@@ -314,7 +313,7 @@ fn select(dispatcher: &mut Dispatcher, now: u64, close: Close) {
     dispatcher.select_throttled(&Schedule::new(1, 0), close, now);
 }
 
-/// The record of the closed epoch, which goes through at once.
+/// Commits the closed epoch and returns its checkpoint.
 fn record(dispatcher: &mut Dispatcher) -> EpochRecord {
     for upload in dispatcher.outputs.take_uploads() {
         dispatcher.delivery.precommitted(upload.id, 7, 0);
@@ -330,16 +329,16 @@ fn record(dispatcher: &mut Dispatcher) -> EpochRecord {
     *record
 }
 
-/// A target that is to be loaded less often keeps its rows while epochs go by, at a place that is durable.
+/// A throttled target keeps its rows across epochs, and the checkpoint keeps its position.
 #[test]
-fn a_held_target_stays_at_its_place_until_it_is_loaded() {
+fn a_held_target_keeps_its_position_until_it_is_loaded() {
     let mut dispatcher = dispatcher();
     add_target(&mut dispatcher, 1);
     dispatcher.outputs.target_mut(0).unwrap().throttle.loaded(1, 0, &mut fastrand::Rng::with_seed(1));
     dispatcher.event(&rotate("binlog.000001")).unwrap();
     let begin = dispatcher.closed_at.clone();
 
-    // Held: the record moves the stream, and says where the target stays.
+    // The checkpoint advances the stream and stores the held target's position.
     transaction(&mut dispatcher, 1, 0..1);
     select(&mut dispatcher, 1, Close::Regular);
     assert!(dispatcher.close_epoch(None).unwrap());
@@ -347,16 +346,16 @@ fn a_held_target_stays_at_its_place_until_it_is_loaded() {
     assert!(first.loads.is_empty() && first.next != begin);
     let stays = TargetState { ahead: Some(begin.clone()), done: vec![KeyRange::default()], may_hold_more: false };
     assert_eq!(first.targets.iter().map(|c| (&c.previous.ahead, &c.next)).collect::<Vec<_>>(), [(&None, &stays)]);
-    // Nothing new comes: no record says it again.
+    // Without new events, no further checkpoint is written.
     select(&mut dispatcher, 2, Close::Regular);
     assert!(!dispatcher.close_epoch(None).unwrap() && !dispatcher.is_clean(false));
-    // The stream moves on: the place is known.
+    // The stream advances. The target's position is already stored.
     transaction(&mut dispatcher, 2, 0..1);
     select(&mut dispatcher, 3, Close::Regular);
     assert!(dispatcher.close_epoch(None).unwrap());
     assert!(record(&mut dispatcher).targets.is_empty());
 
-    // Its time has come (or the run ends): one load with all of it, and then it stands where the stream stands.
+    // A flush sends all its rows in one load, and the target returns to the stream's position.
     select(&mut dispatcher, 3, Close::Flush);
     assert!(dispatcher.close_epoch(None).unwrap());
     let upload = dispatcher.outputs.take_uploads().remove(0);
@@ -380,7 +379,7 @@ fn an_epoch_loads_no_more_targets_than_doris_allows() {
     transaction(&mut dispatcher, 1, 0..1000);
     let mut loaded = BTreeSet::new();
     for (number, expected) in [(2, 400), (3, 800), (4, 1000)] {
-        // The first tables never rest.
+        // The first tables change in every epoch.
         transaction(&mut dispatcher, number, 0..400);
         select(&mut dispatcher, 0, Close::Flush);
         assert!(dispatcher.close_epoch(None).unwrap());

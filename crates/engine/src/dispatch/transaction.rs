@@ -21,7 +21,7 @@ pub(crate) struct Names {
 }
 
 impl Names {
-    /// The place of a captured table.
+    /// The index of a captured table.
     pub(crate) fn find(&self, database: &str, table: &str) -> Option<usize> {
         if let Some(index) = self.tables.get(&(database.to_owned(), table.to_owned())) {
             return Some(*index);
@@ -34,11 +34,11 @@ impl Names {
     }
 }
 
-/// GTIDs as text. Most come from one server: then only the number is written anew.
+/// Formats GTIDs. Most come from the same server, so usually only the number is rewritten.
 #[derive(Default)]
 pub(crate) struct GtidText {
     last: Option<Tsid>,
-    /// The text of the last one, and where its number begins.
+    /// The text of the last GTID, and where its number begins.
     text: String,
     number_at: usize,
 }
@@ -79,7 +79,7 @@ impl Dispatcher {
         if self.barrier.as_ref() == Some(&id) {
             return Err(self.stop(format_args!("transaction {id} cannot be replicated")));
         }
-        // Between transactions every table will be named again before its rows.
+        // Clearing is safe here, because every transaction repeats its table maps.
         if self.maps.len() >= TABLE_MAPS {
             self.maps.clear();
         }
@@ -131,7 +131,7 @@ impl Dispatcher {
     }
 
     pub(crate) fn query(&mut self, query: &Query<'_>) -> Result<(), RunError> {
-        // As the server begins nearly every transaction.
+        // Fast path: nearly every transaction starts like this.
         if let (b"BEGIN", Some(t)) = (query.sql, &mut self.transaction) {
             t.begun = true;
             return Ok(());
@@ -155,7 +155,7 @@ impl Dispatcher {
             Statement::Plain(Classified::Commit | Classified::XaCommit { one_phase: true, .. }) => self.end(),
             Statement::Plain(Classified::Rollback) => self.roll_back(),
             Statement::Plain(Classified::XaCommit { xid, one_phase: false }) => self.xa_commit(&xid_of(xid)),
-            // Inside of an XA transaction: it is logged so only if it touched what cannot be rolled back.
+            // A rollback inside an XA transaction is logged only if it changed non-transactional tables.
             Statement::Plain(Classified::XaRollback(_)) if self.xa.is_open() => self.roll_back(),
             Statement::Plain(Classified::XaRollback(xid)) => self.xa_rollback(&xid_of(xid)),
             Statement::Plain(Classified::Savepoint | Classified::XaEnd(_)) => {
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_gtid_has_its_own_text_whatever_came_before() {
+    fn gtid_text_does_not_depend_on_the_previous_gtid() {
         let mut text = GtidText::default();
         let (plain, tagged) = (Tag::default(), Tag::new(b"blue").unwrap());
         for (uuid, tag, gno) in [(1, plain, 9), (1, plain, 10), (1, tagged, 10), (2, tagged, 1), (1, plain, u64::MAX)] {

@@ -21,29 +21,29 @@ use crate::offset::history::History;
 use crate::sink::batcher::Batcher;
 use crate::sink::open_load::OpenLoad;
 
-/// What a run knows before its first event, beside what the dispatcher is made of.
+/// The settings and carried-over state that the dispatcher gets before its first event.
 pub(crate) struct Carried {
-    /// What was counted before.
+    /// The counters of earlier attempts.
     pub(crate) report: Report,
     /// The stream ends before this transaction.
     pub(crate) barrier: Option<TxnId>,
-    /// What holds for single tables.
+    /// Per-table settings.
     pub(crate) rules: crate::config::TableRules,
     /// Statements are written as JSON lines too.
     pub(crate) writes_lines: bool,
-    /// The source prints whole doubles inside of JSON as MySQL 5.7 does.
+    /// The source prints integral doubles in JSON as MySQL 5.7 does.
     pub(crate) plain_doubles: bool,
     /// The source logs XA transactions after their rows can be seen.
     pub(crate) xa_is_logged_late: bool,
     pub(crate) history: HistoryTracker,
 }
 
-/// What a reader brought of a chunk.
+/// The result of reading a chunk.
 pub(crate) struct ReadChunk {
     pub(crate) lw: SourceOffset,
     pub(crate) rows: Vec<(Key, Row)>,
     pub(crate) covered: Covered,
-    /// `None`: the chunk waits for none.
+    /// The high watermark, or `None` if the chunk does not wait for one.
     pub(crate) hw: Option<Position>,
 }
 
@@ -93,27 +93,27 @@ impl Dispatcher {
         self.delivery.parts(load).find_map(|part| self.numbered(part.target))
     }
 
-    /// How far snapshots are, and how they stand to the stream.
+    /// The progress of snapshots relative to the stream.
     pub(crate) const fn merge(&self) -> &Merge<BufferedRow> {
         &self.merge
     }
 
-    /// Loads and epochs on their way.
+    /// Loads and epochs in flight.
     pub(crate) const fn delivery(&self) -> &Delivery {
         &self.delivery
     }
 
-    /// Its steps prove their order by themselves ([`Delivery`]).
+    /// Mutable access is safe because [`Delivery`] enforces the order of its steps.
     pub(crate) const fn delivery_mut(&mut self) -> &mut Delivery {
         &mut self.delivery
     }
 
-    /// Rows on their way into loads.
+    /// The batches of rows that are not yet in loads.
     pub(crate) const fn outputs(&self) -> &Batcher {
         &self.outputs
     }
 
-    /// These hold nothing back of what was judged.
+    /// Mutable access is safe because the batcher withholds no processed row.
     pub(crate) const fn outputs_mut(&mut self) -> &mut Batcher {
         &mut self.outputs
     }
@@ -130,13 +130,13 @@ impl Dispatcher {
         &mut self.report
     }
 
-    /// Counts one more of something.
+    /// Increments a counter of the report.
     pub(crate) fn count(&mut self, of: impl FnOnce(&mut Report) -> &mut u64) {
         let count = of(&mut self.report);
         *count = count.saturating_add(1);
     }
 
-    /// Where the stream stood at the last closed epoch.
+    /// The stream's position at the last closed epoch.
     pub(crate) const fn closed_at(&self) -> &TargetOffset {
         &self.closed_at
     }
@@ -152,12 +152,12 @@ impl Dispatcher {
         self.history.checkpoint(record, standing.chain(self.delivery.late_places()))
     }
 
-    /// The history to store before tables are moved to `end`, the end of the statement that waits.
+    /// The history to store before tables are moved to `end`, the end of the pending statement.
     pub(crate) fn history_with(&mut self, end: &TargetOffset) -> Option<History> {
         self.history.note_end(end)
     }
 
-    /// Makes room of the batch that takes most memory. `false`: nothing can be done before the epoch is closed.
+    /// Seals or spills the largest batch. `false`: nothing can be done before the epoch is closed.
     pub(crate) fn make_room(&mut self) -> Result<bool, RunError> {
         self.drain_encoders()?;
         let Some(target) = self.outputs.largest() else { return Ok(false) };
@@ -171,7 +171,7 @@ impl Dispatcher {
         Ok(true)
     }
 
-    /// A chunk was read. `false`: it is of no use any more.
+    /// Passes a chunk's rows to the merge. Returns `false` if the chunk was abandoned.
     pub(crate) fn chunk_read(&mut self, chunk: ChunkId, read: ReadChunk) -> bool {
         let ReadChunk { lw, rows, covered, hw } = read;
         let rows: Vec<(Key, BufferedRow)> =
@@ -183,7 +183,7 @@ impl Dispatcher {
             }
     }
 
-    /// A chunk waits, or does no longer, for what the log does not say yet.
+    /// Holds or releases a chunk that waits for an XA COMMIT to appear in the binlog.
     pub(crate) fn hold_chunk(&mut self, chunk: ChunkId, held: bool) {
         self.merge.hold_back(chunk, held);
     }
@@ -198,7 +198,7 @@ impl Dispatcher {
         self.merge.abandon_all()
     }
 
-    /// A range of a table is two from here on.
+    /// Splits a table's range at `key`.
     pub(crate) fn split_range(&mut self, table: GroupId, key: &Key) {
         self.merge.cut(table, key);
     }
@@ -211,7 +211,7 @@ impl Dispatcher {
         self.merge.open_whole_with(table, hw, seen)
     }
 
-    /// The last row of a table that is read in one piece is in the output.
+    /// Records that the last row of a full table scan was emitted.
     pub(crate) fn full_scan_read(&mut self, table: GroupId) {
         self.merge.whole_read(table);
     }
@@ -221,7 +221,7 @@ impl Dispatcher {
         &self.xa.book
     }
 
-    /// The source lists what is prepared.
+    /// Records the source's list of prepared XA transactions.
     pub(crate) fn xa_listed(&mut self, xids: BTreeSet<Xid>, end: Position) {
         self.xa.book.listed(xids, end);
     }
@@ -234,7 +234,7 @@ impl Dispatcher {
         self.xa.decided.recent()
     }
 
-    /// How many texts of keys are to be asked for.
+    /// The number of key strings whose collation weights must be fetched.
     pub(crate) const fn weights_wanted(&self) -> usize {
         self.weights.wanted()
     }

@@ -73,7 +73,7 @@ impl<'t> TappedRow<'t> {
 }
 
 impl Tapped {
-    /// Each with the load that carries it, and its row before and after.
+    /// Returns each change with the load that carries it, and its row before and after.
     pub(crate) fn changes(&self) -> impl Iterator<Item = (u64, [Option<TappedRow<'_>>; 2])> {
         self.runs.iter().flat_map(move |run| {
             run.changes.iter().map(move |rows| (run.load, rows.each_ref().map(|copy| self.row(run, copy.as_ref()?))))
@@ -110,9 +110,9 @@ impl Tapped {
 /// Why a tap does not have every change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TapBroken {
-    /// More came than it has room for. The stream never waits for it.
+    /// Its buffer overflowed. The stream never waits for a tap.
     Overflow,
-    /// The table was altered, emptied, left out or is read again.
+    /// The table was altered, emptied, quarantined or resynced.
     TableChanged,
 }
 
@@ -120,16 +120,15 @@ pub(crate) struct Tap {
     target: usize,
     table: usize,
     access: Arc<TableReader>,
-    /// The tap goes when this does.
+    /// The tap is removed when its owner is dropped.
     owner: Weak<()>,
-    /// Bytes that may wait; `None`: only loads are counted.
+    /// The buffer limit in bytes; `None`: only loads are counted.
     room: Option<usize>,
     pub(crate) tapped: Tapped,
     pub(crate) broken: Option<TapBroken>,
-    /// The stream's connection was lost since this was last looked at.
+    /// The stream's connection was lost since the last check.
     pub(crate) was_lost: bool,
-    /// A cascade round has begun on the table since this was last looked at. A row that was read before may be older than
-    /// the round's repair.
+    /// A cascade round has begun on the table since the last check. A row that was read before may be older than the round's repair.
     pub(crate) was_overtaken: bool,
 }
 
@@ -209,7 +208,7 @@ impl Tap {
         Some(counter.cut.saturating_add(1))
     }
 
-    /// Rows that were read without an error.
+    /// Copies the rows of an event that was already decoded successfully.
     fn event(&mut self, load: u64, rows: &RowsEvent<'_>, schema: &Arc<TableSchema>, row_end: Option<usize>) {
         for change in rows.rows(schema).map_while(Result::ok).filter_map(|change| versioned::current(change, row_end)) {
             let rows = match &change {
@@ -226,7 +225,7 @@ impl Tap {
         self.tapped.push(load, schema, rows.map(|row| Some(Image::Held(Box::new(row?)))));
     }
 
-    /// Whether what waits should be taken before the transaction ends.
+    /// Whether the buffer should be drained before the transaction ends.
     pub(crate) fn is_filling(&self) -> bool {
         self.room.is_some_and(|room| self.tapped.bytes > room / 16)
     }
@@ -264,7 +263,7 @@ impl Dispatcher {
         self.tap(Lane::Verify).into_iter().for_each(|tap| tap.was_overtaken |= tap.table == table);
     }
 
-    /// At every turn of the loop, before tables are changed.
+    /// Runs at every turn of the loop, before tables are changed.
     pub(crate) fn check_taps(&mut self) {
         let Some(mut taps) = self.tap.take() else { return };
         for lane in Lane::rounds().chain([Lane::Verify]) {
@@ -282,8 +281,8 @@ impl Dispatcher {
         self.tap = Some(taps).filter(|taps| taps.0.iter().any(Option::is_some));
     }
 
-    /// Writes a row to one target, or deletes it there, between transactions. One that no load can carry is passed over: a repair
-    /// never quarantines its target. If the target has a shape, `row` must already be shaped.
+    /// Writes a row to one target, or deletes it there, between transactions. A row that cannot be encoded is skipped: a repair never
+    /// quarantines its target. If the target has a shape, `row` must already be shaped.
     pub(crate) fn emit_repair(
         &mut self,
         target: usize,
@@ -304,7 +303,7 @@ impl Dispatcher {
         self.outputs.emit_as_it_is(target, &meta, 0, row)
     }
 
-    /// The same for a row of about `bytes` that a cascade has changed. It is treated like a change in the binlog.
+    /// Emits a repair for a row of about `bytes` that a cascade has changed. It is treated like a change in the binlog.
     pub(crate) fn emit_cascaded(
         &mut self,
         target: usize,

@@ -20,10 +20,10 @@ use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::source::events::EventRef;
 
-/// Bytes of the checksum behind an event.
+/// The size of an event's trailing checksum.
 const CHECKSUM: usize = 4;
 
-/// What is kept of XA transactions.
+/// The state and buffered rows of XA transactions.
 pub(crate) struct Xa {
     /// This attempt has read an XA PREPARE.
     pub(super) has_prepared: bool,
@@ -33,11 +33,11 @@ pub(crate) struct Xa {
     /// The open XA transaction.
     open: Option<Open>,
     replay: Option<Replay>,
-    /// Events of the log have a checksum.
+    /// Events of the binlog have a checksum.
     checksum: bool,
     pub(crate) decided: RecentXaDecisions,
     pub(crate) places: XaPlaces,
-    /// The server may log a change of a row before the XA COMMIT that let it happen
+    /// The server may log a change of a row before the XA COMMIT that released the row's lock
     /// ([`logs_xa_late`](crate::snapshot::watermark::logs_xa_late)).
     pub(crate) logged_late: bool,
 }
@@ -46,22 +46,22 @@ pub(crate) struct Xa {
 #[derive(Default)]
 struct Kept {
     rows: Rows,
-    /// Captured tables, by their place.
+    /// The indexes of the captured tables.
     tables: BTreeSet<usize>,
     named: Named,
-    /// What its rows are known by, on a server that may log changes of them before the XA COMMIT; and the tables in which it did.
+    /// The hashes of its rows, if the server may log later changes to them before the XA COMMIT; and the tables where that happened.
     changed: HashSet<u64>,
     overtaken: BTreeSet<usize>,
 }
 
-/// The tables that a transaction has changed, by names that outlive their places.
+/// The tables that a transaction has changed, by name, since table indexes are reused.
 #[derive(Default)]
 struct Named {
     captured: BTreeSet<QualifiedName>,
     others: bool,
 }
 
-/// What a row of a captured table is known by: its key, or all of its values.
+/// Hashes a row's identity: its key, or all of its values if it has none.
 fn known_by(table: usize, schema: &TableSchema, row: &Row<'_, '_>) -> u64 {
     let mut hasher = DefaultHasher::new();
     table.hash(&mut hasher);
@@ -74,7 +74,7 @@ fn known_by(table: usize, schema: &TableSchema, row: &Row<'_, '_>) -> u64 {
     hasher.finish()
 }
 
-/// The same of every row of an event, before and after.
+/// Hashes the identity of every before and after image in an event.
 fn all_known_by(
     table: usize,
     schema: &TableSchema,
@@ -99,13 +99,13 @@ struct Open {
     tables: BTreeSet<usize>,
     named: Named,
     changed: HashSet<u64>,
-    /// Table maps of captured tables that no kept row has needed yet.
+    /// Table maps of captured tables that no buffered row has needed yet.
     maps: FxHashMap<u64, Bytes>,
 }
 
-/// Kept rows that are being judged.
+/// Buffered rows that are being processed.
 struct Replay {
-    /// `None`: those of the open transaction, which is committed in one phase.
+    /// `None`: the rows belong to the open transaction, which is committed in one phase.
     xid: Option<Xid>,
     cursor: Cursor,
 }
@@ -138,13 +138,13 @@ impl Xa {
         }
     }
 
-    /// A group of `table` is read from its beginning, once the prepared transactions that may have changed the table are decided.
+    /// Delays a group's snapshot until the prepared transactions that may have changed `table` commit or roll back.
     pub(crate) fn fence(&mut self, group: GroupId, table: &QualifiedName) {
         let is_elsewhere = |Kept { named, .. }: &Kept| !named.others && !named.captured.contains(table);
         self.book.fence_for(group, |xid| !self.kept.get(xid).is_some_and(is_elsewhere));
     }
 
-    /// Whether kept rows are being judged.
+    /// Whether buffered rows are being processed.
     pub(crate) const fn is_replaying(&self) -> bool {
         self.replay.is_some()
     }
@@ -159,18 +159,17 @@ impl Xa {
         self.open.as_ref().map(|open| open.rows.count())
     }
 
-    /// Discards all but the first `count` of them. `false` if the transaction is not being buffered.
+    /// Discards all but the first `count` buffered events. `false` if the transaction is not being buffered.
     pub(crate) fn undo(&mut self, count: u64) -> bool {
         self.open.as_mut().map(|open| open.rows.undo(count)).is_some()
     }
 
-    /// An XA transaction begins.
     pub(crate) fn start(&mut self) {
         self.drop_open();
         self.open = Some(Open::default());
     }
 
-    /// The open transaction comes again, or never goes on.
+    /// Discards the open transaction, which is either read again or abandoned.
     pub(crate) fn drop_open(&mut self) {
         self.replay = None;
         if let Some(open) = self.open.take() {
@@ -187,7 +186,7 @@ impl Xa {
         }
     }
 
-    /// The event as it would stand in a compressed transaction: without a checksum, in bytes of its own.
+    /// Copies an event without its checksum, as it would appear in a compressed transaction.
     fn bare(&self, raw: &Bytes, inner: bool) -> Bytes {
         let crc = if self.checksum && !inner { CHECKSUM } else { 0 };
         let mut bare = raw.get(..raw.len().saturating_sub(crc)).unwrap_or_default().to_vec();
@@ -222,21 +221,21 @@ impl Xa {
         rows.map_or(Ok(None), |rows| cursor.next(rows))
     }
 
-    /// Forgets the rows of a transaction that is decided.
+    /// Drops the rows of a transaction that has committed or rolled back.
     fn forget(&mut self, xid: &Xid) {
         if let Some(kept) = self.kept.remove(xid) {
             self.room.release(kept.rows);
         }
     }
 
-    /// Of some XA transactions the first that is prepared, as far as the stream tells, and has changed the captured table.
+    /// The first of `xids` that is still prepared at the stream's position and has changed the table.
     fn prepared_for<'x>(&self, table: usize, mut xids: impl Iterator<Item = &'x Xid>) -> Option<&'x Xid> {
         xids.find(|xid| self.kept.get(*xid).is_some_and(|kept| kept.tables.contains(&table)))
     }
 }
 
 impl Dispatcher {
-    /// Keeps an event of an open XA transaction. `false`: it is none of the rows that have to wait.
+    /// Buffers an event of an open XA transaction. Returns `false` if the event must be processed now.
     pub(crate) fn buffer_xa_event(&mut self, raw: &Bytes, event: &Event<'_>, inner: bool) -> Result<bool, RunError> {
         if self.xa.open.is_none() || self.xa.is_replaying() {
             return Ok(false);
@@ -285,8 +284,8 @@ impl Dispatcher {
         Ok(true)
     }
 
-    /// Rows of an event that are to be judged. One that a prepared transaction has changed was locked by it: on a server that logs an XA
-    /// COMMIT late, that one has come first.
+    /// Detects changes to rows that a prepared transaction has locked. Such a change means that the transaction committed first, and the
+    /// server logs its XA COMMIT late.
     pub(crate) fn overtake(
         &mut self,
         table: usize,
@@ -314,7 +313,7 @@ impl Dispatcher {
         }
     }
 
-    /// An XA COMMIT that is logged behind changes of its rows that came later: leaves out the tables where that is so.
+    /// Quarantines the tables in which later changes to this transaction's rows were logged before its XA COMMIT.
     fn leave_out_overtaken(&mut self, xid: &Xid) -> Result<(), RunError> {
         let overtaken = self.xa.kept.get_mut(xid).map(|kept| core::mem::take(&mut kept.overtaken)).unwrap_or_default();
         for table in overtaken {
@@ -332,7 +331,7 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Of some XA transactions the first that is prepared, as far as the stream tells, and has changed the table.
+    /// The first of `xids` that is still prepared at the stream's position and has changed the group's table.
     pub(crate) fn prepared_for<'x>(&self, table: GroupId, xids: impl Iterator<Item = &'x Xid>) -> Option<&'x Xid> {
         let table = self.group(table)?.0;
         self.xa.prepared_for(table, xids)
@@ -349,12 +348,12 @@ impl Dispatcher {
         .with_source(e)
     }
 
-    /// What a FORMAT_DESCRIPTION says of the events behind it.
+    /// Sets the checksum algorithm from a FORMAT_DESCRIPTION event.
     pub(crate) fn checksums(&mut self, checksum: Checksum) {
         self.xa.checksum = checksum == Checksum::Crc32;
     }
 
-    /// The open transaction is committed: rows of an XA transaction are judged first.
+    /// Commits the open transaction, after processing any buffered rows.
     pub(crate) fn end(&mut self) -> Result<(), RunError> {
         let known = self.transaction.as_ref().is_none_or(|t| t.known);
         match &mut self.xa.open {
@@ -416,7 +415,7 @@ impl Dispatcher {
         self.xa_decided(xid)
     }
 
-    /// XA ROLLBACK: the rows vanish.
+    /// Handles XA ROLLBACK by discarding the buffered rows.
     pub(crate) fn xa_rollback(&mut self, xid: &Xid) -> Result<(), RunError> {
         let seen = self.xa.book.decision(xid) != Decision::Unseen;
         self.report.skip(if seen { "xa_rollback" } else { "xa_rollback_unseen" });
@@ -434,7 +433,7 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// The next kept rows of the transaction that is being committed.
+    /// Processes the next buffered rows of the transaction that is being committed.
     pub(crate) fn replay(&mut self) -> Result<(), RunError> {
         for _ in 0..INNER_EVENTS_PER_TURN {
             let Some(raw) = self.xa.next_event().map_err(|e| {
@@ -466,7 +465,7 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Warns of transactions that have been undecided for longer than `limit` seconds at `now` (seconds since 1970).
+    /// Warns of transactions that have been prepared for longer than `limit` seconds at `now` (seconds since 1970).
     pub(crate) fn report_undecided(&mut self, now: u64, limit: u64) {
         for (xid, age) in self.xa.book.overdue(now, limit) {
             self.report.xa_overdue = self.report.xa_overdue.saturating_add(1);

@@ -9,10 +9,10 @@ use bytes::Bytes;
 
 use crate::snapshot::row_file::{RowFile, RowReader};
 
-/// Bytes that an event takes in memory beside its own.
+/// The memory overhead of a buffered event in bytes.
 const EVENT_OVERHEAD: usize = 48;
 
-/// Where rows may be kept.
+/// The memory budget and the spill directory for buffered rows.
 #[derive(Debug)]
 pub(crate) struct XaBuffer {
     dir: PathBuf,
@@ -40,7 +40,7 @@ impl XaBuffer {
         Ok(Self { dir: dir.to_owned(), limit, used: 0, files: 0 })
     }
 
-    /// Gives back the memory of rows that are not needed any more, and removes their file.
+    /// Frees the memory and the file of rows that are no longer needed.
     pub(crate) fn release(&mut self, rows: Rows) {
         self.used = self.used.saturating_sub(rows.memory);
         drop(rows);
@@ -57,7 +57,7 @@ impl XaBuffer {
 pub(crate) struct Rows {
     events: Vec<Bytes>,
     memory: usize,
-    /// If set, it has all events.
+    /// If set, all events are in this file.
     spilled: Option<RowFile>,
     count: u64,
     /// The numbers of the events that were rolled back, ascending.
@@ -65,7 +65,6 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    /// How many events there are.
     pub(crate) const fn count(&self) -> u64 {
         self.count
     }
@@ -81,12 +80,11 @@ impl Rows {
         after.checked_sub(1).and_then(|last| self.undone.get(last)).is_some_and(|range| range.contains(&number))
     }
 
-    /// Whether they are in a file.
+    /// Whether the events are in a file.
     pub(crate) const fn is_spilled(&self) -> bool {
         self.spilled.is_some()
     }
 
-    /// Adds an event.
     pub(crate) fn push(&mut self, event: Bytes, room: &mut XaBuffer) -> io::Result<()> {
         self.count = self.count.saturating_add(1);
         let need = event.len().saturating_add(EVENT_OVERHEAD);
@@ -108,13 +106,13 @@ impl Rows {
         Ok(())
     }
 
-    /// No event follows: nothing of a file stays open.
+    /// Closes the spill file after the last event.
     pub(crate) fn finish(&mut self) -> io::Result<()> {
         self.spilled.as_mut().map_or(Ok(()), RowFile::finish)
     }
 }
 
-/// Reads [`Rows`] from their first event; once they are finished.
+/// Reads finished [`Rows`] from their first event.
 #[derive(Debug, Default)]
 pub(crate) struct Cursor {
     next: usize,
@@ -156,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_much_for_memory_goes_to_a_file_and_comes_back_in_order() {
+    fn events_over_the_memory_limit_are_spilled_and_read_in_order() {
         let dir = tempfile::tempdir().unwrap();
         let mut room = XaBuffer::new(dir.path(), 1_000).unwrap();
         let events: Vec<Bytes> = (0..40u8).map(|n| vec![n; usize::from(n)].into()).collect();
@@ -205,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_cut_is_an_error() {
+    fn a_truncated_file_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let mut room = XaBuffer::new(dir.path(), 0).unwrap();
         let mut rows = Rows::default();

@@ -18,7 +18,7 @@ pub(super) struct Events {
     statement: String,
 }
 
-/// A statement as a line of JSON, with the members of a row's line.
+/// A statement as a JSON line, with the same fields as a row event.
 #[derive(serde::Serialize)]
 struct Event<'a> {
     op: &'static str,
@@ -52,7 +52,7 @@ impl Dispatcher {
         Events { tables, statement: String::from_utf8_lossy(&redacted(sql)).into_owned() }
     }
 
-    /// Writes them in their place among the lines of rows.
+    /// Writes a statement's lines in binlog order with the row events.
     pub(super) fn write_events(&mut self, Events { tables, statement }: &Events) -> Result<(), RunError> {
         let Some(origin) = self.transaction.as_ref().map(|open| &open.origin) else { return Ok(()) };
         let (at, ts_ms) = (self.at.position(), origin.ts_micros.map(|micros| micros / 1000));

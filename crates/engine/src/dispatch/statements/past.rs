@@ -14,11 +14,11 @@ use crate::schema::migration::{Migrations, Role, belongs_to};
 #[derive(Default)]
 pub(super) struct Past {
     migrations: Migrations,
-    /// They have changed since the driver took them.
+    /// The migrations have changed since the driver last stored them.
     unsaved: bool,
-    /// Tables whose schema holds only behind this place, which the stream has not reached at its start.
+    /// Tables whose schema is valid only after this position, which is later than the stream's start.
     since: BTreeMap<usize, SourceOffset>,
-    /// Tables whose schema is the catalog's as of this place; `None`: of a place in another server's log.
+    /// Tables whose schema was read from the catalog at this position. `None`: the position is in another server's binlog.
     from_catalog: BTreeMap<usize, Option<Position>>,
 }
 
@@ -32,7 +32,7 @@ impl Past {
         self.from_catalog.remove(&table);
     }
 
-    /// Whether a table's schema may show the statement that ends `here` already.
+    /// Whether a table's schema may already include the statement that ends at `here`.
     pub(super) fn is_ahead(&self, table: usize, here: &Position) -> bool {
         self.from_catalog.get(&table).is_some_and(|end| end.as_ref().is_none_or(|end| here <= end))
     }
@@ -46,7 +46,7 @@ impl Dispatcher {
         let mut processed = self.merge.judged().clone();
         self.replay_head.iter().for_each(|head| processed.union(&head.offset));
         past.migrations.rewind(&processed);
-        // The start finds those that are still there.
+        // The start finds the helper tables that still exist.
         past.migrations.left_out.clear();
         past.unsaved = past.migrations != *stored;
     }
@@ -66,14 +66,14 @@ impl Dispatcher {
         };
     }
 
-    /// Whether the open transaction lies in front of a statement that the table has followed, or is that statement. Its rows are in
-    /// the targets, and would be decoded by the wrong schema.
+    /// Whether the open transaction precedes a statement that was already applied to the table, or is that statement. Its rows are in the
+    /// targets, and would be decoded by the wrong schema.
     pub(crate) fn is_before_schema(&self, table: usize) -> bool {
         let since = self.statements.past.since.get(&table);
         since.zip(self.transaction.as_ref()).is_some_and(|(since, open)| since.contains(&open.origin.txn))
     }
 
-    /// Remembers what tools do to the copies by which they change captured tables.
+    /// Tracks statements on the table copies that online schema change tools create.
     pub(super) fn notice_migration(&mut self, statement: &Statement, database: &str, sql: &[u8], sql_mode: u64) {
         let Some(txn) = &self.open_transaction() else { return };
         let Past { migrations, unsaved, .. } = &mut self.statements.past;
@@ -97,7 +97,7 @@ impl Dispatcher {
         }
     }
 
-    /// Whether a table that the configuration matches belongs to a migration of a captured one, which is then said once.
+    /// Whether a matching table is a helper table of a captured table's online migration. Logs this once.
     pub(crate) fn leaves_to_migration(&mut self, database: &str, table: &str) -> bool {
         let belongs = self.wanted.wants(database, table) && !self.wants(database, table);
         let past = &mut self.statements.past;
@@ -112,7 +112,7 @@ impl Dispatcher {
         belongs
     }
 
-    /// Such a table is gone.
+    /// Forgets a migration's helper table that no longer exists.
     pub(crate) fn migration_table_gone(&mut self, name: &Name) {
         let past = &mut self.statements.past;
         past.unsaved |= past.migrations.left_out.remove(name);
@@ -122,7 +122,7 @@ impl Dispatcher {
         &self.statements.past.migrations
     }
 
-    /// What is remembered of migrations, if that has changed.
+    /// Returns the migration state if it has changed since the last call.
     pub(crate) fn take_migrations(&mut self) -> Option<&Migrations> {
         let past = &mut self.statements.past;
         core::mem::take(&mut past.unsaved).then_some(&past.migrations)

@@ -51,7 +51,7 @@ pub(super) fn capturing(kind: Kind, spill_dir: &Path) -> Dispatcher {
 pub(super) const INSERT: u8 = 30;
 pub(super) const DELETE: u8 = 32;
 
-/// One transaction with a row event of these keys, each with a value of so many bytes.
+/// One transaction with a row event of these keys, each with a value of this many bytes.
 pub(super) fn write(dispatcher: &mut Dispatcher, kind: u8, keys: &[i32], bytes: usize) {
     let mut rows = vec![7, 0, 0, 0, 0, 0, 1, 0, 2, 0, 2, 3];
     for key in keys {
