@@ -46,7 +46,7 @@ impl RowAccount {
         self.sealed.saturating_add(self.replaced).saturating_add(self.filtered).saturating_add(self.given_up)
     }
 
-    /// Whether the counts agree while so many rows wait for a later load.
+    /// Whether the counts agree while this many rows wait for a later load.
     pub(crate) const fn balances(&self, waiting: u64) -> bool {
         self.accepted == self.settled().saturating_add(waiting)
     }

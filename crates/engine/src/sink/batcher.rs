@@ -41,13 +41,13 @@ pub(crate) const LOAD_COUNTERS: usize = 9;
 
 /// Above this many loads in an epoch, small batches are spilled instead of loaded.
 const SMALL_LOADS: usize = 200;
-/// Behind these, loads of an epoch are twice as large for each further hundred: Doris allows a database 1,000 open transactions
-/// (2.1), and one transaction of the source may be of any size.
+/// After this many loads in an epoch, the load size doubles with each further hundred. Doris 2.1 allows 1,000 open transactions per
+/// database, and a source transaction can be of any size.
 const GROWING_LOADS: usize = 100;
-/// A load that has grown has so many bytes at most: one that fails is sent again as a whole.
+/// The upper limit for growing loads, since a failed load is resent in full.
 const MAX_LOAD_BYTES: usize = 1 << 30;
 
-/// The size at which a batch becomes a load, of `full` bytes at first, once the epoch has so many loads.
+/// The size at which a batch is sealed when the epoch already has `loads` loads. It starts at `full`.
 fn load_size(full: usize, loads: usize) -> usize {
     let doublings = u32::try_from(loads.saturating_sub(SMALL_LOADS / 2) / GROWING_LOADS).unwrap_or(u32::MAX);
     let times = 1usize.checked_shl(doublings).unwrap_or(usize::MAX);
@@ -74,38 +74,39 @@ pub(crate) struct Batcher {
     pub(crate) bulk: Bulk,
     /// Whether a table, by database and name, accepts flexible updates.
     pub(crate) accepts_flexible: Box<TablePredicate>,
-    /// Targets that had most in memory when that was last looked for, the largest last.
+    /// The targets with the largest batches at the last search, in ascending order.
     fullest: Vec<usize>,
     sequence: Sequence,
     /// A batch of this size becomes a load.
     flush_bytes: usize,
     /// Messages may quote keys and values.
     log_values: bool,
-    /// Targets that could not be written to, until the topology is told. Each with the transaction of the row, if that is not the open one.
+    /// Targets that could not be written to, not yet reported to the topology. Each with the transaction of the row, if that is not the
+    /// open one.
     failed: VecDeque<(TargetNo, Failure, Option<TxnId>)>,
-    /// The target that the next epoch takes first, where there are too many.
+    /// The first target of the next epoch, if an epoch cannot load all of them.
     turn: usize,
     /// Memory that all batches take.
     batches: usize,
-    /// Rows on their way into batches.
+    /// The rows in the encoder pool.
     encoding: Encoding,
-    /// Targets that got rows from there since all of these were in the batches.
+    /// Targets that received rows from the encoder pool since it was last drained.
     appended: BTreeSet<usize>,
-    /// Where rows wait that have no room.
+    /// Holds the rows that do not fit in memory.
     spill_file: SpillFile,
     /// Bytes of loads that may wait in memory for the driver to take them.
     room: usize,
     /// Loads of the filling epoch.
     loads: usize,
-    /// Loads that were cut and not taken by the driver yet.
+    /// Sealed loads that the driver has not taken yet.
     uploads: Vec<Upload>,
-    /// The memory that they take.
+    /// The memory used by `uploads`.
     uploads_memory: usize,
     /// jsonl: lines that were not written yet.
     lines: Vec<u8>,
-    /// jsonl: lines that come before them and lie in a file: of huge rows, and of tables that were read in one piece.
+    /// jsonl: spilled lines of huge rows and full table scans. They precede `lines`.
     pieces: VecDeque<LoadBody>,
-    /// jsonl: how many lines were put into either.
+    /// jsonl: how many lines were put into `lines` or `pieces`.
     lines_queued: u64,
     /// Something was emitted since the last closed epoch.
     emitted: bool,
@@ -116,22 +117,22 @@ pub(crate) struct Batcher {
     rows_filtered: u64,
     shaper: Shaper,
     wide_loads: WideLoads,
-    /// While a target is verified.
+    /// Set while a target is being verified.
     pub(crate) counters: [Option<LoadCounter>; LOAD_COUNTERS],
 }
 
-/// What a run counts of its loads.
+/// The batcher's counters for the run's report.
 pub(crate) struct Counts {
     pub(crate) sent: u64,
     pub(crate) collapsed: u64,
     /// Rows and changes that a filter kept out of a target.
     pub(crate) filtered: u64,
-    /// Changes that another thread than the judging encoded.
+    /// Changes encoded by helper threads.
     pub(crate) beside: u64,
 }
 
 impl Batcher {
-    /// `flush_bytes`: a batch of this size becomes a load. `spill_dir`: where rows wait that have no room.
+    /// `flush_bytes`: a batch of this size becomes a load. `spill_dir`: the directory for spill files.
     pub(crate) fn new(pipeline: u64, era: u32, flush_bytes: usize, spill_dir: PathBuf) -> Self {
         Self {
             pipeline,
@@ -168,7 +169,7 @@ impl Batcher {
         }
     }
 
-    /// Loads have so many bytes at most in memory while they wait for the driver; others wait in a file.
+    /// Limits the memory of sealed loads that wait for the driver. The excess is spilled.
     pub(crate) fn set_room(&mut self, bytes: usize) {
         self.room = bytes;
         self.encoding.set_largest_job(bytes / 8);
@@ -183,7 +184,7 @@ impl Batcher {
         self.log_values
     }
 
-    /// The pipeline's number, which labels and marks have.
+    /// The pipeline ID used in labels and ownership marks.
     pub(crate) const fn pipeline(&self) -> u64 {
         self.pipeline
     }
@@ -192,12 +193,12 @@ impl Batcher {
         self.targets.values()
     }
 
-    /// The targets that may have rows, loads or a place of their own, with their places.
+    /// The targets that may have rows, loads or an explicit position, with their indexes.
     pub(crate) fn active(&self) -> impl Iterator<Item = (usize, &OpenLoad)> {
         self.targets.active()
     }
 
-    /// Forgets which targets were active and are at rest now.
+    /// Removes idle targets from the active set.
     pub(crate) fn retire(&mut self) {
         self.targets.retire();
         self.fullest.clear();
@@ -243,7 +244,7 @@ impl Batcher {
         }
     }
 
-    /// A load of a lane was taken, by a table with many versions or few.
+    /// Updates a lane's throttle after a successful load, given how often it was rejected for too many versions.
     pub(crate) fn loaded(&mut self, no: TargetNo, too_many_versions: u32, clock: u64) {
         if let Some(throttle) = self.throttle_of(no) {
             throttle.loaded(too_many_versions, clock, &mut fastrand::Rng::new());
@@ -263,12 +264,12 @@ impl Batcher {
         self.sequence.next()
     }
 
-    /// The next `count` numbers; gives the first.
+    /// The next `count` numbers; returns the first.
     pub(crate) fn next_seqs(&mut self, count: u32) -> Result<i64, RunError> {
         self.sequence.next_of(count)
     }
 
-    /// The next number below those of all changes.
+    /// The next sequence number for a full scan row. It is below those of all changes.
     pub(crate) fn next_snapshot_seq(&mut self) -> Result<i64, RunError> {
         self.sequence.next_snapshot_seq()
     }
@@ -277,7 +278,7 @@ impl Batcher {
         &self.sequence
     }
 
-    /// The epoch is to be closed at the next transaction boundary.
+    /// Requests that the epoch closes at the next transaction boundary.
     pub(crate) const fn close_soon(&mut self) {
         self.close_soon = true;
     }
@@ -291,7 +292,7 @@ impl Batcher {
         self.emitted
     }
 
-    /// Another epoch is being filled.
+    /// Resets the per-epoch state.
     pub(crate) const fn epoch_closed(&mut self) {
         (self.emitted, self.loads, self.close_soon) = (false, 0, false);
     }
@@ -319,12 +320,12 @@ impl Batcher {
         self.encoding.read(rows, table, schema, row_end)
     }
 
-    /// Whether so much is being encoded that it is to be waited for.
+    /// Whether the encoder backlog is so large that the stream must wait.
     pub(crate) fn is_far_ahead(&self) -> bool {
         self.encoding.is_far_ahead()
     }
 
-    /// What was counted since the last time.
+    /// Returns and resets the counters.
     pub(crate) fn take_counts(&mut self) -> Counts {
         Counts {
             sent: core::mem::take(&mut self.rows_sent),
@@ -334,7 +335,7 @@ impl Batcher {
         }
     }
 
-    /// Loads that were cut since the last time.
+    /// Takes the loads sealed since the last call.
     pub(crate) fn take_uploads(&mut self) -> Vec<Upload> {
         self.uploads_memory = 0;
         core::mem::take(&mut self.uploads)
@@ -359,7 +360,7 @@ impl Batcher {
         !self.failed.is_empty()
     }
 
-    /// jsonl: one line more.
+    /// jsonl: appends a line.
     pub(crate) fn push_line(&mut self, line: &[u8]) {
         self.lines.extend_from_slice(line);
         self.lines.push(b'\n');
@@ -367,17 +368,17 @@ impl Batcher {
         self.emitted = true;
     }
 
-    /// jsonl: lines that are to be written. Whoever writes them empties them.
+    /// jsonl: the pending lines. The caller clears them after writing.
     pub(crate) const fn lines_mut(&mut self) -> &mut Vec<u8> {
         &mut self.lines
     }
 
-    /// jsonl: whether the lines are worth a write.
+    /// jsonl: whether enough lines are buffered for a write.
     pub(crate) const fn has_full_lines(&self) -> bool {
         self.lines.len() >= self.flush_bytes
     }
 
-    /// jsonl: lines that lie in a file follow those that were emitted.
+    /// jsonl: queues spilled lines after those already emitted.
     fn push_pieces(&mut self, pieces: impl IntoIterator<Item = LoadBody>) {
         for piece in pieces {
             let before = core::mem::take(&mut self.lines);
@@ -386,7 +387,7 @@ impl Batcher {
         }
     }
 
-    /// jsonl: what is to be written before the lines, piece by piece.
+    /// jsonl: the next spilled piece, which must be written before the buffered lines.
     pub(crate) fn next_piece(&mut self) -> Option<LoadBody> {
         self.pieces.pop_front()
     }
@@ -395,12 +396,12 @@ impl Batcher {
         !self.pieces.is_empty()
     }
 
-    /// A target, and where its rows wait that have no room.
+    /// Borrows a target together with the spill file.
     pub(crate) fn spilling(&mut self, index: usize) -> Option<(&OpenLoad, &mut SpillFile)> {
         Some((self.targets.get(index)?, &mut self.spill_file))
     }
 
-    /// Writes one change to one target, after its shape was applied. Only the images that it takes are asked for.
+    /// Writes one change to one target, after its shape was applied. Only the images that the target needs are decoded.
     fn emit<'a, R>(
         &mut self,
         target: usize,
@@ -434,7 +435,7 @@ impl Batcher {
         }
     }
 
-    /// What follows from how a row came into a target's batch.
+    /// Handles the result of adding a row to a target's batch.
     fn pushed(
         &mut self,
         target: usize,
@@ -454,7 +455,7 @@ impl Batcher {
             }
             Ok(_) => {
                 t.partial_updates = true;
-                // Half of it is left for the transaction that is open.
+                // Leave half of the limit for the rest of the open transaction.
                 let half = t.throttle.limit(self.flush_bytes) / 2;
                 self.close_soon |= self.batch_bytes(target) >= half;
                 Ok(())
@@ -474,7 +475,7 @@ impl Batcher {
         }
     }
 
-    /// A row cannot be represented in Doris.
+    /// Fails a target because a row cannot be represented in Doris.
     fn refused_row(&mut self, target: usize, e: &EncodeError, place: &str, txn: Option<TxnId>) {
         self.fail(
             target,
@@ -483,8 +484,8 @@ impl Batcher {
         );
     }
 
-    /// Whether whole rows of a target may be encoded apart ([`encode`](Self::encode)). Its loads can then exceed their limit by
-    /// what is being encoded.
+    /// Whether full rows of a target may be encoded in the encoder pool ([`encode`](Self::encode)). Its loads can then exceed their limit
+    /// by what is being encoded.
     pub(crate) fn takes_lines(&self, target: usize) -> bool {
         let takes = |t: &OpenLoad| {
             matches!(t.writer, Writer::Doris { .. })
@@ -495,8 +496,8 @@ impl Batcher {
         self.targets.get(target).is_some_and(takes)
     }
 
-    /// Writes the rows that [`read_rows`](Self::read_rows) read last to targets that [take lines](Self::takes_lines), beside
-    /// everything else. Whatever is done with a batch waits for the rows on their way into it.
+    /// Writes the rows that [`read_rows`](Self::read_rows) read last to targets that [take lines](Self::takes_lines), in the background.
+    /// Any other use of a batch first waits for these rows.
     pub(crate) fn encode<'g>(&mut self, change: &Change<'_>, targets: impl Iterator<Item = &'g usize>) {
         self.emitted = true;
         let writers = targets.filter_map(|index| match self.targets.get(*index).filter(|t| t.gate.takes_rows()) {
@@ -515,13 +516,13 @@ impl Batcher {
         }
     }
 
-    /// Brings what is encoded so far into the batches. Whether one of them is full.
+    /// Adds finished encoder jobs to the batches. Returns whether any batch is full.
     pub(crate) fn collect_encoded(&mut self) -> bool {
         let written = self.encoding.take_done();
         self.append(written)
     }
 
-    /// Brings everything that is being encoded into the batches. Gives the targets that got rows since the last time.
+    /// Waits for all encoder jobs and adds them to the batches. Returns the targets that received rows since the last call.
     pub(crate) fn drain_encoders(&mut self) -> Result<BTreeSet<usize>, RunError> {
         self.join_encoders()?;
         Ok(core::mem::take(&mut self.appended))
@@ -540,7 +541,7 @@ impl Batcher {
         Ok(())
     }
 
-    /// Whether one of the batches is full then.
+    /// Appends encoded rows to the batches. Returns whether any batch is full.
     fn append(&mut self, mut written: Vec<Written>) -> bool {
         let mut full = false;
         for Written { target, lines, failed, shaping, .. } in written.drain(..) {
@@ -567,7 +568,7 @@ impl Batcher {
         self.batch_bytes(target) >= self.load_limit(target)
     }
 
-    /// A target cannot be written to. No epoch is closed before the topology has quarantined it, or ended the run.
+    /// Marks a target as failed. No epoch is closed before the topology has quarantined it, or ended the run.
     pub(crate) fn fail(&mut self, target: usize, failure: Failure, txn: Option<TxnId>) {
         if let Some(t) = self.targets.get(target).filter(|t| t.gate.takes_rows()) {
             self.failed.push_back((t.no, failure, txn));
@@ -575,7 +576,7 @@ impl Batcher {
         }
     }
 
-    /// Nothing is written to a target from now on.
+    /// Stops writing to a target.
     fn leave(&mut self, target: usize) {
         self.forget_late(target);
         if let Some(t) = self.targets.get_mut(target) {
@@ -584,7 +585,7 @@ impl Batcher {
         }
     }
 
-    /// Writes a target's rows as `fresh` does from now on. It has none that wait.
+    /// Switches a target to the row format of `fresh`. The target must have no pending rows.
     pub(crate) fn set_form(&mut self, target: usize, fresh: OpenLoad) {
         if let Some(t) = self.targets.get_mut(target) {
             let (gate, waiting) = (t.gate, t.leave());
@@ -602,7 +603,7 @@ impl Batcher {
         }
     }
 
-    /// Writes a target's next rows as `fresh` does; those that wait have the same columns.
+    /// Switches a target to the encoder of `fresh`. Its pending rows must have the same columns.
     pub(crate) fn set_encoder(&mut self, target: usize, fresh: OpenLoad) {
         let Some(t) = self.targets.get_mut(target) else { return };
         match (&mut t.writer, fresh.writer) {
@@ -622,7 +623,7 @@ impl Batcher {
         if t.gate.holds_loads() || t.gathered {
             return usize::MAX;
         }
-        // What grows waits in a file, where these cannot.
+        // Larger loads are collected in the spill file, which partial updates and scan rows cannot use.
         let full = if t.partial_updates || t.has_scan_rows {
             self.flush_bytes
         } else if self.bulk.has(t.lane()) {
@@ -639,7 +640,7 @@ impl Batcher {
         self.bytes_here(target).saturating_add(spilled)
     }
 
-    /// Those of them that are in memory.
+    /// The bytes of a target's next load that are in memory.
     fn bytes_here(&self, target: usize) -> usize {
         match self.targets.get(target).map(|t| &t.writer) {
             Some(Writer::Doris { batch, .. }) => batch.bytes(),
@@ -647,12 +648,12 @@ impl Batcher {
         }
     }
 
-    /// Whether a target's batch holds rows whose numbers are below those of changes.
+    /// Whether a target's batch holds full scan rows, whose sequence numbers are below those of changes.
     pub(crate) fn has_scan_rows(&self, target: usize) -> bool {
         self.targets.get(target).is_some_and(|t| t.has_scan_rows)
     }
 
-    /// A target's batch holds such rows from now on.
+    /// Records that a target's batch holds full scan rows.
     pub(crate) fn mark_snapshot_rows(&mut self, target: usize) {
         // A filter may have rejected every row so far.
         let has_rows = self.batch_bytes(target) > 0;
@@ -661,7 +662,7 @@ impl Batcher {
         }
     }
 
-    /// Memory in all batches and in what was cut and not taken.
+    /// The memory used by all batches and by sealed loads that the driver has not taken.
     pub(crate) fn memory(&self) -> usize {
         self.batches.saturating_add(self.lines.len()).saturating_add(self.uploads_memory)
     }
@@ -678,7 +679,7 @@ mod tests {
             assert_eq!(load_size(16 * MIB, loads), want * MIB, "{loads}");
         }
         assert_eq!(load_size(2048 * MIB, 500), 2048 * MIB, "what is configured is no growth");
-        // What a transaction may have for one table before a thousand loads are open.
+        // The bytes that one transaction can write to a table before 1,000 loads are open.
         let all = (0..1000).map(|loads| load_size(16 * MIB, loads)).sum::<usize>();
         assert!(all > 200 << 30, "{}", all >> 30);
     }

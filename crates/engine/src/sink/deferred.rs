@@ -11,17 +11,17 @@ use crate::delivery::{TableMode, sink_mode};
 use crate::sink::account::count;
 use crate::sink::spill::{MOST_ROWS, SpillFile, Spilled};
 
-/// So many bytes of a target wait in memory, what is more in the file.
+/// The most deferred bytes of a target in memory. The excess is spilled.
 pub(crate) const MEMORY_LIMIT: usize = 1 << 20;
 
-/// What waits of one target.
+/// The deferred changes of one target.
 #[derive(Debug, Default)]
 pub(crate) struct Deferred {
-    /// The last changes, where the target takes loads.
+    /// Doris: the most recent changes.
     pub(crate) batch: Option<Batch>,
-    /// Those before them, a load each.
+    /// Doris: earlier changes, spilled as one entry per load.
     pub(crate) loads: VecDeque<Spilled>,
-    /// Where it takes lines: the rows, and the changes behind them.
+    /// jsonl: the scan rows, and the changes that follow them.
     pub(crate) rows: Lines,
     pub(crate) changes: Lines,
     /// The epoch of the last rows that were loaded.
@@ -33,7 +33,7 @@ pub(crate) struct Deferred {
 pub(crate) struct Lines {
     away: Vec<LoadBody>,
     pub(crate) here: Vec<u8>,
-    /// How many there are in both.
+    /// The number of lines, in memory and spilled.
     pub(crate) count: u64,
 }
 
@@ -48,7 +48,7 @@ impl Lines {
         Ok(())
     }
 
-    /// A line that lies in the file follows the others.
+    /// Appends a line that is already in the spill file.
     pub(crate) fn push_stored(&mut self, line: LoadBody, overflow: &mut SpillFile) -> std::io::Result<()> {
         if !self.here.is_empty() {
             self.spill(overflow)?;
@@ -67,7 +67,7 @@ impl Lines {
 
 impl Deferred {
     pub(crate) fn is_empty(&self) -> bool {
-        // Lines go to a file whose order is that of this process.
+        // JSON lines do not count, because this process controls their order in the output.
         self.batch.is_none() && self.loads.is_empty()
     }
 
@@ -85,13 +85,13 @@ impl Deferred {
         self.batch.as_ref().map_or(0, Batch::memory)
     }
 
-    /// Puts the last changes behind those in the file.
+    /// Appends the in-memory changes to the spill file.
     pub(crate) fn spill(&mut self, overflow: &mut SpillFile, mode: TableMode, load: usize) -> std::io::Result<()> {
         let Some(batch) = self.batch.take() else { return Ok(()) };
         self.push_load(load, |last| overflow.put(&batch, sink_mode(mode), last))
     }
 
-    /// Has rows `put` into the last load, or into a new one if that has `full` bytes.
+    /// Calls `put` on the last load, or on a new one if the last has reached `full` bytes.
     pub(crate) fn push_load(
         &mut self,
         full: usize,

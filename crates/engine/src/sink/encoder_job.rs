@@ -23,12 +23,12 @@ const READ_BUFFER: usize = 256 * 1024;
 /// The encoders of this many targets stay in the cache.
 pub(crate) const FEW_TARGETS: usize = 32;
 
-/// In the place of a buffer: [`Job::copies`].
+/// The buffer index that stands for [`Job::copies`].
 const COPIES: u32 = u32::MAX;
 /// In a job with many targets, the rows of this many events are loaded into the CPU cache together.
 const PREFETCHED: usize = 32;
 
-/// What all rows of a transaction say of it.
+/// The transaction metadata shared by all of its rows.
 #[derive(Debug)]
 pub(crate) struct Origin {
     pub(crate) txn: TxnId,
@@ -37,7 +37,7 @@ pub(crate) struct Origin {
     pub(crate) ts_micros: Option<u64>,
 }
 
-/// An event whose rows were [read](Job::read), and what they say of themselves.
+/// An event whose rows were [read](Job::read), and their metadata.
 #[derive(Debug)]
 pub(crate) struct Change<'c> {
     /// The event's images. They are copied unless they lie in `buffer`.
@@ -46,9 +46,9 @@ pub(crate) struct Change<'c> {
     pub(crate) schema: &'c Arc<TableSchema>,
     pub(crate) origin: &'c Origin,
     pub(crate) at: &'c Position,
-    /// Of the first change.
+    /// The sequence number of the first change.
     pub(crate) seq: i64,
-    /// Of the first change, in its transaction.
+    /// The index of the first change in its transaction.
     pub(crate) row: u32,
 }
 
@@ -57,13 +57,13 @@ pub(crate) struct Change<'c> {
 pub(crate) struct Written {
     pub(crate) target: usize,
     encoder: ImageEncoder,
-    /// Row changes, and bytes of their images, that go to it.
+    /// The number of changes for this target, and the size of their images.
     rows: usize,
     bytes: usize,
     /// The [growth](Self::growth) of the target's last rows.
     expected: Option<usize>,
     pub(crate) lines: Lines,
-    /// The first row that has no faithful form; none behind it was written.
+    /// The first row that could not be encoded without loss. No later row was written.
     pub(crate) failed: Option<(TxnId, EncodeError)>,
     pub(crate) shaping: Option<Box<Shaping>>,
 }
@@ -78,12 +78,12 @@ impl Written {
         Self { target, encoder, rows: 0, bytes: 0, expected, lines: Lines::default(), failed: None, shaping }
     }
 
-    /// Bytes of lines for 64 bytes of images, if there were enough to tell.
+    /// The encoded bytes per 64 bytes of row images, if the sample is large enough.
     pub(super) fn growth(&self) -> Option<usize> {
         self.lines.bytes().saturating_mul(64).checked_div(self.bytes).filter(|_| self.rows >= 4)
     }
 
-    /// With too little room the lines are copied twice: to grow, and to shrink.
+    /// Reserves the output buffer. If it is too small, the lines are copied twice: to grow it and to shrink it.
     fn make_room(&mut self) {
         match self.expected {
             Some(growth) => {
@@ -96,7 +96,7 @@ impl Written {
     }
 }
 
-/// A place or a number within a job, which is far smaller than 4 GiB.
+/// Narrows an offset or a count within a job, which is far smaller than 4 GiB.
 fn number(n: usize) -> u32 {
     u32::try_from(n).unwrap_or(u32::MAX)
 }
@@ -105,7 +105,7 @@ fn index(n: u32) -> usize {
     usize::try_from(n).unwrap_or(usize::MAX)
 }
 
-/// Where in its event a row lies that is to be written.
+/// The location of a row image within its event.
 #[derive(Clone, Copy, Debug)]
 struct Image {
     op: Op,
@@ -138,14 +138,14 @@ impl Image {
     }
 }
 
-/// The rows of an event for one target, by places in the job's lists.
+/// The rows of an event for one target, as indexes into the job's lists.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Task {
     written: u32,
     transaction: u32,
     file: u32,
     buffer: u32,
-    /// Where the event's images begin in it.
+    /// The offset of the event's images in the buffer.
     data: u32,
     images: (u32, u32),
     row: u32,
@@ -171,7 +171,7 @@ struct Transaction {
 pub(super) struct Job {
     tasks: Vec<Task>,
     images: Vec<Image>,
-    /// So many of them belong to tasks; those of an event that was read and not kept do not.
+    /// How many images belong to tasks. The rest are from an event that was read but not kept.
     kept: usize,
     transactions: Vec<Transaction>,
     gtids: String,
@@ -184,16 +184,16 @@ pub(super) struct Job {
     /// Bytes of its events' images, and of the buffers that these keep alive.
     pub(super) bytes: usize,
     pub(super) held: usize,
-    /// Row changes that another thread than the judging encoded.
+    /// Changes encoded by helper threads.
     pub(super) beside: u64,
     shaper: Shaper,
 }
 
-/// Without a key a row is known by all of its values, so that one which changes is another one.
+/// Whether an update keeps the row's identity. Without a key, all values form the identity.
 pub(crate) fn same_key(schema: &TableSchema, before: &Row<'_, '_>, after: &Row<'_, '_>) -> bool {
     match schema.key.as_slice() {
         [] => false,
-        // As nearly all keys are.
+        // Fast path: the key is the first column.
         [0] if before.is_full() && after.is_full() => before.values().next() == after.values().next(),
         key => key.iter().all(|i| before.value(*i) == after.value(*i)),
     }
@@ -206,8 +206,8 @@ fn place_in(buffer: &[u8], part: &[u8]) -> Option<usize> {
 }
 
 impl Job {
-    /// Takes the places of the rows that are to be written of an event; how many. Targets take one image of a row change: a change
-    /// of the key is two. A `layout` must have as many columns as the event.
+    /// Records the locations of an event's rows, and returns their count. Targets get one image per change, so a key change counts as two.
+    /// A `layout` must have as many columns as the event.
     #[inline]
     pub(super) fn read(
         &mut self,
@@ -223,7 +223,7 @@ impl Job {
         Ok(number(self.images.len().saturating_sub(self.kept)))
     }
 
-    /// `None` leaves it to [`read_values`](Self::read_values) to say what is wrong.
+    /// Returns `None` for invalid data, so that [`read_values`](Self::read_values) reports the error.
     fn read_lengths(&mut self, rows: &RowsEvent<'_>, schema: &TableSchema, layout: &RowLayout) -> Option<()> {
         self.images.truncate(self.kept);
         let mut rest = rows.data();
@@ -303,13 +303,14 @@ impl Job {
         Task { written: 0, transaction, file, buffer, data: number(start), images, row, seq, pos: at.offset }
     }
 
-    /// Makes the last of the buffers one that has `data`. Returns where it begins there.
+    /// Ensures that the job's last buffer contains `data`, and returns its offset there.
     #[inline]
     fn hold(&mut self, buffer: &Bytes, data: &[u8]) -> usize {
         self.buffers.last().and_then(|last| place_in(last, data)).unwrap_or_else(|| {
             let start = place_in(buffer, data);
             let buffer = if start.is_some() { buffer.clone() } else { Bytes::copy_from_slice(data) };
-            // It is part of what the stream reads into, and keeps all of that: anew, unless the last one lies shortly before it.
+            // The slice keeps the stream's whole read buffer alive. Count that buffer, unless the previous slice ends shortly before this
+            // one.
             let end = |buffer: &Bytes| buffer.as_ptr_range().end.addr();
             let distance = self.buffers.last().map_or(usize::MAX, |last| end(&buffer).wrapping_sub(end(last)));
             let around = if start.is_some() { distance.min(READ_BUFFER) } else { 0 };
@@ -323,7 +324,7 @@ impl Job {
         self.written.len() > FEW_TARGETS
     }
 
-    /// `written` is a place in [`Self::written`].
+    /// `written` is an index into [`Self::written`].
     #[inline]
     pub(super) fn assign(&mut self, task: &Task, written: usize) {
         if let (Some(to), Some(images)) = (self.written.get_mut(written), self.images.get(task.images())) {
@@ -333,7 +334,7 @@ impl Job {
         self.tasks.push(Task { written: number(written), ..*task });
     }
 
-    /// One buffer alone is alive anyway, while its events are judged.
+    /// A single buffer costs no extra memory, since it stays alive while its events are processed.
     pub(super) const fn has_several_buffers(&self) -> bool {
         self.buffers.len() > 1
     }
@@ -366,7 +367,7 @@ impl Job {
         self.written.sort_by_cached_key(|to| to.target);
     }
 
-    /// Encodes its rows; how many.
+    /// Encodes the job's rows and returns their count.
     #[allow(
         clippy::indexing_slicing,
         clippy::string_slice,
@@ -418,7 +419,7 @@ impl Job {
         u64::try_from(self.kept).unwrap_or(u64::MAX)
     }
 
-    /// Its memory, for another one.
+    /// Clears the job so that its memory can be reused.
     pub(super) fn emptied(mut self) -> Self {
         self.tasks.clear();
         self.images.clear();

@@ -15,20 +15,20 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use crate::sink::encoder_job::{Change, FEW_TARGETS, Job, ShapePlan, Shaping, Written};
 use crate::sink::mapping::RowMapping;
 
-/// Bytes of row images that are worth another thread.
+/// The size of row images at which a job is handed to another thread.
 const JOB_BYTES: usize = 240 * 1024;
 /// A job with many targets may have this many bytes for each. A target costs several cache misses and allocations in each
 /// job, however few rows it has there.
 const BYTES_PER_TARGET: usize = 8 * 1024;
-/// Bytes of buffers that a job may keep alive: among many events that nobody wants, a few rows lie in each.
+/// The most buffer bytes that a job may keep alive. If most events are skipped, each buffer holds only a few captured rows.
 const JOB_HELD: usize = 1 << 20;
-/// Events with more bytes than this are encoded where they are judged: loads are cut between their rows.
+/// Larger events are encoded on the dispatching thread, so that loads can be sealed between their rows.
 pub(crate) const LARGE_EVENT: usize = 256 * 1024;
-/// So many jobs may be on their way, done or not: a thread that does not get on holds up those behind its own.
+/// The most uncollected jobs. Results are collected in order, so one slow thread delays all later jobs.
 const MOST_AHEAD: usize = 16;
 /// The dispatching thread cannot keep more helpers busy, and each takes a few MiB.
 const MOST_HELPERS: usize = 8;
-/// No more jobs of the largest size exist at a time.
+/// The number of copy buffers kept for reuse. No more maximum-size jobs exist at a time.
 const SPARE_COPIES: usize = 3;
 /// A new layout is compared with about this many earlier ones.
 const RECENT_LAYOUTS: usize = 64;
@@ -45,11 +45,11 @@ struct Queue {
 #[derive(Debug, Default)]
 struct Shared {
     queue: Mutex<Queue>,
-    /// A job that another thread had begun is done.
+    /// Signalled when a helper finishes a job.
     ended: Condvar,
 }
 
-/// A job that runs. However that ends, nobody waits for it for ever.
+/// A guard for a running job. It wakes the waiting thread even if the job panics.
 struct Running<'s>(&'s Shared);
 
 impl Drop for Running<'_> {
@@ -65,7 +65,7 @@ impl Shared {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs the next job, `beside` the judging or in its thread; `false` if none waits: a helper is one no more then.
+    /// Runs the next job, on a helper thread if `beside` is set. Returns `false` if the queue is empty, which also deregisters the helper.
     fn help(&self, beside: bool) -> bool {
         let mut queue = self.lock();
         let Some((number, mut job)) = queue.waiting.pop_front() else {
@@ -83,7 +83,7 @@ impl Shared {
     }
 }
 
-/// What a list has at a place; made anew unless it `fits`.
+/// Returns the cached entry at index `at`, rebuilding it unless it `fits`.
 #[inline]
 #[allow(clippy::indexing_slicing, reason = "the list has just grown to it")]
 fn cached<T>(list: &mut Vec<Option<T>>, at: usize, fits: impl FnOnce(&T) -> bool, make: impl FnOnce() -> T) -> &mut T {
@@ -125,7 +125,7 @@ impl TableLayout {
 struct LastJob {
     encoder: ImageEncoder,
     shape: Option<Arc<ShapePlan>>,
-    /// In the job's list of targets.
+    /// The target's index in the job.
     place: usize,
     growth: Option<usize>,
 }
@@ -138,21 +138,21 @@ pub(crate) struct Encoding {
     spare: Vec<Job>,
     /// Empty buffers for [`Job::copies`].
     copies: Vec<Vec<u8>>,
-    /// Empty.
+    /// An empty list, kept for its allocation.
     list: Vec<Written>,
     /// By table, for the schema of its last event.
     layouts: Vec<Option<TableLayout>>,
     /// The layouts that were made last, which equal tables share.
     recent: VecDeque<Arc<RowLayout>>,
     targets: Vec<Option<LastJob>>,
-    /// Of the next job.
+    /// The number of the next job.
     number: usize,
-    /// Jobs before this one were taken.
+    /// Jobs below this number have been collected.
     taken: usize,
     /// The most bytes of a job with many targets, and the bytes of the jobs that were submitted and not taken.
     largest_job: usize,
     pending: usize,
-    /// Where other threads are, and how many may help.
+    /// The runtime for helper threads, and their maximum number.
     helpers: Option<(Handle, usize)>,
     /// The helpers are threads of the blocking pool, and not the runtime's workers.
     dedicated: bool,
@@ -161,12 +161,12 @@ pub(crate) struct Encoding {
 }
 
 impl Encoding {
-    /// With the threads of the runtime that this is called in, if it has several.
+    /// Uses the current runtime's worker threads, if it has several.
     pub(crate) fn new() -> Self {
         let threads = Handle::try_current().ok().filter(|handle| handle.runtime_flavor() == RuntimeFlavor::MultiThread);
         let helpers = threads.map(|handle| {
             let workers = handle.metrics().num_workers();
-            // The judging has a core of its own.
+            // Leave one core for the dispatching thread.
             (handle, workers.saturating_sub(1).max(1))
         });
         Self {
@@ -188,7 +188,7 @@ impl Encoding {
         }
     }
 
-    /// Encodes on up to so many threads, if that is more than the runtime has workers. They start when there is work.
+    /// Encodes on up to this many threads, if that is more than the runtime has workers. They start when there is work.
     pub(crate) fn use_threads(&mut self, threads: usize) {
         if let Some((handle, most)) = &mut self.helpers
             && threads > handle.metrics().num_workers()
@@ -202,11 +202,11 @@ impl Encoding {
         self.largest_job = bytes.clamp(JOB_BYTES, 6 << 20);
     }
 
-    /// Reads the rows of an event, all of whose images are whole: how many changes they are. [`push`](Self::push) comes next. Of a
-    /// table that keeps its history `row_end` says which rows are current.
+    /// Reads an event with full row images, and returns the number of changes. Call [`push`](Self::push) next. For a system-versioned
+    /// table, the column `row_end` identifies the current rows.
     ///
     /// # Errors
-    /// As [`RowsEvent::rows`]; nothing is taken then.
+    /// As [`RowsEvent::rows`]; no row is queued then.
     #[inline]
     pub(crate) fn read(
         &mut self,
@@ -220,7 +220,7 @@ impl Encoding {
         self.filling.read(rows, schema, of.layout.as_deref().filter(|_| rows.columns == of.columns), row_end)
     }
 
-    /// Takes the rows that were read last, for these targets.
+    /// Queues the rows that were read last, for these targets.
     pub(crate) fn push<'t>(
         &mut self,
         change: &Change<'_>,
@@ -264,7 +264,7 @@ impl Encoding {
         Some((last.encoder.is_of(rows, &of.schema), self.filling.written.get(last.place).map_or(0, |to| to.target)))
     }
 
-    /// Lets whoever is free encode what was gathered. The judging `helps` if too much waits.
+    /// Queues the current job. With `helps`, the dispatching thread also encodes if the queue is too long.
     fn submit(&mut self, helps: bool) {
         let next = self.spare.pop().unwrap_or_default();
         let mut job = core::mem::replace(&mut self.filling, next);
@@ -287,7 +287,7 @@ impl Encoding {
             } else {
                 threads.spawn(async move {
                     while shared.help(true) {
-                        // The source and the sink have something to say in between.
+                        // Let the source and sink tasks run between jobs.
                         tokio::task::yield_now().await;
                     }
                 });
@@ -300,22 +300,22 @@ impl Encoding {
         }
     }
 
-    /// Whether rows are on their way.
+    /// Whether any rows are queued or being encoded.
     pub(crate) const fn is_busy(&self) -> bool {
         self.number > self.taken || !self.filling.is_empty()
     }
 
-    /// Whether so much is on its way that it is to be waited for.
+    /// Whether the encoder backlog is so large that the stream must wait.
     pub(crate) const fn is_far_ahead(&self) -> bool {
         self.number.saturating_sub(self.taken) > MOST_AHEAD || self.pending > MOST_AHEAD * (JOB_BYTES + LARGE_EVENT)
     }
 
-    /// How many row changes other threads have encoded since this was asked last.
+    /// How many row changes other threads have encoded since the last call.
     pub(crate) const fn take_beside(&mut self) -> u64 {
         core::mem::replace(&mut self.beside, 0)
     }
 
-    /// What is done of that which was pushed, in order, as far as nothing before it is on its way.
+    /// Takes the results of finished jobs in order, up to the first unfinished job.
     pub(crate) fn take_done(&mut self) -> Vec<Written> {
         let mut all = core::mem::take(&mut self.list);
         loop {
@@ -349,7 +349,7 @@ impl Encoding {
         self.spare.push(job.emptied());
     }
 
-    /// Everything that was pushed and not taken, in order; `None` if a thread ended before its rows were done.
+    /// Finishes all jobs and returns their results, in order; `None` if a thread ended before its rows were done.
     pub(crate) fn finish(&mut self) -> Option<Vec<Written>> {
         while self.shared.help(false) {}
         let next = self.spare.pop().unwrap_or_default();
@@ -412,7 +412,8 @@ mod tests {
         Arc::new(TableSchema { database: "d".into(), table: "t".into(), columns, key: vec![0] })
     }
 
-    /// Reads an event of the transaction at 70 that lies in `buffer`, and pushes it for a target of each encoder. How many changes.
+    /// Reads an event in `buffer`, of the transaction at position 70, and pushes it for one target per encoder. Returns the number of
+    /// changes.
     fn push(
         encoding: &mut Encoding,
         (raw, buffer): (&[u8], &Bytes),
@@ -422,7 +423,7 @@ mod tests {
     ) -> usize {
         let options = DecoderOptions { stream_checksum: Some(Checksum::None), ..DecoderOptions::default() };
         let EventBody::Rows(rows) = EventDecoder::new(options).decode(raw).unwrap().body else { panic!("{raw:?}") };
-        // One that was read in vain leaves nothing behind.
+        // A read without a push must have no effect.
         encoding.read(&rows, 0, schema, None).unwrap();
         let count = encoding.read(&rows, 0, schema, None).unwrap();
         let origin = Origin { txn: TxnId::At(Position::new("b", 70)), gtid: None, ts_micros: None };
@@ -437,7 +438,7 @@ mod tests {
         RowEncoder::auto(schema, &TargetTable::plan(schema, "d", "t", mode).unwrap(), &EncodeOptions::default())
     }
 
-    /// An event, with what its rows are to a target: operation, key, value.
+    /// An event and its expected changes: operation, key, value.
     type Logged = (Bytes, Vec<(Op, i32, i32)>);
 
     fn history() -> Vec<Logged> {
@@ -464,7 +465,7 @@ mod tests {
         history
     }
 
-    /// What comes into the batches of an upsert and of an append target.
+    /// Encodes the events for an upsert target and an append target.
     fn encoded(history: &[Logged], encoding: &mut Encoding) -> [Vec<u8>; 2] {
         let schema = schema();
         let encoders = [Mode::Upsert, Mode::Append].map(|mode| encoder(&schema, mode));
@@ -477,7 +478,7 @@ mod tests {
         };
         let mut seq = 1;
         for (number, (raw, changes)) in history.iter().enumerate() {
-            // Some do not lie in their buffer, as those that MariaDB has packed.
+            // Some events are outside their buffer, like decompressed MariaDB events.
             let buffer = if number % 5 == 0 { &Bytes::new() } else { raw };
             assert_eq!(push(encoding, (raw, buffer), &schema, seq, &encoders), changes.len());
             seq += i64::try_from(changes.len()).unwrap();
@@ -541,7 +542,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_are_the_same_whoever_encodes_their_rows() {
+    fn batches_do_not_depend_on_the_encoding_thread() {
         let history = history();
         let schema = schema();
         let one_by_one = [Mode::Upsert, Mode::Append].map(|mode| {
@@ -568,9 +569,9 @@ mod tests {
         }
     }
 
-    /// What the judging does not get to is done by the others, all of it if they have the time.
+    /// Given enough time, the helpers finish every job that the dispatching thread leaves.
     #[test]
-    fn other_threads_take_what_waits() {
+    fn helper_threads_finish_queued_jobs() {
         let history = history();
         let schema = schema();
         let encoder = encoder(&schema, Mode::Append);
@@ -594,7 +595,7 @@ mod tests {
     }
 
     #[test]
-    fn a_few_rows_among_many_events_do_not_keep_all_of_these() {
+    fn sparse_rows_do_not_keep_all_read_buffers_alive() {
         let (schema, mut encoding, raw) = (schema(), Encoding::new(), event(30, &[(1, 1)]));
         let encoders = [encoder(&schema, Mode::Upsert)];
         let buffers: Vec<Bytes> = (0..50).map(|_| [&raw[..], &vec![0; 256 << 10]].concat().into()).collect();
@@ -605,7 +606,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_go_by_the_schema_and_the_encoder_of_their_event() {
+    fn rows_use_the_schema_and_encoder_of_their_event() {
         let (signed, mut unsigned, mut encoding, raw) = (schema(), schema(), Encoding::new(), event(30, &[(1, -1)]));
         Arc::make_mut(&mut unsigned).columns[1].ty = ColumnType::Int { unsigned: true };
         let (upsert, append) = ([encoder(&signed, Mode::Upsert)], [encoder(&signed, Mode::Append)]);
@@ -620,7 +621,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_without_a_form_ends_its_target_and_names_its_transaction() {
+    fn an_unencodable_row_fails_its_target_and_names_its_transaction() {
         let mut schema = schema();
         let encoder = encoder(&schema, Mode::Upsert);
         // The values are read as another type than the encoder was made for.

@@ -9,21 +9,20 @@ use crate::sink::doris::atomic::{Group, Moved};
 use crate::sink::doris::look::Changed;
 use crate::sink::doris::txn::failed;
 
-/// Something a sink finished.
+/// A completed sink operation.
 #[derive(Debug)]
 pub(crate) enum SinkEvent {
-    /// A load is PRECOMMITTED under this transaction, or failed for good. It had so many bytes, and `memory` of them took
-    /// memory since it was cut.
+    /// A load was PRECOMMITTED or failed permanently. `bytes` is its size, and `memory` is the part that was held in memory.
     Uploaded { id: LoadId, bytes: usize, memory: usize, result: Result<Uploaded, Failed> },
-    /// A transaction is committed, or cannot be.
+    /// A commit succeeded or failed.
     Committed { id: LoadId, result: Result<Option<u64>, Failed> },
-    /// The rows of an atomic database are moved, or cannot be.
+    /// Moving the staged rows of an atomic database succeeded or failed.
     Moved { group: Box<Group>, result: Result<Moved, RunError> },
-    /// Tables that do not have the columns that they had, before an epoch's record.
+    /// The column check before a checkpoint finished. Lists the tables whose columns changed.
     Looked(Result<Vec<Changed>, RunError>),
     /// A transaction was aborted.
     Aborted,
-    /// Old transactions were looked for.
+    /// The cleanup of earlier runs' transactions finished.
     Swept,
 }
 
@@ -38,15 +37,15 @@ pub(crate) struct Uploaded {
 /// Why a load or a commit did not work.
 #[derive(Debug)]
 pub(crate) enum Failed {
-    /// It is nothing that the table did.
+    /// The error is not specific to the table.
     Run(RunError),
-    /// Doris has not taken it for as long as it is tried, nor refused it for good.
+    /// A temporary error outlasted all retries.
     GaveUp(String, RunError),
     /// The load must be smaller.
     TooLarge(String),
-    /// The table: again and again.
+    /// Doris repeatedly rejected the load because of the table.
     OfTable(String),
-    /// What is in the rows: again and again.
+    /// Doris repeatedly rejected the load because of its rows.
     OfRows(String),
 }
 

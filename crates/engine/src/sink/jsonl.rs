@@ -6,10 +6,10 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::account::count;
 
-/// Bytes of lines whose room is kept.
+/// The buffer capacity that is kept between writes.
 const LINES: usize = 1 << 20;
 
-/// Lines to a file or to standard output.
+/// Writes lines to a file or to standard output.
 pub(crate) struct JsonlSink {
     out: Box<dyn std::io::Write + Send>,
     file: Option<std::fs::File>,
@@ -35,11 +35,11 @@ impl JsonlSink {
         }
     }
 
-    /// A file whose first `keep` bytes belong to committed epochs; what is behind them goes.
+    /// Opens a file and truncates it to the `keep` bytes that belong to committed epochs.
     pub(crate) fn file(path: &std::path::Path, keep: u64) -> std::io::Result<Self> {
         use std::io::Seek as _;
         let mut file = std::fs::OpenOptions::new().create(true).truncate(false).read(true).write(true).open(path)?;
-        // Held until the file is closed. Where files cannot be locked nobody else is noticed.
+        // The lock is held until the file is closed. Without file locking, a second writer is not detected.
         if matches!(file.try_lock(), Err(std::fs::TryLockError::WouldBlock)) {
             return Err(std::io::Error::other("another millstream process is writing to this file"));
         }
@@ -62,7 +62,7 @@ impl JsonlSink {
     pub(crate) fn flush(&mut self, lines: &mut Vec<u8>) -> Result<(), RunError> {
         self.write(lines)?;
         lines.clear();
-        // What one large row has taken is given back.
+        // Release the capacity that a large row has added.
         lines.shrink_to(LINES);
         if core::mem::take(&mut self.unsynced) {
             self.file.as_ref().map_or(Ok(()), std::fs::File::sync_data).map_err(|e| unwritten(&self.name, e))?;

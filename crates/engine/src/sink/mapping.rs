@@ -14,7 +14,7 @@ use crate::schema::shape::{Origin, Shape};
 /// shaper therefore lacks the computed columns, and never shows a replaced one.
 pub(crate) const SHAPED: usize = 1 << 20;
 
-/// A source table as one target knows it: without excluded columns, and with the target's shape.
+/// One target's view of a source table: without excluded columns, and with the target's shape.
 #[derive(Clone, Debug)]
 pub(crate) struct RowMapping {
     schema: TableSchema,
@@ -27,7 +27,7 @@ pub(crate) struct RowMapping {
     pub(crate) partition: Option<(usize, Period)>,
 }
 
-/// Where each column of the source is among those of the target, if not at the same place.
+/// The target ordinal of each source column, or `None` if they are the same.
 pub(crate) type Ordinals<'m> = Option<&'m [Option<usize>]>;
 
 impl RowMapping {
@@ -113,7 +113,7 @@ impl RowMapping {
         self.shape.as_deref().cloned().unwrap_or_else(|| Shape::copying(self.schema.clone(), copied))
     }
 
-    /// The shape, if the target has shape settings or further key columns.
+    /// The shape, if the target has shape settings or extra key columns.
     pub(crate) const fn shape(&self) -> Option<&Arc<Shape>> {
         self.shape.as_ref()
     }
@@ -124,7 +124,7 @@ impl RowMapping {
         self.shape.as_ref().filter(|_| self.needs_shaper)
     }
 
-    /// The table as targets know it.
+    /// The schema of mapped rows.
     pub(crate) const fn schema(&self) -> &TableSchema {
         &self.schema
     }
@@ -136,7 +136,7 @@ impl RowMapping {
         ordinals.get(source).copied().unwrap_or_else(|| source.checked_sub(SHAPED))
     }
 
-    /// A row as targets know it.
+    /// Maps a source row to a target row.
     #[inline]
     pub(crate) fn apply<R>(&self, row: R) -> MappedRow<'_, R> {
         MappedRow { row, mapping: self }
@@ -153,14 +153,14 @@ impl RowMapping {
         Some((self.ordinal(ordinal)?, value))
     }
 
-    /// The same for rows that may have values behind those of `schema`, the source's, which are not shown.
+    /// Makes the mapping ignore trailing values beyond the columns of the source's `schema`.
     pub(crate) fn bounded(mut self, schema: &TableSchema) -> Self {
         self.ordinals.get_or_insert_with(|| (0..schema.columns.len()).map(Some).collect());
         self
     }
 }
 
-/// The values of a row as targets know it. Only [`RowMapping::apply`] makes one.
+/// The values of a mapped row. Only [`RowMapping::apply`] makes one.
 #[derive(Clone)]
 pub(crate) struct MappedRow<'m, R> {
     row: R,
@@ -177,7 +177,7 @@ impl<'a, R: Iterator<Item = (usize, ColumnValue<'a>)>> Iterator for MappedRow<'_
         self.row.find_map(|value| self.mapping.map(value))
     }
 
-    /// As the row does it, which is much faster than one value after the other.
+    /// Delegates to the row's `fold`, which is much faster than repeated calls of `next`.
     fn fold<B, F: FnMut(B, Self::Item) -> B>(self, init: B, mut f: F) -> B {
         if self.mapping.ordinals.is_none() {
             return self.row.fold(init, f);
@@ -189,7 +189,7 @@ impl<'a, R: Iterator<Item = (usize, ColumnValue<'a>)>> Iterator for MappedRow<'_
     }
 }
 
-/// Columns that no target gets, and this one has: they would lose their values row by row.
+/// Finds excluded columns that exist in the Doris table. Each loaded row would lose its values in them.
 pub(crate) fn excluded_there(
     schema: &TableSchema,
     excluded: &[usize],

@@ -82,7 +82,7 @@ impl Sink {
         }
     }
 
-    /// The last load of a target, which the end of the run waits for.
+    /// Records the last load of a target, which the end of the run waits for.
     pub(crate) fn remember(&mut self, target: &OpenLoad, id: LoadId) {
         if let Self::Doris(doris) = self {
             doris.remember(target, id);
@@ -99,7 +99,7 @@ impl Sink {
         matches!(self, Self::Doris(doris) if doris.is_aborting())
     }
 
-    /// What finished next. Cancel-safe.
+    /// Waits for the next completed operation. Cancel-safe.
     pub(crate) async fn next(&mut self) -> SinkEvent {
         match self {
             Self::Doris(doris) => doris.next().await,
@@ -113,7 +113,7 @@ impl Sink {
         }
     }
 
-    /// Loads and commits that the others do not wait for.
+    /// Loads and commits that epochs no longer wait for.
     pub(crate) fn stuck(&self, now: Instant) -> Vec<Stuck> {
         if let Self::Doris(doris) = self { doris.stuck(now) } else { Vec::new() }
     }
@@ -123,7 +123,7 @@ impl Sink {
         matches!(self, Self::Doris(doris) if doris.has_committed_since(since))
     }
 
-    /// Whether something is on its way, and Doris takes none of it.
+    /// Whether requests are in flight and Doris accepts none of them.
     pub(crate) fn is_refused(&self) -> bool {
         matches!(self, Self::Doris(doris) if doris.is_refused())
     }
@@ -133,7 +133,7 @@ impl Sink {
         if let Self::Doris(doris) = self { doris.outage(now) } else { None }
     }
 
-    /// The moment of the source that readers see, if Doris does not show everything up to `committed` yet.
+    /// The source time that readers see, if Doris does not show everything up to `committed` yet.
     pub(crate) fn held_back(&self, committed: Time) -> Option<Time> {
         if let Self::Doris(doris) = self { doris.publishing().held_back(committed) } else { None }
     }
@@ -159,55 +159,55 @@ impl Sink {
         if let Self::Doris(doris) = self { doris.move_out(target, park) } else { Ok(0) }
     }
 
-    /// Commits one load. The permit proves that its epoch's record is durable.
+    /// Commits one load. The permit proves that its epoch's checkpoint is durable.
     pub(crate) fn commit(&mut self, permit: &CommitPermit, target: &OpenLoad, id: LoadId, txn: u64, label: &str) {
         if let Self::Doris(doris) = self {
             doris.commit(permit, target, id, txn, label);
         }
     }
 
-    /// Makes the staged rows of an epoch visible together. The permit proves that its record is durable.
+    /// Makes the staged rows of an epoch visible together. The permit proves that its checkpoint is durable.
     pub(crate) fn publish(&mut self, permit: &CommitPermit, group: Group) {
         if let Self::Doris(doris) = self {
             doris.publish(permit, group);
         }
     }
 
-    /// The staged rows of an epoch are in their tables: remembers the transaction, and empties staging tables now and then.
+    /// Records the transaction that moved an epoch's staged rows, and periodically empties the staging tables.
     pub(crate) fn moved(&mut self, group: &Group) {
         if let Self::Doris(doris) = self {
             doris.moved(group);
         }
     }
 
-    /// Asks for the columns of these tables, all together. `false`: there is nothing to ask.
+    /// Starts the column check for these tables. Returns `false` if there is nothing to check.
     pub(crate) fn look(&mut self, watched: Vec<Watched>) -> bool {
         if let Self::Doris(doris) = self { doris.look(watched) } else { false }
     }
 
-    /// Whether a mark that is not as expected may be so.
+    /// Fails if a changed ownership mark shows a takeover.
     pub(crate) fn is_owned(&self, mark: &Changed) -> Result<(), RunError> {
         if let Self::Doris(doris) = self { doris.is_owned(mark) } else { Ok(()) }
     }
 
-    /// What the names of a table's columns must come to, where that is not what it was made with.
+    /// The expected checksum of a table's column names, if it differs from the planned definition.
     pub(crate) fn expected(&self, matter: Matter) -> Option<NameSum> {
         if let Self::Doris(doris) = self { doris.expected(matter) } else { None }
     }
 
-    /// A table has other columns than expected, and is as it must be: these are its names from now on.
+    /// Accepts a table's changed but compatible columns as the expected ones.
     pub(crate) fn expect(&mut self, changed: &Changed) {
         if let Self::Doris(doris) = self {
             doris.expect(changed);
         }
     }
 
-    /// Whether rows can be seen before an epoch's record is written.
+    /// Whether rows can be seen before an epoch's checkpoint is written.
     pub(crate) fn shows_at_once(&self) -> bool {
         matches!(self, Self::Doris(doris) if doris.shows_at_once())
     }
 
-    /// The epoch of these loads is marked: their bytes are not needed any more.
+    /// Removes loads from the load log once their epoch is marked as committed.
     pub(crate) fn forget<'l>(&self, labels: impl Iterator<Item = &'l str>) {
         if let Self::Doris(doris) = self {
             doris.forget(labels);
@@ -243,7 +243,7 @@ impl Sink {
         if let Self::Doris(doris) = self { doris.cancel(id) } else { 0 }
     }
 
-    /// Aborts transactions of earlier eras that are still open, beside everything else.
+    /// Aborts transactions of earlier eras that are still open, in the background.
     pub(crate) fn abort_leftovers(&mut self) {
         if let Self::Doris(doris) = self {
             doris.abort_leftovers();
@@ -284,7 +284,7 @@ impl Sink {
         if let Self::Doris(doris) = self { doris.wait_visible().await } else { Ok(()) }
     }
 
-    /// A target is about to be emptied, which is durable.
+    /// Renews the ownership marks. Call it after the intent to empty a target is durable.
     pub(crate) async fn will_empty<B: Backend>(&mut self, store: &mut Store<B>) -> Result<(), RunError> {
         if let Self::Doris(doris) = self { doris.will_empty(store).await } else { Ok(()) }
     }

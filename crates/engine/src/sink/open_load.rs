@@ -27,24 +27,24 @@ pub(crate) struct Upload {
     pub(crate) target: usize,
     /// See [`OpenLoad::lane`].
     pub(crate) lane: TargetNo,
-    /// It was cut from the same batch as the load before it.
+    /// It was sealed from the same batch as the load before it.
     pub(crate) follows: bool,
     pub(crate) is_bulk: bool,
     /// Set if it has the rows of shards of a merged table.
     pub(crate) shared: Option<Arc<Shared>>,
     pub(crate) label: Label,
-    /// The `columns` header, if it is not the target's own: the load has these columns alone.
+    /// The `columns` header of a partial update, which differs from the target's own.
     pub(crate) columns: Option<String>,
     pub(crate) body: LoadBody,
     pub(crate) rows: u64,
-    /// Append: what `verify` keeps of it, unless all of that must be read from its body.
+    /// Append targets: the checksums for `verify`, unless all must be computed from the body.
     pub(crate) sums: Option<Sums>,
-    /// Bytes of its huge rows, which lie in a file.
+    /// Bytes of its huge rows, which are stored in a file.
     pub(crate) huge: usize,
 }
 
 impl Upload {
-    /// What it takes of the output's share of memory. Huge rows count, too: else a slow Doris would fill the disk with them.
+    /// The bytes charged to the output's memory budget. Huge rows count too, or a slow Doris would let them fill the disk.
     pub(crate) fn weight(&self) -> usize {
         self.body.memory().saturating_add(self.huge)
     }
@@ -58,7 +58,7 @@ impl Upload {
     }
 }
 
-/// What a shared load knows beyond an ordinary one.
+/// The additional data of a shared load.
 #[derive(Debug)]
 pub(crate) struct Shared {
     /// Its `columns` header. The first shard may have another one by now.
@@ -81,7 +81,7 @@ pub(crate) fn rows_name((database, table): (&str, &str), shard: Option<&str>) ->
     shard.map_or_else(|| format!("{database}.{table}"), |shard| format!("{database}.{table} {shard}"))
 }
 
-/// A target's own part.
+/// The sink-specific part of a target.
 #[allow(clippy::large_enum_variant, reason = "a box would cost a cache miss for each event")]
 pub(crate) enum Writer {
     /// Rows for Stream Load.
@@ -116,37 +116,38 @@ pub(crate) struct OpenLoad {
     pub(crate) staging: Option<Arc<Staging>>,
     /// Index of the source table.
     pub(crate) source: usize,
-    /// The merge's table it follows.
+    /// The merge group that it belongs to.
     pub(crate) group: GroupId,
     pub(crate) writer: Writer,
     pub(crate) mapping: RowMapping,
     /// Its state in the last closed epoch.
     pub(crate) last: TargetState,
-    /// Its ranges or its place may differ from `last`.
+    /// Its ranges or its position may differ from `last`.
     pub(crate) dirty: bool,
-    /// Loads of it in the filling epoch.
+    /// The number of its loads in the filling epoch.
     pub(crate) loads: usize,
-    /// Rows that wait in a file before those in its batch.
+    /// Spilled rows, which precede those in its batch.
     pub(crate) spilled: Spilled,
     /// Values in a file that the rows of its next load have references to.
     pub(crate) long: Pieces,
-    /// What waits until its table is read.
+    /// Changes that wait for the end of its full table scan.
     pub(crate) deferred: Deferred,
-    /// How often and how largely it is loaded.
+    /// Controls the frequency and size of its loads.
     pub(crate) throttle: Throttle,
-    /// It waits for a later epoch: the one that closes now goes without it.
+    /// The closing epoch skips it, so its rows wait for a later one.
     pub(crate) held: bool,
     /// Whether it takes rows, and whether its loads wait for a statement in Doris.
     pub(crate) gate: Gate,
-    /// Rows that have some of their columns come, or may come: its epochs close before a second load is needed, so that such
-    /// rows find the rows that they change.
+    /// It may receive partial updates. Its epochs then close before a second load is needed, so that each update sees the row that it
+    /// changes.
     pub(crate) partial_updates: bool,
     /// A load of the filling epoch may have rows that were not there before.
     pub(crate) created: bool,
-    /// Its batch holds rows whose numbers are below those of changes ([`Sequence::next_snapshot_seq`](crate::sink::sequence::Sequence::next_snapshot_seq)). No load holds both: whether it is
-    /// in the table is found by its range of numbers.
+    /// Its batch holds full scan rows, whose sequence numbers are below those of changes
+    /// ([`Sequence::next_snapshot_seq`](crate::sink::sequence::Sequence::next_snapshot_seq)). No load holds both kinds, because recovery
+    /// identifies a load by its sequence range.
     pub(crate) has_scan_rows: bool,
-    /// It has rows that gathered while its table was altered. They go into one load, so that partial rows find them.
+    /// It has rows that accumulated while its table was altered. They go into one load, so that partial updates find them.
     pub(crate) gathered: bool,
     /// Its snapshot is complete, so its rows do not wait for its interval.
     pub(crate) filled: bool,
@@ -176,7 +177,7 @@ impl OpenLoad {
         self.shared_lane.unwrap_or(self.no)
     }
 
-    /// Nothing is written to it from now on, and what waits of it is forgotten. Gives the memory that this took.
+    /// Stops writing to the target and drops its pending rows. Returns the memory freed.
     pub(crate) fn leave(&mut self) -> usize {
         self.gate = Gate::CLOSED;
         self.dirty = false;
@@ -188,7 +189,7 @@ impl OpenLoad {
         }
     }
 
-    /// An atomic database takes whole rows alone.
+    /// The error for a partial update in an atomic database, which needs full rows.
     #[cold]
     pub(crate) fn not_whole(&self) -> RunError {
         StopReason::PartialRows.stopped(format!(
@@ -198,8 +199,8 @@ impl OpenLoad {
         ))
     }
 
-    /// A row that is changed in part comes behind a load of the same epoch that may have brought it: Doris would not find it.
-    /// Returns why the target cannot continue, or the error that makes the next attempt avoid this.
+    /// Handles a partial update whose row may be in an uncommitted load of the same epoch, where Doris would not find it. Returns why the
+    /// target cannot continue, or the error that makes the next attempt avoid this.
     #[cold]
     pub(crate) fn unfindable(&self) -> Result<String, RunError> {
         let name = self.name();
@@ -209,7 +210,7 @@ impl OpenLoad {
                  fit in one load. Increase sink.flush.bytes and memory, or set binlog_row_image = FULL for every session"
             ));
         }
-        // From the next attempt on its epochs are cut for this.
+        // The next attempt closes epochs early enough for partial updates.
         Err(RunError::away(format!(
             "{name}: the binlog contains partial rows (binlog_row_image is not FULL); retrying with loads that are \
              split for partial updates"
@@ -218,7 +219,7 @@ impl OpenLoad {
 }
 
 impl OpenLoad {
-    /// Whether epochs have nothing to do for it: no row waits, and it stands where the stream does.
+    /// Whether the target is idle: it has no pending rows and is at the stream's position.
     pub(crate) fn is_at_rest(&self) -> bool {
         let has_rows =
             matches!(&self.writer, Writer::Doris { batch, .. } if batch.bytes() > 0) || !self.spilled.is_empty();
@@ -237,7 +238,7 @@ impl OpenLoad {
         held.saturating_add(self.deferred.count())
     }
 
-    /// Which changes wait while its table is read in one piece.
+    /// Which changes wait while its table is read by a full table scan.
     pub(crate) const fn waits(&self) -> DeferPolicy {
         match (&self.writer, self.mode) {
             (Writer::Jsonl { .. }, _) => DeferPolicy::Everything,

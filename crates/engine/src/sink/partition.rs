@@ -13,12 +13,12 @@ use crate::checkpoint::TableNotes;
 use crate::config::{Config, NameCase, Partition};
 use crate::schema::hidden::is_among;
 
-/// What decides the partitions and the further key columns of one target.
+/// What decides the partitions and the extra key columns of one target.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Partitioning {
-    /// Each with whether it is skipped if the target lacks its column.
+    /// The `partition` settings. The flag says whether a setting is skipped if the target lacks its column.
     settings: Vec<(Partition, bool)>,
-    /// The further key columns of a table that existed before.
+    /// The extra key columns of a table that existed before.
     pub(crate) adopted: Vec<String>,
     /// The source's latest column renames, which the names above may not know of.
     renames: Vec<(String, String)>,
@@ -123,8 +123,8 @@ fn beyond<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &FoundTable) -
     fits.then(|| keys.iter().filter(|name| !is_among(name, &planned)).map(column).collect())?
 }
 
-/// How an existing table differs from `plan`. With further key columns, the order of the key is the user's choice. A
-/// partitioned history may require the values that its source requires.
+/// How an existing table differs from `plan`. With extra key columns, the order of the key is the user's choice. A partitioned history may
+/// require the values that its source requires.
 pub(crate) fn differences(mapping: &RowMapping, plan: &TargetTable, found: &FoundTable) -> Vec<String> {
     let (further, mut found) = (beyond(mapping, plan, found), found.clone());
     if mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty()) && further.as_ref().is_some_and(Vec::is_empty) {

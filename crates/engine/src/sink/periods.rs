@@ -11,12 +11,12 @@ use super::mapping::RowMapping;
 use crate::delivery::TargetNo;
 use crate::expr;
 
-/// The table property with which Doris keeps only so many past partitions.
+/// The table property with which Doris keeps only this many past partitions.
 const RETENTION: &str = "partition.retention_count";
 /// A load that touches more partitions is logged, at most once in [`QUIET`] for each target.
 const MANY_PARTITIONS: usize = 100;
 const QUIET: Duration = Duration::from_secs(600);
-/// About the most rows of a load that are looked at.
+/// The approximate number of rows sampled from a load.
 const SAMPLE: usize = 1000;
 
 /// The number of the period that contains a date, which `text` starts with. Consecutive periods have consecutive numbers.
@@ -84,7 +84,7 @@ impl WideLoads {
             Format::Csv => number(line.split(|byte| *byte == 1).nth(place)?, period),
             _ => number(line.get(memchr::memmem::find(line, label.as_bytes())?.saturating_add(label.len())..)?, period),
         };
-        // An odd step does not fall in with dates that repeat every other row.
+        // An odd step avoids aliasing with dates that alternate between rows.
         let sample = batch.live().into_iter().flatten().step_by((batch.live_rows() / SAMPLE) | 1);
         let partitions = sample.filter_map(|row| period_of(row.line)).collect::<BTreeSet<_>>().len();
         if partitions > MANY_PARTITIONS {
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_current_period_and_so_many_before_it_are_kept() {
+    fn retention_keeps_the_current_and_the_configured_past_periods() {
         // Wednesday, 2024-01-03 00:00 UTC.
         let now = 1_704_240_000_000_000;
         for (period, last_dropped, first_kept) in [

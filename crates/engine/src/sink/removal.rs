@@ -10,17 +10,17 @@ use crate::schema::shape::DELETED_AT;
 /// Why rows are to be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reason {
-    /// The source has removed them, and the settings follow that.
+    /// The source has removed them, and the settings replicate that.
     RemovedInSource,
-    /// A complete read of the source replaces them. The source has deleted those that it does not bring.
+    /// A complete read of the source replaces them. The source has deleted those that it does not return.
     ReadAgain,
-    /// The same, but the source may still have those: under another key or shard name, or outside a new filter.
+    /// Like `ReadAgain`, but the source may still have the missing rows: under another key or shard name, or outside a new filter.
     Reshaped,
     /// The user has asked for exactly this.
     Requested,
 }
 
-/// What a target has among those rows that exists nowhere else.
+/// Describes the rows of a target that exist only in Doris.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Archive<'a> {
     /// It is an append target.

@@ -8,11 +8,11 @@ use rustc_hash::FxHashMap;
 use crate::delivery::TargetNo;
 use crate::sink::throttle::Close;
 
-/// Loads of one database that an epoch has at most, unless single transactions need more, and at least. Doris allows a database 1,000 running
-/// transactions (2.1), and two epochs are on their way at a time.
+/// The upper and lower bound of the limit on loads per database and epoch. A large transaction may exceed it. Doris 2.1 allows 1,000
+/// running transactions per database, and two epochs are in flight at a time.
 const OPEN_LOADS: (usize, usize) = (400, 16);
 const MINUTE: u64 = 60_000;
-/// A load that is committed and not visible for so long is slow to be published.
+/// Publishing counts as slow if a committed load is not visible after this many milliseconds.
 pub(crate) const SLOW_PUBLISH: u64 = 4000;
 
 pub(crate) fn millis(time: core::time::Duration) -> u64 {
@@ -23,7 +23,7 @@ pub(crate) fn millis(time: core::time::Duration) -> u64 {
 #[derive(Debug, Default)]
 struct Recent {
     loads: VecDeque<(u64, TargetNo)>,
-    /// How many each target had, if any.
+    /// The number of loads of each target that had any.
     targets: FxHashMap<TargetNo, u32>,
 }
 
@@ -36,7 +36,7 @@ impl Recent {
         }
     }
 
-    /// The time between two loads of each target at which they come to `limit` in a minute, once they are near it.
+    /// The interval per target that keeps the database at `limit` loads per minute. It applies only near that limit.
     fn gap(&self, limit: usize) -> u64 {
         let near = self.loads.len() >= limit.saturating_sub(limit / 4);
         let gap = self.targets.len().saturating_mul(60_000).checked_div(limit).filter(|_| near);
@@ -68,10 +68,10 @@ impl Turns {
     }
 }
 
-/// The times of epochs, and the strain.
+/// Tracks when epochs close and whether Doris is overloaded.
 #[derive(Debug)]
 pub(crate) struct Schedule {
-    /// Between two regular closes: the shortest interval of any target.
+    /// The time between two regular closes: the shortest interval of any target.
     tick: u64,
     /// `sink.loads_per_minute`; 0: no limit.
     loads_per_minute: usize,
@@ -87,7 +87,7 @@ pub(crate) struct Schedule {
     /// Targets with a load that is slow to be published, and for how long.
     unpublished: FxHashMap<TargetNo, u64>,
     open_loads: usize,
-    /// Doris has refused a load for its running transactions since the last close.
+    /// Doris has rejected a load for too many running transactions since the last close.
     crowded: bool,
 }
 
@@ -127,7 +127,7 @@ impl Schedule {
         if self.due(now).is_some() { 0 } else { self.last_close.saturating_add(self.tick).saturating_sub(now) }
     }
 
-    /// Takes note of how Doris stands before a close.
+    /// Records Doris' publishing delays before an epoch closes.
     pub(crate) fn observe(&mut self, now: u64, unpublished: FxHashMap<TargetNo, u64>) {
         (self.now, self.unpublished) = (now, unpublished);
         self.recent.retain(|_, recent| {
@@ -152,7 +152,7 @@ impl Schedule {
         self.loads_per_minute.div_ceil(self.pipelines.get(database).map_or(1, |n| (*n).max(1)))
     }
 
-    /// Targets were chosen for an epoch. `overflow`: not all that were due.
+    /// Records a close. `overflow`: some due targets did not fit into the epoch.
     pub(crate) fn closed(&mut self, close: Close, now: u64, overflow: bool) {
         if close != Close::Overflow {
             self.last_close = now;
@@ -160,7 +160,7 @@ impl Schedule {
         let open =
             if core::mem::take(&mut self.crowded) { self.open_loads / 2 } else { self.open_loads.saturating_add(8) };
         self.open_loads = open.clamp(OPEN_LOADS.1, OPEN_LOADS.0);
-        // Loads that are not published still run: more of them at once would not help.
+        // Unpublished loads still count as running transactions, so sending more would not help.
         self.overflow = overflow && self.unpublished.is_empty();
     }
 
@@ -171,7 +171,7 @@ impl Schedule {
         recent.targets.entry(target).and_modify(|count| *count = count.saturating_add(1)).or_insert(1);
     }
 
-    /// Doris refuses a load with these words.
+    /// Records that Doris rejected a load with this message.
     pub(crate) fn refused(&mut self, reason: &str) {
         self.crowded |= reason.contains("running txns");
     }
@@ -190,7 +190,7 @@ impl Schedule {
         turn.max(self.strain_gap(database, target))
     }
 
-    /// The same for a load that somebody waits for, which needs no turn.
+    /// Like `gap`, but for an urgent load, which does not wait for the pipeline's turn.
     pub(crate) fn strain_gap(&self, database: &str, target: TargetNo) -> u64 {
         let labels = self.recent.get(database).map_or(0, |recent| recent.gap(self.limit(database)));
         labels.max(self.unpublished.get(&target).map_or(0, |waited| (waited / 2).min(MINUTE)))
@@ -215,7 +215,7 @@ mod tests {
     use super::*;
     use crate::sink::throttle::Throttle;
 
-    /// Tables that always change, for twenty minutes: loads a minute, and the longest time between two loads of one table.
+    /// Simulates busy tables for 20 minutes. Returns the loads per minute and the longest interval between loads of one table.
     fn busy(tables: u32, interval: u64, tick: u64) -> (u64, u64) {
         let mut schedule = Schedule::new(tick, 2000);
         let mut paces = vec![(Throttle::every(interval), 0); tables.try_into().unwrap()];
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interval_is_the_greatest_age_and_grows_under_strain_alone() {
+    fn the_interval_limits_row_age_and_grows_only_under_overload() {
         assert_eq!(busy(20, 2000, 2000), (600, 2000));
         assert_eq!(busy(20, 30_000, 2000), (40, 30_000));
         assert!(matches!(busy(2000, 2 * MINUTE, 2 * MINUTE), (900..=1000, 120_000)));

@@ -8,13 +8,13 @@ const SEQUENCE_BITS: u32 = 44;
 /// Half of an era's numbers.
 const HALF: i64 = 1 << (SEQUENCE_BITS - 1);
 
-/// Strictly increasing numbers: `era << 44 | n`. An era uses the lower half of its numbers itself. The upper half of those before
-/// them is for rows of tables that are read whole: above everything of earlier eras, and below every change of this one.
+/// Generates strictly increasing numbers: `era << 44 | n`. Changes use the lower half of an era's range. Full scan rows use the upper half
+/// of the previous era's range, which is above all rows of earlier eras and below every change of this one.
 #[derive(Debug)]
 pub(crate) struct Sequence {
     era: u32,
     n: i64,
-    /// Of the rows below.
+    /// The counter for full scan rows.
     below: i64,
 }
 
@@ -29,26 +29,26 @@ impl Sequence {
         self.number(self.n)
     }
 
-    /// The next number below all that [`next`](Self::next) gives.
+    /// The next number for a full scan row. It is below all numbers from [`next`](Self::next).
     pub(crate) fn next_snapshot_seq(&mut self) -> Result<i64, RunError> {
         self.below = self.below.saturating_add(1);
         Ok(self.number(self.below)?.saturating_sub(HALF))
     }
 
-    /// The next `count` numbers; gives the first.
+    /// The next `count` numbers; returns the first.
     pub(crate) fn next_of(&mut self, count: u32) -> Result<i64, RunError> {
         let first = self.number(self.n.saturating_add(1))?;
         self.n = self.n.saturating_add(i64::from(count));
         self.number(self.n).map(|_| first)
     }
 
-    /// The next numbers of rows below, and of changes.
+    /// The next numbers for full scan rows and for changes.
     pub(crate) fn upcoming(&self) -> (i64, i64) {
         let first = (i64::from(self.era) << SEQUENCE_BITS).saturating_add(1);
         (first.saturating_add(self.below).saturating_sub(HALF), first.saturating_add(self.n))
     }
 
-    /// All numbers that were given since these were [upcoming](Self::upcoming), and none that is still to come: ranges with both ends.
+    /// The inclusive ranges of numbers issued since [`upcoming`](Self::upcoming) returned this pair.
     pub(crate) fn given_since(&self, (row, change): (i64, i64)) -> Vec<(i64, i64)> {
         let (next_row, next_change) = self.upcoming();
         let [then, now] = [change, next_change].map(|number| staged_range(number).0);
@@ -70,13 +70,12 @@ impl Sequence {
     }
 }
 
-/// The least era whose numbers are all above `seq`.
+/// The lowest era whose numbers are all above `seq`.
 pub(crate) fn era_above(seq: i64) -> u32 {
     u32::try_from(seq >> SEQUENCE_BITS).unwrap_or(u32::MAX).saturating_add(1)
 }
 
-/// The numbers of rows that were staged before the row `seq` and have moved when it has: rows below changes, and changes, have theirs
-/// for themselves.
+/// The sequence range of staged rows that are moved no later than the row `seq`. Full scan rows and changes have separate ranges.
 pub(crate) const fn staged_range(seq: i64) -> (i64, i64) {
     (seq & !(HALF - 1), seq)
 }
@@ -86,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_given_since_is_neither_earlier_nor_later() {
+    fn given_since_covers_exactly_the_numbers_issued() {
         let take = |sequence: &mut Sequence| [sequence.next_snapshot_seq().unwrap(), sequence.next().unwrap()];
         let (mut first, mut second) = (Sequence::new(3), Sequence::new(5));
         let (before, mark) = (take(&mut first), first.upcoming());
@@ -111,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_of_whole_tables_are_below_the_changes_of_their_era_and_above_earlier_ones() {
+    fn full_scan_rows_sort_between_earlier_eras_and_current_changes() {
         let mut old = Sequence { era: 3, n: HALF - 2, below: 0 };
         let mut new = Sequence::new(4);
         let (last, change) = (old.next().unwrap(), new.next().unwrap());

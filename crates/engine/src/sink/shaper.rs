@@ -98,7 +98,7 @@ fn recycled<A, B>(mut values: Vec<A>) -> Vec<B> {
     values.into_iter().filter_map(|_| None).collect()
 }
 
-/// Appends an image to `values` as a [`SourceRow`], and returns its place.
+/// Appends an image to `values` as a [`SourceRow`], and returns its range.
 fn append<'v>(
     values: &mut Vec<Option<ColumnValue<'v>>>,
     image: impl Iterator<Item = (usize, ColumnValue<'v>)>,
@@ -206,7 +206,7 @@ impl Shaper {
     }
 }
 
-/// Appends a target row to `out`, and returns its place.
+/// Appends a target row to `out`, and returns its range.
 fn assemble<'v>(
     shape: &Shape,
     row: &SourceRow<'v>,
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_becomes_what_the_shaped_images_differ_by() {
+    fn the_shaped_images_determine_the_emitted_changes() {
         let shape = shape_of(&table("id state day"), "filter = \"state <> 'out'\"\ncolumns.day = \"left(day, 1)\"");
         let shape = RowMapping::shaped(shape).with_extra_key(&["day".to_owned()]).unwrap().to_shape();
         for (before, after, expected) in [

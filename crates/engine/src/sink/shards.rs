@@ -35,8 +35,8 @@ impl Members {
         Self(loaded.map(|(no, shard)| (no, plan(no).filter(|_| shard.altering().is_none()))).collect())
     }
 
-    /// Those that have lost rows or values, because the table or a column was dropped in Doris, each with the reason.
-    /// Ask before the table is created or grown, since that hides the loss from idle shards.
+    /// The shards that have lost rows or values, because the table or a column was dropped in Doris, each with the reason. Call this before
+    /// the table is created or grown, since that hides the loss from idle shards.
     pub(crate) async fn damaged(
         &self,
         client: &DorisClient,

@@ -17,7 +17,7 @@ use crate::error::RunError;
 /// Ranges of stored bodies, one after the other.
 #[derive(Debug, Default)]
 struct Joined {
-    /// Each with its start in the whole, and its start in its body.
+    /// Each piece has its offset in the joined body and its offset in its own body.
     pieces: Vec<(u64, Arc<dyn Stored>, u64)>,
     size: u64,
 }
@@ -77,7 +77,7 @@ impl Open {
     }
 }
 
-/// Collects the loads that were cut since the last time.
+/// Combines newly sealed loads into shared loads.
 #[derive(Default)]
 pub(crate) struct Sharing {
     loads: Vec<Open>,
@@ -139,7 +139,7 @@ fn joined(Open { first, columns, huge, parts, bodies, .. }: Open, file: &mut Spi
     Ok(Upload { huge, ..with_parts(&first, body, Shared { columns, parts }) })
 }
 
-/// A load like `like`, of these parts.
+/// Builds a load from these parts, with the other fields of `like`.
 fn with_parts(like: &Upload, body: LoadBody, shared: Shared) -> Upload {
     let (id, label) = shared.parts.first().map_or((like.id, like.label), |first| (first.id, first.label));
     let rows = shared.parts.iter().fold(0_u64, |sum, part| sum.saturating_add(part.rows));

@@ -21,38 +21,38 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::account::count;
 
-/// Rows that waited in a file cannot be had.
+/// The error for a failed spill file operation.
 pub(crate) fn lost(e: io::Error) -> RunError {
     StopReason::StateDirectory
         .stopped(format!("could not write or read buffered rows in the state directory: {e}"))
         .with_source(e)
 }
 
-/// The file's name in the state directory, as long as it has one.
+/// The file's name in the state directory, until it is unlinked.
 const NAME: &str = "overflow";
-/// Behind so many bytes another file is begun: what was sent gives its room back as a whole.
+/// The size at which a new file is started, since disk space is freed only a whole file at a time.
 const FILE_BYTES: u64 = 1 << 28;
-/// Rows of an upsert load whose keys are compared at a time: some 10 MiB.
+/// The number of keys deduplicated in one pass over an upsert load. They take about 10 MiB.
 const KEYS_AT_ONCE: u64 = 1 << 18;
-/// Rows of a load that grows here at most. Their keys are read as often as there are [`KEYS_AT_ONCE`] in them.
+/// The most rows in a spilled load. Deduplication reads all keys once for every [`KEYS_AT_ONCE`] rows.
 pub(crate) const MOST_ROWS: u64 = 1 << 22;
-/// Pieces of a load at most. With more, what is left between replaced rows is copied.
+/// The most file ranges in a load. Above this, the surviving rows are copied into one range.
 const MOST_PIECES: usize = 1 << 14;
-/// What is read at a time.
+/// The size of the read buffer.
 const BUFFER: usize = 64 << 10;
 
-/// Files without a name: each goes with the last rows in it, and with the process, however that ends.
+/// Unlinked temporary files. Each is freed when its last rows are dropped or the process ends, even by a crash.
 #[derive(Debug)]
 pub(crate) struct SpillFile {
     dir: PathBuf,
-    /// The one that is written to, as long as somebody needs what is in it.
+    /// The current file, while any of its content is still referenced.
     file: Weak<File>,
     end: u64,
-    /// Two hashes of a key with random seeds: 128 bits, which two keys do not share.
+    /// Two randomly seeded hashers. Together they give 128 bits, so key collisions are negligible.
     hashers: [RandomState; 2],
 }
 
-/// A place in a file.
+/// A byte range in a file.
 #[derive(Clone, Debug)]
 pub(crate) struct Piece {
     file: Arc<File>,
@@ -72,10 +72,10 @@ impl From<Piece> for LoadBody {
     }
 }
 
-/// Bytes that lie in files, in order.
+/// A byte sequence made of file ranges.
 #[derive(Debug, Default)]
 pub(crate) struct Pieces {
-    /// Each behind its place in the whole.
+    /// Each piece with its offset in the sequence.
     pieces: Vec<(u64, Piece)>,
     size: u64,
 }
@@ -97,7 +97,7 @@ impl Pieces {
         usize::try_from(self.size).unwrap_or(usize::MAX)
     }
 
-    /// What follows `at` in a file that stays as it is.
+    /// The content of an immutable file from offset `at`.
     pub(crate) fn behind(file: File, at: u64) -> io::Result<Self> {
         let length = file.metadata()?.len().saturating_sub(at);
         Ok(Self::of([Piece { file: Arc::new(file), at, length }]))
@@ -126,7 +126,7 @@ impl Stored for Pieces {
     }
 }
 
-/// Writes behind the end of a file that others read.
+/// Appends to a file that is being read concurrently.
 struct End<'f> {
     file: &'f File,
     at: u64,
@@ -144,7 +144,7 @@ impl Write for End<'_> {
     }
 }
 
-/// What tells which row of a key stays.
+/// The per-row data needed to keep only the last row of each key.
 #[derive(Clone, Copy, Debug)]
 struct RowKey {
     hash: u128,
@@ -174,26 +174,26 @@ impl RowKey {
     }
 }
 
-/// The rows of one batch that were put away: each key once.
+/// The spilled rows of one batch. Each key occurs once.
 #[derive(Debug)]
 struct Part {
     lines: Piece,
     /// Upsert: their [`RowKey`]s.
     keys: Piece,
-    /// Append: if its rows came with their hashes.
+    /// Append: the checksums, if the rows were hashed during encoding.
     sums: Option<LoadSums>,
 }
 
-/// What lies there of one target's next load.
+/// The spilled rows of one target's next load.
 #[derive(Debug, Default)]
 pub(crate) struct Spilled {
     parts: Vec<Part>,
     /// Bytes of their lines.
     bytes: usize,
-    /// Of these, those of rows that came in pieces.
+    /// The part of `bytes` that belongs to huge rows.
     pub(crate) huge: usize,
     rows: u64,
-    /// Rows that were replaced in their batch, and so never came here.
+    /// Rows that were replaced in their batch, and so never spilled.
     replaced: u64,
     /// Least and greatest sequence number.
     seq: Option<(i64, i64)>,
@@ -228,7 +228,7 @@ impl Spilled {
     }
 }
 
-/// A load that lies in files.
+/// A load whose body is in spill files.
 #[derive(Debug)]
 pub(crate) struct Waiting {
     pub(crate) body: LoadBody,
@@ -238,12 +238,12 @@ pub(crate) struct Waiting {
     pub(crate) seq: (i64, i64),
 }
 
-/// Append: what `verify` keeps of a load.
+/// The checksums of an append load, for `verify`.
 #[derive(Clone, Debug)]
 pub(crate) struct Sums {
-    /// Of the rows that came with their hashes.
+    /// The checksums of the rows that were hashed during encoding.
     pub(crate) known: LoadSums,
-    /// The others, which have to be read.
+    /// The remaining rows, which must be read and hashed.
     pub(crate) rest: Option<LoadBody>,
 }
 
@@ -262,7 +262,7 @@ fn wider(range: Option<(i64, i64)>, seq: i64) -> (i64, i64) {
 }
 
 impl SpillFile {
-    /// In a directory that is made when it is needed.
+    /// The directory is created on first use.
     pub(crate) fn new(dir: PathBuf) -> Self {
         Self { dir, file: Weak::new(), end: 0, hashers: [RandomState::new(), RandomState::new()] }
     }
@@ -285,7 +285,7 @@ impl SpillFile {
         Ok(file)
     }
 
-    /// Writes behind everything else.
+    /// Appends to the current file.
     fn write(&mut self, write: impl FnOnce(&mut BufWriter<End<'_>>) -> io::Result<()>) -> io::Result<Piece> {
         let (file, at) = (self.file()?, self.end);
         let mut out = BufWriter::with_capacity(BUFFER, End { file: &file, at });
@@ -300,7 +300,7 @@ impl SpillFile {
         Ok(RowKey { hash: high << 64 | low, seq: row.seq, length })
     }
 
-    /// Puts the rows of `batch` behind what is `away` already.
+    /// Spills the rows of `batch` and appends them to `away`.
     pub(crate) fn put(&mut self, batch: &Batch, mode: Mode, away: &mut Spilled) -> io::Result<()> {
         let rows = || batch.live().ok_or_else(|| io::Error::other("a partial row cannot be spilled to disk"));
         let lines = self.write(|out| rows()?.try_for_each(|row| out.write_all(row.line)))?;
@@ -322,7 +322,7 @@ impl SpillFile {
         Ok(())
     }
 
-    /// Writes one line, which `encode` hands over piece by piece. With what that gives, or its refusal.
+    /// Writes one line, which `encode` produces in pieces. Also returns the result of `encode`.
     pub(crate) fn write_pieces<T>(
         &mut self,
         encode: impl FnOnce(&mut dyn FnMut(&[u8])) -> Result<T, EncodeError>,
@@ -340,7 +340,7 @@ impl SpillFile {
         Ok(encoded.ok_or(io::ErrorKind::WriteZero)?.map(|told| (line, told)))
     }
 
-    /// Puts a whole row that was [written in pieces](Self::write_pieces) behind what is `away` already.
+    /// Appends a full row that was [written in pieces](Self::write_pieces) to `away`.
     pub(crate) fn put_pieces(&mut self, lines: Piece, row: PiecedRow, seq: i64, away: &mut Spilled) -> io::Result<()> {
         let length = u32::try_from(lines.length).map_err(io::Error::other)?;
         let key = RowKey { length, ..Self::key_of(&self.hashers, &BatchRow { line: &[], key: &row.key, seq })? };
@@ -354,7 +354,7 @@ impl SpillFile {
         Ok(())
     }
 
-    /// Append: the sums of what is `away`, unless all of its load has to be read for them.
+    /// Append: the checksums of the spilled rows, or `None` if all must be computed from the load.
     pub(crate) fn sums(&mut self, away: &Spilled) -> io::Result<Option<Sums>> {
         let Some(known) =
             away.parts.iter().filter_map(|part| part.sums).reduce(LoadSums::plus).filter(|sums| sums.rows > 0)
@@ -366,14 +366,14 @@ impl SpillFile {
         Ok(Some(Sums { known, rest: rest.transpose()? }))
     }
 
-    /// Everything as one load, with the last row of each key; `None` without rows.
+    /// Combines the spilled rows into one load, with the last row of each key; `None` without rows.
     pub(crate) fn load(&mut self, mut away: Spilled, mode: Mode) -> io::Result<Option<Waiting>> {
         let to_json = away.to_json.take();
         let Some(load) = self.collapsed(away, mode)? else { return Ok(None) };
         Ok(Some(Waiting { body: self.as_sent(load.body, to_json.as_ref())?, ..load }))
     }
 
-    /// The same rows; as JSON, a part at a time, if they need that.
+    /// Converts the body to JSON, in parts, if CSV cannot represent it.
     pub(crate) fn as_sent(&mut self, body: LoadBody, to_json: Option<&ToJson>) -> io::Result<LoadBody> {
         let Some(to_json) = to_json else { return Ok(body) };
         let (mut converting, mut json) = (to_json.converting(), Vec::new());
@@ -388,14 +388,14 @@ impl SpillFile {
         Ok(piece.into())
     }
 
-    /// The same rows with the `long` values that they have references to.
+    /// Replaces the body's references with their `long` values.
     pub(crate) fn resolved(&mut self, encoder: &RowEncoder, body: &LoadBody, long: &Pieces) -> io::Result<Piece> {
         self.write(|out| encoder.resolve(body, long, out))
     }
 
     fn collapsed(&mut self, away: Spilled, mode: Mode) -> io::Result<Option<Waiting>> {
         let Some(seq) = away.seq else { return Ok(None) };
-        // Each part has a key once.
+        // Keys are already unique within a part.
         if mode == Mode::Append || away.parts.len() == 1 || away.keeps_duplicates {
             let body = Pieces::of(away.parts.into_iter().map(|part| part.lines));
             return Ok(Some(Waiting {
@@ -445,7 +445,7 @@ impl SpillFile {
         self.write(|out| all.parts().try_for_each(|part| out.write_all(&part?)))
     }
 
-    /// Keeps the bytes of a load until they are sent.
+    /// Moves a load's body to the file until it is sent.
     pub(crate) fn spill(&mut self, body: LoadBody) -> io::Result<LoadBody> {
         let LoadBody::Memory(parts) = body else { return Ok(body) };
         let piece = self.write(|out| parts.iter().try_for_each(|part| out.write_all(part)))?;
@@ -453,7 +453,7 @@ impl SpillFile {
     }
 }
 
-/// Numbers of rows.
+/// A set of row indexes.
 struct Numbers(Vec<u64>);
 
 impl Numbers {
@@ -478,7 +478,7 @@ impl Numbers {
     }
 }
 
-/// Rows, counted over all parts, whose key has a later one.
+/// The indexes, across all parts, of the rows that a later row with the same key replaces.
 fn replaced(away: &Spilled, at_once: u64) -> io::Result<Numbers> {
     let words = usize::try_from(away.rows.div_ceil(64)).map_err(io::Error::other)?;
     let mut replaced = Numbers(vec![0; words]);
@@ -565,7 +565,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_were_put_away_are_the_load_that_they_would_have_been() {
+    fn spilled_rows_produce_the_same_load() {
         let dir = tempfile::tempdir().unwrap();
         let mut overflow = SpillFile::new(dir.path().join("state"));
         let mut rng = fastrand::Rng::with_seed(7);
@@ -594,7 +594,7 @@ mod tests {
     }
 
     #[test]
-    fn a_load_with_many_replaced_rows_is_copied_together() {
+    fn a_load_with_many_replaced_rows_is_compacted() {
         let dir = tempfile::tempdir().unwrap();
         let (mut overflow, mut rows, mut away) =
             (SpillFile::new(dir.path().into()), Rows::new(Mode::Upsert), Spilled::default());
@@ -618,7 +618,7 @@ mod tests {
         let schema = TableSchema { database: "d".into(), table: "t".into(), columns, key: vec![0] };
         let target = TargetTable::plan(&schema, "d", "t", Mode::Upsert).unwrap();
         let mut encoder = RowEncoder::auto(&schema, &target, &EncodeOptions::default());
-        // Longer than what is read at a time.
+        // Longer than the read buffer.
         let long = "\u{2}é".repeat(200_000);
         for (seq, (id, text)) in (0..).zip([(1, "old"), (2, "b"), (1, &long), (3, "c")]) {
             let mut batch = Batch::new(Mode::Upsert);
@@ -637,7 +637,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_has_no_name_and_goes_with_the_last_rows_in_it() {
+    fn a_spill_file_is_unlinked_and_freed_with_its_last_rows() {
         let dir = tempfile::tempdir().unwrap();
         let (mut overflow, mut rows) = (SpillFile::new(dir.path().join("state")), Rows::new(Mode::Upsert));
         let (mut one, mut other) = (Spilled::default(), Spilled::default());

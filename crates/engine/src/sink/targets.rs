@@ -67,7 +67,7 @@ impl Targets {
         self.active.len()
     }
 
-    /// Those that are at rest are not active any more.
+    /// Removes idle targets from the active set.
     pub(crate) fn retire(&mut self) {
         for index in self.active.extract_if(.., |index| self.all.get(*index).is_none_or(OpenLoad::is_at_rest)) {
             if let Some(is_active) = self.is_active.get_mut(index) {

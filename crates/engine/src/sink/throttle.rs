@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use crate::delivery::TargetNo;
 
-/// Why an epoch is closed, which says whose rows it takes.
+/// Why an epoch is closed. This determines which targets are flushed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Close {
-    /// Those that would be too old at the next such close.
+    /// Flushes targets whose rows would be too old at the next regular close.
     Regular,
-    /// Those that were due, and for which the last epoch had no room.
+    /// Flushes targets that were due but did not fit into the last epoch.
     Overflow,
-    /// All: the run ends, or waits for everything to be committed.
+    /// Flushes all targets: the run ends, or waits foreverything to be committed.
     Flush,
 }
 
@@ -21,29 +21,29 @@ const FIRST_INTERVAL: u64 = 5_000;
 const MAX_INTERVAL: u64 = 300_000;
 /// The longest pause after a flush with many partial update loads.
 const MAX_PARTIAL_WAIT: u64 = 60_000;
-/// The smallest load that is asked for.
+/// The lower bound of the load size limit.
 const MIN_BYTES: usize = 64 << 10;
-/// After so many loads of a lowered limit twice as much is tried.
+/// A lowered size limit is doubled after this many successful loads.
 const CLEAN_LOADS: u32 = 64;
 
-/// One target's pace. A new one is as fast as epochs are.
+/// Limits one target's loads. By default, the target is loaded in every epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Throttle {
     /// Least time between two loads; 0: every epoch.
     interval: u64,
-    /// No load before.
+    /// The earliest time of the next load.
     held_until: u64,
-    /// Greatest load in bytes, where it was lowered.
+    /// The load size limit in bytes, if it was lowered.
     bytes: Option<usize>,
-    /// Loads since it was lowered or raised.
+    /// Successful loads since the size limit last changed.
     clean: u32,
-    /// Epochs go on without it until loads that it has are taken.
+    /// Epochs skip the target until Doris accepts its pending loads.
     behind: bool,
     /// The greatest age of its rows, as configured.
     age: u64,
-    /// When the rows that wait are that old.
+    /// When the pending rows reach `age`.
     deadline: Option<u64>,
-    /// They were due at the last regular close.
+    /// The pending rows were due at the last regular close.
     overdue: bool,
     /// Its partial update loads since an epoch last took its rows.
     partial_loads: u64,
@@ -52,18 +52,18 @@ pub(crate) struct Throttle {
 }
 
 impl Throttle {
-    /// Of a target whose rows may wait for so long.
+    /// A throttle for a target whose rows may wait for `age` milliseconds.
     pub(crate) fn every(age: u64) -> Self {
         Self { age, ..Self::default() }
     }
 
-    /// Whether the rows that wait belong into the epoch that closes now. The next regular one closes `tick` later; `gap` is what strain asks
-    /// for between two loads.
+    /// Whether the pending rows belong in the closing epoch. The next regular close is `tick` later. `gap` is the minimum interval between
+    /// loads while Doris is overloaded.
     pub(crate) fn is_due(&mut self, close: Close, now: u64, tick: u64, gap: u64) -> bool {
         if close == Close::Regular {
-            // They came after the close before this one.
+            // The rows arrived after the previous close.
             let deadline = *self.deadline.get_or_insert_with(|| now.saturating_add(self.age).saturating_sub(tick));
-            // One load for each set of columns averages two loads per interval in this way.
+            // Each set of columns needs its own load. This wait keeps the average at two loads per interval.
             let intervals = if self.partial_loads > 1 { self.partial_loads.saturating_add(1).div_ceil(2) } else { 0 };
             let gap = gap.max(self.age.saturating_mul(intervals).min(MAX_PARTIAL_WAIT));
             let rests = self.is_held(now) || self.taken.is_some_and(|taken| now < taken.saturating_add(gap));
@@ -72,7 +72,7 @@ impl Throttle {
         close == Close::Flush || self.overdue
     }
 
-    /// Somebody waits for its rows: they are due now, unless it was loaded less than `gap` ago or has to rest. Whether they are.
+    /// Makes the pending rows due now, unless the target is held or was loaded less than `gap` ago. Returns whether they are due.
     pub(crate) fn hurry(&mut self, now: u64, gap: u64) -> bool {
         let may = !self.behind && !self.is_held(now) && self.taken.is_none_or(|taken| now >= taken.saturating_add(gap));
         self.overdue |= may;
@@ -93,7 +93,7 @@ impl Throttle {
         self.partial_loads = self.partial_loads.saturating_add(1);
     }
 
-    /// A load has gone in after `too_many_versions` refusals (`-235`): widens the interval, or narrows it again.
+    /// Adjusts the interval after a load that succeeded following `too_many_versions` rejections (`-235`).
     pub(crate) fn loaded(&mut self, too_many_versions: u32, now: u64, rng: &mut fastrand::Rng) {
         self.interval = if too_many_versions > 0 {
             self.interval.saturating_mul(2).clamp(FIRST_INTERVAL, MAX_INTERVAL)
@@ -101,7 +101,7 @@ impl Throttle {
             let narrower = self.interval.saturating_mul(3) / 4;
             if narrower < FIRST_INTERVAL / 2 { 0 } else { narrower }
         };
-        // Tables that were refused together do not come back together.
+        // Add jitter, so that tables rejected together do not retry together.
         let half = self.interval / 2;
         self.held_until = now.saturating_add(half).saturating_add(rng.u64(0..=half));
         self.clean = self.clean.saturating_add(1);
@@ -111,8 +111,7 @@ impl Throttle {
         }
     }
 
-    /// A load of `bytes` had too many segments or bytes: half of it is the limit from now on. `None` when that is too small
-    /// to help.
+    /// Sets the size limit to half of a load that had too many segments or bytes. Returns `None` if that is too small to help.
     pub(crate) fn too_large(&mut self, bytes: usize) -> Option<usize> {
         let half = self.limit(bytes) / 2;
         self.clean = 0;
@@ -130,12 +129,12 @@ impl Throttle {
         self.interval > 0 && now < self.held_until
     }
 
-    /// Whether epochs go on without it.
+    /// Whether epochs skip the target.
     pub(crate) const fn is_behind(&self) -> bool {
         self.behind
     }
 
-    /// Epochs go on without it, or with it again.
+    /// Sets whether epochs skip the target.
     pub(crate) const fn set_behind(&mut self, behind: bool) {
         self.behind = behind;
     }
@@ -145,13 +144,13 @@ impl Throttle {
         self.bytes.map_or(full, |bytes| bytes.min(full))
     }
 
-    /// What a later attempt keeps; its clock begins again.
+    /// The state to carry into the next attempt, whose clock restarts at 0.
     pub(crate) fn carried(&self) -> Self {
         Self { held_until: 0, behind: false, deadline: None, taken: None, ..self.clone() }
     }
 }
 
-/// The paces that outlive an attempt.
+/// The throttles that outlive an attempt.
 pub(crate) type Throttles = BTreeMap<TargetNo, Throttle>;
 
 #[cfg(test)]

@@ -63,7 +63,7 @@ fn ambiguous_keys(mapping: &RowMapping, zone: &Zone) -> Vec<RefusedColumn> {
             hint: "or set \"key\" to another unique key",
         })
     };
-    // The source's key identifies a row without the further key columns.
+    // The source's key identifies a row without the extra key columns.
     let key =
         mapping.schema().key.iter().filter(|at| mapping.shape().is_none_or(|shape| !shape.extra_key.contains(at)));
     key.filter_map(|at| mapping.schema().columns.get(*at)).filter(|c| is_timestamp(c)).filter_map(refused).collect()

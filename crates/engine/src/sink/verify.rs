@@ -22,7 +22,7 @@ impl LoadCounter {
         self.open.push_back(epoch);
     }
 
-    /// The last load that is committed with all before it, given the epoch of the target's first one that is not.
+    /// The number of the load up to which all are committed, given the epoch of the target's first uncommitted load.
     pub(crate) fn committed(&mut self, first_uncommitted: Option<u64>) -> u64 {
         while self.open.pop_front_if(|epoch| first_uncommitted.is_none_or(|first| *epoch < first)).is_some() {
             self.committed = self.committed.saturating_add(1);

@@ -34,8 +34,8 @@ impl Batcher {
         }
     }
 
-    /// Checks every account, after the last load of an epoch is sealed. A target whose account is open is never at rest, so the active
-    /// ones are all that can be wrong.
+    /// Checks every account, after the last load of an epoch is sealed. A target with an unbalanced account is always active, so only those
+    /// are checked.
     pub(crate) fn check_accounts(&self) -> Result<(), RunError> {
         let Some((_, t)) = self.active().find(|(_, t)| !t.account.balances(t.waiting_rows())) else { return Ok(()) };
         let counts = t.account.describe(t.waiting_rows());

@@ -81,8 +81,9 @@ impl Batcher {
         }
     }
 
-    /// Whether what waits of a target may follow: when the rows are committed, as loads of one epoch may be visible in any order
-    /// (`delivery = "at-least-once"`). No epoch has both, where staged rows are moved by a range of their numbers.
+    /// Whether a target's deferred changes may be emitted. The scan rows must be committed first, because with `delivery = "at-least-once"`
+    /// the loads of one epoch become visible in any order. Staged rows are moved by sequence range, so for them no epoch may have both
+    /// kinds.
     pub(crate) fn may_follow(&self, target: usize, delivery: &Delivery) -> bool {
         self.targets.get(target).is_none_or(|t| {
             let at_once = t.deferred.is_empty() && t.staging.is_none();
@@ -90,7 +91,7 @@ impl Batcher {
         })
     }
 
-    /// Makes the next load's worth of what waits of a target its batch, which must be empty. `false`: there is nothing.
+    /// Moves one load of deferred changes into the target's batch, which must be empty. Returns `false` if none is left.
     pub(crate) fn flush_deferred(&mut self, target: usize) -> Result<bool, RunError> {
         let load = self.load_limit(target);
         let Some(t) = self.targets.get_mut(target) else { return Ok(false) };

@@ -31,7 +31,7 @@ impl Batcher {
         self.lanes.throttles.get_mut(&lane)
     }
 
-    /// The other shards whose rows go along when a load is cut from `target`'s batch before the end of an epoch.
+    /// The other shards whose rows join the load when `target`'s batch is sealed before the end of an epoch.
     pub(crate) fn companions(&mut self, target: usize) -> Vec<usize> {
         let Some(lane) = self.target(target).and_then(|t| t.shared_lane) else { return Vec::new() };
         self.loads = self.loads.saturating_add(1);

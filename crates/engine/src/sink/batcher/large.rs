@@ -11,10 +11,10 @@ use crate::reason::StopReason;
 use crate::sink::open_load::{OpenLoad, Writer};
 use crate::sink::spill::lost;
 
-/// Rows of so many bytes get their room in the batch at once.
+/// For rows of at least this size, the batch reserves capacity in advance.
 const LARGE_ROW: usize = 256 << 10;
 
-/// And from so many on they are written to a file instead.
+/// Rows of at least this size are written to a file instead of the batch.
 pub(super) const HUGE_ROW: usize = 4 << 20;
 
 type Values<'a> = [(usize, ColumnValue<'a>)];
@@ -23,7 +23,7 @@ fn shown_of<'a>(target: &OpenLoad, image: &Values<'a>) -> Vec<(usize, ColumnValu
     target.mapping.apply(image.iter().copied()).collect()
 }
 
-/// What a load gets of a change, and whether that has every column.
+/// The row to load for a change, and whether it has every column.
 fn row_of<'a>(
     target: &OpenLoad,
     meta: &RowMeta<'_>,
@@ -35,7 +35,7 @@ fn row_of<'a>(
 }
 
 impl Batcher {
-    /// As [`emit`](Self::emit), of a change whose images have so many `bytes`.
+    /// Like [`emit`](Self::emit), but also handles huge rows. `bytes` is the size of the change's images.
     #[inline]
     pub(super) fn emit_any_size<'a, R>(
         &mut self,
@@ -70,7 +70,7 @@ impl Batcher {
         }
     }
 
-    /// `false`: the row must go the way of all others.
+    /// Writes a huge row to the spill file. Returns `false` if the row must take the normal path.
     #[cold]
     fn emit_huge(
         &mut self,
@@ -90,14 +90,14 @@ impl Batcher {
         let Some((row, whole)) = row else { return Ok(true) };
         match (whole, meta.op) {
             (true, _) if !partial_updates => self.put_behind(target, meta, &row)?,
-            // What it lacks is what made its change huge.
+            // The delete does not contain the values that made the change huge.
             (false, Op::Delete) => return Ok(false),
             _ => self.put_with_references(target, meta, &row)?,
         }
         Ok(true)
     }
 
-    /// As [`emit_huge`](Self::emit_huge), but it [waits](Self::defer).
+    /// Like [`emit_huge`](Self::emit_huge), but the row is [deferred](Self::defer).
     #[cold]
     pub(super) fn defer_huge(
         &mut self,
@@ -126,7 +126,7 @@ impl Batcher {
         Ok(true)
     }
 
-    /// The line of a change event, in the file. `None`: the target takes loads.
+    /// Writes a change event's JSON line to the spill file. Returns `None` for a Doris target.
     fn event_in_pieces(
         &mut self,
         target: usize,
@@ -143,7 +143,7 @@ impl Batcher {
         Ok(Some(line.into()))
     }
 
-    /// Writes a whole row behind what waits of its target.
+    /// Spills a full row after the target's pending rows.
     fn put_behind(&mut self, target: usize, meta: &RowMeta<'_>, row: &Values<'_>) -> Result<(), RunError> {
         self.put_away(target)?;
         let Some(OpenLoad { writer: Writer::Doris { encoder, .. }, spilled, created, .. }) =
@@ -161,7 +161,7 @@ impl Batcher {
         }
     }
 
-    /// Where rows come in part they go onto those of the batch, which therefore stays in memory. Only long values go to the file.
+    /// Spills only a row's long values. The batch stays in memory, because partial updates are merged into its rows.
     fn put_with_references(&mut self, target: usize, meta: &RowMeta<'_>, row: &Values<'_>) -> Result<(), RunError> {
         let Some(OpenLoad { writer: Writer::Doris { encoder, batch, .. }, long, .. }) = self.targets.get_mut(target)
         else {

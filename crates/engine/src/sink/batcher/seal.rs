@@ -12,7 +12,7 @@ use crate::reason::StopReason;
 use crate::sink::open_load::{OpenLoad, Upload, Writer};
 use crate::sink::spill::{MOST_ROWS, Sums, grows_when_sealed, lost, replaced_in};
 
-/// A load that was cut from a batch.
+/// A load sealed from a batch.
 struct Cut {
     body: LoadBody,
     rows: u64,
@@ -29,7 +29,7 @@ impl From<Body> for Cut {
 }
 
 impl Batcher {
-    /// A target whose batch has most in memory; of thousands, one of those that have.
+    /// The target with the largest batch in memory. With thousands of targets, the result is approximate.
     pub(crate) fn largest(&mut self) -> Option<usize> {
         // While its table is changed a target gets no load: rows that cannot be spilled stay in memory.
         let stays = |t: &OpenLoad| t.gate.holds_loads() && (t.partial_updates || t.has_scan_rows);
@@ -45,18 +45,18 @@ impl Batcher {
         self.fullest.pop()
     }
 
-    /// Makes room of a target's batch without spending a load on it, where that would be a small one and the epoch has
-    /// many: its rows wait in a file. `false`: it is to be cut.
+    /// Spills a target's batch if it would be a small load in an epoch that has many. Returns `false` if the batch should be sealed
+    /// instead.
     pub(crate) fn spill(&mut self, target: usize) -> Result<bool, RunError> {
         self.join_encoders()?;
         if self.is_bulk(target) {
             return self.put_away(target);
         }
         let limit = self.load_limit(target);
-        // What has grown beyond memory can only gather there.
+        // A load larger than the memory limit can only be collected in the spill file.
         let limit = if limit > self.flush_bytes { limit } else { limit / 2 };
         let small = self.batch_bytes(target) < limit;
-        // Nor would it be taken soon where the others do not wait for its target.
+        // Also spill for a late target, since Doris would not accept its load soon.
         let behind = self.targets.get(target).is_some_and(|t| t.throttle.is_behind() || t.gate.holds_loads());
         let may = |t: &&OpenLoad| {
             (small || behind)
@@ -89,7 +89,7 @@ impl Batcher {
         Ok(true)
     }
 
-    /// Cuts a load from a target's batch. `end` is where the target stands after everything emitted so far.
+    /// Seals a target's batch into a load. `end` is the target's position after everything emitted so far.
     pub(crate) fn seal_load(
         &mut self,
         target: usize,
@@ -173,7 +173,7 @@ impl Batcher {
             let columns = body.columns.map(|columns| {
                 if is_flexible { flexible::columns_header(plan) } else { plan.some_columns_header(&columns) }
             });
-            // One row may be a load for each of many targets.
+            // One large row can produce a load for each of many targets.
             let waiting = self.uploads_memory;
             let body_of = match body.body {
                 body if waiting > 0 && waiting.saturating_add(body.memory()) > self.room || t.throttle.is_behind() => {

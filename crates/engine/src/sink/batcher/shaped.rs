@@ -27,13 +27,13 @@ pub(crate) struct Handling<'h> {
 }
 
 impl Batcher {
-    /// Whether a target can get other changes than the source's.
+    /// Whether a target's shape can filter or transform the source's changes.
     #[inline]
     pub(crate) fn is_shaped(&self, target: usize) -> bool {
         self.targets.get(target).is_some_and(|t| t.mapping.for_shaper().is_some())
     }
 
-    /// Writes one change, whose images have so many `bytes`, to one target. Only the images that it takes are asked for.
+    /// Writes one change, whose images have this many `bytes`, to one target. Only the images that the target needs are decoded.
     #[inline]
     pub(crate) fn emit_sized<'a, R>(
         &mut self,

@@ -19,10 +19,10 @@ use crate::reason::StopReason;
 use crate::sink::doris::takeover::Owned;
 use crate::sink::doris::txn::{ALL_TARGETS, fact_of, unanswered};
 
-/// How often it is tried before the run goes back to its last record: some minutes.
+/// The attempts before the run restarts from its last checkpoint. They take a few minutes.
 const TRIES: u32 = 60;
 
-/// The staging table of a target. Whoever loads into it first makes it.
+/// The staging table of a target. The first load creates it.
 pub(crate) struct Staging {
     table: TargetTable,
     buckets: Option<u32>,
@@ -35,7 +35,7 @@ fn staging_name(pipeline: u64, target: TargetNo) -> String {
 }
 
 impl Staging {
-    /// Of `target`, if its database is atomic.
+    /// The staging table of `target`, if its database is atomic.
     pub(crate) fn of(doris: &config::Doris, pipeline: u64, no: TargetNo, target: &TargetTable) -> Option<Self> {
         doris.is_atomic(&target.database).then(|| Self {
             table: target.staging(&staging_name(pipeline, no)),
@@ -53,7 +53,7 @@ impl Staging {
         &self.table.table
     }
 
-    /// Makes it, once in a run. What it holds is of epochs that are over.
+    /// Creates the staging table, once per run. Any existing rows belong to finished epochs.
     pub(crate) async fn make(&self, client: &DorisClient) -> Result<(), SinkError> {
         let make = async {
             let replicas = client.replication(&self.table.database).await?;
@@ -65,7 +65,7 @@ impl Staging {
     }
 }
 
-/// Makes the table of positions unless it is there.
+/// Creates the positions table if it does not exist.
 pub(crate) async fn make_positions(client: &DorisClient, database: &str) -> Result<(), RunError> {
     let make = async { client.create_positions(database, client.replication(database).await?).await };
     make.await.map_err(unanswered)
@@ -84,7 +84,7 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// Those of `record`; `None` if it has none. `sink` gives the database and the table of a target.
+    /// The staged rows of `record`; `None` if it has none. `sink` gives the database and the table of a target.
     pub(crate) fn of(
         record: &EpochRecord,
         pipeline: u64,
@@ -118,7 +118,7 @@ impl Group {
         self.rows.iter().map(|(no, rows)| (*no, rows))
     }
 
-    /// Makes all of it visible at one moment, or finds that it is.
+    /// Publishes all rows atomically, unless they are already visible.
     pub(crate) async fn publish(&self, client: &DorisClient, hooks: &Hooks, owned: &Owned) -> Result<Moved, RunError> {
         let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(5));
         loop {
@@ -147,7 +147,7 @@ impl Group {
         }
     }
 
-    /// One transaction. The inner `None`: to be tried again.
+    /// Attempts the transaction once. An inner `None` means that it should be retried.
     async fn once(
         &self,
         client: &DorisClient,
@@ -188,7 +188,7 @@ impl Group {
         Ok(Ok(Some(Moved::Visible(id))))
     }
 
-    /// Moves the rows, unless the epoch is shown.
+    /// Moves the rows, unless the epoch is already visible.
     async fn fill(&self, client: &DorisClient, txn: &mut SqlTransaction) -> Result<PublishStep, SinkError> {
         let shown = client.shown_epoch(&self.database, self.pipeline).await?;
         let shown = shown.is_some_and(|epoch| epoch >= self.epoch);
@@ -211,7 +211,7 @@ impl Group {
         Ok(next_move(None, shown, Waiting::All))
     }
 
-    /// Another transaction has the label.
+    /// Handles the case that another transaction holds the label.
     async fn taken(&self, client: &DorisClient, id: Option<u64>) -> Result<Option<Moved>, SinkError> {
         let status = client.label_status(&self.database, self.label).await?;
         match next_move(Some(fact_of(status)), false, Waiting::Unknown) {
@@ -225,11 +225,11 @@ impl Group {
     }
 }
 
-/// What became of a group.
+/// The outcome of publishing a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Moved {
-    /// Its rows are in their tables, or come there by themselves; the transaction's id, if it is known.
+    /// The rows are committed, and are or will become visible. Has the transaction ID if it is known.
     Visible(Option<u64>),
-    /// They are not, and never will be.
+    /// The rows were not moved, and can no longer be.
     Lost,
 }

@@ -9,14 +9,14 @@ use sha2::{Digest as _, Sha256};
 
 use crate::delivery::TargetNo;
 
-/// Up to so many targets, each is described at every start.
+/// Up to this many targets, each is described at every start.
 pub(crate) const FEW_TARGETS: usize = 100;
 
-/// A digest of what each target is and of what it must be, by one statement for each database. A target that Doris does not show has none.
+/// Hashes each target's actual and planned definitions, using one query per database. Targets missing in Doris are omitted.
 pub(crate) async fn digests(client: &DorisClient, plans: &[(TargetNo, TargetTable)]) -> BTreeMap<TargetNo, u64> {
     let mut shapes = HashMap::new();
     for database in plans.iter().map(|(_, plan)| &plan.database).collect::<BTreeSet<_>>() {
-        // Whatever is wrong is found when the tables are described.
+        // Any error recurs when the tables are described.
         shapes.insert(database, client.shapes(database).await.unwrap_or_default());
     }
     let digest = |(no, plan): &(TargetNo, TargetTable)| {

@@ -7,7 +7,7 @@ use millstream_doris_sink::{DorisClient, SinkError};
 /// The most rows that one statement copies.
 pub(crate) const ROWS_PER_COPY: u64 = 1_000_000;
 
-/// Each column as it is, except for the `changed` one.
+/// Maps each column to itself, except for the `changed` one.
 pub(crate) fn columns<'c>(
     all: &'c [ExistingColumn],
     changed: Option<(&str, Copied<'c>)>,

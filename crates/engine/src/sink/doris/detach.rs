@@ -23,7 +23,7 @@ impl DorisSink {
         }
     }
 
-    /// Whether a load or a commit of a target is on its way. For a shard, any abandoned load of its table counts.
+    /// Whether a load or a commit of a target is in flight. For a shard, any abandoned load of its table counts.
     pub(crate) fn is_sending(&self, target: &OpenLoad) -> bool {
         let is_of_lane = |id| self.uploads.get(id).is_some_and(|(_, upload)| upload.lane == target.lane());
         self.uploads.keys().chain(self.commits.keys()).any(|id| id.target == target.no)
@@ -34,7 +34,7 @@ impl DorisSink {
     pub(crate) fn cancel(&mut self, id: LoadId) -> usize {
         self.orphans.remove(&id);
         self.commits.remove(&id).inspect(tokio::task::AbortHandle::abort);
-        // One that has just ended is accounted for by its event.
+        // An upload that has just finished releases its memory through its event.
         let upload = self.uploads.remove(&id).filter(|(task, _)| !task.is_finished());
         upload.map_or(0, |(task, upload)| {
             task.abort();

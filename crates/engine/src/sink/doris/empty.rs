@@ -41,8 +41,8 @@ pub(crate) async fn empty(
     }
 }
 
-/// The same before a new snapshot. A process that no standby can replace uses TRUNCATE where that keeps rollups, or is all
-/// that its account may do.
+/// Empties a table before a new snapshot. A process that no standby can replace uses TRUNCATE where that keeps rollups, or is all that its
+/// account may do.
 pub(crate) async fn empty_for_snapshot(
     client: &DorisClient,
     database: &str,
@@ -77,7 +77,7 @@ pub(crate) async fn sweep(client: &DorisClient, rows: RowSet<'_>, permit: Permit
     }
 }
 
-/// The same for the row of an upsert table that has this key and this sequence number.
+/// Deletes or marks the row of an upsert table that has this key and this sequence number.
 pub(crate) async fn sweep_key(
     client: &DorisClient,
     table: (&str, &str),
@@ -126,7 +126,7 @@ pub(crate) enum OldTable<'n> {
     KeptAs(&'n str),
 }
 
-/// Gives the name of `table` to the table `new`.
+/// Returns the name of `table` to the table `new`.
 pub(crate) async fn replace(
     client: &DorisClient,
     (database, table): (&str, &str),

@@ -104,7 +104,7 @@ impl Recorder for TargetRecorder {
             None if key.is_empty() => meta.seq,
             None => 0,
         };
-        // A replay gives the same ID, and so overwrites its record.
+        // A replay gives the same ID, and so overwrites its checkpoint.
         let digest = Sha256::digest(serde_json::json!([self.source, key, column, position, ordinal]).to_string());
         let id = format!("{:032x}", digest.first_chunk().copied().map_or(0, u128::from_be_bytes));
         let [pipeline, table, id, source, key, column, reason] =

@@ -12,11 +12,11 @@ use crate::delivery::LoadId;
 use crate::sink::doris::patience::Telling;
 use crate::sink::event::Failed;
 
-/// From this age of a refusal on the others do not wait for a load.
+/// Epochs stop waiting for a load that has been rejected for this long.
 pub(super) const REFUSED: Duration = Duration::from_secs(2);
-/// And without any answer from this age on; a second more for each MiB.
+/// Epochs stop waiting for a load without a response after this time, plus one second per MiB.
 const SILENT: Duration = Duration::from_secs(20);
-/// From this age on, and as much more, silence is reported as an outage.
+/// A load without a response is reported as an outage after this time, plus one second per MiB.
 pub(super) const OUTAGE: Duration = Duration::from_secs(7);
 /// The further time for a load with group commit: Doris' default interval, with a margin.
 const GROUP_COMMIT: Duration = Duration::from_secs(15);
@@ -48,37 +48,37 @@ impl Commits {
     }
 }
 
-/// A load, or its commit, on its way.
+/// A load, or its commit, in flight.
 #[derive(Debug)]
 struct Flight {
-    /// Tells it from an earlier task for the same load, which may be cancelled only after this one has begun.
+    /// Distinguishes it from an earlier task for the same load, which may be cancelled only after this one has begun.
     task: Option<tokio::task::Id>,
     began: Instant,
     /// How long an answer may take.
     allowed: Duration,
-    /// Since when it is refused, and why it was the last time.
+    /// The time of the first rejection, and the latest reason.
     refused: Option<(Instant, String)>,
-    /// Its turn among loads, until it is refused.
+    /// Its concurrency permit, which is released at the first rejection.
     turn: Option<OwnedSemaphorePermit>,
     telling: Telling,
 }
 
-/// All of them.
+/// All loads and commits in flight.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Flights {
     flights: Arc<Mutex<BTreeMap<LoadId, Flight>>>,
     commits: Arc<Mutex<Commits>>,
 }
 
-/// One that is not taken.
+/// A load or commit that Doris does not accept.
 #[derive(Clone, Debug)]
 pub(crate) struct Stuck {
     pub(crate) load: LoadId,
     /// When the refusal or the silence began.
     pub(crate) since: Instant,
-    /// Doris' words, if there are any.
+    /// Doris' error message, if any.
     pub(crate) reason: Option<String>,
-    /// The log is to tell of it now: it is so many seconds old.
+    /// Its age in seconds, if a log message is due.
     pub(crate) told: Option<u64>,
 }
 
@@ -92,7 +92,7 @@ impl Flights {
         self.commits.lock().unwrap_or_else(PoisonError::into_inner).add(now);
     }
 
-    /// A load, or its commit, begins.
+    /// Starts tracking a load or its commit.
     pub(crate) fn begin(&self, load: LoadId, bytes: u64, turn: Option<OwnedSemaphorePermit>) -> OnWay {
         let began = Instant::now();
         let allowed = SILENT.saturating_add(Duration::from_secs(bytes >> 20));
@@ -102,7 +102,7 @@ impl Flights {
         OnWay { load, task, flights: self.clone() }
     }
 
-    /// Those that the others do not wait for.
+    /// The loads and commits that epochs should no longer wait for.
     pub(crate) fn stuck(&self, now: Instant) -> Vec<Stuck> {
         self.with(|flights| {
             let stuck = flights.iter_mut().filter_map(|(load, flight)| {
@@ -141,13 +141,13 @@ impl Flights {
         })
     }
 
-    /// Whether something is on its way and none of it is taken.
+    /// Whether requests are in flight and Doris accepts none of them.
     pub(crate) fn is_all_refused(&self) -> bool {
         self.with(|flights| !flights.is_empty() && flights.values().all(|flight| flight.refused.is_some()))
     }
 }
 
-/// Is on its way until it is dropped.
+/// A guard that tracks a request as in flight until it is dropped.
 #[derive(Debug)]
 pub(crate) struct OnWay {
     load: LoadId,
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_refused_gives_its_turn_back_and_is_told_of() {
+    async fn a_rejected_load_releases_its_permit_and_is_reported() {
         let (flights, turns) = (Flights::default(), Arc::new(Semaphore::new(2)));
         let id = |part| LoadId { epoch: 1, target: TargetNo(1), part };
         let turn = async || Some(Arc::clone(&turns).acquire_owned().await.unwrap());

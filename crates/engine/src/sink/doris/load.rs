@@ -23,7 +23,7 @@ use crate::sink::doris::{CommitStrategy, DorisSink};
 use crate::sink::event::{Failed, SinkEvent, Uploaded};
 use crate::sink::open_load::{OpenLoad, Upload};
 
-/// How often a load is sent that Doris refuses for its rows or its table.
+/// The attempts for a load that Doris rejects because of its rows or its table.
 const TABLE_TRIES: u32 = 3;
 /// A body that takes more memory than this is not in a file.
 const PARKED: usize = 64 << 10;
@@ -51,7 +51,7 @@ impl DorisSink {
         if let Some(staging) = &target.staging {
             return self.stage(Arc::clone(staging), target, upload, columns);
         }
-        // What the rows of such a load lack is read from the table, which must show everything that came before.
+        // A partial update reads its missing columns from the table, so all earlier loads must be visible.
         let before = self.last.get(&target.lane()).filter(|_| partial).cloned();
         let strategy = self.strategy.clone();
         let format = upload.format();
@@ -127,8 +127,7 @@ impl DorisSink {
         self.uploads.insert(id, (task, same));
     }
 
-    /// Bytes of loads that the others do not wait for take no memory any more: they are sent anew, from where `park` puts them. Gives
-    /// how much memory that sets free.
+    /// Spills the bodies of late loads with `park`, and resends them from there. Returns the memory freed.
     pub(crate) fn move_out(
         &mut self,
         target: &OpenLoad,
@@ -140,7 +139,7 @@ impl DorisSink {
         let mut freed = 0_usize;
         for id in ours {
             let Some((task, upload)) = self.uploads.remove(&id) else { continue };
-            // What Doris has of it by now is found under its label, and aborted.
+            // The retry finds any open transaction by its label and aborts it.
             task.abort();
             let before = upload.weight();
             let body = park(upload.body)?;
@@ -226,7 +225,7 @@ async fn keep(load_log: LoadLog, label: Label, head: Head, body: LoadBody) -> Re
     kept.await.map_err(|e| failed(std::io::Error::other(e)))?
 }
 
-/// A load that was written ahead.
+/// A load stored in the load log.
 pub(crate) struct Ahead {
     pub(crate) database: String,
     pub(crate) table: String,
@@ -234,9 +233,8 @@ pub(crate) struct Ahead {
 }
 
 impl Ahead {
-    /// Sends it, in one phase. Doris loads the same bytes under the same label once. Gives its transaction, if it is known.
-    /// `before` is the target's last load: what the rows of some columns lack is read from the table, which must show
-    /// everything that came before.
+    /// Sends the load with one-phase commit; its label makes retries idempotent. Returns the transaction ID if known. `before` is the
+    /// target's previous load, which must be visible before a partial update reads its missing columns.
     pub(crate) async fn send(
         &self,
         client: &DorisClient,
@@ -249,7 +247,7 @@ impl Ahead {
         self.send_telling(client, load_log, before, &spoken(what)).await
     }
 
-    /// The same; `tell` hears why it is sent again.
+    /// Like `send`, but calls `tell` with the reason for each retry.
     async fn send_telling(
         &self,
         client: &DorisClient,
@@ -283,8 +281,7 @@ impl Ahead {
     }
 }
 
-/// Loads a batch. What lies in the table may mend itself (a schema change that is under way), so it is tried some times; not where the
-/// table is gone.
+/// Loads a batch. Table errors are retried a few times, since a running schema change can cause them. A missing table is not retried.
 async fn patient_load(
     client: &DorisClient,
     load: &Load<'_>,

@@ -35,7 +35,7 @@ fn object_names(label: &str, size: u64) -> Vec<String> {
     }
 }
 
-/// What is kept beside the bytes: a later run may be configured to write others.
+/// The metadata stored with a body, since a later run may have different settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Head {
     /// The `columns` header.
@@ -43,18 +43,18 @@ pub(crate) struct Head {
     pub(crate) columns: String,
     /// Whether the bytes are CSV.
     pub(crate) csv: bool,
-    /// Whether the load has some columns alone.
+    /// Whether the load is a partial update.
     #[serde(default)]
     pub(crate) partial: bool,
-    /// Rows.
+    /// The number of rows.
     pub(crate) rows: u64,
 }
 
-/// Where bodies are kept, each in a file of its own: a line of JSON, then the bytes.
+/// Stores each load in its own file: a JSON header line, then the body.
 #[derive(Clone, Debug)]
 pub(crate) struct LoadLog {
     folder: PathBuf,
-    /// Where a successor on another machine finds them.
+    /// Access to the object store, where a successor on another machine finds the loads.
     lease: Option<Lease>,
 }
 
@@ -63,12 +63,12 @@ impl LoadLog {
         Self { folder: state_dir.join(LOADS), lease: None }
     }
 
-    /// The same with a copy of each body beside the state object, if there is one.
+    /// Also stores each body in the object store, if there is a lease.
     pub(crate) fn shared(self, lease: Option<&Lease>) -> Self {
         Self { lease: lease.cloned(), ..self }
     }
 
-    /// Copies a body that was kept to the object store; durable when it returns.
+    /// Copies a saved body to the object store; durable when it returns.
     pub(crate) fn upload(&self, label: &str) -> Result<(), StoreError> {
         let Some(lease) = &self.lease else { return Ok(()) };
         let failed = |e| self.failed("read", e);
@@ -83,7 +83,7 @@ impl LoadLog {
         Ok(())
     }
 
-    /// Brings a body from the object store, if that has all of it.
+    /// Downloads a body, if the object store has all of its parts.
     pub(crate) fn download(&self, label: &str) -> Result<(), StoreError> {
         let Some(lease) = &self.lease else { return Ok(()) };
         let failed = |e| self.failed("written", e);
@@ -121,7 +121,7 @@ impl LoadLog {
         Ok(local())
     }
 
-    /// Brings all bodies from the object store.
+    /// Downloads all bodies from the object store.
     pub(crate) fn download_all(&self) -> Result<(), StoreError> {
         let names = self.lease.as_ref().map(Lease::load_labels).transpose()?.unwrap_or_default();
         BTreeSet::from_iter(names.iter().filter_map(|name| name.split('.').next()))
@@ -143,14 +143,14 @@ impl LoadLog {
     }
 
     fn path(&self, label: &str) -> io::Result<PathBuf> {
-        // A label is letters, digits and underscores; one that was damaged must not lead elsewhere.
+        // A label is letters, digits and underscores; a corrupt one must not escape the directory.
         if label.is_empty() || !label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "invalid load label"));
         }
         Ok(self.folder.join(label))
     }
 
-    /// Keeps a body; durable when it returns.
+    /// Saves a body; durable when it returns.
     pub(crate) fn keep(&self, label: &str, head: &Head, body: &LoadBody) -> io::Result<()> {
         let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", self.folder.join(label).display()));
         self.write(label, head, body).map_err(named)
@@ -168,11 +168,11 @@ impl LoadLog {
         file.write_all(&line)?;
         body.parts().try_for_each(|part| file.write_all(&part?))?;
         file.sync_data()?;
-        // The name, too.
+        // Make the directory entry durable too.
         File::open(&self.folder)?.sync_all()
     }
 
-    /// The body of a label, as it was kept.
+    /// Reads the saved load with this label.
     pub(crate) fn body(&self, label: &str) -> io::Result<(Head, LoadBody)> {
         let mut file = BufReader::new(File::open(self.path(label)?)?);
         let mut line = Vec::new();
@@ -182,22 +182,22 @@ impl LoadLog {
         Ok((head, LoadBody::Stored(Arc::new(body))))
     }
 
-    /// Forgets one body.
+    /// Deletes one saved load.
     pub(crate) fn forget(&self, label: &str) {
         if let Some(lease) = &self.lease {
             let size = self.path(label).and_then(std::fs::metadata).map_or(0, |file| file.len());
             object_names(label, size).iter().for_each(|name| lease.forget_load(name));
         }
-        // What stays is forgotten by the next start.
+        // If this fails, the next start deletes it.
         if let Ok(path) = self.path(label) {
             let _gone = std::fs::remove_file(path);
         }
     }
 
-    /// Forgets all of them.
+    /// Deletes all saved loads.
     pub(crate) fn clear(&self) -> io::Result<()> {
         if let Some(lease) = &self.lease {
-            // What cannot be listed now is forgotten by the next start.
+            // If listing fails, the next start deletes them.
             lease.load_labels().unwrap_or_default().iter().for_each(|label| lease.forget_load(label));
         }
         match std::fs::remove_dir_all(&self.folder) {
@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bodies_come_back_by_their_label_alone() {
+    fn saved_bodies_are_read_back_by_label() {
         let dir = tempfile::tempdir().unwrap();
         let spill = LoadLog::new(dir.path());
         spill.clear().unwrap();

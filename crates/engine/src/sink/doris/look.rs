@@ -10,22 +10,22 @@ use crate::error::RunError;
 use crate::sink::doris::patience::tried;
 use crate::sink::doris::txn::unanswered;
 
-/// Whose table it is that is looked at, which says what becomes of it where it has changed.
+/// The role of a checked table, which determines how a change to it is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Matter {
-    /// A target's.
+    /// A target table.
     Target(TargetNo),
-    /// The pipeline's mark in a database: another one there is of an engine that has taken the pipeline over.
+    /// The pipeline's ownership mark in a database. A different mark means that another process has taken over.
     Mark,
 }
 
-/// A table to look at.
+/// A table to check.
 #[derive(Clone, Debug)]
 pub(crate) struct Watched {
     pub(crate) matter: Matter,
     pub(crate) database: String,
     pub(crate) table: String,
-    /// What the names of its columns must come to.
+    /// The expected checksum of its column names.
     pub(crate) names: NameSum,
 }
 
@@ -33,13 +33,13 @@ pub(crate) struct Watched {
 #[derive(Clone, Debug)]
 pub(crate) struct Changed {
     pub(crate) matter: Matter,
-    /// As it is; `None` if it is gone.
+    /// Its current definition, or `None` if it was dropped.
     pub(crate) now: Option<ExistingTable>,
-    /// What its names come to, if that was told.
+    /// The checksum of its column names, if Doris returned one.
     pub(crate) names: Option<NameSum>,
 }
 
-/// Asks for the columns of all tables together, and then for each one that differs by itself.
+/// Checks the column names of all tables in one query, then describes each table that differs.
 pub(crate) async fn look(client: &DorisClient, watched: &[Watched]) -> Result<Vec<Changed>, RunError> {
     tried("synchronizing with the master FE", || client.catch_up()).await.map_err(unanswered)?;
     let tables: Vec<(&str, &str)> = watched.iter().map(|w| (w.database.as_str(), w.table.as_str())).collect();

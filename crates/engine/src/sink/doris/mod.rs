@@ -48,22 +48,22 @@ use tablets::TabletMonitor;
 use takeover::{Marks, Owned};
 use txn::{Labels, all_visible, is_committed, sweep};
 
-/// Loads on their way at the same time, and as many commits.
+/// The maximum number of concurrent loads, and of concurrent commits.
 const CONCURRENT_LOADS: usize = 8;
 /// Bulk loads have slots of their own, so that they never keep a small load waiting.
 const CONCURRENT_BULK_LOADS: usize = 4;
-/// A staging table is emptied after so many rows, or epochs: what is moved only takes room, and each time costs Doris a version.
+/// A staging table is emptied after this many rows or epochs. Moved rows only waste space, but each cleanup adds a version in Doris.
 const STAGED_ROWS: u64 = 2_000_000;
 const STAGED_EPOCHS: u32 = 64;
 
 /// How loads become visible.
 #[derive(Clone, Debug)]
 pub(crate) enum CommitStrategy {
-    /// In two phases: PRECOMMITTED, record, commit.
+    /// Two-phase commit: pre-commit, write the checkpoint, commit.
     TwoPhases,
-    /// In one phase, under a label and with bytes that are durable before: kept, record, load.
+    /// One-phase commit: save the label and body durably, write the checkpoint, load.
     Ahead(LoadLog),
-    /// In one phase, then the record.
+    /// One-phase commit: load, then write the checkpoint.
     AtLeastOnce(GroupCommit),
 }
 
@@ -81,13 +81,13 @@ impl CommitStrategy {
     }
 }
 
-/// Stream Loads.
+/// The sink that writes to Doris with Stream Load.
 pub(crate) struct DorisSink {
     client: Arc<DorisClient>,
     strategy: CommitStrategy,
     labels: Arc<Labels>,
     tasks: JoinSet<SinkEvent>,
-    /// Aborts among them.
+    /// The number of running abort tasks.
     aborts: usize,
     slots: Arc<Semaphore>,
     commit_slots: Arc<Semaphore>,
@@ -101,15 +101,15 @@ pub(crate) struct DorisSink {
     pub(crate) errors: Option<error_log::ErrorLog>,
     pub(crate) tablets: TabletMonitor,
     publishing: Publishing,
-    /// When Doris last took a commit.
+    /// When Doris last accepted a commit.
     last_commit: Instant,
-    /// Since when a question about columns, or the transaction of an atomic database, is on its way.
+    /// The start time of the running column check or atomic database transaction.
     statement: Option<Instant>,
     /// Loads that are not PRECOMMITTED, each with its task.
     uploads: BTreeMap<LoadId, (AbortHandle, Upload)>,
     /// The upload whose failure was reported last.
     rejected: Option<Upload>,
-    /// Commits on their way.
+    /// Commits in flight.
     commits: BTreeMap<LoadId, AbortHandle>,
     /// Uploads of targets that were detached, each with its database. Their transactions are aborted when they return.
     orphans: BTreeMap<LoadId, String>,
@@ -117,9 +117,9 @@ pub(crate) struct DorisSink {
     last: BTreeMap<TargetNo, (String, Label)>,
     /// Rows and epochs that went through each staging table since it was emptied.
     staged: BTreeMap<TargetNo, (u64, u32)>,
-    /// What the names of columns came to where a table has others than those it was made with.
+    /// The column name checksums of tables whose columns differ from their planned definition.
     names: BTreeMap<Matter, NameSum>,
-    /// Whoever takes the pipeline over replaces its marks.
+    /// The ownership marks, which a takeover replaces.
     marks: Marks,
     owned: Arc<Owned>,
     hooks: Hooks,
@@ -171,16 +171,16 @@ impl DorisSink {
         self.tasks.is_empty()
     }
 
-    /// Commits one load. The permit proves that its epoch's record is durable.
+    /// Commits one load. The permit proves that its epoch's checkpoint is durable.
     pub(crate) fn commit(&mut self, permit: &CommitPermit, target: &OpenLoad, id: LoadId, txn: u64, label: &str) {
-        // Late loads are part of later records.
+        // Late loads are part of later checkpoints.
         if permit.epoch() < id.epoch {
             return;
         }
         match &self.strategy {
             CommitStrategy::TwoPhases => {}
             CommitStrategy::Ahead(load_log) => return self.load_ahead(load_log.clone(), target, id, label.to_owned()),
-            // It is visible since it was loaded.
+            // The load needs no separate commit.
             CommitStrategy::AtLeastOnce(_) => {
                 self.tasks.spawn(async move { SinkEvent::Committed { id, result: Ok(Some(txn)) } });
                 return;
@@ -206,7 +206,7 @@ impl DorisSink {
         self.commits.insert(id, task);
     }
 
-    /// Makes the staged rows of an epoch visible together. The permit proves that its record is durable.
+    /// Makes the staged rows of an epoch visible together. The permit proves that its checkpoint is durable.
     pub(crate) fn publish(&mut self, permit: &CommitPermit, group: Group) {
         if permit.epoch() != group.epoch {
             return;
@@ -219,7 +219,7 @@ impl DorisSink {
         });
     }
 
-    /// The staged rows of an epoch are in their tables: remembers the transaction, and empties staging tables now and then.
+    /// Records the transaction that moved an epoch's staged rows, and periodically empties the staging tables.
     pub(crate) fn moved(&mut self, group: &Group) {
         let mut full = Vec::new();
         for (target, rows) in group.rows() {
@@ -251,7 +251,7 @@ impl DorisSink {
         });
     }
 
-    /// Asks for the columns of these tables, all together. `false`: there is nothing to ask.
+    /// Starts the column check for these tables. Returns `false` if there is nothing to check.
     pub(crate) fn look(&mut self, mut watched: Vec<Watched>) -> bool {
         if watched.is_empty() {
             return false;
@@ -263,7 +263,7 @@ impl DorisSink {
         true
     }
 
-    /// Aborts transactions of earlier eras that are still open, beside everything else.
+    /// Aborts transactions of earlier eras that are still open, in the background.
     pub(crate) fn abort_leftovers(&mut self) {
         let (client, labels) = (Arc::clone(&self.client), Arc::clone(&self.labels));
         self.tasks.spawn(async move {
@@ -279,7 +279,7 @@ impl DorisSink {
         all_visible(&self.client, self.publishing.unseen().into_iter()).await
     }
 
-    /// The last load of a target, which the end of the run waits for.
+    /// Records the last load of a target, which the end of the run waits for.
     pub(crate) fn remember(&mut self, target: &OpenLoad, id: LoadId) {
         self.tablets.loaded(&self.client, target);
         if let Some(label) = self.labels.label(id) {
@@ -302,7 +302,7 @@ impl DorisSink {
         self.rejected.take()
     }
 
-    /// A table's columns may have changed, so the next look describes it.
+    /// Drops a table's cached checksum, so that the next column check describes it.
     pub(crate) fn forget_names(&mut self, lane: TargetNo) {
         self.names.remove(&Matter::Target(lane));
     }
@@ -312,7 +312,7 @@ impl DorisSink {
         self.aborts > 0
     }
 
-    /// What finished next. Cancel-safe.
+    /// Waits for the next completed operation. Cancel-safe.
     pub(crate) async fn next(&mut self) -> SinkEvent {
         loop {
             match self.tasks.join_next().await {
@@ -338,19 +338,19 @@ impl DorisSink {
                     }
                     return event;
                 }
-                // A task never panics by itself; a cancelled one has a successor.
+                // Tasks do not panic, and a cancelled task has been replaced.
                 Some(Err(_)) => {}
                 None => core::future::pending().await,
             }
         }
     }
 
-    /// Loads and commits that the others do not wait for.
+    /// Loads and commits that epochs no longer wait for.
     pub(crate) fn stuck(&self, now: Instant) -> Vec<Stuck> {
         self.flights.stuck(now)
     }
 
-    /// Since when Doris does not answer or takes nothing, and why. What it refuses while it commits other loads is a table's trouble.
+    /// The start and the reason of the current Doris outage. Rejections while other loads commit are table errors, not an outage.
     pub(crate) fn outage(&self, now: Instant) -> Option<(Instant, String)> {
         let statement = self.statement.filter(|since| now.saturating_duration_since(*since) >= flight::OUTAGE);
         let question =
@@ -368,41 +368,41 @@ impl DorisSink {
         &self.publishing
     }
 
-    /// Whether something is on its way, and Doris takes none of it.
+    /// Whether requests are in flight and Doris accepts none of them.
     pub(crate) fn is_refused(&self) -> bool {
         self.flights.is_all_refused()
     }
 
-    /// Whether a mark that is not as expected may be so.
+    /// Fails if a changed ownership mark shows a takeover.
     pub(crate) fn is_owned(&self, mark: &Changed) -> Result<(), RunError> {
         self.owned.is_in(mark.now.as_ref())
     }
 
-    /// What the names of a table's columns must come to, where that is not what it was made with.
+    /// The expected checksum of a table's column names, if it differs from the planned definition.
     pub(crate) fn expected(&self, matter: Matter) -> Option<NameSum> {
         self.names.get(&matter).copied()
     }
 
-    /// A table has other columns than expected, and is as it must be: these are its names from now on.
+    /// Accepts a table's changed but compatible columns as the expected ones.
     pub(crate) fn expect(&mut self, changed: &Changed) {
         if let Some(names) = changed.names {
             self.names.insert(changed.matter, names);
         }
     }
 
-    /// Whether rows can be seen before an epoch's record is written.
+    /// Whether rows can be seen before an epoch's checkpoint is written.
     pub(crate) const fn shows_at_once(&self) -> bool {
         matches!(self.strategy, CommitStrategy::AtLeastOnce(_))
     }
 
-    /// The epoch of these loads is marked: their bytes are not needed any more.
+    /// Removes loads from the load log once their epoch is marked as committed.
     pub(crate) fn forget<'l>(&self, labels: impl Iterator<Item = &'l str>) {
         if let CommitStrategy::Ahead(load_log) = &self.strategy {
             labels.for_each(|label| load_log.forget(label));
         }
     }
 
-    /// Leaves the ownership mark in databases that get their first target. No epoch may be on its way.
+    /// Writes the ownership mark in databases that get their first target. No epoch may be in flight.
     pub(crate) async fn mark<B: Backend>(
         &mut self,
         store: &mut Store<B>,
@@ -419,7 +419,7 @@ impl DorisSink {
         self.publishing.unseen()
     }
 
-    /// A target is about to be emptied, which is durable.
+    /// Renews the ownership marks. Call it after the intent to empty a target is durable.
     pub(crate) async fn will_empty<B: Backend>(&mut self, store: &mut Store<B>) -> Result<(), RunError> {
         self.marks.renew(store).await?;
         self.owned = Arc::new(self.marks.owned());

@@ -7,13 +7,13 @@ use millstream_doris_sink::SinkError;
 use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
-/// When something that goes on is told of for the first time; then each time after three times as long.
+/// The delay before a long wait is first logged. It triples after each message.
 const FIRST: Duration = Duration::from_secs(10);
 
 /// Receives Doris' reason before each retry.
 pub(crate) type Tell<'t> = &'t (dyn Fn(&str) + Send + Sync);
 
-/// Says when it is time to tell of something that goes on.
+/// Limits how often a long wait is logged.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Telling {
     since: Instant,
@@ -21,12 +21,12 @@ pub(crate) struct Telling {
 }
 
 impl Telling {
-    /// Of what began at `since`.
+    /// Tracks a wait that began at `since`.
     pub(crate) const fn since(since: Instant) -> Self {
         Self { since, next: FIRST }
     }
 
-    /// Its age in seconds, if that is to be told now.
+    /// The wait's duration in seconds, if a log message is due.
     pub(crate) fn due(&mut self, now: Instant) -> Option<u64> {
         let age = now.saturating_duration_since(self.since);
         (age >= self.next).then(|| {
@@ -38,7 +38,7 @@ impl Telling {
     }
 }
 
-/// Tells the log why something goes on, whenever it is time to.
+/// Returns a callback that logs retry reasons at increasing intervals.
 pub(crate) fn spoken(what: String) -> impl Fn(&str) + Send + Sync {
     let telling = Mutex::new(Telling::since(Instant::now()));
     move |reason| {
@@ -49,7 +49,7 @@ pub(crate) fn spoken(what: String) -> impl Fn(&str) + Send + Sync {
     }
 }
 
-/// Makes a call again and again until it succeeds, or fails for good.
+/// Retries a call until it succeeds or fails permanently.
 pub(crate) async fn tried<T, F: Future<Output = Result<T, SinkError>>>(
     what: &str,
     mut call: impl FnMut() -> F,
@@ -72,12 +72,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_goes_on_is_told_once_and_then_ever_more_rarely() {
+    fn long_waits_are_logged_at_increasing_intervals() {
         let began = Instant::now();
         let mut telling = Telling::since(began);
         let told: Vec<u64> = (0..1000).filter_map(|s| telling.due(began + Duration::from_secs(s))).collect();
         assert_eq!(told, [10, 30, 90, 270, 810]);
-        // Whoever looks rarely hears of it once.
+        // Several missed intervals produce only one message.
         let mut telling = Telling::since(began);
         let late = began + Duration::from_secs(100);
         assert_eq!((telling.due(late), telling.due(late)), (Some(100), None));

@@ -20,7 +20,7 @@ use crate::sink::doris::txn::AT_ONCE;
 use crate::sink::schedule::{SLOW_PUBLISH, millis};
 use crate::status::Time;
 
-/// The pause between two rounds of questions, and the longest time without one.
+/// The pause between two rounds of status queries, and the longest time without one.
 const ROUND: Duration = Duration::from_millis(500);
 const IDLE: Duration = Duration::from_secs(4);
 /// How long an answer may take.
@@ -35,24 +35,24 @@ struct Load {
     at: Instant,
     /// Doris has said that it is not visible.
     pending: bool,
-    /// The moment of the source that its target shows without it.
+    /// The source time up to which its target is current without this load.
     shows: Option<Time>,
 }
 
-/// Of one target, whose loads become visible in their order.
+/// One target's unpublished loads, which become visible in order.
 struct Unseen {
     database: String,
     first: Load,
-    /// The last one of those behind it, which stands for them all.
+    /// The newest of the later loads. Once it is visible, all are.
     rest: Option<Load>,
 }
 
 #[derive(Default)]
 struct Known {
     unseen: BTreeMap<TargetNo, Unseen>,
-    /// The moment of the source up to which everything is committed.
+    /// The source time up to which everything is committed.
     committed: Option<Time>,
-    /// Since when questions fail, and why.
+    /// When status queries began to fail, and why.
     trouble: Option<(Instant, String)>,
 }
 
@@ -60,7 +60,7 @@ fn lock(known: &Mutex<Known>) -> MutexGuard<'_, Known> {
     known.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Asks Doris beside the loop, until it is dropped.
+/// Polls Doris in the background until it is dropped.
 pub(crate) struct Publishing {
     known: Arc<Mutex<Known>>,
     wake: Arc<Notify>,
@@ -68,7 +68,7 @@ pub(crate) struct Publishing {
 }
 
 impl Publishing {
-    /// `ping`: a database and a label that is asked for where there is no other.
+    /// `ping`: the database and label to query as a health check when no load is pending.
     pub(super) fn start(client: Arc<DorisClient>, ping: Option<(String, Label)>) -> Self {
         let (known, wake, mut task) = (Arc::default(), Arc::default(), JoinSet::new());
         task.spawn(watch(client, Arc::clone(&known), Arc::clone(&wake), ping));
@@ -115,7 +115,7 @@ impl Publishing {
         lock(&self.known).unseen.values().map(|of| (of.database.clone(), of.rest.unwrap_or(of.first).label)).collect()
     }
 
-    /// Everything up to `committed` is committed. Gives the moment that readers see, if that is an earlier one.
+    /// Returns the source time that readers see, if it is earlier than `committed`.
     pub(crate) fn held_back(&self, committed: Time) -> Option<Time> {
         let mut known = lock(&self.known);
         known.committed = Some(committed);

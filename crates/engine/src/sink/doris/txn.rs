@@ -15,20 +15,20 @@ use crate::delivery::{LoadId, TargetNo, TxnFact, is_leftover};
 use crate::error::RunError;
 use crate::reason::StopReason;
 
-/// The transaction's target in its label; tables have numbers from 1 on.
+/// The target number in the label of an atomic database's transaction. Real targets start at 1.
 pub(crate) const ALL_TARGETS: u32 = 0;
 
-/// Labels that are asked for at a time.
+/// The number of concurrent label lookups.
 pub(super) const AT_ONCE: usize = 8;
 /// How long the end of a run waits for its last transactions to become visible.
 const VISIBLE_PATIENCE: Duration = Duration::from_secs(120);
-/// Where transactions cannot be listed: how many labels are asked for at least, one for each target, epoch and run of before.
+/// The budget of label lookups if transactions cannot be listed. Each target, epoch and earlier run needs one.
 const RUNS: usize = 2000;
 
 /// The labels of a pipeline's loads, and those that earlier runs may have left open.
 ///
-/// Only a run that has swept what was left before it uploads anything, so one run at most has left something: that of the last record,
-/// or a later one. Its loads are of the epoch behind the record, or of the next.
+/// A run aborts leftover transactions before it uploads, so at most one run has left any: the one that wrote the last checkpoint, or a
+/// later one. Its loads belong to the two epochs after the checkpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct Labels {
     pipeline: u64,
@@ -38,7 +38,7 @@ pub(crate) struct Labels {
 }
 
 impl Labels {
-    /// Those of a run of `era`; all eras before it are earlier runs.
+    /// The labels for a run in `era`; all eras before it are earlier runs.
     pub(crate) fn of(state: &StoredState, targets: &[StoredTarget], era: u32) -> Self {
         let (first, epoch) = state.record.as_ref().map_or((1, 0), |record| (record.era, record.epoch));
         let last = era.saturating_sub(1).min(state.era);
@@ -66,7 +66,7 @@ impl Labels {
     }
 }
 
-/// Waits until nothing becomes visible any more of these loads, by database and label.
+/// Waits until none of these loads, given by database and label, is still being published.
 pub(crate) async fn wait_published(
     client: &DorisClient,
     loads: impl Iterator<Item = (String, Label)>,
@@ -89,7 +89,7 @@ pub(crate) async fn all_visible(
     }
 }
 
-/// Waits until a load's rows can be read. COMMITTED becomes VISIBLE by itself; one that is forgotten by now was final.
+/// Waits until a load's rows can be read. COMMITTED becomes VISIBLE automatically, and Doris forgets only finished transactions.
 pub(crate) async fn visible(client: &DorisClient, database: &str, label: Label) -> Result<(), RunError> {
     let mut pause = Duration::from_millis(10);
     while client.label_status(database, label).await.map_err(unanswered)? == TxnStatus::Committed {
@@ -99,7 +99,7 @@ pub(crate) async fn visible(client: &DorisClient, database: &str, label: Label) 
     Ok(())
 }
 
-/// Doris has not told what it was asked. A right that is missing does not come by itself.
+/// Converts the error of a Doris query. A missing privilege is not retryable.
 pub(crate) fn unanswered(e: SinkError) -> RunError {
     if e.is_auth() {
         StopReason::DorisRefuses.stopped(e.to_string())
@@ -109,7 +109,7 @@ pub(crate) fn unanswered(e: SinkError) -> RunError {
     .with_source(e)
 }
 
-/// A load or a commit that did not work.
+/// Converts the error of a load or a commit.
 pub(crate) fn failed(table: &str, e: SinkError) -> RunError {
     let text = format!("{table}: {e}");
     if e.is_retryable() {
@@ -119,7 +119,7 @@ pub(crate) fn failed(table: &str, e: SinkError) -> RunError {
     }
 }
 
-/// Commits a transaction by id and tells what it means if that cannot be done.
+/// Commits a transaction by ID, and classifies a failure.
 pub(crate) async fn commit(client: &DorisClient, database: &str, table: &str, txn: u64) -> Result<(), RunError> {
     let name = format!("{database}.{table}");
     let outcome = client.commit(database, txn).await.map_err(|e| failed(&name, e))?;
@@ -139,7 +139,7 @@ pub(crate) fn is_committed(table: &str, txn: u64, outcome: CommitOutcome) -> Res
     )))
 }
 
-/// What Doris knows of a load that the record has as this transaction.
+/// Looks up the state of a checkpointed load's transaction.
 pub(crate) async fn fact(client: &DorisClient, database: &str, label: &str, txn: u64) -> Result<TxnFact, RunError> {
     let status = match label.parse::<Label>() {
         Ok(label) => client.label_status(database, label).await.map_err(unanswered)?,
@@ -148,7 +148,7 @@ pub(crate) async fn fact(client: &DorisClient, database: &str, label: &str, txn:
     if status != TxnStatus::Unknown {
         return Ok(fact_of(status));
     }
-    // Loads that Doris gathers have labels of its own.
+    // With group commit, Doris assigns its own labels, so look up the ID.
     match client.transaction(database, TxnRef::Id(txn)).await {
         Ok(Seen::Visible(_)) => Ok(TxnFact::Visible),
         Ok(Seen::Committed(_)) => Ok(TxnFact::Committed),
@@ -169,7 +169,7 @@ pub(crate) const fn fact_of(status: TxnStatus) -> TxnFact {
     }
 }
 
-/// Aborts every open transaction of earlier runs, but for those that the last record commits.
+/// Aborts every open transaction of earlier runs, except those that the last checkpoint commits.
 pub(crate) async fn sweep(client: &DorisClient, labels: &Labels, record: &[Label]) -> Result<u64, RunError> {
     let mut aborted = 0u64;
     for (database, runs) in &labels.before {
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_of_runs_that_died_are_known() {
+    fn labels_of_crashed_runs_are_derived_from_the_state() {
         let mut state = StoredState::new(7, "uuid".into(), "p".into());
         (state.era, state.record) = (9, None);
         let targets = [target(1, "a"), target(2, "b"), target(3, "a")];
@@ -225,7 +225,7 @@ mod tests {
         let of_a: BTreeSet<(u32, u64, u16)> =
             labels.before["a"].iter().map(|l| (l.target(), l.epoch(), l.part())).collect();
         assert_eq!(of_a, [0, 1, 3].into_iter().flat_map(|t| [(t, 41, 0), (t, 42, 0)]).collect());
-        // A supervisor that began a thousand times in vain, with many tables: the last runs, and the one of the record.
+        // After 1,000 failed starts with many tables, only the latest runs and the checkpoint's run are checked.
         state.era = 1000;
         let many: Vec<StoredTarget> = (1..=400).map(|no| target(no, "a")).collect();
         assert_eq!(eras(&Labels::of(&state, &many, 1000)), [6, 998, 999].into());

@@ -24,7 +24,7 @@ pub(crate) struct ShapePlan {
     source: Arc<TableSchema>,
     /// Finds the columns that `shape` reads. Without it, all columns are decoded.
     picker: Option<ColumnPicker>,
-    /// Set if the shape only has one further key column, which this finds.
+    /// Set if the shape only has one extra key column, which this finds.
     copied_key: Option<(ColumnPicker, Step)>,
     /// An update whose after image is inside the filter replaces the target's row, whatever its before image is.
     replaces: bool,

@@ -15,10 +15,10 @@ use crate::schema::hidden::is_among;
 use crate::sink::mapping::RowMapping;
 use crate::sink::values::is_timestamp;
 
-/// How the names begin that columns have while others take theirs.
+/// The prefix of temporary column names, used when columns swap names.
 pub(crate) const SWAPPED: &str = "_ms_swap_";
 
-/// A target table, and how it sees its source's columns.
+/// A target table and its mapping of the source's columns.
 #[derive(Clone, Copy)]
 pub(crate) struct Shape<'a> {
     pub(crate) table: &'a TargetTable,
@@ -43,7 +43,7 @@ impl Shape<'_> {
     }
 }
 
-/// How a target's columns follow.
+/// The changes that a target's columns need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ColumnChanges {
     pub(crate) steps: Vec<Step>,
@@ -51,11 +51,11 @@ pub(crate) struct ColumnChanges {
     pub(crate) kept: Vec<String>,
     /// The steps do not give old rows the value of a new column.
     pub(crate) needs_refill: bool,
-    /// No step makes a column what it is to be.
+    /// A column change cannot be made by any step.
     pub(crate) needs_rebuild: bool,
 }
 
-/// Whether values of the two types read alike, so that the wider one can stand for both. Doris never converts any other.
+/// Whether both types represent values the same way, so that the wider one can hold both. Doris is never asked for other conversions.
 pub(super) const fn is_same_kind(was: DorisType, now: DorisType) -> bool {
     use DorisType as D;
     match (was, now) {
@@ -94,7 +94,7 @@ pub(crate) fn changes(
         };
         let keeps_partitions =
             |before: &TargetColumn| !before.nullable && !now.nullable && before.doris_type.fits_described(&ty);
-        // In a history what is there keeps its old form, beside a new column.
+        // An append target keeps existing values in the old column, and gets a new column.
         let Some(before) = before.filter(|before| upsert || !converts(before) || keeps_partitions(before)) else {
             let default = if upsert {
                 in_old_rows(evolution, (ordinal, new.mapping), now, (options, new.values))
@@ -107,7 +107,7 @@ pub(crate) fn changes(
         };
         carried.push(before);
         let grows = !now.doris_type.fits_described(&before.doris_type.to_string());
-        // Doris changes no column by which rows are distributed.
+        // Doris cannot alter a distribution column.
         all.needs_rebuild |=
             converts(before) || grows && !new.table.is_merged() && old.table.keys().any(|key| key == before);
         if before.name.to_lowercase() != name.to_lowercase() {
@@ -133,7 +133,7 @@ pub(crate) fn changes(
 }
 
 impl ColumnChanges {
-    /// The source has a column no more.
+    /// Handles a column that the source has dropped.
     fn lose(&mut self, column: &TargetColumn, drop: bool) {
         let name = column.name.clone();
         if drop {
@@ -167,7 +167,7 @@ impl ColumnChanges {
     }
 }
 
-/// Renames one after the other, so that none takes a name that a later one has to find: a ring is opened by a name of its own.
+/// Orders renames so that none takes a name that is still in use. A cycle is broken with a temporary name.
 pub(super) fn in_turn(mut pairs: Vec<(String, String)>) -> Vec<Step> {
     let mut steps = Vec::new();
     loop {
@@ -184,7 +184,7 @@ pub(super) fn in_turn(mut pairs: Vec<(String, String)>) -> Vec<Step> {
     }
 }
 
-/// What a new column is in the rows that are there, as its default in Doris: NULL, or a text. `None`: no default says it.
+/// The Doris default (NULL or a string) that gives existing rows the new column's value. `None` if no default can express it.
 fn in_old_rows(
     evolution: &Evolution,
     (ordinal, mapping): (Option<usize>, &RowMapping),
@@ -208,7 +208,7 @@ fn in_old_rows(
         serde_json::Value::Number(n) if n.is_f64() && n.to_string().len() > 15 => return None,
         other => other.to_string(),
     };
-    // Doris gives some words a meaning, and SHOW CREATE TABLE does not escape a default.
+    // Doris treats some defaults as keywords, and SHOW CREATE TABLE does not escape a default.
     let word = text.to_ascii_uppercase();
     let is_plain = target.doris_type.takes_default(&text)
         && !word.starts_with("CURRENT_")
@@ -217,7 +217,7 @@ fn in_old_rows(
     is_plain.then_some(Some(text))
 }
 
-/// A value as a load would bring it.
+/// Encodes a value as a load would.
 fn encoded(
     column: &Column,
     TargetColumn { name, doris_type, .. }: &TargetColumn,

@@ -12,7 +12,7 @@ fn find<'c>(columns: &'c mut [ExistingColumn], name: &str) -> Option<&'c mut Exi
     columns.iter_mut().find(|column| column.name.to_lowercase() == name.to_lowercase())
 }
 
-/// `steps` for a table with these columns. One whose name is needed becomes `NAME_until_N`, and is `kept` under that name.
+/// Adapts `steps` to a table with these columns. An existing column whose name is needed is renamed to `NAME_until_N` and added to `kept`.
 pub(crate) fn fitted(steps: &[Step], mut columns: Vec<ExistingColumn>, kept: &mut Vec<String>) -> Vec<Step> {
     let mut fitted = Vec::new();
     for step in steps {
@@ -39,7 +39,7 @@ pub(crate) fn fitted(steps: &[Step], mut columns: Vec<ExistingColumn>, kept: &mu
     fitted
 }
 
-/// Makes a name free.
+/// Renames a column so that its name can be reused.
 fn set_aside(columns: &mut [ExistingColumn], name: &str, kept: &mut Vec<String>) -> Option<Step> {
     let to = (1..u32::MAX).map(|n| format!("{name}_until_{n}")).find(|to| find(columns, to).is_none())?;
     let name = core::mem::replace(&mut find(columns, name)?.name, to.clone());
@@ -48,7 +48,7 @@ fn set_aside(columns: &mut [ExistingColumn], name: &str, kept: &mut Vec<String>)
     Some(Step::Rename { name, to })
 }
 
-/// What an append target with these columns needs to take the rows of another table.
+/// The steps that let an append target with these columns accept the rows of a replacement table.
 pub(crate) fn for_another_table(
     plan: &TargetTable,
     mut columns: Vec<ExistingColumn>,
@@ -159,16 +159,16 @@ pub(crate) fn rewritten(columns: &[ExistingColumn], plan: &TargetTable, change: 
 /// The columns of a table that do not get their values from the source.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ExtraColumns {
-    /// The source has dropped them, and the target keeps them. The source may use such a name again.
+    /// Columns that the source has dropped and the target keeps. The source may reuse their names.
     pub(crate) kept: Vec<String>,
-    /// The source had them, and they need not be kept.
+    /// Former source columns that need not be kept.
     pub(crate) superseded: Vec<String>,
-    /// A user has added them.
+    /// Columns that a user has added.
     pub(crate) own: Vec<String>,
 }
 
 impl ExtraColumns {
-    /// Of a table with these columns, which is to become `plan`.
+    /// Classifies the `columns` that `plan` does not have.
     pub(crate) fn of(columns: &[ExistingColumn], plan: &TargetTable, notes: &TableNotes) -> Self {
         let planned: Vec<String> = plan.columns.iter().map(|column| column.name.clone()).collect();
         let kept = if plan.mode == Mode::Upsert { notes.kept_columns.clone() } else { notes.all_kept() };
@@ -186,7 +186,7 @@ impl ExtraColumns {
         extra
     }
 
-    /// Those that a rebuilt table gets too, without their values.
+    /// The columns that a rebuilt table gets too, without their values.
     pub(crate) fn carried(&self) -> Vec<String> {
         [&self.kept[..], &self.own].concat()
     }

@@ -6,11 +6,6 @@
 //! `tests/tests/offline/model` verifies. A restart can begin anywhere before the target's position, as it does when
 //! another table is behind.
 
-//! The model of schema changes: random histories of statements, rows, chunks, crashes and late requests around the real parser, prediction,
-//! plan, merge, topology and state. Its loop stands for the executor, and can break each rule of it (docs/internals/schema-changes.md).
-//!
-//! One table with one upsert target. An epoch is one step here: that it is, `tests/tests/offline/model` shows. A restart begins anywhere in front
-//! of the target's place, as it does where another table is late.
 #![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 
 use std::collections::BTreeMap;
@@ -76,7 +71,7 @@ const ERA: u32 = 0;
 const NO: TargetNo = TargetNo(1);
 const GROUP: GroupId = GroupId(0);
 
-/// In front of the transaction number `n`.
+/// The position before transaction `n`.
 fn position(n: usize) -> Position {
     Position::new("log.1", u64::try_from(n).unwrap())
 }
@@ -93,7 +88,7 @@ fn planned(schema: &TableSchema) -> TargetTable {
     TargetTable::plan(schema, "ods", "t", Mode::Upsert).unwrap()
 }
 
-/// What an engine has in memory.
+/// The in-memory state of a process.
 struct Run {
     table: StoredTable,
     topology: Topology,
@@ -325,7 +320,7 @@ impl World {
         Ok(())
     }
 
-    /// Whether the stream may go on behind the statement.
+    /// Applies a statement. Returns whether the stream may continue past it.
     fn follow(&mut self, run: &mut Run, sql: &str) -> Result<bool, String> {
         let Some(mut evolution) = run.predict(sql)? else { return Ok(true) };
         if evolution.rows == Rows::Other && !self.holds(Rule::UnknownRowsAreRebuilt) {
@@ -364,7 +359,7 @@ impl World {
         Ok(true)
     }
 
-    /// Reads two rows at the end of the log, by the names that the engine knows; or lets a chunk enter.
+    /// Reads two current source rows using the known column names, or emits a pending chunk.
     fn chunk(&self, run: &mut Run) -> Option<()> {
         if let Some(entry) = run.merge.entry() {
             entry.rows.into_iter().for_each(|(_, values)| run.emit(values, false));
@@ -519,7 +514,7 @@ impl World {
 #[test]
 fn with_every_rule_the_target_equals_its_source() {
     let histories = if std::env::var_os("MILLSTREAM_LONG").is_some() { 20_000 } else { 500 };
-    // In 18,246 a restart during a refill meets a row that is delivered, and the next one begins behind its delete.
+    // With seed 18,246, a restart during a refill finds an already delivered row, and the next restart begins after its delete.
     for seed in (0..histories).chain([18_246]) {
         let mut world = World::new(seed, None);
         assert_eq!(world.play(), Ok(()), "seed {seed}: {:?}", world.source.log);

@@ -13,24 +13,24 @@ use crate::schema::ddl::{Evolution, Rows};
 use crate::sink::evolve::columns::{ColumnChanges, Shape, changes};
 use crate::topology::MUST_ASK;
 
-/// A statement about a table, and what holds for all of its targets.
+/// A schema change, with the facts that apply to all targets of the table.
 pub(crate) struct Change<'a> {
     pub(crate) before: &'a TableSchema,
     pub(crate) evolution: &'a Evolution,
     pub(crate) policy: SchemaPolicy,
     pub(crate) options: EncodeOptions,
-    /// The table is read in one piece from now on, which takes an empty target.
+    /// The table now needs a full table scan, which requires an empty target.
     pub(crate) whole: bool,
-    /// Chunks wait for no high watermark (`snapshot.backfill = "skip"`): those that have entered may have been read behind the statement.
+    /// Chunks wait for no high watermark (`snapshot.backfill = "skip"`): emitted chunks may have been read after the statement.
     pub(crate) skips_backfill: bool,
     /// The sequence number and the time of the statement.
     pub(crate) marker: Marker,
 }
 
-/// A target in front of the statement.
+/// A target's state before the statement.
 pub(crate) struct Standing<'a> {
     pub(crate) mode: TableMode,
-    /// Its table in Doris as it is planned in front of the statement and behind it; `None`: it gets lines of JSON.
+    /// Its planned Doris table before and after the statement. `None` for JSON Lines.
     pub(crate) shapes: Option<[Shape<'a>; 2]>,
     /// Some of its ranges are read, and others are not.
     pub(crate) partly_read: bool,
@@ -44,18 +44,18 @@ pub(crate) struct Standing<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Read {
     No,
-    /// Over what it holds.
+    /// Over its existing rows.
     Refill,
     /// Into a new table, which then takes its place.
     Rebuild,
 }
 
-/// How a target follows.
+/// How a target applies a schema change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Plan {
     pub(crate) steps: Vec<Step>,
     pub(crate) read: Read,
-    /// For the log and `status`, behind the target's name.
+    /// The text that follows the target's name in the log and in `status`.
     pub(crate) done: &'static str,
 }
 
@@ -69,7 +69,7 @@ impl Plan {
         self.steps.is_empty() && self.read == Read::No
     }
 
-    /// Where a target stands once this is written down.
+    /// The target's state after this plan is stored.
     pub(crate) fn state(&self, mode: TableMode, now: TargetState) -> TargetState {
         if self.read == Read::No {
             return now;
@@ -79,7 +79,7 @@ impl Plan {
 }
 
 impl Change<'_> {
-    /// How a target follows, with what is to be remembered of that in `notes`; or why it waits for somebody.
+    /// Plans the change for a target and updates `notes`. An error says why manual action is needed.
     pub(crate) fn plan(&self, target: &Standing<'_>, notes: &mut TableNotes) -> Result<Plan, String> {
         let merged = target.shapes.map(|[_, new]| new.table).filter(|table| table.is_merged());
         let drops = if merged.is_some() { Drops::Keep } else { self.policy.drops };
@@ -148,7 +148,7 @@ impl Change<'_> {
         }
     }
 
-    /// A history is not read again, unless nobody can tell any more which rows it lacks.
+    /// An append target is read again only if its missing rows can no longer be determined.
     const fn read_of_append(&self, target: &Standing<'_>) -> Read {
         if self.evolution.reordered && target.partly_read { Read::Refill } else { Read::No }
     }

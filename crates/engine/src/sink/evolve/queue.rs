@@ -12,7 +12,7 @@ use crate::delivery::TargetNo;
 use crate::sink::evolve::run::StepResult;
 use crate::status::delay::Retrying;
 
-/// When it is first logged that a step does not get through, and how often from then on.
+/// The delay before a failing step is first logged, and the interval after that.
 const TELL: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(60));
 /// Steps that run at the same time.
 const CONCURRENT_STEPS: usize = 32;
@@ -25,7 +25,7 @@ pub(crate) struct Steps {
 
 struct Attempt {
     running: Option<AbortHandle>,
-    /// Why the last try did not get through.
+    /// Why the last attempt failed.
     hindrance: Option<Retrying>,
     again_at: Instant,
     tell_at: Instant,
@@ -33,7 +33,7 @@ struct Attempt {
 }
 
 impl Steps {
-    /// A target has a new step to take.
+    /// Queues a target's next step.
     pub(crate) fn add(&mut self, target: TargetNo, now: Instant) {
         self.remove(target);
         let backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
@@ -63,7 +63,7 @@ impl Steps {
         self.all.get(&target).is_some_and(|attempt| attempt.running.is_some())
     }
 
-    /// A step is to be tried again. Returns whether it is time to log that.
+    /// Schedules a retry. Returns whether it is time to log that.
     pub(crate) fn retry(&mut self, target: TargetNo, why: &str, now: Instant) -> bool {
         let Some(attempt) = self.all.get_mut(&target) else { return false };
         (attempt.running, attempt.hindrance) =
@@ -76,7 +76,7 @@ impl Steps {
         tell
     }
 
-    /// The next step that has ended and was not given up. Waits for ever when none runs. Cancel-safe.
+    /// The next step that has ended and was not given up. Never completes when none runs. Cancel-safe.
     pub(crate) async fn next(&mut self) -> (TargetNo, StepResult) {
         while let Some(ended) = self.tasks.join_next_with_id().await {
             let Ok((id, (target, result))) = ended else { continue };
@@ -87,7 +87,7 @@ impl Steps {
         core::future::pending().await
     }
 
-    /// Why a target's last try did not get through.
+    /// Why a target's last attempt failed.
     pub(crate) fn hindrance(&self, target: TargetNo) -> Option<&Retrying> {
         self.all.get(&target)?.hindrance.as_ref()
     }

@@ -58,7 +58,7 @@ impl FormColumn {
     }
 }
 
-/// A target as one version of the settings makes it.
+/// A target's definition under one version of the settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Form {
     /// The ordinals of the key by which the source table is read.
@@ -67,7 +67,7 @@ pub(crate) struct Form {
     /// The source's columns that it does not get.
     pub(crate) excluded: Vec<String>,
     pub(crate) filter: Recipe,
-    /// The period of its partitions, and their column's place in `columns`.
+    /// The period of its partitions, and their column's index in `columns`.
     pub(crate) partition: Option<(usize, String)>,
     /// The fingerprint of the time zone, if it has commit times.
     pub(crate) commit_zone: Option<String>,
@@ -86,7 +86,7 @@ impl Form {
     }
 }
 
-/// What else decides.
+/// The facts about a target, other than its settings, that affect the plan.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Situation<'s> {
     pub(crate) mode: TableMode,
@@ -113,7 +113,7 @@ pub(crate) struct Reshape {
     pub(crate) sweep: bool,
     /// The columns that it keeps afterwards.
     pub(crate) kept: Vec<String>,
-    /// For `check` and the log: what happens, behind the target's name, and which settings differ.
+    /// For `check` and the log: what happens, shown after the target's name, and which settings differ.
     pub(crate) action: String,
     pub(crate) changed: String,
 }
@@ -136,7 +136,7 @@ pub(crate) fn unfit_for_shards([old, new]: [&Form; 2], mode: TableMode) -> Optio
 }
 
 impl Reshape {
-    /// The same in a merged table, whose columns are never renamed or dropped.
+    /// Adapts the plan to a merged table, whose columns are never renamed or dropped.
     pub(crate) fn for_shard(self, target: &Situation<'_>) -> Result<Self, String> {
         if self.steps.is_empty() {
             return Ok(self);
@@ -159,7 +159,7 @@ impl Reshape {
 /// The differences between two forms.
 #[derive(Default)]
 struct Differences {
-    /// One phrase for each.
+    /// A description of each difference.
     what: Vec<String>,
     steps: Vec<Step>,
     renames: Vec<(String, String)>,
@@ -168,7 +168,7 @@ struct Differences {
     unmasked: Option<String>,
     /// Old rows have other values than new ones would.
     values: bool,
-    /// And nothing in a row shows which kind it is.
+    /// The time zone or the hash key changed, and a row does not show which setting it was written with.
     settings: bool,
     filter: bool,
     needs_rebuild: bool,

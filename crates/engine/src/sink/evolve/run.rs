@@ -28,7 +28,7 @@ use crate::sink::evolve::fit::{ExtraColumns, fitted, for_another_table};
 use crate::sink::shards::Members;
 use crate::topology::{Destination, Outcome};
 
-/// How long a job of Doris is waited for in one try; it goes on, and is found by the next one.
+/// How long one attempt waits for a Doris job. The job keeps running, and the next attempt finds it.
 const JOB_PATIENCE: Duration = Duration::from_secs(10);
 
 /// How often the last load of a merged table is asked about in one try, and at which interval.
@@ -46,7 +46,7 @@ pub(crate) struct Work {
     /// The table that loads go into.
     pub(crate) plan: TargetTable,
     pub(crate) notes: TableNotes,
-    /// Of its merged table, if it is a shard.
+    /// The members of its merged table, if it is a shard.
     pub(crate) members: Members,
     /// With `keep_deleted`, the time with which rows are marked instead of being removed.
     pub(crate) mark: Option<String>,
@@ -55,7 +55,7 @@ pub(crate) struct Work {
     pub(crate) claims: Option<Arc<Ledger>>,
     /// Its last load.
     pub(crate) last: Option<Label>,
-    /// For a history that continues that of an earlier table: the sequence numbers of the present table's rows.
+    /// For an append target that continues that of an earlier table: the sequence numbers of the present table's rows.
     pub(crate) present_rows: Option<Vec<(i64, i64)>>,
     /// If its source is read by a full table scan: the sequence number of the next such row.
     pub(crate) next_scan_row: Option<i64>,
@@ -267,7 +267,7 @@ impl Work {
         self.create_beside(&visible, &plan, &extra).await.map(|()| Outcome::Done)
     }
 
-    /// Whether a history has changes of an earlier table that would count as later than the full scan of this one.
+    /// Whether an append target has changes of an earlier table that would count as later than the full scan of this one.
     async fn is_ahead_of_scan(&self) -> Result<bool, SinkError> {
         let next = self.next_scan_row.filter(|_| self.has_source_key && self.present_rows.is_some());
         let Some((next, (_, end))) = next.zip(self.notes.history_end).filter(|(next, (_, end))| next < end) else {

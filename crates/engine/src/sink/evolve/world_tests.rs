@@ -1,6 +1,5 @@
 //! The simulated source and Doris for the [model test of schema changes](super::model_tests).
 
-//! The source and the Doris of the [model of schema changes](super::model_tests).
 #![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 
 use std::collections::BTreeMap;
@@ -28,7 +27,7 @@ pub(super) struct Source {
     columns: Vec<(String, &'static str)>,
     pub(super) rows: Rows,
     pub(super) log: Vec<Event>,
-    /// The rows in front of each transaction, and behind the last.
+    /// The rows before each transaction, and after the last.
     pub(super) states: Vec<Rows>,
 }
 
@@ -138,7 +137,7 @@ impl Table {
         self.columns.iter().any(|c| c.name == name)
     }
 
-    /// Values without a column, or without room in it, are dropped without a word.
+    /// Silently drops values whose column is missing or too narrow.
     pub(super) fn load(&mut self, mut row: Row, deleted: bool) {
         let id = row["id"];
         row.retain(|name, n| {
@@ -157,7 +156,7 @@ impl Table {
             && rows.iter().all(|(id, row)| row.iter().all(|(c, n)| self.rows[id].get(c) == Some(n)))
     }
 
-    /// As the client does it: nothing, if the table looks as if it was done.
+    /// Like the real client, does nothing if the step appears to be applied already.
     pub(super) fn alter(&mut self, step: &SchemaStep) -> Result<(), String> {
         let columns = self.columns.clone();
         let described = ExistingTable {

@@ -30,16 +30,16 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::doris::takeover::retired;
 use crate::sink::doris::txn::{unanswered, wait_published};
 
-/// How often pipelines that want the same rows at the same moment try.
+/// The number of attempts when several pipelines claim the same rows concurrently.
 const CONTESTS: u64 = 5;
 
-/// How long Doris is waited for where the pipeline can continue without the answer.
+/// The timeout for queries that the pipeline can continue without.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 /// How long a claim may take to become visible.
 const VISIBLE_WITHIN: Duration = Duration::from_secs(60);
 
-/// The targets that cannot have their claims, and the least era that the others need.
+/// The targets that cannot have their claims, and the lowest era that the others need.
 #[derive(Debug, Default)]
 pub(crate) struct Acquired {
     pub(crate) refused: Vec<(Wanted, Obstacle)>,
@@ -49,7 +49,7 @@ pub(crate) struct Acquired {
 #[derive(Default)]
 struct Book {
     era: u32,
-    /// Of the last write.
+    /// The version of the last write.
     version: i64,
     /// What the pipeline may write to.
     won: BTreeMap<Slot, Wanted>,
@@ -135,7 +135,7 @@ fn targets<'w>(claims: impl IntoIterator<Item = &'w Claim>) -> Vec<&'w str> {
     Vec::from_iter(claims.into_iter().map(|claim| &*claim.target).collect::<BTreeSet<_>>())
 }
 
-/// What keeps targets from their claims at present, apart from the claims that are `ignored`. Writes nothing.
+/// Returns the current conflicts for the wanted claims, apart from the claims that are `ignored`. Writes nothing.
 pub(crate) async fn obstacles<'w>(
     client: &DorisClient,
     wanted: &'w [Wanted],
@@ -313,13 +313,13 @@ impl Ledger {
             if wanted.is_empty() {
                 break;
             }
-            // Both may have lost.
+            // Both pipelines may have lost the contest, so retry after a random delay.
             sleep(Duration::from_millis(fastrand::u64(..250 << contest))).await;
         }
         Ok(())
     }
 
-    /// Without claims, a pipeline has its one-to-one targets as before there were any, and gets no new shard.
+    /// Handles a database where claims are unavailable: one-to-one targets continue unclaimed, and new shards are rejected.
     fn do_without(
         &self,
         database: &str,
@@ -430,7 +430,7 @@ impl Ledger {
         self.look_everywhere().await
     }
 
-    /// The same without a write. Fails only if the pipeline was retired.
+    /// Reads the claims of all databases without writing. Fails only if the pipeline was retired.
     pub(crate) async fn look_everywhere(&self) -> Result<(), RunError> {
         let databases: BTreeSet<String> = self.book().won.keys().map(|(database, ..)| database.clone()).collect();
         for database in databases {

@@ -36,7 +36,7 @@ enum Phase {
     #[default]
     Down,
     Planning(History),
-    /// With whether it [held](View::holds) the rows before.
+    /// The flag says whether it [held](View::holds) the rows before.
     Contesting(History, Claim, bool),
     Confirming(History, Claim, u32),
     Running,

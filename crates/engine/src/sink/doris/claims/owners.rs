@@ -11,9 +11,9 @@ pub(crate) struct TableOwners {
     pub(crate) is_merged: bool,
     /// In the order of their IDs.
     pub(crate) names: Vec<String>,
-    /// This pipeline's place among them.
+    /// This pipeline's index in `names`.
     pub(crate) rank: usize,
-    /// Why their rows do not fit together.
+    /// Why the owners' settings are incompatible.
     pub(crate) conflict: Option<String>,
 }
 

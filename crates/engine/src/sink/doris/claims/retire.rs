@@ -15,11 +15,11 @@ use crate::sink::doris::txn::unanswered;
 const PATIENCE: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What was done.
+/// The result of retiring a pipeline.
 #[derive(Debug, Default)]
 pub(crate) struct Retirement {
     pub(crate) claims: usize,
-    /// What could not be ruled out if the pipeline's process is still alive.
+    /// The remaining risks if the pipeline's process is still alive.
     pub(crate) warnings: Vec<String>,
 }
 

@@ -9,17 +9,17 @@ use crate::checkpoint::MAX_ERA;
 /// What the pipeline's state says about the rows that it wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum History {
-    /// Nothing.
+    /// The state has no record of these rows.
     New,
     /// It has loaded them, and continues from there.
     Loaded,
-    /// The same, but another copy of the state was in use since, which may have released them.
+    /// Like `Loaded`, but another copy of the state was in use since, which may have released them.
     OldCopy,
     /// It has loaded them, and empties them now.
     Emptied,
 }
 
-/// What keeps a pipeline from the rows that it wants. Each has the other pipeline's claim.
+/// Why a pipeline cannot claim the rows that it wants. Each has the other pipeline's claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
     Owner(Claim),
@@ -118,7 +118,7 @@ impl<'c> View<'c> {
 
     pub(crate) fn plan(&self, wanted: &Claim, history: History) -> Plan {
         let (own, is_loaded) = (self.own(wanted), matches!(history, History::Loaded | History::OldCopy));
-        // A release may be on its way, which only a newer write overrides.
+        // A release may be in flight, which only a newer write overrides.
         let may_be_released = history == History::New || history == History::OldCopy && self.sharer(wanted).is_none();
         match own {
             Some(own) if own.state == ClaimState::Owned && !may_be_released => {
@@ -151,8 +151,8 @@ impl<'c> View<'c> {
         Some(Obstacle::Fingerprint((*other).clone()))
     }
 
-    /// The least era whose sequence numbers are above those of earlier owners, whose delete markers would hide lower
-    /// ones. A pipeline that has used up its eras empties its one-to-one targets.
+    /// The lowest era whose sequence numbers are above those of earlier owners, whose delete markers would hide lower ones. A pipeline that
+    /// has used up its eras empties its one-to-one targets.
     pub(crate) fn least_era(&self, wanted: &Claim) -> u32 {
         let counts = |other: &&Claim| !other.state.is_live() && (other.era < MAX_ERA || !wanted.shard.is_empty());
         self.others(wanted).into_iter().filter(counts).map(|other| other.era.saturating_add(1)).max().unwrap_or(0)

@@ -84,7 +84,7 @@ impl Wanted {
         slot(&self.sink.database, &self.claim)
     }
 
-    /// Whether `other` is of this pipeline before its state was lost.
+    /// Whether `other` belonged to this pipeline before its state was lost.
     pub(crate) fn succeeds(&self, other: &Claim) -> bool {
         let own = &self.claim;
         (&own.name, &own.server, &own.source) == (&other.name, &other.server, &other.source)

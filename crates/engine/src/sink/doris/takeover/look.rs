@@ -14,38 +14,38 @@ use crate::reason::StopReason;
 use crate::sink::doris::takeover::Marks;
 use crate::sink::doris::txn::unanswered;
 
-/// What a start looks for.
+/// The parameters of the search for unknown rows.
 pub(crate) struct Search<'t> {
-    /// Targets whose rows are to be what this state says.
+    /// Targets whose rows must match this state.
     pub(crate) targets: Vec<&'t StoredTarget>,
-    /// It has the shard names of the targets.
+    /// Provides the targets' shard names.
     pub(crate) pending: &'t PendingChanges,
-    /// Upsert targets are looked at though all of them is read.
+    /// Also check upsert targets whose snapshot is complete.
     pub(crate) live_too: bool,
-    /// Loads are visible before their record: append targets may hold rows that nobody knows of.
+    /// Loads are visible before their checkpoint: append targets may hold rows that no checkpoint lists.
     pub(crate) early: bool,
-    /// Loads are sent after their record, in one phase.
+    /// Loads are sent after their checkpoint, in one phase.
     pub(crate) ahead: bool,
-    /// UUIDs of the servers whose changes the source has; none where its log does not name them.
+    /// The UUIDs of the servers whose transactions the source has. Empty if its binlog has no UUIDs.
     pub(crate) servers: Vec<String>,
 }
 
-/// What is not in the targets as the state has it. Of upsert targets alone: for others a start is refused.
+/// The upsert targets that do not match the state. A mismatch in an append target fails the start instead.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
-    /// These hold rows that it does not know of.
+    /// Targets with rows that the state does not record.
     pub(crate) more: BTreeSet<TargetNo>,
-    /// These were emptied since.
+    /// Targets that were emptied after the state was written.
     pub(crate) emptied: BTreeSet<TargetNo>,
 }
 
-/// What a look at the targets finds.
+/// The result of checking the targets.
 #[derive(Default)]
 pub(crate) struct Look<'t> {
-    /// Append targets that are not as the state has them.
+    /// Append targets that do not match the state.
     unknown: Vec<&'t StoredTarget>,
     pub(crate) found: Found,
-    /// The greatest sequence number that is not known.
+    /// The highest sequence number of the unknown rows.
     pub(crate) greatest: Option<i64>,
 }
 
@@ -73,8 +73,7 @@ fn is_live(target: &StoredTarget) -> bool {
     matches!(target.state.done.as_slice(), [all] if all.lo.is_none() && all.hi.is_none())
 }
 
-/// A state file without a byte may be what a process left that was killed while it made the file. Then no target has a row of a
-/// pipeline.
+/// Checks that an empty state file was left by a crash during its creation. In that case, no target has rows from a pipeline.
 pub(crate) async fn nothing_is_lost(
     client: &DorisClient,
     (targets, pending): (&[StoredTarget], &PendingChanges),
@@ -105,7 +104,7 @@ impl Marks {
         behind: bool,
     ) -> Result<Look<'t>, RunError> {
         let known = |target: &StoredTarget| reached.get(&target.target).map_or(i64::MAX, |reach| reach.number);
-        // Without a mark only rows tell which eras were used.
+        // Without an ownership mark, only the rows show which eras were used.
         let asked = |target: &&&StoredTarget| {
             target.mode == TableMode::Append || search.live_too || !is_live(target) || self.mark_of(target).is_none()
         };
@@ -144,8 +143,8 @@ impl Marks {
         Ok(look)
     }
 
-    /// Whether rows that are not known are of another pipeline with another source, which writes to the same table. Versions without
-    /// marks do not tell theirs.
+    /// Whether the unknown rows come from another pipeline that writes to the same table from another source. Releases without ownership
+    /// marks do not record their eras.
     async fn is_strange(&self, range: &Numbers<'_>, search: &Search<'_>) -> Result<bool, RunError> {
         if search.servers.is_empty() {
             return Ok(false);
@@ -153,7 +152,7 @@ impl Marks {
         Ok(self.client.came_from(range, &search.servers).await.map_err(unanswered)? == Some(false))
     }
 
-    /// The greatest sequence number that each target holds, above the first and up to the second one.
+    /// The highest sequence number of each target within a range that excludes its lower bound.
     async fn greatest<'t>(
         &self,
         search: &Search<'_>,

@@ -37,43 +37,43 @@ use crate::error::{RESYNC_HINT, RunError};
 use crate::reason::StopReason;
 use crate::sink::doris::txn::{Labels, sweep, unanswered, wait_published};
 
-/// What the tables with marks are called; the pipeline's number follows.
+/// The name prefix of ownership mark tables. The pipeline ID follows it.
 const PREFIX: &str = "ms_mark_";
 
-/// Loads in one phase cannot be aborted once they are there. So an engine looks at its marks so shortly before it sends some,
+/// The maximum age of the ownership check when a one-phase load is sent, since such a load cannot be aborted.
 const JUST_LOOKED: Duration = Duration::from_millis(200);
-/// and a successor waits so long for what was sent after such a look,
+/// How long a successor waits for loads sent after such a check to reach Doris.
 pub(crate) const JUST_SENT: Duration = Duration::from_secs(1);
-/// and so long for its end.
+/// How long a successor waits for those loads to finish.
 const SENT_PATIENCE: Duration = Duration::from_secs(10);
 
-/// How far this process has come with the pipeline.
+/// How far this process has got in taking ownership of the pipeline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Hold {
     #[default]
     Nothing,
-    /// It has left its mark: another one there now is of another engine.
+    /// It has written its mark, so any other mark belongs to another process.
     Marked,
-    /// And what the targets hold is known, durably.
+    /// It has also checked the targets' rows, and stored the result.
     Known,
 }
 
-/// The marks of one pipeline.
+/// The ownership marks of one pipeline.
 #[derive(Debug)]
 pub(crate) struct Marks {
     client: Arc<DorisClient>,
     table: String,
-    /// What each database has; of those that were looked at.
+    /// The mark of each database that was checked.
     seen: BTreeMap<String, Option<Mark>>,
-    /// Databases where none can be left, so that what is there says nothing.
+    /// Databases where no mark can be written, so an existing one proves nothing.
     refused: BTreeSet<String>,
     /// Eras of other pipelines that write to the same databases: where two write to one table, their numbers must differ.
     beside: BTreeSet<u32>,
-    /// This start's.
+    /// The mark of this start.
     own: Option<Mark>,
 }
 
-/// The last era of a pipeline that has this mark since it was retired.
+/// The pipeline's last era, if the mark says that it was retired.
 fn retired_in(mark: &Mark) -> Option<u32> {
     u32::try_from(mark.bits).ok().filter(|last| mark.era > MAX_ERA && *last <= MAX_ERA)
 }
@@ -129,7 +129,7 @@ fn random() -> Result<u64, RunError> {
 }
 
 impl Marks {
-    /// Those that the databases have now.
+    /// Reads the current marks from the databases.
     pub(crate) async fn find(
         client: &Arc<DorisClient>,
         pipeline: u64,
@@ -159,7 +159,7 @@ impl Marks {
         Ok(store.claims()?.next_era(self.seen.values().flatten(), None) > MAX_ERA)
     }
 
-    /// Nobody goes on with this pipeline under its number.
+    /// Retires the pipeline ID, so that no process can continue with it.
     pub(crate) async fn retire<B: Backend>(mut self, store: &Store<B>) -> Result<(), RunError> {
         let mark = Mark { era: MAX_ERA.saturating_add(1), bits: random()? };
         let is_active = |mark: &Option<Mark>| mark.is_some_and(|mark| mark.era <= MAX_ERA);
@@ -171,8 +171,8 @@ impl Marks {
         Ok(())
     }
 
-    /// Takes the pipeline over. `databases` are those of the state's targets. Gives the era, and what is to be done about the targets:
-    /// once that is durable, [`Store::accept`] ends the taking over.
+    /// Takes the pipeline over. `databases` are those of the state's targets. Returns the era, and what is to be done about the targets:
+    /// once that is durable, [`Store::accept`] completes the takeover.
     pub(crate) async fn take_over<B: Backend>(
         &mut self,
         store: &mut Store<B>,
@@ -199,7 +199,7 @@ impl Marks {
         }
         let early = claims.early || search.early;
         let ran_before = self.seen.values().any(Option::is_some);
-        // Nobody has used a later era for this pipeline: rows of such are of another one, which writes to the same table.
+        // This pipeline has used no later era, so rows with one come from another pipeline that writes to the same table.
         let marks: Option<Vec<Mark>> = search.targets.iter().map(|target| self.mark_of(target)).collect();
         let last = marks.iter().flatten().map(|mark| mark.era).max();
         let last = last.map_or(i64::MAX, |era| first_number(era.saturating_add(1)).saturating_sub(1));
@@ -216,7 +216,7 @@ impl Marks {
         if *hold == Hold::Known {
             return Ok((era, Found::default()));
         }
-        // Read now: until the era was claimed, a predecessor could still write its record.
+        // Read now: until the era was claimed, a predecessor could still write its checkpoint.
         if let Some(state) = store.read()? {
             if search.ahead && ran_before {
                 self.others_end(&state, databases).await?;
@@ -228,7 +228,7 @@ impl Marks {
         look.refuse(early)?;
         let used = look.greatest.map_or(0, era_of);
         if used >= era {
-            // No mark could tell.
+            // The rows show an era that no mark recorded.
             era = self.free(used.saturating_add(1));
             self.claim(store, era, behind)?;
             self.leave(store, databases).await?;
@@ -259,7 +259,7 @@ impl Marks {
         Ok(())
     }
 
-    /// Goes on with `era` in these databases. Gives those that can have no mark.
+    /// Switches to `era` and marks these databases. Returns those where no mark can be written.
     pub(crate) async fn go_on<B: Backend>(
         &mut self,
         store: &mut Store<B>,
@@ -267,7 +267,7 @@ impl Marks {
         databases: &BTreeSet<String>,
     ) -> Result<&BTreeSet<String>, RunError> {
         for database in databases {
-            // A database that had no target at the start may have the mark of an earlier one.
+            // A database that had no target at the start may have the mark of an earlier start.
             if !self.seen.contains_key(database)
                 && let Some(mark) = self.read(database).await?
                 && store.claims()?.standing(&mark) == Standing::Behind
@@ -282,8 +282,8 @@ impl Marks {
         Ok(&self.refused)
     }
 
-    /// Leaves another mark. To be called between the durable intent to empty a target and its emptying: a copy of the state from
-    /// before the intent would take the target for what it was.
+    /// Writes a new mark. Call it after the intent to empty a target is durable and before emptying it. Otherwise an older copy of the
+    /// state would assume that the target still has its rows.
     pub(crate) async fn renew<B: Backend>(&mut self, store: &mut Store<B>) -> Result<(), RunError> {
         let Some(own) = self.own else { return Ok(()) };
         let marked = self.owned().databases;
@@ -291,7 +291,7 @@ impl Marks {
         self.leave(store, &marked).await
     }
 
-    /// Leaves this start's mark in databases that do not have it.
+    /// Writes this start's mark in databases that do not have it.
     async fn leave<B: Backend>(&mut self, store: &Store<B>, databases: &BTreeSet<String>) -> Result<(), RunError> {
         let Some(mark) = self.own else { return Ok(()) };
         let claims = store.claims()?;
@@ -316,7 +316,7 @@ impl Marks {
         self.seen.values().copied().flatten().filter(|mark| Some(*mark) != self.own).collect()
     }
 
-    /// What this engine has left, and where.
+    /// This process' mark and the databases that have it.
     pub(crate) fn owned(&self) -> Owned {
         let Some(own) = self.own else { return Owned::default() };
         let has = |(database, mark): (&String, &Option<Mark>)| (*mark == Some(own)).then(|| database.clone());
@@ -324,7 +324,7 @@ impl Marks {
         Owned { table: self.table.clone(), mark: own.to_string(), databases, looked: Arc::default() }
     }
 
-    /// Whether the database has the mark now.
+    /// Writes a mark. Returns whether the database has it now.
     async fn put(&mut self, claims: &Claims, database: &str, mark: Mark) -> Result<bool, RunError> {
         let (client, table, text) = (Arc::clone(&self.client), self.table.clone(), mark.to_string());
         loop {
@@ -340,7 +340,7 @@ impl Marks {
                 self.seen.insert(database.to_owned(), Some(mark));
                 return Ok(true);
             };
-            // Whatever was answered, and if nothing was: the table tells.
+            // Read the mark back, since the reply may be misleading or lost.
             let now = self.read(database).await?;
             if now == Some(mark) {
                 return Ok(true);
@@ -352,14 +352,14 @@ impl Marks {
                 tracing::debug!(database, reason = %error, "could not write the ownership mark");
                 return Ok(false);
             }
-            // What an earlier start of this state asked for, and was carried out late, is no stranger.
+            // A delayed write from an earlier start of this state is not a takeover.
             if now.is_some_and(|now| claims.standing(&now) != Standing::Current) {
                 return Err(superseded(database, now.as_ref()));
             }
         }
     }
 
-    /// Waits for loads in one phase that another engine has sent before it could see the new mark.
+    /// Waits for one-phase loads that another process has sent before it could see the new mark.
     async fn others_end(&self, state: &StoredState, databases: &BTreeSet<String>) -> Result<(), RunError> {
         tokio::time::sleep(JUST_SENT).await;
         let deadline = Instant::now().checked_add(SENT_PATIENCE);
@@ -373,7 +373,7 @@ impl Marks {
         Ok(())
     }
 
-    /// Ends what other starts have on its way: what is open is aborted, what is committed becomes visible.
+    /// Aborts the open transactions of other starts, and waits until their committed ones are visible.
     async fn settle_others(&self, state: &StoredState, era: u32, databases: &BTreeSet<String>) -> Result<(), RunError> {
         let record = state.record.iter().filter(|record| !record.committed).flat_map(|record| &record.loads);
         let record: Vec<Label> = record.filter_map(|load| load.label.parse().ok()).collect();
@@ -385,8 +385,8 @@ impl Marks {
         Ok(())
     }
 
-    /// Labels of this pipeline whose transactions are in this state. Where they may not be listed nothing is known of those of other
-    /// copies.
+    /// Lists this pipeline's labels with the given transaction status. If listing is not allowed, loads from other copies of the state stay
+    /// unknown.
     async fn listed(&self, state: &StoredState, database: &str, status: TxnStatus) -> Result<Vec<Label>, RunError> {
         match self.client.list_ours(database, &Label::prefix(state.pipeline)).await {
             Ok(rows) => Ok(rows.iter().filter(|r| r.status == status).filter_map(|r| r.label.parse().ok()).collect()),

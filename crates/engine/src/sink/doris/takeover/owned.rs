@@ -12,19 +12,19 @@ use crate::sink::doris::look::{Matter, Watched};
 use crate::sink::doris::takeover::{JUST_LOOKED, superseded};
 use crate::sink::doris::txn::unanswered;
 
-/// What must be true while this engine commits: nobody has taken the pipeline over.
+/// Checks before commits that no other process has taken over the pipeline.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Owned {
     pub(crate) table: String,
     pub(crate) mark: String,
-    /// Where it was left.
+    /// The databases that have the mark.
     pub(crate) databases: BTreeSet<String>,
-    /// When it was there.
+    /// When the mark was last confirmed.
     pub(crate) looked: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Owned {
-    /// The marks of the databases of `targets`, to be looked at with these.
+    /// The mark tables to check together with `targets`.
     pub(crate) fn watched(&self, targets: &[Watched]) -> Vec<Watched> {
         let databases: BTreeSet<&String> = targets.iter().map(|target| &target.database).collect();
         let marked = databases.into_iter().filter(|database| self.databases.contains(*database));
@@ -38,7 +38,7 @@ impl Owned {
         marked.map(of).collect()
     }
 
-    /// Looks at a mark that is not as it was expected. One that was dropped is made anew by the next start.
+    /// Checks a mark that has changed. If it was dropped, the next start recreates it.
     pub(crate) fn is_in(&self, mark: Option<&ExistingTable>) -> Result<(), RunError> {
         let Some(column) = mark.and_then(|mark| mark.columns.last()).filter(|column| column.name != self.mark) else {
             return Ok(());
@@ -46,7 +46,7 @@ impl Owned {
         Err(superseded(&self.table, column.name.parse().ok().as_ref()))
     }
 
-    /// Makes sure of it shortly before loads are sent that cannot be undone.
+    /// Confirms ownership, unless that was just done. Call it before sending loads that cannot be aborted.
     pub(crate) async fn lately(&self, client: &DorisClient, database: &str) -> Result<(), RunError> {
         let now = Instant::now();
         let last = self.looked.lock().map_or(None, |at| *at);
@@ -60,7 +60,7 @@ impl Owned {
         Ok(())
     }
 
-    /// Makes sure of it for one database, where something is already under way that a successor would end.
+    /// Confirms ownership in one database, after opening a transaction that a successor would abort.
     pub(crate) async fn holds(&self, client: &DorisClient, database: &str) -> Result<(), RunError> {
         if !self.databases.contains(database) {
             return Ok(());

@@ -20,7 +20,7 @@ const NOT_COPIED: i64 = -1;
 const COPIED: i64 = i64::MAX;
 
 impl Work {
-    /// Of a table with these columns.
+    /// Determines which rows exist only in Doris, for a table with these columns.
     pub(super) fn archive(&self, columns: &[ExistingColumn]) -> Archive<'_> {
         let has_marks = columns.iter().any(|column| column.name == DELETED_AT);
         Archive {

@@ -56,7 +56,7 @@ impl Work {
         Ok(if helps { Outcome::NeedsRewrite } else { Outcome::Refused(does_not_fit(&self.plan, &differences)) })
     }
 
-    /// The shard's rows in Doris have the column's default there, whoever has added it.
+    /// Adds a column to a merged table. The shard's existing rows get the column's default, even if another shard added it.
     async fn add_column(&self, step: &Step) -> Result<Outcome, SinkError> {
         let (Step::Add { name, default, .. }, Some(change)) = (step, step.of_columns()) else {
             return Ok(Outcome::Done);

@@ -59,7 +59,7 @@ impl Work {
         let (mut archive, mut has_own_values) = (Archive::default(), false);
         if let Some(old) = client.describe_table(database, visible).await? {
             let extra = ExtraColumns::of(&old.columns, &self.plan, &self.notes);
-            // A user may have added one while the new table was filled.
+            // A user may have added a column while the new table was filled.
             let added =
                 Vec::from_iter(extra.own.iter().filter(|name| new.columns.iter().all(|c| c.name != **name)).cloned());
             if !added.is_empty() && !self.is_requested() {
