@@ -48,7 +48,7 @@ pub const fn next_move(other: Option<TxnFact>, shown: bool, waiting: Waiting) ->
         (Some(TxnFact::Visible), _, _) | (None, true, _) => PublishStep::Done,
         (Some(TxnFact::Committed), _, _) => PublishStep::Wait,
         (Some(TxnFact::Prepare | TxnFact::PreCommitted), _, _) => PublishStep::Abort,
-        // It ended while we looked.
+        // The other transaction ended during the lookup.
         (Some(TxnFact::Aborted | TxnFact::Gone), _, _) => PublishStep::Again,
         (None, false, Waiting::Unknown) => PublishStep::Move,
         (None, false, Waiting::All) => PublishStep::Commit,
@@ -62,7 +62,7 @@ mod tests {
 
     use super::*;
 
-    /// The steps from a state of the transaction to its end, as the page prints them.
+    /// The steps from a state of the transaction to its end, as the documentation prints them.
     fn way(mut other: Option<TxnFact>, shown: bool, waiting: Waiting) -> String {
         let mut steps = Vec::new();
         let mut seen = Waiting::Unknown;
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_shows_what_becomes_of_an_atomic_epoch() {
+    fn docs_match_the_atomic_publish_steps() {
         let page = include_str!("../../../../docs/internals/exactly-once.md");
         let table = table();
         assert!(page.contains(&table), "docs/internals/exactly-once.md must hold this table:\n{table}");

@@ -46,7 +46,7 @@ struct Load {
     /// Transaction id and the caller's clock, once PRECOMMITTED.
     precommitted: Option<(u64, u64)>,
     committed: bool,
-    /// The epoch whose record has it; `None` while it is late.
+    /// The epoch whose checkpoint has it; `None` while it is late.
     epoch: Option<u64>,
     /// Set if it is part of a shared load.
     carrier: Option<Carrier>,
@@ -63,27 +63,27 @@ impl Load {
 enum Phase {
     /// Waits for its loads.
     Uploading,
-    /// They are PRECOMMITTED, and its record is still to be made.
+    /// All loads are PRECOMMITTED, and the checkpoint is not built yet.
     Gathered,
-    /// Its record is being written.
+    /// Its checkpoint is being written.
     Writing,
-    /// The record is durable.
+    /// The checkpoint is durable.
     Committing(CommitPermit),
-    /// Everything is committed; the mark is being written.
+    /// All loads are committed, and the checkpoint is being marked as committed.
     Marking,
 }
 
-/// What an epoch does to one target, and is not part of its record any more: it goes along with a later one.
+/// A target's change that was postponed from its epoch to a later checkpoint.
 #[derive(Debug)]
 struct Late {
-    /// With places of its own before and after.
+    /// Both of its states have explicit positions.
     change: TargetChange,
     loads: Vec<LoadId>,
-    /// The last durable record has it, and knows alone what may be committed of it: so must the next one.
+    /// The last durable checkpoint lists this change and is the only record of its loads, so the next one must list it too.
     recorded: bool,
 }
 
-/// The last durable record, while it is not marked though its epoch is over: late loads of it are not committed.
+/// The last durable checkpoint, if its epoch has ended but uncommitted late loads keep it from being marked as committed.
 #[derive(Debug)]
 struct Unmarked {
     permit: CommitPermit,
@@ -104,7 +104,7 @@ struct Closed {
 
 /// Milliseconds from the first PRECOMMITTED load of an epoch to its commit: well below Doris' hour.
 const PRECOMMIT_LIMIT: u64 = 1_800_000;
-/// From this age on it is warned of.
+/// The pre-commit age in milliseconds at which a warning is logged.
 const PRECOMMIT_ALARM: u64 = 600_000;
 
 /// The age of the oldest PRECOMMITTED load that is not committed yet. Doris aborts such a load after one hour.
@@ -158,7 +158,7 @@ pub struct Delivery {
     filling: u64,
     closed: Option<Closed>,
     loads: BTreeMap<LoadId, Load>,
-    /// Those of one target in the order of their epochs. The first one alone may be recorded.
+    /// Each target's late changes in epoch order. Only the first can be in a checkpoint.
     late: BTreeMap<TargetNo, VecDeque<Late>>,
     unmarked: Option<Unmarked>,
     superseded: Vec<String>,
@@ -166,7 +166,7 @@ pub struct Delivery {
     rules: Rules,
 }
 
-/// A change with places of its own, in an epoch from `previous` to `next`.
+/// Gives a change explicit positions, for an epoch from `previous` to `next`.
 fn placed(change: &TargetChange, previous: &TargetOffset, next: &TargetOffset) -> TargetChange {
     let at = |state: &TargetState, place: &TargetOffset| TargetState {
         ahead: Some(state.ahead.clone().unwrap_or_else(|| place.clone())),
@@ -381,7 +381,7 @@ impl Delivery {
         let mut targets = targets;
         if self.rules.hold(Broken::LateInOrder) {
             let Self { late, loads, .. } = self;
-            // What comes behind something late is late too.
+            // A change that follows a late change is late too.
             targets.retain(|change| {
                 let Some(late) = late.get_mut(&change.target) else { return true };
                 let mut ours = Vec::new();
@@ -490,7 +490,7 @@ impl Delivery {
                 next.push((((lane, epoch, part), turn), (id, txn)));
             }
         }
-        // Asked after every commit, and nearly always in order already.
+        // This runs after every commit, but the list is nearly always sorted already.
         next.sort_by_key(|(turn, _)| *turn);
         next.dedup_by_key(|((queue, _), _)| *queue);
         next.into_iter().map(|(_, load)| load).collect()
@@ -562,7 +562,7 @@ impl Delivery {
             let done = self.recorded_parts().flat_map(|late| late.loads.clone()).collect::<Vec<_>>();
             self.loads.retain(|id, _| !done.contains(id));
             for first in self.late.values_mut().filter_map(VecDeque::front_mut).filter(|first| first.recorded) {
-                // That the target has a place of its own is still to be recorded.
+                // The next checkpoint must still store the target's explicit position.
                 first.change.previous = first.change.next.clone();
                 first.loads.clear();
                 first.recorded = false;

@@ -21,7 +21,7 @@ pub enum TableMode {
     Append,
 }
 
-/// The sink's name of a mode.
+/// Converts a mode to the sink's type.
 pub(crate) const fn sink_mode(mode: TableMode) -> millstream_doris_sink::Mode {
     match mode {
         TableMode::Upsert => millstream_doris_sink::Mode::Upsert,
@@ -76,7 +76,7 @@ pub struct LoadRecord {
     pub mode: TableMode,
     /// The target's progress after this load.
     pub end: LoadEnd,
-    /// The target's next load was cut from the same batch. The target reaches `end` only when both are committed.
+    /// The target's next load was sealed from the same batch. The target reaches `end` only when both are committed.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub more: bool,
     /// The rows are visible in a staging table. One transaction moves the rows of all staged loads of the epoch.
@@ -87,7 +87,7 @@ pub struct LoadRecord {
 impl LoadRecord {
     /// The transaction ID of a write-ahead load. Its bytes are stored durably, and its outcome is looked up by label.
     pub const AHEAD: u64 = 0;
-    /// In place of the transaction ID of a load whose commit has not been requested.
+    /// The placeholder transaction ID of a load whose commit has not been requested.
     pub(crate) const UNSENT: u64 = u64::MAX;
 }
 
@@ -166,7 +166,7 @@ pub struct CommitPermit {
 }
 
 impl CommitPermit {
-    /// For stores alone, after the record is durable.
+    /// Only a store may call this, after the checkpoint is durable.
     pub(crate) const fn issue(epoch: u64) -> Self {
         Self { epoch }
     }
@@ -178,7 +178,7 @@ impl CommitPermit {
     }
 }
 
-/// Key ranges as pairs of hexadecimal bounds, `null` where open; the text of a bound's weighed parts comes after a colon.
+/// Key ranges as pairs of hexadecimal bounds, `null` where open; the text of a bound's collated columns comes after a colon.
 mod range_text {
     use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 

@@ -89,7 +89,7 @@ pub struct TargetPlan {
 /// The actions that a restart must take.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoveryPlan {
-    /// One plan for every target in the checkpoint.
+    /// One plan forevery target in the checkpoint.
     pub targets: Vec<TargetPlan>,
 }
 
@@ -128,7 +128,7 @@ fn plan_target(
 ) -> Result<TargetPlan, Inconsistent> {
     let fate_of = |l: &LoadRecord| fates.get(&l.txn).copied().unwrap_or(LoadFate::Lost { maybe: true });
     let lost = loads.iter().position(|l| matches!(fate_of(l), LoadFate::Lost { .. } | LoadFate::AskData));
-    // Loads that were cut together are lost together.
+    // Loads sealed from one batch count as lost together.
     let lost =
         lost.map(|lost| (0..lost).rev().take_while(|i| loads.get(*i).is_some_and(|l| l.more)).last().unwrap_or(lost));
     let mut may_hold_more = next.may_hold_more;
@@ -180,7 +180,7 @@ fn plan_target(
 /// Returns the position at which the shared stream restarts: the transactions that every target has received.
 #[must_use]
 pub fn smallest<'a>(places: impl IntoIterator<Item = &'a TargetOffset>) -> Option<SourceOffset> {
-    // Places of one stream are nested; the intersection is the smallest of them and is right even if they were not.
+    // The positions of one stream are nested sets, so their intersection is the smallest. It is safe even if they are not nested.
     places.into_iter().fold(None, |least: Option<SourceOffset>, place| {
         Some(match least {
             None => place.passed.clone(),
@@ -220,7 +220,7 @@ mod tests {
         vec![KeyRange { lo: None, hi: Some(vec![hi].into()) }]
     }
 
-    /// An epoch from place 1 to 9 with loads that end at 3 and 6 and ranges that grow with them.
+    /// An epoch from position 1 to 9 with loads that end at 3 and 6 and ranges that grow with them.
     fn record(mode: TableMode) -> EpochRecord {
         let load = |part: u16, end: u8| LoadRecord {
             id: LoadId { epoch: 1, target: TargetNo(1), part },
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn loads_that_were_cut_together_are_lost_together() {
+    fn loads_from_one_batch_are_lost_together() {
         let mut record = record(TableMode::Upsert);
         record.loads[0].more = true;
         for (fates, actions, resumes_at, more) in [
@@ -290,7 +290,7 @@ mod tests {
         }
     }
 
-    /// Both decisions over all their inputs, as the page prints them.
+    /// Both decisions over all their inputs, as the documentation prints them.
     fn tables() -> String {
         let mut text = "| transaction is | append | upsert |\n|---|---|---|\n".to_owned();
         for fact in FACTS {
@@ -360,7 +360,7 @@ mod tests {
             |in_record| move |fact: TxnFact| if is_leftover(fact, true, in_record) { "abort" } else { "-" }.to_owned();
         line("none", "of an earlier run", &swept(false));
         line("marked committed", "in it", &|fact| match fact {
-            // The mark says that every commit was answered.
+            // A checkpoint is marked only after every commit has succeeded.
             TxnFact::PreCommitted | TxnFact::Prepare => "cannot be".to_owned(),
             _ => "-".to_owned(),
         });
@@ -372,7 +372,7 @@ mod tests {
             });
         }
         line("not marked", "in it, its table is dropped", &|fact| {
-            // The target leaves the record, so its open transactions are leftovers like any other.
+            // The target leaves the checkpoint, so its open transactions are leftovers like any other.
             let swept = if is_leftover(fact, true, false) { "abort, " } else { "" };
             format!("{swept}quarantined")
         });
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_shows_what_a_restart_does_by_the_last_record() {
+    fn docs_match_recovery_for_each_checkpoint_state() {
         let page = include_str!("../../../../docs/internals/exactly-once.md");
         let table = restarts();
         assert!(page.contains(&table), "docs/internals/exactly-once.md must hold this table:\n{table}");
@@ -390,14 +390,14 @@ mod tests {
     }
 
     #[test]
-    fn the_page_shows_what_a_restart_does() {
+    fn docs_match_the_recovery_decisions() {
         let page = include_str!("../../../../docs/internals/exactly-once.md");
         let tables = tables();
         assert!(page.contains(&tables), "docs/internals/exactly-once.md must hold these tables:\n{tables}");
     }
 
     #[test]
-    fn ranges_resume_with_the_place() {
+    fn done_ranges_resume_with_their_position() {
         let lost = LoadFate::Lost { maybe: false };
         for (fates, at, hi) in [
             ([LoadFate::Done, LoadFate::Commit], 9, 9),
@@ -410,13 +410,13 @@ mod tests {
     }
 
     #[test]
-    fn a_load_nothing_is_known_of_counts_as_maybe_lost() {
+    fn an_unknown_load_counts_as_maybe_lost() {
         let plan = plan(&record(TableMode::Upsert), &BTreeMap::new()).unwrap();
         assert!(plan.targets.first().unwrap().resume.may_hold_more);
     }
 
     #[test]
-    fn a_target_that_was_ahead_goes_back_to_its_own_place() {
+    fn a_target_that_was_ahead_resumes_at_its_own_position() {
         let mut record = record(TableMode::Append);
         record.targets.first_mut().unwrap().previous.ahead = Some(place(2));
         let fates = BTreeMap::from([(0, LoadFate::Lost { maybe: false }), (1, LoadFate::Commit)]);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::delivery::record::LoadRecord;
 use crate::delivery::{TargetNo, TargetOffset, TargetState, smallest};
 
-/// What Doris certainly has of a target, and the later loads that it may also have.
+/// A target's confirmed state in Doris, and the later loads that may also be committed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Progress {
     /// Its position is always set.
@@ -16,7 +16,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// The first `count` loads are committed. Loads that were cut from one batch count only together.
+    /// Advances past the first `count` loads, which are committed. Loads sealed from one batch count only together.
     pub(crate) fn advance(&mut self, count: usize) {
         let whole = self.loads.iter().take(count).rposition(|load| !load.more).map_or(0, |last| last.saturating_add(1));
         if let Some(last) = self.loads.drain(..whole).next_back() {
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn the_stream_restarts_at_the_smallest_place_and_the_others_are_ahead_of_it() {
+    fn the_stream_restarts_at_the_lowest_target_position() {
         assert_eq!(
             resumed(&[Some(3), Some(7), None, Some(9)]),
             (at(3), vec![None, Some(at(7)), Some(at(7)), Some(at(9))])
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_lost_goes_on_where_the_stream_stood() {
+    fn without_lost_loads_the_stream_resumes_at_its_stored_position() {
         assert_eq!(resumed(&[None, Some(9)]), (at(7), vec![None, Some(at(9))]));
         assert_eq!(resumed(&[]), (at(7), vec![]));
     }

@@ -37,7 +37,7 @@ pub(crate) fn in_order(plan: &RecoveryPlan) -> Vec<(TargetNo, u64, LoadAction)> 
         let waiting: BTreeSet<u64> =
             queues.iter().flat_map(|(_, queue)| queue.iter().skip(1)).map(|(txn, _)| *txn).collect();
         let firsts = || queues.iter().filter_map(|(no, queue)| queue.front().map(|(txn, action)| (*no, *txn, *action)));
-        // Partial updates that were cut together have no order, so two targets may list them differently.
+        // Partial updates that were sealed from one batch have no order, so two targets may list them differently.
         let Some(next) = firsts().find(|(_, txn, _)| !waiting.contains(txn)).or_else(|| firsts().next()) else {
             return ordered;
         };

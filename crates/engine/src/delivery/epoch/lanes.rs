@@ -16,7 +16,7 @@ use super::{Delivery, Load, Phase, PutOff};
 use crate::delivery::record::{LoadId, TargetNo};
 use crate::mutants::Broken;
 
-/// The load that has a part, and its turn among the commits of its lane.
+/// The shared load that contains a part, and its place in the lane's commit order.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Carrier {
     pub(super) id: LoadId,
@@ -52,7 +52,7 @@ impl Delivery {
     pub(crate) fn share(&mut self, parts: Vec<LoadId>, label: &str) {
         let Some(&id) = parts.first() else { return };
         let last_turn = &mut self.lanes.last_turn;
-        // The pieces of a load that is split keep its turn.
+        // The pieces of a load that is split keep its place in the commit order.
         let earlier = self.loads.get(&id).and_then(|load| load.carrier);
         let turn = earlier.map_or_else(
             || {
@@ -113,8 +113,8 @@ impl Delivery {
         open.any(|(id, _)| self.lane(id.target) == *lane)
     }
 
-    /// Like [`put_off`](Self::put_off), for all targets of `target`'s lane. They are put off if any of them blocks the
-    /// closed epoch or is late already. After each [`close`](Self::close), this must be called for every late shard's lane.
+    /// Like [`put_off`](Self::put_off), for all targets of `target`'s lane. They are put off if any of them blocks the closed epoch or is
+    /// late already. After each [`close`](Self::close), this must be called forevery late shard's lane.
     pub(crate) fn put_off_lane(&mut self, target: TargetNo) -> Vec<(TargetNo, PutOff)> {
         let (Some(&lane), Some(closed)) = (self.lanes.of.get(&target), &self.closed) else {
             return Vec::from_iter(self.put_off(target).map(|off| (target, off)));
@@ -125,7 +125,7 @@ impl Delivery {
             loaded.insert(id.target);
             blocks |= if is_recorded { !load.committed } else { load.precommitted.is_none() };
         }
-        // One that is late and has no load here was put off before.
+        // A late target without a load in this epoch was already postponed.
         let is_due = |no: &TargetNo| blocks && self.lane(*no) == lane && (loaded.contains(no) || !self.is_late(*no));
         let due: Vec<TargetNo> = closed.targets.iter().map(|change| change.target).filter(is_due).collect();
         let together = self.rules.hold(Broken::LaneIsLateTogether);

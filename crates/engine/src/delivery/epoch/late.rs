@@ -94,7 +94,7 @@ impl Delivery {
             && !self.waits_for_lane(late.change.target)
     }
 
-    /// What was late and is through becomes part of the closed epoch.
+    /// Adds late changes whose loads are all PRECOMMITTED to the closed epoch.
     pub(super) fn join(&mut self, epoch: u64) {
         let committing = self.committing_lanes();
         let mut late = core::mem::take(&mut self.late);
@@ -119,7 +119,7 @@ impl Delivery {
         self.late = late;
     }
 
-    /// Late parts that the last durable record has.
+    /// The late changes in the last durable checkpoint.
     pub(super) fn recorded_parts(&self) -> impl Iterator<Item = &Late> {
         self.late.values().filter_map(VecDeque::front).filter(|late| late.recorded)
     }
@@ -133,7 +133,7 @@ impl Delivery {
         self.uncommitted(ids.filter_map(|id| self.loads.get_key_value(id)))
     }
 
-    /// What is left to do for the last durable record, if its epoch is over without its mark.
+    /// The next step for a checkpoint whose epoch ended before it was marked as committed.
     pub(super) fn step_late(&mut self, otherwise: Step) -> Step {
         let Some(last) = &self.unmarked else { return otherwise };
         if last.marking {

@@ -42,7 +42,7 @@ fn nothing_is_written_before_every_load_is_precommitted_and_nothing_committed_be
 }
 
 #[test]
-fn what_is_staged_is_committed_at_once() {
+fn staged_loads_are_committed_together() {
     let mut d = Delivery::new(1, 1);
     let plain = [add(&mut d, 1), add(&mut d, 1)];
     let staged = [0, 1].map(|part| LoadId { epoch: 1, target: TargetNo(2), part });
@@ -93,7 +93,7 @@ fn a_permit_of_another_epoch_commits_nothing() {
 }
 
 #[test]
-fn a_target_that_is_taken_out_keeps_nobody_waiting() {
+fn a_dropped_target_does_not_block_the_epoch() {
     let mut d = Delivery::new(1, 7);
     let (bad, good) = (add(&mut d, 1), add(&mut d, 2));
     let later = add(&mut d, 1);
@@ -116,7 +116,7 @@ fn a_target_that_is_taken_out_keeps_nobody_waiting() {
     assert_eq!(record.loads.iter().map(|l| l.txn).collect::<Vec<_>>(), [11]);
     d.recorded(CommitPermit::issue(7));
     assert_eq!(d.step(), Step::Commit(vec![(good, 11)]));
-    // One whose commit is refused: nothing of it is waited for either.
+    // The epoch does not wait for a dropped target whose commit was rejected either.
     assert_eq!(
         d.drop_target(TargetNo(2)),
         (vec![11], Some(TargetState { ahead: Some(TargetOffset::default()), ..TargetState::default() }))
@@ -150,7 +150,7 @@ fn written(d: &mut Delivery) -> (Vec<TargetChange>, Vec<u64>) {
 }
 
 #[test]
-fn an_epoch_goes_on_without_a_target_whose_load_is_refused() {
+fn an_epoch_continues_without_a_target_whose_load_is_rejected() {
     let mut d = Delivery::new(1, 1);
     let (slow, fast) = (add(&mut d, 1), add(&mut d, 2));
     close_at(&mut d, 1, vec![change(1, None, None), change(2, None, None)]);
@@ -158,7 +158,7 @@ fn an_epoch_goes_on_without_a_target_whose_load_is_refused() {
     assert_eq!(d.put_off(TargetNo(2)), None, "it is through");
     let off = d.put_off(TargetNo(1)).unwrap();
     assert_eq!((off.stands, off.next), (at(0), standing(Some(1))));
-    // The record says where it stands.
+    // The checkpoint stores the late target's position.
     assert_eq!(written(&mut d), (vec![change(1, None, Some(0)), change(2, None, None)], vec![20]));
     assert_eq!(d.step(), Step::Commit(vec![(fast, 20)]));
     d.committed(fast);
@@ -166,7 +166,7 @@ fn an_epoch_goes_on_without_a_target_whose_load_is_refused() {
     d.marked();
     assert!(d.may_close() && !d.is_at_rest() && !d.is_over(1) && !d.wants_record());
 
-    // What comes behind it waits for it, though it is through first.
+    // A later load waits for the late one, even if it is pre-committed first.
     let (behind, other) = (add(&mut d, 1), add(&mut d, 2));
     close_at(&mut d, 2, vec![change(1, Some(1), Some(2)), change(2, None, None)]);
     d.precommitted(behind, 11, 0);
@@ -190,7 +190,7 @@ fn an_epoch_goes_on_without_a_target_whose_load_is_refused() {
 }
 
 #[test]
-fn a_commit_that_does_not_get_through_is_part_of_every_record_until_it_does() {
+fn a_failing_commit_stays_in_every_checkpoint_until_it_succeeds() {
     let mut d = Delivery::new(1, 1);
     let (slow, fast) = (add(&mut d, 1), add(&mut d, 2));
     close_at(&mut d, 1, vec![change(1, None, None), change(2, None, None)]);
@@ -199,7 +199,7 @@ fn a_commit_that_does_not_get_through_is_part_of_every_record_until_it_does() {
     written(&mut d);
     d.committed(fast);
     assert_eq!(d.put_off(TargetNo(1)).unwrap().next, standing(Some(1)));
-    // The epoch is over, and its record is not marked: it alone knows the load.
+    // The epoch is over, but its checkpoint stays unmarked because it is the only record of the load.
     assert_eq!(d.step(), Step::Commit(vec![(slow, 10)]));
     assert!(d.may_close() && d.permit().is_some());
     let other = add(&mut d, 2);
@@ -215,7 +215,7 @@ fn a_commit_that_does_not_get_through_is_part_of_every_record_until_it_does() {
     assert_eq!(d.step(), Step::Mark(2));
     assert_eq!(d.step(), Step::Wait);
     d.marked();
-    // That it has a place of its own is recorded next.
+    // The next checkpoint stores the target's explicit position.
     assert!(d.wants_record());
     close_at(&mut d, 3, Vec::new());
     assert_eq!(written(&mut d), (vec![change(1, Some(1), Some(1))], vec![]));
@@ -225,7 +225,7 @@ fn a_commit_that_does_not_get_through_is_part_of_every_record_until_it_does() {
 }
 
 #[test]
-fn a_late_target_that_is_left_out_stands_where_it_was_before() {
+fn a_dropped_late_target_keeps_its_previous_position() {
     let mut d = Delivery::new(1, 1);
     let (a, b) = (add(&mut d, 1), add(&mut d, 1));
     close_at(&mut d, 1, vec![change(1, None, None)]);
