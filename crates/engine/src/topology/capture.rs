@@ -52,7 +52,7 @@ impl Topology {
         Ok(())
     }
 
-    /// The same applies to an [idle](Self::is_idle) table.
+    /// Handles a dropped database. As in `vanished`, tables that get rows wait for a barrier, and so do [idle](Self::is_idle) ones.
     pub(super) fn database_dropped(&mut self, database: &str, context: &Context<'_>) -> Result<(), RunError> {
         let names =
             self.sources.keys().filter(|name| self.policy.case.same(&name.database, database) && !self.is_idle(name));
@@ -113,7 +113,7 @@ impl Topology {
                 if spelled == *name {
                     source.state = CaptureState::Described(description);
                 } else {
-                    // The statement spelled it in another case. Its past is stored under the catalog's spelling.
+                    // The statement spelled it in another case. Its notes are stored under the catalog's spelling.
                     self.forget(name);
                     self.appeared(&spelled);
                 }
@@ -299,7 +299,7 @@ impl Topology {
         }
         self.source_mut(name)?.notes = notes;
         let source = self.source(name)?;
-        // What replaces a table is filled first, whatever the mode.
+        // A replacement table always gets a snapshot, whatever the snapshot mode.
         let is_filled = |d: &Destination| d.is_replaced() || d.is_reset();
         let is_resynced = renewal.is_some() && request.refill;
         let live = barrier.skips_snapshot && !is_resynced && !self.targets_of(source).any(|(_, d)| is_filled(d));

@@ -17,7 +17,7 @@ use crate::mutants::Broken;
 use crate::schema::hidden::is_among;
 use crate::schema::ident::QualifiedName;
 
-/// Why a target is not read again without being asked.
+/// The reason reported when the configuration forbids an automatic snapshot.
 pub(crate) const MUST_ASK: &str = "it needs a new snapshot, and schema.reread = \"ask\"";
 
 impl Destination {
@@ -52,12 +52,12 @@ impl Topology {
         leftover
     }
 
-    /// The same for a table that is older than its target.
+    /// Starts a rebuild of a Doris table that existed before its target.
     pub(super) fn begin_replacement(&mut self, destination: &mut Destination) {
         self.begin_rebuild(destination, TargetOffset::default(), false, "sink.on_existing = replace");
     }
 
-    /// The same for a target of a captured table.
+    /// Starts a rebuild for a target of a captured table.
     pub(super) fn rebuild(
         &mut self,
         no: TargetNo,
@@ -66,7 +66,7 @@ impl Topology {
     ) -> Result<Vec<QualifiedName>, RunError> {
         if self.destination(no)?.shard.is_some() {
             let whole = matches!(self.source(self.source_of(no)?)?.state, CaptureState::Captured { whole: true, .. });
-            // Before that, the cause is a change of the settings.
+            // Before `Started`, the cause is a change of the settings.
             let (is_started, leftovers) = (self.started, self.destination_mut(no)?.abandon_rebuild());
             self.destination_mut(no)?.refill_shard((whole, context.sequence), is_started, (requested, statement));
             return Ok(leftovers);
@@ -102,7 +102,7 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         let name = QualifiedName::of(&table.schema);
-        // First, as the next run must meet the statement again if this one ends here.
+        // Do this first: if the run stops here, the next one must read the statement again.
         for (no, why) in plans.iter().filter_map(|(no, plan)| Some((*no, plan.as_ref().err()?))) {
             self.wait_for_resync(no, (statement, why), context)?;
         }
@@ -164,7 +164,7 @@ impl Topology {
         Ok(())
     }
 
-    /// The swap becomes durable only now: before, a restart would show a table that is filled in part.
+    /// Stores the swap step. If it were stored earlier, a restart could swap in a partly filled table.
     pub(super) fn drained(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         let old = dated_name(&self.destination(no)?.name.table.clone(), context.now, &mut self.rng);
         let destination = self.destination_mut(no)?;
@@ -273,7 +273,7 @@ impl Topology {
         self.advance(no, true)
     }
 
-    /// Doris rejects a step. A table whose columns it will not change is rebuilt instead, where that loses nothing.
+    /// Handles a step that Doris has rejected. A table whose columns it will not change is rebuilt instead, where that loses nothing.
     fn refused(&mut self, no: TargetNo, change: &Altering, why: &str, context: &Context<'_>) -> Result<(), RunError> {
         let (name, destination) = (self.source_of(no)?.clone(), self.destination(no)?);
         let (table, is_upsert) = (destination.name.clone(), destination.mode == TableMode::Upsert);

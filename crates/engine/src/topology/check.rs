@@ -51,7 +51,7 @@ impl Topology {
         Ok(())
     }
 
-    /// The same for all tables, and for the indexes.
+    /// Checks the invariants of all tables and of the indexes.
     #[cfg(test)]
     pub(super) fn check(&self) {
         self.sources.keys().for_each(|name| self.check_table(name).unwrap());

@@ -14,13 +14,13 @@ use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
-/// What an event may need to know of the run.
+/// The run's state that transitions can read.
 pub(crate) struct Context<'c> {
     /// Seconds of Unix time.
     pub(crate) now: u64,
     /// The next sequence number of a change.
     pub(crate) sequence: i64,
-    /// What Doris is known to have of a target. `ahead` is always set.
+    /// Returns a target's committed state. `ahead` is always set.
     pub(crate) committed: &'c dyn Fn(TargetNo) -> TargetState,
     /// Where a target would resume if it were quarantined now.
     pub(crate) resume_point: &'c dyn Fn(TargetNo) -> Option<ResumePoint>,
@@ -34,7 +34,7 @@ pub(crate) struct Context<'c> {
 pub(crate) struct AllCommitted(());
 
 impl AllCommitted {
-    /// For the loop's one check of that condition, and for models.
+    /// Creates the proof if `condition` holds. Only the main loop's barrier check and model tests call this.
     pub(crate) fn when(condition: bool) -> Option<Self> {
         condition.then_some(Self(()))
     }
@@ -52,10 +52,10 @@ pub(crate) struct Barrier {
     pub(crate) may_add: bool,
     /// New targets get no snapshot (`snapshot.mode = "never"`).
     pub(crate) skips_snapshot: bool,
-    /// The next sequence numbers of full scan rows, and of changes. No row has the number before the latter.
+    /// The next sequence numbers of full scan rows, and of changes. The number just below the second one is unused.
     pub(crate) sequence: (i64, i64),
-    /// Targets with a filter or further key columns. Every refill of theirs is swept, as a missed change leaves a row
-    /// outside the filter, or twice.
+    /// Targets with a filter or extra key columns. Every refill of theirs is swept, as a missed change leaves a row outside the filter, or
+    /// twice.
     pub(crate) always_swept: Arc<BTreeSet<TargetNo>>,
     /// Merged tables that other pipelines may load too.
     pub(crate) shared: Arc<BTreeSet<QualifiedName>>,
@@ -66,7 +66,7 @@ pub(crate) struct Barrier {
 pub(crate) struct Description {
     pub(crate) table: StoredTable,
     pub(crate) notes: TableNotes,
-    /// The end of the binlog at a moment when the table was like this.
+    /// The end of the binlog at a time when the table had this definition.
     pub(crate) fence: Position,
     pub(crate) routes: Vec<(QualifiedName, TableMode)>,
     /// Columns that no target gets.
@@ -94,12 +94,12 @@ pub(crate) struct NewTarget {
     pub(crate) origin: Origin,
 }
 
-/// What a new target's table in Doris has been so far.
+/// The previous use of a new target's Doris table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// No target's. It is ready, unless the notes say that it is to be replaced.
+    /// It was not a target. It is ready, unless the notes say that it is to be replaced.
     New,
-    /// This target's, before a full resync. It is emptied.
+    /// It belonged to this target before a full resync. It is emptied.
     Resynced,
     /// A target in another mode. It is rebuilt, and the old table is kept.
     OtherMode,
@@ -109,7 +109,7 @@ pub(crate) enum Origin {
 #[derive(Clone, Debug)]
 pub(crate) enum Described {
     Table(Box<Description>),
-    /// It was not there when the binlog ended at this position.
+    /// The table did not exist when the binlog ended at this position.
     Missing(Position),
     /// A view or a sequence.
     NoTable,
@@ -126,14 +126,14 @@ pub(crate) enum NotCreated {
     Owned(String, Vec<(QualifiedName, TableMode)>),
 }
 
-/// What a failure is about. It decides whether the run may continue without the target.
+/// The scope of a failure. It decides whether the run may continue without the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     /// Its table in Doris.
     Destination,
     /// The rows of its source table, so the table's other targets are about to fail too.
     Source,
-    /// It needs a decision. The run continues even without any other target, so that it can take the command.
+    /// It needs the user's decision. The run continues even without any other target, so that it can receive the command.
     Decision,
     /// Doris has rejected a statement for its table. Like a decision, but a later attempt may succeed.
     Rejection,
@@ -172,9 +172,10 @@ pub(crate) enum Outcome {
     },
     /// Rows up to this sequence number are copied. The step continues.
     Carried(i64),
-    /// The same up to this key.
+    /// Rows up to this key are copied. The step continues.
     CopiedRange(Vec<String>),
-    /// The rebuilt table is in place. It has these columns beside those of the source, and the old table is kept under this name, if at all.
+    /// The rebuilt table is in place. It has these columns in addition to those of the source, and the old table is kept under this name,
+    /// if at all.
     Swapped {
         extra: Vec<String>,
         old: Option<String>,
@@ -198,7 +199,7 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
-    /// The step has got no permit.
+    /// The outcome of a step that was denied a removal permit.
     pub(crate) fn denied() -> Self {
         Self::Refused("it would remove rows that exist only in Doris".to_owned())
     }
@@ -230,7 +231,7 @@ pub(crate) enum TableEvent {
     RenewalChanged(Box<Renewal>),
     /// At a start: a full resync is durable, so the requests for these tables are carried out.
     ResyncBegun(Vec<QualifiedName>),
-    /// The last checkpoint is recovered, and targets stand at `states`. The `new` ones were created by this start.
+    /// The last checkpoint is recovered, and targets are at `states`. The `new` ones were created by this start.
     Started {
         states: BTreeMap<TargetNo, TargetState>,
         new: BTreeSet<TargetNo>,
@@ -268,7 +269,7 @@ pub(crate) enum TableEvent {
         statement: String,
         plans: Vec<(TargetNo, Result<TargetPlan, String>)>,
     },
-    /// The same where no target has anything to do. It is already durable.
+    /// A schema change that needs no work in any target. It is already durable.
     ChangedInPlace {
         schema: Arc<TableSchema>,
         notes: Box<TableNotes>,
@@ -286,7 +287,7 @@ pub(crate) enum TableEvent {
     ChangesLost {
         table: QualifiedName,
         gap: String,
-        /// No user has consented, so histories stop, and removed masks stay in force.
+        /// No user has consented, so append targets stop, and removed masks stay in force.
         is_automatic: bool,
         gone: bool,
         emptied: bool,
@@ -296,7 +297,7 @@ pub(crate) enum TableEvent {
         table: QualifiedName,
         what: String,
     },
-    /// Only the catalog can tell what the table is now.
+    /// The table's current schema must be read from the catalog.
     RowsDoNotFit {
         table: QualifiedName,
         what: String,
@@ -330,7 +331,7 @@ pub(crate) enum TableEvent {
     },
     /// A rebuild, or the refill before a sweep, has read its last row.
     Filled(TargetNo),
-    /// And that row is committed.
+    /// The last row of a rebuild or refill is committed.
     Drained(TargetNo),
     StepEnded(TargetNo, Outcome),
     LeftoverDropped(QualifiedName),

@@ -14,7 +14,7 @@ use crate::schema::ident::QualifiedName;
 use crate::text::advice::argument;
 use crate::topology::names::name_hash;
 
-/// The position up to which the table that readers see has its rows.
+/// The position up to which the visible table is current.
 pub(super) fn visible_up_to(no: TargetNo, destination: &Destination, context: &Context<'_>) -> TargetOffset {
     let frozen = destination.quarantine().map(|why| &why.at).or_else(|| destination.rebuild.as_ref()?.since.as_ref());
     frozen.cloned().or_else(|| (context.committed)(no).ahead).unwrap_or_default()
@@ -132,7 +132,7 @@ impl Topology {
         Ok(())
     }
 
-    /// A target cannot apply a statement by itself. It keeps its rows until somebody asks for a resync.
+    /// Quarantines a target that cannot apply a statement automatically. It keeps its rows until the user requests a resync.
     pub(super) fn wait_for_resync(
         &mut self,
         no: TargetNo,
@@ -180,7 +180,7 @@ impl Topology {
         Ok(())
     }
 
-    /// Changes are missing from here on: upsert targets are rebuilt, and a history ends.
+    /// Changes are missing from here on: upsert targets are rebuilt, and an append target ends.
     pub(super) fn rows_do_not_fit(
         &mut self,
         name: &QualifiedName,
@@ -203,7 +203,7 @@ impl Topology {
         self.release(name, what, context, |renewal| renewal.altered = true)
     }
 
-    /// The same, unless the table was already read again for this very schema: that would repeat at every change.
+    /// Like `rows_do_not_fit`, unless the table was already read again for this very schema: that would repeat at every change.
     pub(super) fn rows_do_not_match(
         &mut self,
         name: &QualifiedName,
@@ -228,7 +228,7 @@ impl Topology {
         self.rows_do_not_fit(name, what, context)
     }
 
-    /// The table is captured again from the catalog, and its histories note the gap.
+    /// The table is captured again from the catalog, and its append targets note the gap.
     pub(super) fn changes_lost(
         &mut self,
         name: &QualifiedName,
@@ -261,8 +261,8 @@ impl Topology {
         })
     }
 
-    /// Takes back what this event has asked for targets that it now removes: actions are carried out in the state after the event.
-    /// Returns whether they were attached before it.
+    /// Cancels this event's actions for targets that it now removes, since actions run in the state after the event. Returns whether the
+    /// targets were attached before the event.
     fn withdraw(&mut self, name: &QualifiedName, targets: &[TargetNo]) -> bool {
         let attaches = |action: &TableAction| matches!(action, TableAction::Attach { table, .. } if table == name);
         let was_attached = !self.actions.iter().any(attaches);

@@ -48,7 +48,7 @@ impl Topology {
         Ok(())
     }
 
-    /// A step is done, and has kept rows in the table `dated`, if at all.
+    /// Updates the notes after a step. `dated` is the table in which the step has saved rows, if any.
     pub(super) fn note_removal(
         &mut self,
         no: TargetNo,

@@ -115,8 +115,8 @@ impl Default for Policy {
     }
 }
 
-/// Source tables, the targets that connect them to destinations, and the requests that wait for them. A dropped table is not here: what
-/// its return needs is in the stored state.
+/// Source tables, the targets that connect them to destinations, and the requests that wait for them. A dropped table is not here: the
+/// stored state has what is needed if it is recreated.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Topology {
     policy: Policy,
@@ -146,18 +146,18 @@ pub(crate) struct Topology {
     /// Captured tables that must be compared with the source, and those of them that were found to differ, with why.
     unchecked: BTreeSet<QualifiedName>,
     differing: BTreeMap<QualifiedName, String>,
-    /// Targets, and the list of refused tables, that a start has to write anew.
+    /// Targets, and the list of refused tables, that a start has to write again.
     outdated: BTreeSet<TargetNo>,
     stale_refusals: bool,
-    /// Before that, a start only quarantines targets.
+    /// Whether `Started` was applied. Until then, a start only quarantines targets.
     started: bool,
     rng: fastrand::Rng,
-    /// Of the event that is being applied.
+    /// The actions of the event that is being applied.
     actions: Vec<TableAction>,
     touched: BTreeSet<QualifiedName>,
 }
 
-/// A state that the engine itself must never reach.
+/// The internal error for an unreachable state.
 #[cold]
 pub(crate) fn impossible(what: impl core::fmt::Display) -> RunError {
     StopReason::Fault.stopped(format!("internal error: {what}"))
@@ -275,7 +275,7 @@ impl Topology {
             .is_some_and(|source| matches!(source.state, CaptureState::Describing { ticket: t } if t == ticket))
     }
 
-    /// What becomes of a target's rows.
+    /// Whether a target's rows are loaded, held or dropped.
     pub(crate) fn gate(&self, target: TargetNo) -> Gate {
         self.destination(target).map_or(Gate::CLOSED, |destination| Gate::of(destination, &self.policy))
     }
@@ -305,7 +305,7 @@ impl Topology {
         self.changing().any(|(_, destination)| destination.is_held())
     }
 
-    /// The same for the atomic database, whose tables wait for each other.
+    /// Like `is_altering`, but only for the atomic database, whose tables wait for each other.
     pub(crate) fn is_altering_atomic(&self) -> bool {
         self.policy.atomic.is_some() && self.changing().any(|(_, d)| d.is_held() && d.is_atomic(&self.policy))
     }
@@ -390,7 +390,7 @@ impl Topology {
         self.actions.push(TableAction::Persist(write));
     }
 
-    /// What the state has to say of a captured table and of these targets, each with its new position if that changes.
+    /// Builds the state update for a captured table and these targets, each with its new position if that changes.
     fn update(
         &self,
         name: &QualifiedName,

@@ -36,7 +36,7 @@ enum Logged {
     Unclear,
 }
 
-/// A table in Doris. A history has an identity, which emptying changes.
+/// A table in Doris. An append target has an identity, which emptying changes.
 #[derive(Clone, Debug, Default)]
 struct DorisTable {
     rows: Rows,
@@ -52,7 +52,7 @@ struct World {
     log: Vec<(&'static str, Logged)>,
     source: BTreeMap<&'static str, Rows>,
     doris: BTreeMap<String, DorisTable>,
-    /// Histories that nobody has asked to empty, by source table.
+    /// Append targets that nobody has asked to empty, by source table.
     histories: BTreeMap<u64, String>,
     store: Store<MemoryBackend>,
     /// The stream's durable position.
@@ -69,7 +69,7 @@ struct World {
     run: Run,
 }
 
-/// What an engine has in memory.
+/// The in-memory state of a process.
 #[derive(Default)]
 struct Run {
     topology: Topology,
@@ -255,7 +255,7 @@ impl World {
         Ok(())
     }
 
-    /// Reads a table, or a part of it where a full table scan breaks off.
+    /// Reads a table, or a part of it where a full table scan is interrupted.
     fn snapshot(&mut self, no: TargetNo, is_wild: bool) -> Result<(), Crash> {
         let (topology, state) = (&self.run.topology, &self.run.attached[&no]);
         let table = topology.source_of(no).unwrap().table.clone();
@@ -398,7 +398,7 @@ impl World {
         Ok(())
     }
 
-    /// Whatever crashes is started again.
+    /// Runs `act`, and restarts after a crash.
     fn or_restart(&mut self, act: impl FnOnce(&mut Self) -> Result<(), Crash>) {
         let mut result = act(self);
         while result.is_err() {

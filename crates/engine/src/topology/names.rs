@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 /// Doris' limit for a table name.
 const NAME_BYTES: usize = 64;
 
-/// A table's name as a part of other names, which have 64 bytes at most. FNV-1a: it must be the same in every release.
+/// Hashes a table name for use in other names, which are limited to 64 bytes. Uses FNV-1a, since the hash must be stable across releases.
 pub(crate) fn name_hash(table: &str) -> u64 {
     table.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |h, b| (h ^ u64::from(b)).wrapping_mul(0x100_0000_01b3))
 }
@@ -15,7 +15,7 @@ pub(crate) fn rebuild_prefix(pipeline: u64, table: &str) -> String {
     format!("ms_new_{pipeline:016x}_{:016x}_", name_hash(table))
 }
 
-/// A name for such a table. None is used twice, so a statement that Doris runs late finds nothing.
+/// A name for a rebuild's new table. None is used twice, so a statement that Doris runs late finds nothing.
 pub(crate) fn rebuild_name(pipeline: u64, table: &str, rng: &mut fastrand::Rng) -> String {
     format!("{}{:08x}", rebuild_prefix(pipeline, table), rng.u32(..))
 }
@@ -35,7 +35,7 @@ pub(crate) fn dated_name(table: &str, now: u64, rng: &mut fastrand::Rng) -> Stri
     format!("{stem}{suffix}")
 }
 
-/// How the names of a table's dated tables begin.
+/// The name prefix of a table's dated tables.
 pub(crate) fn dated_prefix(table: &str) -> String {
     let name = dated_name(table, 0, &mut fastrand::Rng::with_seed(0));
     name.rsplit_once("19700101").map_or("", |(prefix, _)| prefix).to_owned()

@@ -15,7 +15,7 @@ use crate::text::advice::argument;
 #[derive(Clone, Debug)]
 pub(crate) struct QuarantinedTarget {
     pub(crate) target: Quarantined,
-    /// The time of the source that it shows, in Unix seconds.
+    /// The source time up to which it is current, in Unix seconds.
     pub(crate) as_of: Option<u64>,
     /// What to do, with the exact command.
     pub(crate) way_out: String,
@@ -36,7 +36,7 @@ impl QuarantinedTarget {
 }
 
 impl Topology {
-    /// Every such target. Those of a refused table that was captured before are among them.
+    /// All quarantined targets, including those of a refused table that was captured before.
     pub(crate) fn quarantined(&self) -> Vec<QuarantinedTarget> {
         let mut all = Vec::new();
         for (name, source) in &self.sources {
@@ -172,7 +172,7 @@ impl Topology {
         )
     }
 
-    /// What a table's destinations are waiting for. `hindrance` is why a target's last step did not get through.
+    /// What a table's destinations are waiting for. `hindrance` is why a target's last step failed.
     pub(crate) fn activity<'h>(
         &self,
         source: &SourceTable,

@@ -10,7 +10,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
-/// The most uncertain loads that a point lists. Loads are committed in order, so later ones are rarely in Doris.
+/// The most uncertain loads that a resume point lists. Loads are committed in order, so later ones are rarely in Doris.
 const MAX_LOADS: usize = 64;
 
 impl Topology {
@@ -20,7 +20,7 @@ impl Topology {
         self.source(self.source_of(no).ok()?).ok()?.notes.stops.iter().find(|stop| stop.target == no)
     }
 
-    /// The same if the target can resume from the binlog.
+    /// The quarantine record, if the target can resume from the binlog.
     pub(crate) fn resumable(&self, no: TargetNo) -> Option<&Stop> {
         self.stop_of(no).filter(|stop| stop.obstacle.is_none())
     }
@@ -38,7 +38,7 @@ impl Topology {
         self.retry_times.iter().filter(move |(_, due)| **due <= now).filter_map(|(no, _)| self.resumable(*no))
     }
 
-    /// Records the point of a target that is about to be quarantined.
+    /// Records the resume point of a target that is about to be quarantined.
     pub(super) fn note_stop(&mut self, no: TargetNo, failure: &Failure, context: &Context<'_>) -> Result<(), RunError> {
         let (name, destination, point) =
             (self.source_of(no)?.clone(), self.destination(no)?, (context.resume_point)(no));

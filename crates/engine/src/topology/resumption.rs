@@ -13,9 +13,9 @@ pub(super) enum Resumption<'r> {
     Rebuild {
         requested: bool,
     },
-    /// A history goes on with a snapshot of the new table.
+    /// An append target continues with a snapshot of the new table.
     Continue,
-    /// A history with a gap stays quarantined, and so does a target that would lose a mask.
+    /// An append target with a gap stays quarantined, and so does a target that would lose a mask.
     Wait(&'r Quarantine),
 }
 

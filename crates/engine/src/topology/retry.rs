@@ -96,7 +96,7 @@ impl Topology {
         Ok(())
     }
 
-    /// A target is being quarantined at `now`. Only a cause inside Doris can go away without a person.
+    /// Schedules the retry of a target quarantined at `now`. Only a cause inside Doris can go away without manual action.
     pub(super) fn schedule_retry(&mut self, no: TargetNo, is_inside_doris: bool, now: u64) -> Result<(), RunError> {
         let (attempts, spent) = match self.retry_of(no).map(|retry| (retry.attempts, retry.phase)) {
             Some((attempts, RetryPhase::Rebuilding { since })) => (attempts, now.saturating_sub(since).min(DAY)),
@@ -135,7 +135,7 @@ impl Topology {
         Ok(begun)
     }
 
-    /// A target's rebuilt table is in place.
+    /// Ends a retry after the rebuilt table is swapped in.
     pub(super) fn end_retry(&mut self, no: TargetNo, now: u64) -> Result<(), RunError> {
         let unfinished = self.retry_of(no).filter(|retry| !matches!(retry.phase, RetryPhase::Recovered { .. }));
         unfinished

@@ -68,7 +68,7 @@ fn a_long_attempt_and_a_short_recovery_both_lengthen_the_wait() {
 }
 
 #[test]
-fn nothing_is_retried_that_needs_a_person() {
+fn failures_that_need_manual_action_are_not_retried() {
     let is_retried = |bench: &Bench| {
         let is_announced = bench.topology.quarantined().iter().any(|q| q.way_out.contains("automatically"));
         is_announced || restored(&bench.store, 1).due_retry(u64::MAX).is_some()

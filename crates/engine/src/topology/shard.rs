@@ -32,7 +32,7 @@ impl Destination {
         }
     }
 
-    /// Whether the rows that it has so far give way to a new snapshot.
+    /// Whether its existing rows are being replaced by a new snapshot.
     pub(crate) fn is_replaced(&self) -> bool {
         self.rebuild.is_some() || self.shard.is_some() && (self.sweep.is_some() || self.is_reset())
     }

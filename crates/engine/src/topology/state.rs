@@ -18,9 +18,9 @@ pub(crate) struct SourceTable {
     pub(crate) state: CaptureState,
     /// Empty unless it is captured.
     pub(super) targets: Vec<TargetNo>,
-    /// What is remembered of its past while it is captured.
+    /// The table's notes while it is captured.
     pub(crate) notes: TableNotes,
-    /// What it had when it was last captured, while it is not.
+    /// Its former targets and notes, while it is not captured.
     pub(crate) renewal: Option<Box<Renewal>>,
     /// Why it could not be captured the last time. It stays while the table is described again.
     pub(crate) refusal: Option<String>,
@@ -99,7 +99,7 @@ pub(crate) struct Destination {
     pub(crate) rebuild: Option<Rebuild>,
     /// Set from the start of a refill until its stale rows are removed.
     pub(crate) sweep: Option<Sweep>,
-    /// Its full table scan broke off: it is emptied and read again at the next barrier. Not stored, since a start sees that the scan
+    /// Its full table scan was interrupted: it is emptied and read again at the next barrier. Not stored, since a start sees that the scan
     /// is not complete.
     pub(crate) interrupted: bool,
     /// It is quarantined, and is rebuilt at the next barrier. Not stored, since a start sees that the time has come.
@@ -199,7 +199,8 @@ impl Destination {
     }
 }
 
-/// What becomes of a target's rows: a copy of its destination's state for the row path. Only the topology opens or holds a gate.
+/// Whether a target's rows are loaded, held or dropped: a copy of its destination's state for the row path. Only the topology opens or
+/// holds a gate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Gate {
     takes_rows: bool,

@@ -29,7 +29,7 @@ pub(super) fn table(name: &str, whole: bool) -> StoredTable {
     StoredTable { schema, index: None, defaults: Vec::new(), whole }
 }
 
-/// A table with an upsert target of its name, and a history.
+/// A table with an upsert target of the same name, and an append target.
 pub(super) fn description(table: StoredTable, notes: TableNotes, fence: usize) -> Described {
     let route = |suffix| QualifiedName::new("ods", &format!("{}{suffix}", table.schema.table));
     let routes = vec![(route(""), TableMode::Upsert), (route("_log"), TableMode::Append)];
