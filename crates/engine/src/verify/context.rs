@@ -21,20 +21,20 @@ pub(crate) struct Context {
     pub(crate) options: Options,
     pub(crate) source: Source,
     pub(crate) doris: Session,
-    /// Rows that the snapshot has left out may be missing.
+    /// Whether rows that the snapshot skipped may be missing in Doris.
     pub(crate) omits_rows: bool,
-    /// The keys that a cascade round has looked up in the source.
+    /// The number of keys that a cascade round has looked up in the source.
     pub(crate) looked_up: u64,
-    /// When the rows that were read so far are paid for.
+    /// When the rate limit allows the next read.
     paid_at: Instant,
 }
 
-/// A target, and what Doris says of it.
+/// A target and its table definition in Doris.
 pub(crate) struct Described {
     pub(crate) subject: Arc<Subject>,
     pub(crate) found: ExistingTable,
     pub(crate) dialect: Dialect,
-    /// Another one, another sweep.
+    /// A fingerprint of the source and target schemas. The sweep restarts if it changes.
     pub(crate) form: u64,
 }
 
@@ -44,7 +44,7 @@ impl Context {
         Self { link, progress, options, source, doris, omits_rows: true, looked_up: 0, paid_at: Instant::now() }
     }
 
-    /// What was settled of the target is forgotten if its table is another one now.
+    /// Reads the target's definition from Doris, and resets the sweep's progress if the fingerprint has changed.
     pub(crate) async fn describe(&mut self, report: &TargetReport) -> Result<Described, Halt> {
         let (setup, source, target) = (Arc::clone(&self.link.setup), report.table.clone(), report.target.clone());
         let found = self
@@ -60,7 +60,7 @@ impl Context {
         Ok(Described { subject, found, dialect: self.doris.dialect().await?, form })
     }
 
-    /// Follows a target from where the source's log ends now.
+    /// Starts to watch a target from the current end of the binlog.
     pub(crate) async fn watch(&mut self, subject: &Arc<Subject>, room: Option<usize>) -> Result<Watch, Halt> {
         let end = self.source.end_of_log().await?;
         let watch = Watch::open(&self.link, subject, &self.progress, end, room).await;
@@ -70,12 +70,12 @@ impl Context {
         Ok(watch)
     }
 
-    /// So many of `rows` may be read at once.
+    /// Caps the size of one read at half a second of the rate limit.
     pub(crate) fn at_once(&self, rows: u64) -> u64 {
         if self.options.rows_per_second == 0 { rows } else { rows.min(self.options.rows_per_second / 2) }.max(1)
     }
 
-    /// Waits until so many more rows may have been read. A pause earns no more than their own time.
+    /// Waits until the rate limit allows `rows` more rows. Idle time gives credit for at most these rows.
     pub(crate) async fn throttle(&mut self, rows: u64) {
         let Some(micros) = rows.saturating_mul(1_000_000).checked_div(self.options.rows_per_second) else { return };
         let now = Instant::now();

@@ -8,7 +8,8 @@ use crate::verify::state::Sweep;
 use crate::verify::{Verifier, subject};
 
 impl Verifier {
-    /// At every turn of the loop. Starts the next comparison, and returns the result of one that has ended.
+    /// Starts the next comparison, and returns the result of a finished one. Called in every iteration of the main
+    /// loop.
     pub(crate) fn check_copies(&mut self, dispatcher: &Dispatcher) -> Option<TableEvent> {
         let topology = dispatcher.topology();
         if !self.is_checking && topology.unchecked().next().is_none() {

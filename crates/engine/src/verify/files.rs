@@ -7,20 +7,21 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest as _, Sha256};
 
-/// Sweeps, and what they have found.
+/// The progress and results of sweeps.
 pub(crate) const SWEEPS: &str = "verify.json";
 /// Old and new row of each repair.
 pub(crate) const REPAIRS: &str = "repairs.jsonl";
-/// The sums of the loads of append targets.
+/// The checksums of loads into append targets.
 pub(crate) const LOAD_SUMS: &str = "load-sums.jsonl";
-/// What targets held before the pipeline wrote to them.
+/// The highest sequence number of each target's kept rows.
 pub(crate) const KEPT: &str = "kept-rows.jsonl";
 
 pub(crate) fn path(dir: &Path, name: &str) -> PathBuf {
     dir.join(name)
 }
 
-/// Forgets what was noted of targets that another machine has loaded since. Their rows count as an earlier release's do.
+/// Deletes the files that are stale after another machine has run the pipeline. Existing rows are then treated as if an
+/// earlier release had loaded them.
 pub(crate) fn forget(dir: &Path) -> io::Result<()> {
     [SWEEPS, LOAD_SUMS, KEPT]
         .iter()
@@ -33,7 +34,7 @@ fn named(path: &Path, e: &io::Error) -> io::Error {
     io::Error::new(e.kind(), format!("cannot write {}: {e}", path.display()))
 }
 
-/// Makes `text` the file's content, durably and in one step.
+/// Replaces the file's content atomically and durably.
 pub(crate) fn replace(dir: &Path, name: &str, text: &[u8]) -> io::Result<()> {
     let (path, new) = (path(dir, name), path(dir, &format!("{name}.new")));
     let write = || {
@@ -46,7 +47,7 @@ pub(crate) fn replace(dir: &Path, name: &str, text: &[u8]) -> io::Result<()> {
     write().map_err(|e| named(&path, &e))
 }
 
-/// Opens a file of lines for more of them. One that a kill has cut off stays a line of its own.
+/// Opens a file for appending lines. A last line that a crash truncated is terminated first.
 pub(crate) fn open_lines(dir: &Path, name: &str) -> io::Result<File> {
     let mut file = OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path(dir, name))?;
     let mut last = [b'\n'];
@@ -66,7 +67,7 @@ pub(crate) fn append(dir: &Path, name: &str, lines: &str) -> io::Result<()> {
     open_lines(dir, name).and_then(write).map_err(|e| named(&path(dir, name), &e))
 }
 
-/// A short name for a description, the same in every run.
+/// Hashes the `Debug` output of a value. Fingerprints are stored, so that output must not change between releases.
 pub(crate) fn fingerprint(of: &impl core::fmt::Debug) -> u64 {
     Sha256::digest(format!("{of:?}")).first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }

@@ -23,7 +23,7 @@ use crate::snapshot::pool::Failure;
 use crate::snapshot::watermark::WatermarkReader;
 use crate::source::throttle::ReadThrottle;
 
-/// What stays the same during one attempt of a run.
+/// Settings and clients that are constant during one attempt of a run.
 pub(crate) struct Setup {
     pub(crate) throttle: ReadThrottle,
     pub(crate) config: Config,
@@ -38,29 +38,30 @@ pub(crate) struct Setup {
 }
 
 impl Setup {
-    /// Bytes for the tap, and as many for a ledger: together what snapshots may hold of changes.
+    /// The memory limit for the tap, and also for a ledger, in bytes. Together they equal the budget for changes held
+    /// during snapshots.
     pub(crate) fn room(&self) -> usize {
         usize::try_from(self.config.memory / 8).unwrap_or(usize::MAX)
     }
 }
 
-/// The loop's state, for the time of a call.
+/// The main loop's state, borrowed for one call.
 pub(crate) struct Stream<'s> {
     pub(crate) dispatcher: &'s mut Dispatcher,
     pub(crate) sink: &'s Sink,
     pub(crate) collations: &'s Collations,
-    /// No transaction is open, no table is about to change, and the run goes on.
+    /// No transaction is open, no table is about to change, and the run is not stopping.
     pub(crate) at_boundary: bool,
     /// The batches and uploads are within their share of the memory.
     pub(crate) has_room: bool,
 }
 
-/// What the loop keeps for calls.
+/// State that the main loop keeps between calls.
 #[derive(Default)]
 pub(crate) struct Loads {
-    /// The last ones that were committed.
+    /// The most recently committed loads.
     pub(crate) committed: VecDeque<(TargetNo, Label)>,
-    /// For each lane, the target whose rows it waits for while they are in no load yet.
+    /// For each lane, the target whose unsealed rows it is waiting for.
     pub(crate) awaited: [Option<usize>; LANES],
     /// `verify` waits for cascade rounds, so they do not pause.
     pub(crate) awaits_rounds: bool,
@@ -68,7 +69,7 @@ pub(crate) struct Loads {
     pub(crate) repaired: u64,
 }
 
-/// `true`: it is answered.
+/// A closure that the main loop runs until it returns `true`.
 pub(crate) type Call = Box<dyn FnMut(&mut Stream<'_>, &mut Loads) -> Result<bool, RunError> + Send + Sync>;
 
 #[derive(Clone)]
@@ -84,7 +85,7 @@ impl Link {
         if self.lane == Lane::Verify { self.setup.room() } else { self.setup.room() / 4 }
     }
 
-    /// Has the loop try `call` until it gives something. An error of it ends the attempt, and this task with it.
+    /// Runs `call` in the main loop until it returns `Some`. An error ends the run's attempt, including this task.
     pub(crate) async fn call<T: Send + 'static>(
         &self,
         mut call: impl FnMut(&mut Stream<'_>, &mut Loads) -> Result<Option<T>, RunError> + Send + Sync + 'static,
@@ -104,16 +105,16 @@ impl Link {
     }
 }
 
-/// Why the sweep of a target does not go on. A server's words may repeat keys, so these texts reach no log.
+/// Why the sweep of a target was interrupted. Server messages may contain keys, so these texts are never logged.
 #[derive(Debug)]
 pub(crate) enum Halt {
-    /// It may pass; what is settled stays.
+    /// A transient error. The progress so far is kept.
     Away(String),
-    /// The table is not what it was: its sweep begins again.
+    /// The table has changed, so its sweep restarts.
     Changed(String),
-    /// A server refuses, which it also does for a moment when a table is altered.
+    /// A server rejected a query. This also happens briefly while a table is altered.
     Failed(String),
-    /// Another try is of no use.
+    /// A permanent error.
     Final(String),
     /// The stored schema is not the source's, so rows are decoded wrongly or incompletely.
     Schema(String),

@@ -46,13 +46,13 @@ use report::Summary;
 use state::Shared;
 
 pub(crate) const NEEDS_DORIS: &str = "only Doris tables can be verified, but this pipeline uses the jsonl sink";
-/// Committed loads whose labels are remembered: Doris may publish those of a table with partitions out of order.
+/// How many labels of committed loads are remembered. Doris may publish the loads of a partitioned table out of order.
 const RECENT_LOADS: usize = 1024;
 
 struct Task {
     handle: JoinHandle<()>,
     calls: mpsc::UnboundedReceiver<Call>,
-    /// The one that waits for its answer.
+    /// The call that has not been answered yet.
     call: Option<Call>,
 }
 
@@ -62,9 +62,9 @@ impl Drop for Task {
     }
 }
 
-/// The loop's side of verifications.
+/// The part of verification that runs in the main loop.
 pub(crate) struct Verifier {
-    /// `None` without Doris.
+    /// `None` if the sink is not Doris.
     setup: Option<Arc<Setup>>,
     shared: Arc<Shared>,
     task: Option<Task>,
@@ -72,9 +72,9 @@ pub(crate) struct Verifier {
     journal: Option<JournalWriter>,
     /// The position before the pending statement, once that statement is noted.
     noted: Option<SourceOffset>,
-    /// The targets that were quarantined at the last turn.
+    /// The targets that were in quarantine in the previous loop iteration.
     quarantined: Vec<(String, String)>,
-    /// The state may have the sweep of an unchecked table.
+    /// Whether the state may contain a sweep of an unchecked table.
     is_checking: bool,
     rounds: rounds::Rounds,
 }
@@ -88,7 +88,7 @@ impl Drop for Verifier {
 }
 
 impl Verifier {
-    /// Goes on with the sweeps that an earlier run has left.
+    /// Resumes the unfinished sweeps of an earlier run.
     pub(crate) fn new(dir: &Path, setup: Option<Setup>) -> Self {
         let is_exact = |setup: &&Setup| matches!(&setup.config.sink, Sink::Doris(doris) if doris.delivery != Delivery::AtLeastOnce);
         let journal = setup.as_ref().filter(is_exact).map(|setup| JournalWriter::new(dir.to_owned(), setup.era));
@@ -112,7 +112,7 @@ impl Verifier {
         verifier
     }
 
-    /// Replaces the task by one for the sweeps that there are now.
+    /// Restarts the task with the current set of sweeps.
     fn restart(&mut self) {
         let mut state = self.shared.lock();
         state.task = state.task.wrapping_add(1);
@@ -138,13 +138,13 @@ impl Verifier {
         };
         tokio::select! {
             biased;
-            // A sweep may have been asked for while the task ended.
+            // A sweep may have been requested while the task was exiting.
             is_called = called => if !is_called { self.restart() },
             () = self.rounds.next() => {}
         }
     }
 
-    /// At every turn of the loop, before tables are changed.
+    /// Answers the task's pending call. Called in every iteration of the main loop, before tables are changed.
     pub(crate) fn serve(&mut self, stream: &mut Stream<'_>) -> Result<(), RunError> {
         stream.dispatcher.check_taps();
         self.note_quarantines(stream.dispatcher);
@@ -177,7 +177,7 @@ impl Verifier {
         }
     }
 
-    /// The snapshot of a target of this source table begins.
+    /// Discards a target's results when a new snapshot of it begins.
     pub(crate) fn read_again(&self, table: &str, target: &OpenLoad) {
         let is_changed = self.shared.lock().read_again(table, &target.name());
         if is_changed && self.setup.is_some() {
@@ -185,31 +185,31 @@ impl Verifier {
         }
     }
 
-    /// The targets whose next loads somebody waits for.
+    /// The targets whose next load a sweep or cascade round is waiting for.
     pub(crate) const fn awaited(&self) -> [Option<usize>; LANES] {
         self.loads.awaited
     }
 
-    /// By source table.
+    /// The verification summary of each source table.
     pub(crate) fn summaries(&self) -> BTreeMap<String, Summary> {
         self.shared.lock().summaries()
     }
 
-    /// A load is about to be uploaded.
+    /// Called before a load is uploaded.
     pub(crate) fn sealed(&mut self, target: &OpenLoad, upload: &Upload) {
         if let Some(journal) = &mut self.journal {
             journal.sealed(target, upload);
         }
     }
 
-    /// A record is about to be written.
+    /// Called before a checkpoint is written.
     pub(crate) async fn recording(&mut self, record: &EpochRecord, dispatcher: &Dispatcher) {
         let Some(journal) = &mut self.journal else { return };
         let written = journal.record(record, dispatcher).await;
         self.journal(|_| written);
     }
 
-    /// A load is committed; staged rows are under no label of their own.
+    /// Called after a load is committed. Staged rows have no label of their own.
     pub(crate) fn committed(&mut self, id: LoadId, delivery: &crate::delivery::Delivery) {
         let label = delivery.label(id).filter(|_| !delivery.is_staged(id));
         if self.loads.committed.len() >= RECENT_LOADS {

@@ -14,7 +14,7 @@ use crate::schema::ident::QualifiedName;
 use crate::verify::link::Setup;
 use crate::verify::report::OtherRows;
 
-/// For each merged table of which `verified` has all of this pipeline's shards.
+/// Accounts for the other rows of each merged table, if `verified` includes all of this pipeline's shards in it.
 pub(super) async fn other_rows(setup: &Setup, verified: &[String]) -> Vec<OtherRows> {
     let Some(claims) = &setup.claims else { return Vec::new() };
     let mut all = Vec::new();

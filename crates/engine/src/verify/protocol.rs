@@ -9,33 +9,33 @@ use crate::verify::report::Options;
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Request {
     Start(Options),
-    /// Of the sweep with this id.
+    /// Asks for the progress of the sweep with this id.
     Progress(u64),
-    /// Ends the sweep with this id; without one, all.
+    /// Stops the sweep with this id, or all sweeps if `None`.
     Stop(Option<u64>),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Reply {
-    /// `joined`: the same was asked for before, and goes on.
+    /// The sweep is running. `joined` is true if an identical request had already started it.
     Started {
         id: u64,
         joined: bool,
     },
     Running(Running),
-    /// The sweep is over, and saved.
+    /// The sweep has finished and its results are saved.
     Over,
     /// Whether there was something to stop.
     Stopped(bool),
     Refused(String),
 }
 
-/// The target under way.
+/// The progress of the current target.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Running {
     pub(crate) name: String,
-    /// Targets before it, and all.
+    /// The number of finished targets.
     pub(crate) done: usize,
     pub(crate) targets: usize,
     pub(crate) read: u64,

@@ -8,7 +8,7 @@ use crate::delivery::TableMode;
 use crate::status::{Time, Verified};
 use crate::verify::proof::Tally;
 
-/// Differences of one target after which its sweep ends, and that are repaired at most.
+/// A target's sweep stops after this many differences. This also limits its repairs.
 pub(crate) const MOST_FINDINGS: usize = 10_000;
 
 /// Seconds since 1970.
@@ -20,27 +20,27 @@ pub(crate) fn count(n: usize) -> u64 {
     u64::try_from(n).unwrap_or(u64::MAX)
 }
 
-/// What is asked for.
+/// The options of a verification request.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Options {
-    /// Tables of the source, or targets; none: all.
+    /// Names of source tables or targets. Empty means all.
     pub(crate) tables: Vec<String>,
-    /// The share of cells, in millionths.
+    /// The fraction of cells to compare, in millionths.
     pub(crate) sample: Option<u32>,
     pub(crate) repair: bool,
     /// 0: no limit.
     pub(crate) rows_per_second: u64,
-    /// Sweeps go on for ever, and begin so often at most.
+    /// For continuous verification, the minimum interval between the starts of sweeps.
     pub(crate) every: Option<Duration>,
 }
 
 impl Options {
-    /// Whether they differ in their pace at most.
+    /// Whether both request the same work, ignoring the rate limit and interval.
     pub(crate) fn is_same_work(&self, other: &Self) -> bool {
         (&self.tables, self.sample, self.repair) == (&other.tables, other.sample, other.repair)
     }
 
-    /// The sample of some parts of a table, in their order: one at least.
+    /// Picks a sample of at least one of `parts`, preserving their order.
     pub(crate) fn choose<T>(&self, parts: Vec<T>) -> Vec<T> {
         let Some(share) = self.sample else { return parts };
         let wanted = count(parts.len()).saturating_mul(share.into()).div_ceil(1_000_000).max(1);
@@ -51,7 +51,7 @@ impl Options {
     }
 }
 
-/// A place in the source's log, and when the stream was there.
+/// A binlog position, and the time at which the stream reached it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Point {
     pub(crate) position: String,
@@ -59,9 +59,9 @@ pub(crate) struct Point {
 }
 
 impl Point {
-    /// Its time by RFC 3339.
+    /// The time in RFC 3339 format.
     pub(crate) fn utc(&self) -> String {
-        // No later year can be printed.
+        // Years after 9999 cannot be formatted.
         let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(self.time.min(253_402_300_799)));
         humantime::format_rfc3339_seconds(time.unwrap_or(SystemTime::UNIX_EPOCH)).to_string()
     }
@@ -77,7 +77,7 @@ pub(crate) enum Kind {
     Changed,
 }
 
-/// A column whose values differ, with the beginning of each.
+/// A column whose values differ, with a prefix of each value.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Values {
     pub(crate) column: String,
@@ -85,12 +85,12 @@ pub(crate) struct Values {
     pub(crate) doris: Option<String>,
 }
 
-/// A key that differs; of an append target a range of sequence numbers.
+/// A key that differs or, for an append target, a range of sequence numbers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Finding {
-    /// The key as it is compared.
+    /// The encoded key.
     pub(crate) bytes: Vec<u8>,
-    /// Its columns by name.
+    /// The name and value of each key column.
     pub(crate) key: Vec<(String, Option<String>)>,
     pub(crate) kind: Kind,
     pub(crate) rows_expected: u64,
@@ -98,27 +98,27 @@ pub(crate) struct Finding {
     pub(crate) values: Vec<Values>,
     /// The greatest sequence number among Doris' rows.
     pub(crate) sequence: Option<i64>,
-    /// That number is above all of this engine: no load wins over it.
+    /// `sequence` is higher than any that this process assigns, so no load can overwrite the row.
     pub(crate) foreign: bool,
     pub(crate) position: String,
     pub(crate) repaired: bool,
 }
 
-/// How far the sweep of a target is.
+/// The status of a target's sweep.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Stage {
     #[default]
     Open,
-    /// All that was asked for is compared.
+    /// Everything requested was compared.
     Done,
-    /// It ended before that, and why.
+    /// The sweep ended early, for this reason.
     Unfinished(String),
-    /// It cannot be verified, and why.
+    /// The target cannot be verified, for this reason.
     Refused(String),
 }
 
-/// What a sweep has found of one target.
+/// The results of a sweep for one target.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Outcome {
     pub(crate) stage: Stage,
@@ -127,13 +127,13 @@ pub(crate) struct Outcome {
     /// Source values for which NULL is expected, because of `sink.on_bad_value`.
     #[serde(default)]
     pub(crate) bad_values: u64,
-    /// Append: rows that are there as often as they should be, and whose values cannot be compared.
+    /// Rows of an append target whose count is correct but whose values cannot be compared.
     pub(crate) only_counted: u64,
-    /// Append: rows that were loaded without sums.
+    /// Rows of an append target that were loaded without checksums.
     pub(crate) not_compared: u64,
     pub(crate) from: Option<Point>,
     pub(crate) to: Option<Point>,
-    /// Each with the reason.
+    /// The columns that were not compared, each with the reason.
     pub(crate) columns_left_out: Vec<(String, String)>,
     pub(crate) findings: Vec<Finding>,
     /// Why a repair that was asked for was not tried.
@@ -157,7 +157,7 @@ impl Outcome {
 /// One target in a sweep.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct TargetReport {
-    /// `database.table` at the source, and in Doris.
+    /// The source table, as `database.table`. `target` has the same format.
     pub(crate) table: String,
     pub(crate) target: String,
     pub(crate) mode: TableMode,
@@ -179,20 +179,20 @@ pub(crate) struct OtherRows {
     /// Shards that have rows and no owner, such as those of dropped tables.
     pub(crate) unclaimed_shards: Vec<String>,
     pub(crate) unclaimed_rows: u64,
-    /// Why that is not known.
+    /// The error, if these rows could not be counted.
     pub(crate) error: Option<String>,
 }
 
-/// What `status` and the metrics say of a table, over all of its targets.
+/// A table's results across all its targets, for `status` and the metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Summary {
     /// Every row was compared at or after this time, in seconds since 1970.
     pub(crate) proved_since: Option<u64>,
-    /// Rows of that sweep.
+    /// The number of rows that the sweep compared.
     pub(crate) rows: u64,
     /// Keys that differ and are not repaired.
     pub(crate) differing: u64,
-    /// Keys that were ever repaired.
+    /// The total number of repaired keys.
     pub(crate) repairs: u64,
 }
 

@@ -33,10 +33,10 @@ impl Verifier {
             _ => None,
         };
         let refused: Vec<String> = targets.iter().filter_map(refusal).collect();
-        // A pattern, like no name at all, asks for whatever can be verified.
+        // A pattern or an empty list selects only the targets that can be verified.
         let has_pattern = options.tables.is_empty() || options.tables.iter().any(|name| name.contains(['*', '?']));
         match refused.len() {
-            // Sweeps that go on for ever come to these later.
+            // Continuous verification retries these targets later.
             _ if options.every.is_some() => Ok(targets),
             _ if targets.is_empty() && !options.tables.is_empty() => Err("these patterns select no table".to_owned()),
             _ if targets.is_empty() => Err("this pipeline has no captured tables".to_owned()),
@@ -110,8 +110,8 @@ impl Verifier {
         any
     }
 
-    /// For a run that ends with a sweep of all tables: begins it under this id, or takes up the same one of an earlier run. Whether
-    /// it is over.
+    /// Starts the sweep of all tables at the end of a run, or resumes an identical one from an earlier run. Returns
+    /// whether it has finished.
     pub(crate) fn last_sweep(&mut self, id: u64, dispatcher: &Dispatcher) -> bool {
         let mut state = self.shared.lock();
         let Some(setup) = self.setup.as_ref().filter(|_| state.once.as_ref().is_none_or(|sweep| sweep.id != id)) else {

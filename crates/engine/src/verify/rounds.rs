@@ -1,4 +1,4 @@
-//! Schedules and runs the rounds that follow foreign key cascades. A round repairs the upsert targets of one table.
+//! Schedules and runs the rounds that replicate foreign key cascades. A round repairs the upsert targets of one table.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,31 +27,33 @@ use crate::verify::state::{Progress, Shared, Slot, Sweep};
 use crate::verify::upsert::Left;
 use crate::verify::{Verifier, subject, upsert};
 
-/// After a round, a table rests for this many times the round's duration, so that rounds stay a small part of the load.
+/// The pause after a round, as a multiple of its duration. This keeps rounds a small part of the server load.
 const REST_FACTOR: u32 = 10;
-/// The most that comparing a row counts for. Any further time was spent waiting for an outage, a pause or a slow load.
+/// The maximum time per row that counts as work. Any further time was spent waiting for an outage, a pause or a slow
+/// load.
 const MOST_PER_ROW: Duration = Duration::from_micros(200);
 
 const LEAST_REST: Duration = Duration::from_secs(1);
 const MOST_REST: Duration = Duration::from_secs(10);
-/// From this many rows on, all of a round's time counts, since a throttled or busy source is slower than that.
+/// With at least this many rows, the full duration counts as work, because a throttled or busy source exceeds the
+/// per-row limit.
 const MANY_ROWS: u64 = 100_000;
-/// A table is quarantined after a server has rejected its rounds for so long.
+/// A table is quarantined after a server has rejected its rounds for this long.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// The same in a run that waits only for the rounds before it ends.
+/// The shorter timeout for a run that is only waiting for rounds before it exits.
 const PATIENCE_AT_THE_END: Duration = Duration::from_secs(30);
 /// Failures in a row before a warning. Single ones are normal while a table is altered.
 const WARN_AFTER: u32 = 5;
 
-/// A round starts only when the others have run for so long, so that the source normally serves one at a time.
+/// A round starts only after the others have run for this long, so that the source normally serves one at a time.
 const HEAD_START: Duration = Duration::from_secs(1);
-/// When no lane is free, a round that has waited for a load for so long gives up its lane.
+/// When no lane is free, a round that has waited this long for a load gives up its lane.
 const STUCK: Duration = Duration::from_secs(5);
 
 /// The number of rows in the tables that were compared as a whole, or `None` if all were looked up by value.
 type Ended = Result<Option<u64>, Halt>;
 
-/// The rest after a round that compared a whole table.
+/// The pause after a round that compared a whole table.
 fn rest_after_comparing(duration: Duration, rows: u64) -> Duration {
     let work = duration.min(MOST_PER_ROW.saturating_mul(u32::try_from(rows).unwrap_or(u32::MAX)));
     if rows >= MANY_ROWS { duration } else { work }.saturating_mul(REST_FACTOR).max(LEAST_REST)
@@ -60,7 +62,7 @@ fn rest_after_comparing(duration: Duration, rows: u64) -> Duration {
 struct Round {
     table: QualifiedName,
     began: Instant,
-    /// When it was last seen not waiting for a load.
+    /// The last time at which the round was not waiting for a load.
     active: Instant,
     is_whole: bool,
     handle: JoinHandle<Ended>,
@@ -80,7 +82,7 @@ impl Drop for Round {
 struct Pace {
     lookup: Option<Instant>,
     compare: Option<Instant>,
-    /// After a failure. This one also applies while somebody waits.
+    /// The end of the backoff after a failure. It applies even while `verify` or a shutdown is waiting.
     retry: Option<Instant>,
     failures: u32,
     refused_since: Option<Instant>,
@@ -89,7 +91,7 @@ struct Pace {
 
 #[derive(Default)]
 pub(super) struct Rounds {
-    /// By lane.
+    /// The running round of each lane.
     running: [Option<Round>; LANES],
     paces: BTreeMap<QualifiedName, Pace>,
 }
@@ -161,7 +163,8 @@ impl Rounds {
             Halt::Away(reason) | Halt::Changed(reason) => (reason, true),
             Halt::Failed(reason) | Halt::Final(reason) | Halt::Schema(reason) => (reason, false),
         };
-        // A server may quote keys. Only a rejection has them without quotes, somewhere after the colon.
+        // Strip key values from the server's message. They are quoted, except in a rejection, where they follow the
+        // colon.
         let cause = reason.split(if is_temporary { " '" } else { ":" }).next().unwrap_or_default();
         let advice = "run `millstream verify` on the table to see the error";
         let text = format!("cannot apply foreign key cascades: {cause}");
@@ -258,8 +261,10 @@ impl Verifier {
         self.rounds.paces.get(table)?.retrying.as_ref()
     }
 
-    /// At every turn of the loop, before tables are changed. With `is_ending`, the run waits for the rounds, so tables do not rest.
-    /// Returns whether a round has ended, and the number of rows that were repaired.
+    /// Advances the cascade rounds. Called in every iteration of the main loop, before tables are changed.
+    ///
+    /// With `is_ending`, the run is waiting for the rounds, so they do not pause. Returns whether a round has ended,
+    /// and the number of repaired rows.
     pub(crate) fn serve_rounds(&mut self, stream: &mut Stream<'_>, is_ending: bool) -> Result<(bool, u64), RunError> {
         let Some(setup) = self.setup.clone() else { return Ok((false, 0)) };
         let mut has_ended = false;
@@ -312,7 +317,7 @@ impl Verifier {
         let Some(source) =
             targets.first().map(|(_, target)| target.source).filter(|_| dispatcher.cascades().follows(&table))
         else {
-            // If it gets a target later, that is read from the source.
+            // A target that is added later gets a fresh snapshot.
             self.rounds.paces.remove(&table);
             return dispatcher.cascades_mut().discard(&table);
         };
@@ -349,7 +354,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_that_a_comparison_spent_waiting_does_not_lengthen_the_rest() {
+    fn waiting_time_does_not_lengthen_the_pause_after_a_round() {
         let rest = |seconds, rows| rest_after_comparing(Duration::from_secs(seconds), rows).as_secs();
         assert_eq!([rest(5, 1_000_000), rest(100, 1_000_000), rest(100, u64::MAX)], [50, 600, 600]);
         assert_eq!([rest(60, 0), rest(60, 300), rest(60, 10_000)], [1, 1, 20]);

@@ -18,7 +18,7 @@ use crate::snapshot::{ReadError, table_lock};
 use crate::verify::link::{Halt, Setup};
 use crate::verify::watch::{HighWatermark, Judged};
 
-/// Rows of a table that is read in one piece; the last ones come with the watermark.
+/// A batch of rows from a full table scan. The last batch carries the high watermark.
 pub(crate) type Piece = Result<(Vec<Row>, Option<HighWatermark>), Halt>;
 
 pub(crate) struct Source {
@@ -35,7 +35,7 @@ impl Source {
         Self { setup, connection: None }
     }
 
-    /// It is put back only after a statement that has ended well.
+    /// Takes the cached connection or opens a new one. Callers put it back only after a successful statement.
     async fn connection(&mut self) -> Result<Connection, Halt> {
         if let Some(connection) = self.connection.take() {
             return Ok(connection);
@@ -46,7 +46,7 @@ impl Source {
         if uuid == self.setup.server_uuid { Ok(connection) } else { Err(Failure::OtherServer(uuid).into()) }
     }
 
-    /// A connection whose next SELECT sees all of `judged`.
+    /// Takes the low watermark: returns a connection whose next SELECT sees everything that the stream has processed.
     async fn low(&mut self, judged: &Judged) -> Result<Connection, Halt> {
         self.setup.throttle.wait().await;
         let mut connection = self.connection().await?;
@@ -54,7 +54,8 @@ impl Source {
         Ok(connection)
     }
 
-    /// The end of the log, also where a snapshot has a position of its own: that says nothing of statements that drop rows.
+    /// Takes the high watermark. This is always the end of the binlog, because a consistent snapshot's own position
+    /// does not cover DDL that drops rows.
     async fn high(&mut self, mut connection: Connection) -> Result<HighWatermark, Halt> {
         self.setup.fence.leave(&mut connection).await?;
         let unlogged = self.setup.fence.unlogged(&mut connection).await?;
@@ -159,7 +160,7 @@ impl Source {
         Ok(counted)
     }
 
-    /// The few rows that fulfil a condition.
+    /// Selects the rows that match `condition`. The result must be small.
     pub(crate) async fn select(
         &mut self,
         table: &TableReader,
@@ -171,7 +172,7 @@ impl Source {
         Ok((all, hw))
     }
 
-    /// The same for any number of rows, which `take` gets in pieces.
+    /// Selects any number of rows that match `condition`, and passes them to `take` in batches.
     pub(crate) async fn select_each(
         &mut self,
         table: &TableReader,
@@ -197,7 +198,7 @@ impl Source {
         self.high(connection).await
     }
 
-    /// Reads a table that no key leads through by one SELECT, without locks, for as long as somebody takes its rows.
+    /// Scans a table without a usable key in one non-locking SELECT. Stops when the receiver is dropped.
     pub(crate) fn full_scan(&mut self, table: Arc<TableReader>, rows: u64, judged: Judged) -> mpsc::Receiver<Piece> {
         let (pieces, receiver) = mpsc::channel(1);
         let mut source = Self { setup: Arc::clone(&self.setup), connection: self.connection.take() };
@@ -210,7 +211,7 @@ impl Source {
         receiver
     }
 
-    /// Sends all but the last one.
+    /// Sends all batches except the last, which it returns.
     async fn send_pieces(
         &mut self,
         table: &TableReader,

@@ -14,20 +14,20 @@ use crate::verify::files;
 use crate::verify::report::OtherRows;
 use crate::verify::report::{Options, Outcome, Stage, Summary, TargetReport, now};
 
-/// How far the target under way is.
+/// The progress within the current target.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Cursor {
-    /// What the table was like when its sweep began; `None`: it has not.
+    /// The schema fingerprint at the start of the target's sweep; `None` before the start.
     pub(crate) form: Option<u64>,
-    /// Upsert: ranges that are not settled.
+    /// For an upsert target, the ranges that are still to be compared.
     #[serde(with = "ranges")]
     pub(crate) left: Vec<SinkRange>,
-    /// Append: the last sequence number that is.
+    /// For an append target, the last sequence number that was compared.
     pub(crate) seq: Option<i64>,
-    /// Rows that were read, of about so many.
+    /// The number of rows read so far. `expected` is the estimated total.
     pub(crate) read: u64,
     pub(crate) expected: u64,
-    /// Bytes of the largest one.
+    /// The size of the largest row, in bytes.
     pub(crate) widest: usize,
 }
 
@@ -53,12 +53,12 @@ pub(crate) struct Sweep {
     pub(crate) options: Options,
     pub(crate) began: u64,
     pub(crate) targets: Vec<TargetReport>,
-    /// The target under way; behind the last one when the sweep is over.
+    /// The index of the current target, or `targets.len()` when the sweep has finished.
     pub(crate) at: usize,
     pub(crate) cursor: Cursor,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) other_rows: Vec<OtherRows>,
-    /// What it waits for.
+    /// What the sweep is waiting for.
     #[serde(skip)]
     pub(crate) waiting: Option<String>,
 }
@@ -81,8 +81,8 @@ impl Sweep {
         self.targets.get(self.at)
     }
 
-    /// Adds targets that receive no rows to a sweep that is over. One that was compared before it stopped keeps its counts, but is no
-    /// longer equal.
+    /// Adds stopped targets to a finished sweep. A target that was compared before it stopped keeps its counts, but is
+    /// no longer reported as equal.
     pub(crate) fn note_stopped(&mut self, stopped: Vec<TargetReport>) {
         for report in stopped {
             match (
@@ -105,7 +105,7 @@ impl Sweep {
 /// The kinds of sweeps, in the order in which they run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Slot {
-    /// The one that somebody waits for. It goes first.
+    /// A one-time sweep that a user is waiting for.
     Once,
     /// The comparison of an unchecked table.
     Check,
@@ -134,9 +134,9 @@ pub(crate) struct State {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) check: Option<Sweep>,
     pub(crate) continuous: Option<Sweep>,
-    /// By table and target.
+    /// The latest results, by source table and target.
     proofs: BTreeMap<String, BTreeMap<String, Proof>>,
-    /// Which task may change this: one that was replaced runs on until it next waits.
+    /// The id of the task that may modify the state. A replaced task keeps running until its next await point.
     #[serde(skip)]
     pub(crate) task: u64,
     /// Why the file is not up to date.
@@ -145,7 +145,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// What the state directory has.
+    /// Reads the state file. A missing file gives the default state.
     pub(crate) fn read(dir: &Path) -> io::Result<Self> {
         match std::fs::read(files::path(dir, files::SWEEPS)) {
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
@@ -172,12 +172,12 @@ impl State {
         self.running().is_none_or(|sweep| sweep.targets.iter().any(|target| Some(&target.table) == checked))
     }
 
-    /// The sweep that somebody waits for, unless it is over.
+    /// The one-time sweep, unless it has finished.
     pub(crate) fn running(&self) -> Option<&Sweep> {
         self.once.as_ref().filter(|sweep| sweep.current().is_some())
     }
 
-    /// The target under way is over; unless it was refused, in this way.
+    /// Finishes the current target with `stage`, unless the target was refused.
     pub(crate) fn finish(&mut self, slot: Slot, stage: Stage) {
         let sweep = match slot {
             Slot::Once => &mut self.once,
@@ -209,7 +209,8 @@ impl State {
         summary.differing = summary.differing.max(outcome.unrepaired());
     }
 
-    /// Forgets what was verified of a quarantined target, so that its table counts as not verified. Whether that changes anything.
+    /// Discards the results of a quarantined target, so that its table counts as not verified. Returns whether anything
+    /// changed.
     pub(crate) fn quarantine(&mut self, table: &str, target: &str) -> bool {
         // The mode only chooses whose rows a summary shows, and the next sweep sets it.
         let proofs = self.proofs.entry(table.to_owned()).or_default();
@@ -218,7 +219,7 @@ impl State {
         !core::mem::replace(&mut proof.quarantined, true)
     }
 
-    /// A target is read again, so what was found in it no longer holds. Returns whether anything was.
+    /// Discards the results of a target that gets a new snapshot. Returns whether there were any.
     pub(crate) fn read_again(&mut self, table: &str, target: &str) -> bool {
         let Some(Proof { summary, .. }) = self.proofs.get_mut(table).and_then(|proofs| proofs.get_mut(target)) else {
             return false;
@@ -227,14 +228,14 @@ impl State {
         before.proved_since.is_some() || before.differing > 0
     }
 
-    /// Ends a sweep where it is. Whether it was not over.
+    /// Stops a sweep. Returns whether it was running.
     pub(crate) fn stop(&mut self, slot: Slot) -> bool {
         let left = self.slot(slot).as_ref().map_or(0, |sweep| sweep.targets.len().saturating_sub(sweep.at));
         (0..left).for_each(|_| self.finish(slot, Stage::Unfinished("it was stopped".to_owned())));
         left > 0
     }
 
-    /// By source table.
+    /// The verification summary of each source table.
     pub(crate) fn summaries(&self) -> BTreeMap<String, Summary> {
         let of_table = |proofs: &BTreeMap<String, Proof>| {
             let all = || proofs.values().map(|proof| &proof.summary);
@@ -258,12 +259,13 @@ impl State {
     }
 }
 
-/// The state as the loop and the task that verifies share it.
+/// The state shared by the main loop and the verification task.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) dir: PathBuf,
     state: Mutex<State>,
-    /// Held while the file is written: when that is worth its time again. `None`: the file is the next attempt's.
+    /// The earliest time for the next optional save; locked while the file is written. `None` disables saving, for
+    /// example once the next attempt owns the file.
     saving: Mutex<Option<Instant>>,
 }
 
@@ -332,7 +334,7 @@ impl Progress {
         if state.task == self.task { with(&mut state) } else { None }
     }
 
-    /// Of the target under way.
+    /// Calls `with` on the outcome and cursor of the current target.
     pub(crate) fn with<T: Default>(&self, with: impl FnOnce(&mut Outcome, &mut Cursor) -> T) -> T {
         let done = self.state(|state| {
             let sweep = state.slot(self.slot).as_mut()?;
@@ -341,7 +343,7 @@ impl Progress {
         done.unwrap_or_default()
     }
 
-    /// The target's sweep begins again.
+    /// Restarts the sweep of the current target.
     pub(crate) fn reset(&self) {
         self.with(|outcome, cursor| (*outcome, *cursor) = Default::default());
     }

@@ -7,7 +7,7 @@ use crate::dispatch::Dispatcher;
 use crate::schema::ddl::Follow;
 use crate::verify::Verifier;
 
-/// Whether values of an append target may be under other names afterwards, or gone.
+/// Whether the statement may rename or drop columns of an append target.
 fn moves_columns(follow: &Follow, before: &TableSchema) -> bool {
     let Follow::Evolve(evolution) = follow else { return true };
     let columns = evolution.schema.columns.iter().zip(&evolution.was);
@@ -18,7 +18,8 @@ fn moves_columns(follow: &Follow, before: &TableSchema) -> bool {
 }
 
 impl Verifier {
-    /// At every turn of the loop. Acts once when a statement begins to wait for its barrier, and once when it has passed.
+    /// Acts once when a statement starts to wait for its barrier, and once after it is applied. Called in every
+    /// iteration of the main loop.
     pub(super) fn note_statement(&mut self, dispatcher: &Dispatcher) {
         let pending = dispatcher.is_held().then(|| dispatcher.merge().judged());
         if self.noted.as_ref() == pending {

@@ -49,7 +49,7 @@ pub(super) fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &OpenLoad)
     }
 }
 
-/// Whether a listed target receives no rows until somebody acts.
+/// Whether a listed target is quarantined or not replicated.
 pub(crate) fn is_stopped(report: &TargetReport) -> bool {
     matches!(&report.outcome.stage, Stage::Refused(reason) if [QUARANTINED, NOT_FOLLOWED].contains(&reason.as_str()))
 }
@@ -87,7 +87,7 @@ pub(crate) fn list<'n>(
     (all, unknown)
 }
 
-/// A target as it is between two statements about its table.
+/// A target's metadata. It is valid until the next DDL statement on its table.
 pub(crate) struct Subject {
     pub(crate) encoder: RowEncoder,
     pub(crate) name: String,

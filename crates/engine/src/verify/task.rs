@@ -15,12 +15,12 @@ use crate::verify::report::{Outcome, Stage, TargetReport, now};
 use crate::verify::state::{Progress, Shared, Slot, Sweep};
 use crate::verify::{schema, subject, upsert};
 
-/// How long a target is tried again without a cell being settled.
+/// How long a target is retried without finishing a cell.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// How often a refusal is tried again.
+/// The maximum number of retries after a server rejects a query.
 const REFUSALS: u32 = 5;
 
-/// Finishes the sweep that somebody waits for; then sweeps for ever, if that is asked for.
+/// Runs the one-time sweep and the background comparison, then continuous sweeps if requested.
 pub(crate) async fn run(link: Link, shared: Arc<Shared>, task: u64) {
     let progress = |slot| Progress { shared: Arc::clone(&shared), task, slot };
     if shared.lock().check_goes_first() {
@@ -75,7 +75,7 @@ async fn sweep(link: &Link, progress: &Progress) {
     link.call(|_, loads| Ok(Some(Lane::Verify.of(&mut loads.awaited).take()))).await;
 }
 
-/// Before the last target of a sweep that somebody waits for is finished, accounts for the rest of its merged tables.
+/// Accounts for the other rows of merged tables. Acts only at the last target of a one-time sweep.
 async fn count_other_rows(link: &Link, progress: &Progress) {
     let verified = progress.state(|state| {
         let sweep = state.once.as_ref().filter(|sweep| sweep.at.saturating_add(1) == sweep.targets.len())?;
@@ -87,7 +87,7 @@ async fn count_other_rows(link: &Link, progress: &Progress) {
     }
 }
 
-/// Before the last target of a sweep that somebody waits for is finished: the targets it covers that receive no rows now.
+/// Returns the selected targets that are now stopped. Acts only at the last target of a one-time sweep.
 async fn stopped_at_end(link: &Link, progress: &Progress) -> Vec<TargetReport> {
     let names = progress.state(|state| {
         let sweep = state.running().filter(|sweep| sweep.at.saturating_add(1) == sweep.targets.len())?;
@@ -119,7 +119,7 @@ fn log(progress: &Progress, table: &str, stage: &Stage) {
     }
 }
 
-/// Sweeps one target, over as many tries as are of use.
+/// Sweeps one target, with retries.
 async fn persist(context: &mut Context, journal: &mut JournalReader, report: &TargetReport) -> Stage {
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
     let (mut stuck, mut refusals) = (None, 0_u32);

@@ -20,17 +20,17 @@ use crate::verify::report::{Point, now};
 use crate::verify::state::{Progress, Slot};
 use crate::verify::subject::Subject;
 
-/// Of the loads that were committed before a watch began, so many are asked about.
+/// How many loads committed before the start of a watch are checked for visibility.
 const EARLIER_LOADS: usize = 32;
 const PUBLISH_PATIENCE: Duration = Duration::from_secs(600);
 pub(crate) const BEHIND: &str = "replication is lagging or paused";
 const POLL: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
 
-/// All that a read of the source can have seen.
+/// An upper bound on what a source read can have seen.
 #[derive(Clone, Debug)]
 pub(crate) struct HighWatermark {
     pub(crate) position: Position,
-    /// XA transactions whose commit may be logged behind it.
+    /// XA transactions whose commit may be logged after `position`.
     pub(crate) unlogged: BTreeSet<Xid>,
 }
 
@@ -42,19 +42,19 @@ impl HighWatermark {
     }
 }
 
-/// D: what the next read of the source must see.
+/// The stream's processed position (D). The next source read must see everything up to it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Judged {
     pub(crate) offset: SourceOffset,
     pub(crate) decided: Arc<BTreeSet<Xid>>,
 }
 
-/// What the loop knows at a transaction boundary.
+/// The main loop's state at a transaction boundary.
 struct Boundary {
     mark: Mark,
     judged: Judged,
     committed: LoadNo,
-    /// Of the last loads that were committed.
+    /// The labels of the most recently committed loads.
     labels: Vec<Label>,
 }
 
@@ -77,26 +77,27 @@ pub(crate) struct Watch {
     link: Link,
     subject: Arc<Subject>,
     progress: Progress,
-    /// The tap is open while this lives.
+    /// Dropping this closes the tap.
     _owner: Arc<()>,
     /// The highest sequence number of a row that the target keeps on purpose.
     pub(crate) kept_up_to: Option<i64>,
-    /// At the last mark.
+    /// The processed position at the last mark.
     pub(crate) judged: Judged,
     /// The stream's connection was lost since this was last cleared.
     pub(crate) was_lost: bool,
     /// Loads that are committed, each with the labels that are not known to be visible.
     publishing: VecDeque<(LoadNo, Vec<Label>)>,
-    /// Since when the first of them is waited for.
+    /// When the wait for the first load in `publishing` began.
     unpublished: Option<Instant>,
     last_label: Option<Label>,
     visible: LoadNo,
-    /// While it waits for a load: the next pause.
+    /// The next polling interval, while waiting for a load.
     idle: Option<Duration>,
 }
 
 impl Watch {
-    /// Begins once the stream has passed `end`. `room`: bytes of changes that may wait; `None`: they are not wanted.
+    /// Starts to watch once the stream has passed `end`. `room` limits the buffered changes in bytes; with `None`,
+    /// changes are not collected.
     pub(crate) async fn open(
         link: &Link,
         subject: &Arc<Subject>,
@@ -140,7 +141,8 @@ impl Watch {
         Point { position: self.judged.offset.to_string(), time: now() }
     }
 
-    /// The next changes. With a mark they reach up to a boundary at or beyond `hw`; without one there are more.
+    /// Returns the next changes. A mark means that they reach a transaction boundary at or after `hw`; otherwise more
+    /// follow.
     pub(crate) async fn next(&mut self, hw: Option<HighWatermark>) -> Result<(Tapped, Option<Mark>), Halt> {
         let (subject, lane) = (Arc::clone(&self.subject), self.link.lane);
         let hurries = self.idle.is_some() && self.progress.slot != Slot::Continuous;
@@ -181,7 +183,7 @@ impl Watch {
         mark
     }
 
-    /// The last load that is visible with all before it. A label that Doris has forgotten was.
+    /// Returns the last load that is visible together with all earlier loads. An expired label counts as visible.
     pub(crate) async fn visible(&mut self) -> Result<LoadNo, Halt> {
         while let Some((load, labels)) = self.publishing.front_mut() {
             while let Some(label) = labels.last() {
@@ -203,14 +205,14 @@ impl Watch {
         Ok(self.visible)
     }
 
-    /// Whether the table is still what it was.
+    /// Fails if the tap is broken, for example because the table has changed.
     pub(crate) async fn check(&self) -> Result<(), Halt> {
         let lane = self.link.lane;
         let broken = self.link.call(move |stream, _| Ok(Some(stream.dispatcher.tap(lane).and_then(|tap| tap.broken))));
         broken.await.map_or(Ok(()), |broken| Err(broken.into()))
     }
 
-    /// Waits until a load of the next mark is visible. For a watch without changes.
+    /// Waits until the load that `which` selects from the next mark is visible. Changes are discarded meanwhile.
     pub(crate) async fn wait_for_loads(&mut self, which: fn(Mark) -> LoadNo) -> Result<(), Halt> {
         let mut wanted = None;
         loop {
@@ -223,7 +225,7 @@ impl Watch {
         }
     }
 
-    /// Nothing can be done before another load is visible.
+    /// Sleeps with exponential backoff while waiting for a load to become visible.
     pub(crate) async fn idle(&mut self) {
         let pause = self.idle.unwrap_or(POLL.0);
         self.idle = Some(pause.saturating_mul(2).min(POLL.1));

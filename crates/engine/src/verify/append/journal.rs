@@ -12,34 +12,34 @@ use serde::{Deserialize, Serialize};
 use crate::checkpoint::era_of;
 use crate::verify::files;
 
-/// Neighbouring loads become one, up to so many rows, when the file has grown.
+/// Compaction merges adjacent loads up to this many rows.
 const MERGED_ROWS: u64 = 1_000_000;
 
-/// A target with the columns that are hashed, each with the type that it is sent as.
+/// A target's name and its hashed columns, each with the Doris type that it is sent as.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Shape {
     pub(super) target: String,
     pub(super) columns: Vec<(String, String)>,
 }
 
-/// One load, or neighbouring ones.
+/// One load, or several adjacent loads that were merged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Load {
     pub(super) seq: (i64, i64),
     pub(super) rows: u64,
-    /// `None`: its bytes could not be read.
+    /// The sum of the row hashes; `None` if the load's body could not be read.
     pub(super) hashes: Option<i64>,
     pub(super) shape: u64,
-    /// Else a kill may have come before its commit.
+    /// Whether the commit was recorded. If not, the process may have crashed before committing.
     pub(super) committed: bool,
-    /// Columns were renamed, dropped or the like since: its values may be elsewhere.
+    /// Columns were renamed or dropped after this load, so its values may now be in other columns.
     pub(super) altered: bool,
-    /// How often the table's snapshot had begun. Before each time but the first the target may have been emptied.
+    /// The number of snapshots started so far. The target may have been truncated before each one except the first.
     pub(super) fill: u32,
 }
 
 impl Load {
-    /// Both as one, where nothing tells them apart.
+    /// Merges two loads if their attributes match and they have at most `most_rows` rows together.
     pub(super) fn joined(self, next: Self, most_rows: u64) -> Option<Self> {
         let kind = |load: Self| (load.shape, load.committed, load.altered, load.fill, era_of(load.seq.0));
         let rows = self.rows.saturating_add(next.rows);
@@ -61,7 +61,7 @@ pub(super) struct History {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Journal {
-    /// Eras of which it has every load.
+    /// The eras for which the journal has every load.
     pub(super) eras: BTreeSet<u32>,
     pub(super) shapes: BTreeMap<u64, Shape>,
     pub(super) targets: BTreeMap<String, History>,
@@ -70,13 +70,13 @@ pub(super) struct Journal {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Line {
-    /// What all earlier lines came to.
+    /// The compacted content of all earlier lines.
     All(Journal),
     Era(u32),
     Shape(u64, Shape),
     /// Shape, sequence numbers, rows, and the sum of their hashes. Durable before the load can be committed.
     Load(u64, (i64, i64), u64, Option<i64>),
-    /// Shape, and the first sequence number.
+    /// A committed load, identified by its shape and first sequence number.
     Committed(u64, i64),
     Altered(String),
     Fill(String),
@@ -121,12 +121,12 @@ impl Journal {
     }
 }
 
-/// Reads the file while it grows.
+/// Reads the journal incrementally while it is appended to.
 #[derive(Default)]
 pub(crate) struct JournalReader {
     pub(super) journal: Journal,
     file: Option<(u64, BufReader<File>)>,
-    /// What there is of the last line.
+    /// The incomplete last line.
     line: Vec<u8>,
 }
 
@@ -147,9 +147,9 @@ impl JournalReader {
         while file.read_until(b'\n', &mut self.line)? > 0 && self.line.ends_with(b"\n") {
             match serde_json::from_slice(self.line.trim_ascii_end()) {
                 Ok(line) => drop(self.journal.apply(line)),
-                // A kill has cut it off, so nothing was committed on its word.
+                // A crash truncated this line, so its load was never committed.
                 Err(e) if e.is_eof() => {}
-                // It may have been a load.
+                // The corrupt line may have been a load, so no era is known to be complete.
                 Err(_) => self.journal.eras.clear(),
             }
             self.line.clear();
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn compaction_joins_only_loads_that_are_alike_and_a_reader_follows_it() {
+    fn compaction_merges_only_compatible_loads_and_readers_see_the_result() {
         let dir = tempfile::tempdir().unwrap();
         let lines = r#"{"era":1}
 {"shape":[7,{"target":"d.t","columns":[]}]}

@@ -24,7 +24,7 @@ use crate::verify::watch::Watch;
 
 const CELL_ROWS: u64 = 100_000;
 
-/// Neighbouring loads, with the numbers between them and the loads before.
+/// Adjacent loads that are compared together, including the unused sequence numbers before each.
 struct Cell {
     first: i64,
     all: Load,
@@ -52,11 +52,11 @@ struct AppendSweep<'s> {
     reader: &'s mut JournalReader,
     watch: Watch,
     kept_up_to: Option<i64>,
-    /// Of the cell under way.
+    /// The results for the current cell.
     found: Outcome,
 }
 
-/// Goes on with a target until all of it is settled.
+/// Verifies a target, resuming from the saved cursor.
 pub(crate) async fn sweep(context: &mut Context, described: Described, reader: &mut JournalReader) -> Result<(), Halt> {
     let watch = context.watch(&described.subject, None).await?;
     let kept_up_to = kept::up_to(&context.link.setup.config, &described.subject.rows_name, None);
@@ -94,7 +94,7 @@ impl AppendSweep<'_> {
         Ok(self.reader.journal.targets.get(&self.described.subject.rows_name).cloned().unwrap_or_default())
     }
 
-    /// The loads that the target should show, by their numbers.
+    /// The loads that the target should contain, ordered by sequence number.
     async fn loads(&mut self) -> Result<Vec<Load>, Halt> {
         let History { mut loads, fill } = self.history()?;
         self.watch.wait_for_loads(|mark| mark.cut).await?;
@@ -102,7 +102,7 @@ impl AppendSweep<'_> {
         let era = self.context.link.setup.era;
         for load in &mut loads {
             load.committed |= load.fill == fill && era_of(load.seq.0) == era;
-            // The table that was read next may have had other columns.
+            // A later snapshot may have had different columns.
             load.altered |= load.fill != fill;
         }
         let mut shown = BTreeSet::from([fill]);
@@ -112,7 +112,7 @@ impl AppendSweep<'_> {
                 shown.insert(first.fill);
             }
         }
-        // Where nothing is left of an earlier snapshot and its changes, the target was emptied for the next one.
+        // If no row of an earlier snapshot or its changes remains, the target was truncated before the next snapshot.
         loads.retain(|load| shown.contains(&load.fill));
         Ok(loads)
     }
@@ -135,7 +135,7 @@ impl AppendSweep<'_> {
         shape?.columns.iter().map(column).collect()
     }
 
-    /// `settled`: loads up to this number were compared before a restart.
+    /// Compares one cell. Loads up to the sequence number `settled` were compared before a restart.
     async fn cell(&mut self, cell: &Cell, settled: Option<i64>) -> Result<(), Halt> {
         let columns = self.columns(&cell.all).unwrap_or_default();
         let mut next = cell.first.max(settled.map_or(i64::MIN, |seq| seq.saturating_add(1)));
@@ -154,7 +154,7 @@ impl AppendSweep<'_> {
         Ok(())
     }
 
-    /// Counts the rows of a load, unless they differ.
+    /// Adds a load's rows to the counts. Returns `false` if they differ from the journal.
     fn count(&mut self, load: &Load, found: LoadedRows, hashed: bool) -> bool {
         let counter = match found.sums {
             sums if sums.rows != load.rows => return sums.rows == 0 && !load.committed,
@@ -166,7 +166,8 @@ impl AppendSweep<'_> {
         true
     }
 
-    /// Numbers that no load has: rows there were kept, were loaded without sums, or are too many.
+    /// Checks a range of sequence numbers that belongs to no load. Rows in it were kept, were loaded without checksums,
+    /// or are extra.
     async fn gap(&mut self, mut first: i64, last: i64) -> Result<(), Halt> {
         while first <= last {
             let any = self.ask(&[], (first, last)).await?;
@@ -191,7 +192,7 @@ impl AppendSweep<'_> {
         Ok(())
     }
 
-    /// Behind the last load. What has become visible since was in the journal before.
+    /// Checks for rows after the last load. Any load that became visible meanwhile was journaled first.
     async fn tail(&mut self, first: i64) -> Result<(), Halt> {
         self.gap(first, i64::MAX).await?;
         let History { loads, fill } = self.history()?;
@@ -224,7 +225,7 @@ impl AppendSweep<'_> {
         });
     }
 
-    /// What was found counts if the table has stayed what it was.
+    /// Records the current cell's results, provided that the table has not changed.
     async fn settle(&mut self, up_to: i64, rows: u64) -> Result<(), Halt> {
         self.watch.next(None).await?;
         let found = core::mem::take(&mut self.found);

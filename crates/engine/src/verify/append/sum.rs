@@ -14,7 +14,7 @@ use serde::{Deserialize, Deserializer};
 const CSV_FIELD: u8 = 1;
 const CSV_ROW: u8 = 2;
 
-/// `columns` are in the order of a row of CSV.
+/// Computes the checksums of a load. `columns` are in CSV field order.
 pub(super) fn sums(body: &LoadBody, columns: &[(String, DorisType)]) -> io::Result<LoadSums> {
     let runs: Vec<(bool, usize)> = columns
         .chunk_by(|a, b| is_hashed(a.1) == is_hashed(b.1))
@@ -38,7 +38,7 @@ pub(super) fn sums(body: &LoadBody, columns: &[(String, DorisType)]) -> io::Resu
     Ok(sums)
 }
 
-/// A row of CSV without the fields that are not hashed. `runs`: whether neighbouring fields are, and how many.
+/// Removes the unhashed fields from a CSV row. `runs` has `(is_hashed, count)` for each run of adjacent fields.
 fn hashed_fields<'r>(row: &'r [u8], runs: &[(bool, usize)], line: &'r mut Vec<u8>) -> &'r [u8] {
     let Some(((ends_hashed, _), before)) = runs.split_last().filter(|_| runs.len() > 1) else { return row };
     line.clear();
@@ -56,7 +56,8 @@ fn hashed_fields<'r>(row: &'r [u8], runs: &[(bool, usize)], line: &'r mut Vec<u8
     line
 }
 
-/// Bytes of the first so many fields with their separators. These are counted in blocks: a search for each costs as much as the hash.
+/// The byte length of the first `fields` fields, including separators. Separators are counted in blocks, because
+/// searching for each costs as much as the hash.
 fn length_of(row: &[u8], mut fields: usize) -> usize {
     let mut at = 0_usize;
     for block in row.as_chunks::<16>().0 {
@@ -105,7 +106,7 @@ fn each_row(body: &LoadBody, mut visit: impl FnMut(&[u8]) -> io::Result<()>) -> 
     Ok(())
 }
 
-/// Reads a line of JSON into fields of CSV.
+/// Deserializes a JSON line into CSV fields.
 struct Object<'o> {
     columns: &'o [(String, DorisType)],
     fields: &'o mut [Vec<u8>],
@@ -124,7 +125,7 @@ impl<'de> Visitor<'de> for Object<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         let mut at = 0;
         while let Some(Name(name)) = map.next_key()? {
-            // Nearly always the next one.
+            // Fields are usually in column order, so the search starts at the current column.
             let mut places = (at..self.columns.len()).chain(0..at);
             at = places.find(|at| self.columns.get(*at).is_some_and(|column| column.0 == name)).unwrap_or(usize::MAX);
             let field = self.fields.get_mut(at).ok_or_else(|| serde::de::Error::custom("unknown column"))?;
@@ -182,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_left_out_wherever_they_lie() {
+    fn unhashed_fields_are_removed_at_any_position() {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..500 {
             let types =
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn both_formats_have_the_same_sums_wherever_their_parts_end() {
+    fn csv_and_json_checksums_match_for_any_body_split() {
         let decimal = DorisType::Decimal { precision: 5, scale: 2 };
         let columns =
             [("t", DorisType::String), ("f", DorisType::Double), ("d", decimal)].map(|(n, ty)| (n.to_owned(), ty));

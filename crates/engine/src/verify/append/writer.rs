@@ -21,35 +21,36 @@ use crate::verify::append::sum;
 use crate::verify::files;
 use crate::verify::report::count;
 
-/// By so many bytes the file grows at least before it is compacted.
+/// The minimum growth of the file between compactions, in bytes.
 const GROWTH: u64 = 4 << 20;
-/// The threads that sum bodies, apart from large ones in files.
+/// The maximum number of checksum threads. Large spilled bodies are exempt.
 const THREADS: usize = 2;
-/// A body of up to so many bytes is not worth a thread.
+/// Bodies up to this size are checksummed inline.
 const SMALL_BODY: u64 = 64 << 10;
 /// Reading more bytes than these from a file would block the main loop for too long.
 const LARGE_BODY: u64 = 8 << 20;
 
 pub(crate) struct JournalWriter {
     dir: PathBuf,
-    /// Opened when there is something to say of an append target.
+    /// Opened lazily, at the first entry for an append target.
     file: Option<File>,
     era: u32,
     compact_at: u64,
     /// Lines that are not written yet.
     lines: Vec<u8>,
     shapes: BTreeSet<u64>,
-    /// Loads that no record has yet, each with its shape.
+    /// Loads that are not in a checkpoint yet, each with its shape.
     summing: BTreeMap<LoadId, (u64, Summing)>,
-    /// Those that are not committed, each with its shape and its first sequence number.
+    /// Checkpointed but uncommitted loads, each with its shape and first sequence number.
     recorded: BTreeMap<LoadId, (u64, i64)>,
-    /// Append targets whose current snapshot has its [`Line::Fill`], until a record says that a range of it is done.
+    /// Append targets whose current snapshot already has a [`Line::Fill`]. They are removed once a checkpoint has a
+    /// completed range.
     filling: BTreeSet<TargetNo>,
     /// Targets whose columns the pending statement moves. Loads that are recorded meanwhile precede that statement.
     altering: BTreeSet<String>,
 }
 
-/// The columns of a table in the order of a row of CSV.
+/// A table's columns in CSV field order.
 fn columns(plan: &TargetTable, encoder: &RowEncoder) -> Arc<[(String, DorisType)]> {
     let types: BTreeMap<&str, _> = plan.columns.iter().map(|column| (&*column.name, column.doris_type)).collect();
     encoder.csv_fields(plan).into_iter().filter_map(|name| Some((name.to_owned(), *types.get(name)?))).collect()
@@ -58,7 +59,7 @@ fn columns(plan: &TargetTable, encoder: &RowEncoder) -> Arc<[(String, DorisType)
 enum Summing {
     /// `None` if the body could not be read.
     Done(Option<LoadSums>),
-    /// From the load's body.
+    /// A background task is computing the checksums from the load's body.
     Running(JoinHandle<Option<LoadSums>>),
 }
 
@@ -69,12 +70,13 @@ impl JournalWriter {
     }
 
     fn push(&mut self, line: &Line) {
-        // Neither the memory nor these types can fail.
+        // Serializing these types into a `Vec` cannot fail.
         serde_json::to_writer(&mut self.lines, line).unwrap_or_default();
         self.lines.push(b'\n');
     }
 
-    /// A load was cut: unless its rows were hashed as they were encoded, it is summed beside its upload.
+    /// Registers a sealed load. Unless its rows were hashed during encoding, it is checksummed concurrently with its
+    /// upload.
     pub(crate) fn sealed(&mut self, target: &OpenLoad, upload: &Upload) {
         let (TableMode::Append, Writer::Doris { plan, encoder, .. }) = (target.mode, &target.writer) else { return };
         let columns = columns(plan, encoder);
@@ -112,12 +114,13 @@ impl JournalWriter {
         }
     }
 
-    /// At every turn of the loop: keeps the journal's snapshots in step with the real ones, where no record tells.
+    /// Tracks snapshot starts that checkpoints do not reveal. Called in every iteration of the main loop.
     pub(crate) fn track_snapshots(&mut self, dispatcher: &Dispatcher) -> io::Result<()> {
-        // A full scan has loads but no done range, so its records look the same after it was interrupted and its target emptied.
+        // A full scan has loads but no completed range, so checkpoints do not show that it was interrupted and its
+        // target truncated.
         let continues = |t: &OpenLoad| dispatcher.merge().reads_whole(t.group) || dispatcher.merge().is_live(t.group);
         self.filling.retain(|no| dispatcher.numbered(*no).is_some_and(continues));
-        // The snapshot of an empty table has no load, so a sweep would not wait for its record.
+        // The snapshot of an empty table has no load, so a sweep would not wait for its checkpoint.
         let [counter, ..] = &dispatcher.outputs().counters;
         let verified = counter.as_ref().and_then(|counter| dispatcher.target(counter.target));
         if let Some(target) = verified.filter(|t| t.last.done.is_empty() && dispatcher.merge().is_live(t.group)) {
@@ -127,7 +130,7 @@ impl JournalWriter {
         Ok(())
     }
 
-    /// Before a record is written: makes the sums of its loads durable.
+    /// Makes the checksums of an epoch's loads durable. Called before its checkpoint is written.
     pub(crate) async fn record(&mut self, record: &EpochRecord, dispatcher: &Dispatcher) -> io::Result<()> {
         for change in &record.targets {
             if change.previous.done.is_empty()
@@ -152,13 +155,13 @@ impl JournalWriter {
         for target in self.altering.clone() {
             self.push(&Line::Altered(target));
         }
-        // Of targets that were left out.
+        // Forget the loads of quarantined targets.
         self.summing.retain(|id, _| dispatcher.delivery().has_part(*id));
         self.recorded.retain(|id, _| dispatcher.delivery().has_part(*id));
         self.write(true)
     }
 
-    /// A load with these parts is committed.
+    /// Records the commit of a load with these parts.
     pub(crate) fn committed(&mut self, parts: impl Iterator<Item = LoadId>) -> io::Result<()> {
         for id in parts {
             if let Some((shape, first)) = self.recorded.remove(&id) {
@@ -176,7 +179,7 @@ impl JournalWriter {
         self.write(true)
     }
 
-    /// Loads from now on have the columns that the last statement left.
+    /// Records that the pending statement was applied: later loads have the new columns.
     pub(crate) fn statement_passed(&mut self) {
         self.altering.clear();
     }
@@ -213,7 +216,7 @@ impl JournalWriter {
         files::replace(&self.dir, files::LOAD_SUMS, &core::mem::take(&mut self.lines))
     }
 
-    /// After an error. A journal with a gap would call rows too many, so there is none; the pipeline goes on.
+    /// Deletes the journal after an error, because a gap would make `verify` report extra rows. Replication continues.
     pub(crate) fn give_up(self, reason: &io::Error) {
         let file = files::path(&self.dir, files::LOAD_SUMS);
         std::fs::remove_file(&file).ok();

@@ -7,7 +7,7 @@ use millstream_doris_sink::verify::SinkKey;
 use super::steps::confirm;
 use super::{Difference, Sides};
 
-/// A load replaces one copy of a doubled key.
+/// The maximum number of attempts. Each load replaces only one copy of a duplicated key.
 const ROUNDS: usize = 5;
 
 /// Writes the keys again until they are equal, up to five times. Returns those that still differ.
@@ -53,7 +53,7 @@ impl<R> Repair<R> {
 
     /// Applies a change from the stream that contains only some of the row's columns.
     pub fn patched(&mut self, key: &SinkKey, patch: impl FnOnce(R) -> R) {
-        // Without a row the read has seen a delete that is still to come.
+        // If there is no row, the read has seen a delete that the stream will deliver later.
         if let Some((key, Some(row))) = self.0.remove_entry(key) {
             self.0.insert(key, Some(patch(row)));
         }

@@ -11,11 +11,11 @@ use millstream_doris_sink::verify::{RowHash, RowText, SinkKey, SinkRange, Stored
 use super::ranges::find;
 use super::{Change, Ledger, LoadNo, SourceRow, Tally, Window};
 
-/// What is kept of a row.
+/// What the ledger stores for a row: its hash or its values.
 pub(super) trait Value: Clone + PartialEq {
-    /// `None`: nothing of it is of use.
+    /// `None` if no usable value can be derived from `text`.
     fn of(text: RowText) -> Option<Self>;
-    /// After an update that may lack columns.
+    /// Returns the value after an update whose row image may lack columns.
     fn patched(&self, by: &Self) -> Self;
 }
 
@@ -44,7 +44,7 @@ enum State<V> {
     #[default]
     Absent,
     Row(V),
-    /// There is a row, which is equal to none.
+    /// The row exists but its value is unknown, so it matches nothing.
     Unknown,
 }
 
@@ -62,7 +62,7 @@ struct History<V> {
     optional: bool,
     /// Several rows of the source were read with this key, and Doris can hold only one.
     shared: bool,
-    /// What each load does to the key, ascending.
+    /// The key's changes, in load order.
     changes: Vec<(LoadNo, State<V>)>,
 }
 
@@ -78,7 +78,7 @@ impl<V: Value> History<V> {
         changes.fold(self.read.clone(), |state, (_, change)| state.then(change))
     }
 
-    /// What the key counts as; `None`: it differs.
+    /// Compares the key's rows in Doris with its history. Returns `None` if they differ.
     fn judge(&self, stored: &[StoredRow<V>], window: &Window, kept_up_to: Option<i64>) -> Option<Tally> {
         if self.shared && self.changes.is_empty() && !self.optional {
             return None;
@@ -92,7 +92,7 @@ impl<V: Value> History<V> {
         if shown.is_some_and(|shown| window.clone().any(|load| self.at(load) == shown)) {
             return Some(Tally { equal: u64::from(!stored.is_empty()), ..none });
         }
-        // No setting is about a row that the stream has brought or deleted.
+        // No setting excuses a difference in a row that the stream has written or deleted.
         if self.changes.first().is_some_and(|(load, _)| load <= window.start()) {
             return None;
         }
@@ -106,10 +106,10 @@ impl<V: Value> History<V> {
 }
 
 pub(super) struct RowLedger<V> {
-    /// The keys that are followed; without any range, those that have a history.
+    /// The tracked key ranges. If empty, only the entries of `keys` are tracked.
     ranges: Vec<SinkRange>,
     keys: BTreeMap<SinkKey, History<V>>,
-    /// It is not asked about any load so far: one change of a key stands for all.
+    /// The source is still being read. No load so far will be compared, so each key's changes are collapsed into one.
     reading: bool,
 }
 
@@ -133,7 +133,7 @@ impl<V: Value> RowLedger<V> {
         }
     }
 
-    /// Gives up its greatest keys beyond so many.
+    /// Drops the highest keys until at most `most` remain.
     pub(super) fn shrink(&mut self, most: usize) {
         if self.keys.len() <= most {
             return;
@@ -148,7 +148,7 @@ impl<V: Value> RowLedger<V> {
         }
     }
 
-    /// The stream has passed all that the reads can have seen.
+    /// Called once the stream has passed the high watermark of all reads.
     pub(super) const fn complete(&mut self) {
         self.reading = false;
     }
@@ -157,7 +157,7 @@ impl<V: Value> RowLedger<V> {
         if let State::Row(row) = self.keys.get(key)?.at(load) { Some(row) } else { None }
     }
 
-    /// Compares a range with all that Doris has in it, by key. Gives the keys that differ, and counts the others.
+    /// Compares a range with its rows in Doris. Returns the keys that differ, and counts the others.
     pub(super) fn judge(
         &self,
         range: &SinkRange,

@@ -7,7 +7,7 @@ use super::rows::RowLedger;
 use super::sums::SumLedger;
 use super::{Difference, Ledger, LoadNo, Rule, Sides, Tally, Window};
 
-/// Cells of an ordered key whose sums are compared before rows are.
+/// With an ordered key, the checksums of this many cells are compared before any rows are.
 const BATCH: usize = 128;
 
 /// Compares every key in `cells`, which must be sorted.
@@ -26,7 +26,7 @@ pub async fn compare<S: Sides>(sides: &mut S, cells: &[SinkRange]) -> Result<(),
     Ok(())
 }
 
-/// Waits until a load is visible; gives the last one that is.
+/// Waits until `load` is visible. Returns the last visible load.
 async fn wait_for<S: Sides>(sides: &mut S, ledger: &mut impl Ledger, load: LoadNo) -> Result<LoadNo, S::Error> {
     loop {
         let visible = sides.visible().await?;
@@ -38,19 +38,19 @@ async fn wait_for<S: Sides>(sides: &mut S, ledger: &mut impl Ledger, load: LoadN
     }
 }
 
-/// After an answer of Doris, before whose question `first` was visible.
+/// Returns the window of a Doris query that has just finished. `first` was visible before the query started.
 async fn window<S: Sides>(sides: &mut S, ledger: &mut impl Ledger, first: LoadNo) -> Result<Window, S::Error> {
     let last = if sides.holds(Rule::CutAfterAnswer) { sides.follow(ledger).await?.cut } else { first };
     let first = if sides.holds(Rule::VisibleBeforeSelect) { first } else { sides.visible().await?.min(last) };
     Ok(first..=last)
 }
 
-/// What has to be read for these ranges.
+/// The source ranges to scan for `ranges`: the whole table, unless the key is ordered.
 fn scans(ordered: bool, ranges: &[SinkRange]) -> Vec<SinkRange> {
     if ordered { ranges.to_vec() } else { vec![SinkRange::default()] }
 }
 
-/// Settles the cells whose sums are equal; gives the others.
+/// Marks the cells with equal checksums as finished, and returns the others.
 async fn compare_sums<S: Sides>(sides: &mut S, cells: &[SinkRange]) -> Result<Vec<SinkRange>, S::Error> {
     let (mut ledger, mut suspects) = (SumLedger::new(cells), Vec::new());
     let scans = scans(sides.terms().ordered, cells);
@@ -75,7 +75,7 @@ async fn compare_sums<S: Sides>(sides: &mut S, cells: &[SinkRange]) -> Result<Ve
     Ok(suspects)
 }
 
-/// Gives the first load at which the ledger knows the range.
+/// Reads a source range into the ledger. Returns the first load for which its checksums are known.
 async fn read_sums<S: Sides>(sides: &mut S, ledger: &mut SumLedger<'_>, range: &SinkRange) -> Result<LoadNo, S::Error> {
     sides.begin_scan(range, false);
     loop {
@@ -90,7 +90,7 @@ async fn read_sums<S: Sides>(sides: &mut S, ledger: &mut SumLedger<'_>, range: &
     }
 }
 
-/// Reads as much of the ranges as fits in memory; with the first load at which the ledger knows that.
+/// Reads as many row hashes as fit in memory. Also returns the first load for which they are known.
 async fn read_hashes<S: Sides>(sides: &mut S, ranges: &[SinkRange]) -> Result<(RowLedger<RowHash>, LoadNo), S::Error> {
     let (mut ledger, mut complete) = (RowLedger::new(ranges, &[]), 0);
     let ordered = sides.terms().ordered;
@@ -114,7 +114,7 @@ async fn read_hashes<S: Sides>(sides: &mut S, ranges: &[SinkRange]) -> Result<(R
     Ok((ledger, complete))
 }
 
-/// Rows of Doris that one statement has answered.
+/// The result of comparing the rows of one Doris query.
 struct Page {
     range: SinkRange,
     tally: Tally,
@@ -144,7 +144,7 @@ async fn compare_page<S: Sides>(
     Ok(Page { range, tally, suspects })
 }
 
-/// Settles the first keys of the ranges, as many as fit in memory; gives their ranges.
+/// Compares as many of the first keys of `ranges` as fit in memory. Returns the finished ranges.
 async fn compare_hashes<S: Sides>(sides: &mut S, ranges: &[SinkRange]) -> Result<Vec<SinkRange>, S::Error> {
     let mut read = read_hashes(sides, ranges).await?;
     let mut left = read.0.ranges().to_vec();

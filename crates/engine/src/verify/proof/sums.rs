@@ -9,25 +9,26 @@ use super::{Change, Chunk, Ledger, LoadNo, Reach, Tally, Window};
 
 #[derive(Clone, Default)]
 struct Cell {
-    /// The first load at which its sums are known; `None` while it is read.
+    /// The first load for which the cell's checksums are known; `None` while it is being read.
     complete: Option<LoadNo>,
     sums: Sums,
-    /// Rows that a setting leaves out. If Doris has one, the sums differ.
+    /// The number of rows that a setting excludes. If Doris has one of them, the checksums differ.
     omitted: u64,
-    /// What each later load adds.
+    /// The checksum delta of each later load.
     later: BTreeMap<LoadNo, Sums>,
-    /// A change could not be followed: the log lacks columns of it, or its row may or may not have been read.
+    /// A change could not be applied: its row image is partial, or it is unknown whether its row was read.
     spoiled: bool,
 }
 
 pub(super) struct SumLedger<'c> {
     ranges: &'c [SinkRange],
     cells: Vec<Cell>,
-    /// Cells before this one are compared.
+    /// The index of the next cell to compare.
     next: usize,
-    /// Rows up to here are in the sums.
+    /// The checksums include the rows up to this key.
     entered: Reach,
-    /// Rows that wait for their high watermark, and the last change of each key in their range since they were asked for.
+    /// Rows waiting for their high watermark. `held` has the last change to each key in their range since the read
+    /// began.
     chunk: Option<Chunk>,
     held: BTreeMap<SinkKey, Sums>,
 }
@@ -38,12 +39,12 @@ impl<'c> SumLedger<'c> {
         Self { ranges, cells, next: 0, entered: Reach::Start, chunk: None, held: BTreeMap::new() }
     }
 
-    /// Rows were read after the last mark.
+    /// Holds a chunk that was read after the last mark.
     pub(super) fn read(&mut self, chunk: Chunk) {
         self.chunk = Some(chunk);
     }
 
-    /// The stream has passed all that their SELECT can have seen.
+    /// Adds the held chunk to the checksums. The stream must have passed its high watermark.
     pub(super) fn enter(&mut self) {
         let Some(Chunk { rows, reach, .. }) = self.chunk.take() else { return };
         let held = core::mem::take(&mut self.held);
@@ -58,7 +59,7 @@ impl<'c> SumLedger<'c> {
         self.entered = reach;
     }
 
-    /// All rows of the first so many cells have entered.
+    /// Marks the first `cells` cells as completely read as of `load`.
     pub(super) fn complete(&mut self, cells: usize, load: LoadNo) {
         for cell in self.cells.iter_mut().take(cells) {
             cell.complete.get_or_insert(load);
@@ -70,7 +71,7 @@ impl<'c> SumLedger<'c> {
         Some((self.ranges.get(self.next)?, self.cells.get(self.next)?.complete?))
     }
 
-    /// The rows of that cell, if it has these sums at a load of the window. The ledger is done with it.
+    /// Removes the next cell. Returns its row counts if its checksums equal `found` at any load in `window`.
     pub(super) fn take(&mut self, found: Sums, mut window: Window) -> Option<Tally> {
         let cell = core::mem::take(self.cells.get_mut(self.next)?);
         self.next = self.next.saturating_add(1);
@@ -80,7 +81,7 @@ impl<'c> SumLedger<'c> {
         is_equal.then(|| Tally { equal: found.rows(), omitted: cell.omitted, ..Tally::default() })
     }
 
-    /// No window begins before this load any more.
+    /// Folds the deltas up to `visible` into the checksums, because no later window starts before that load.
     fn forget_before(&mut self, visible: LoadNo) {
         for cell in self.cells.iter_mut().skip(self.next) {
             while let Some(first) = cell.later.first_entry().filter(|first| *first.key() <= visible) {

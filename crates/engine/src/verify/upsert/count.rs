@@ -13,7 +13,8 @@ pub(super) struct RowCount {
     /// The server's count; `None` if it has not answered.
     pub(super) counted: Option<u64>,
     read: u64,
-    /// Inserts and deletes since before the count. Each may have been seen by only one of the two.
+    /// The number of inserts and deletes since the count began. Each may have been seen by only the count or only the
+    /// scan.
     tolerance: u64,
 }
 
@@ -30,7 +31,7 @@ impl RowCount {
         self.tolerance = self.tolerance.saturating_add(self.range.contains(key).into());
     }
 
-    /// Once the stream has passed everything that the scan can have seen.
+    /// Compares the counts. The stream must have passed the scan's high watermark.
     pub(super) fn check(&self) -> Result<(), String> {
         match self.counted {
             Some(counted) if counted.abs_diff(self.read) > self.tolerance => {

@@ -7,7 +7,7 @@ use crate::checkpoint::era_of;
 use crate::verify::proof::Difference;
 use crate::verify::report::{Finding, Kind, Point, Values, count};
 
-/// Characters of a value that a report keeps.
+/// The maximum number of characters of a value in a report.
 const SHOWN: usize = 100;
 
 fn shortened(text: String) -> String {
@@ -50,7 +50,7 @@ pub(super) fn finding(
     }
 }
 
-/// A line with every row that Doris has of the key, and the row that is to replace them.
+/// Formats a repair log entry: the key's rows in Doris, and the row that replaces them.
 pub(super) fn repair_line(layout: &Layout, target: &str, difference: &Difference, at: &Point) -> String {
     let old: Vec<Value> = difference.stored.iter().map(|row| Value::from_iter(layout.show_row(&row.value))).collect();
     let line = json!({

@@ -15,7 +15,7 @@ fn columns(table: &TableReader) -> impl Iterator<Item = &Column> {
     table.schema.key.iter().filter_map(|ordinal| table.schema.columns.get(*ordinal))
 }
 
-/// Whether Doris sorts the keys as the source does. `epoch`: dates that it lacks become 1970-01-01.
+/// Whether Doris sorts the keys as the source does. With `epoch`, dates that are invalid in Doris become 1970-01-01.
 pub(super) fn is_ordered(table: &TableReader, epoch: bool) -> bool {
     use ColumnType as T;
     let is_alike = |column: &Column| match column.ty {
@@ -27,25 +27,25 @@ pub(super) fn is_ordered(table: &TableReader, epoch: bool) -> bool {
     !table.is_whole() && columns(table).all(is_alike)
 }
 
-/// The key in Doris of a key's values.
+/// Converts source key values to a Doris key.
 pub(super) fn of_values(table: &TableReader, layout: &mut Layout, values: &[KeyValue]) -> SinkKey {
     layout.key(|ordinal| table.schema.key.iter().zip(values).find(|(at, _)| **at == ordinal).map(|(_, v)| v.as_value()))
 }
 
-/// The values that give this key; `None`: no row of the source can have it.
+/// Converts a Doris key to source key values. `None` if no source row can have this key.
 pub(super) fn values(table: &TableReader, layout: &mut Layout, key: &SinkKey) -> Option<Vec<KeyValue>> {
     let values: Vec<_> =
         columns(table).zip(layout.unconverted(key)).map(|(c, text)| parse(c, &text?)).collect::<Option<_>>()?;
     (of_values(table, layout, &values) == *key).then_some(values)
 }
 
-/// The text under which a key column's value is a suspect of a cascade. `name` is in lower case.
+/// A key column's value in the text form used for cascade suspects. `name` is in lower case.
 pub(super) fn column_text(table: &TableReader, values: &[KeyValue], name: &str) -> Option<String> {
     let (column, value) = columns(table).zip(values).find(|(column, _)| column.name.to_lowercase() == name)?;
     crate::cascades::value_text(column, value.as_value())
 }
 
-/// The same as the bound of a chunk, for a key that [is ordered](is_ordered).
+/// Converts a Doris key to a chunk bound. The key must be [ordered](is_ordered).
 pub(super) fn bound(table: &TableReader, layout: &mut Layout, key: &SinkKey) -> Option<Key> {
     // Not every server has a TIMESTAMP beyond 2038.
     let is_late = |value: &KeyValue| matches!(value, KeyValue::Timestamp(at) if i32::try_from(at.seconds).is_err());
@@ -56,7 +56,7 @@ pub(super) fn bound(table: &TableReader, layout: &mut Layout, key: &SinkKey) -> 
     (of_values(table, layout, &table.codec.decode(&bound).ok()?) == *key).then_some(bound)
 }
 
-/// A value that may print as `text`. Doris' column may be of a wider type, and anybody may have written to it.
+/// Parses a value from Doris. This can fail, because the Doris column may have a wider type and other writers.
 pub(super) fn parse(column: &Column, text: &str) -> Option<KeyValue> {
     use ColumnType as T;
     let whole = text.split('.').next()?;
@@ -80,7 +80,7 @@ pub(super) fn parse(column: &Column, text: &str) -> Option<KeyValue> {
             KeyValue::Decimal(digits.parse::<f64>().ok().map(|_| digits.to_owned())?)
         }
         T::Bit { bits } => KeyValue::Bit(whole.parse::<u64>().ok().filter(|n| n.unbounded_shr((*bits).into()) == 0)?),
-        // The server would take 70 for 1970.
+        // The server would interpret 70 as 1970.
         T::Year => KeyValue::Year(whole.parse().ok().filter(|year| matches!(year, 0 | 1901..=2155))?),
         T::Char { .. } | T::VarChar { .. } | T::Text { .. } => {
             KeyValue::Text { bytes: text.into(), charset: Charset::Utf8mb4 }
@@ -141,7 +141,7 @@ fn moment(text: &str) -> Option<Value<'static>> {
     Some(Value::DateTime { year, month, day, hour: hours.try_into().ok()?, minute: minutes, second: seconds, micros })
 }
 
-/// A condition for every row of the source that has one of these keys in Doris. Others may fulfil it too.
+/// An SQL condition that matches every source row with one of these Doris keys. It may match other rows too.
 pub(super) fn condition(table: &TableReader, layout: &mut Layout, keys: &[SinkKey], epoch: bool) -> String {
     let of_key = |values: Vec<KeyValue>| {
         let terms: Vec<String> =
@@ -162,7 +162,7 @@ pub(super) fn term(column: &Column, value: &KeyValue, epoch: bool) -> String {
         }
         (KeyValue::Date(EPOCH), _) if epoch => or_invalid(),
         (KeyValue::DateTime(at), _) if epoch && at.date == EPOCH => or_invalid(),
-        // An empty label prints as none does.
+        // An empty label has the same text as the invalid value 0.
         (KeyValue::Enum(_), ColumnType::Enum { labels, .. }) if labels.contains(&String::new()) => {
             format!("{name} IN (0, {is})")
         }
@@ -173,7 +173,8 @@ pub(super) fn term(column: &Column, value: &KeyValue, epoch: bool) -> String {
     }
 }
 
-/// Whether a text has one form in a character set. Else the server refuses to compare it, or misses rows with another form.
+/// Whether `text` has exactly one encoding in `charset`. Otherwise the server rejects the comparison, or misses rows
+/// with another encoding.
 fn converts(text: &[u8], charset: Charset) -> bool {
     let text = String::from_utf8_lossy(text);
     if charset.max_char_bytes() == 1 {
@@ -188,7 +189,7 @@ fn converts(text: &[u8], charset: Charset) -> bool {
     })
 }
 
-/// A row to delete: its key, and in the other columns anything that they take.
+/// Builds a row for a delete: the key, and valid placeholders in the other columns.
 pub(super) fn tombstone<'v>(schema: &TableSchema, key: &'v [KeyValue]) -> Vec<(usize, ColumnValue<'v>)> {
     let value = |ordinal: usize, column| {
         let part = schema.key.iter().zip(key).find(|(at, _)| **at == ordinal);
@@ -238,7 +239,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_doris_holds_becomes_one_literal_or_none(text in "[-0-9]{0,5}[-:.' ü]?[-0-9a:.]{0,6}[ ']?[0-9:.]{0,16}") {
+        fn any_doris_value_becomes_a_single_literal_or_is_rejected(text in "[-0-9]{0,5}[-:.' ü]?[-0-9a:.]{0,6}[ ']?[0-9:.]{0,16}") {
             use ColumnType as T;
             for ty in [
                 T::BigInt { unsigned: true },

@@ -32,9 +32,9 @@ use crate::verify::upsert::{findings, keys};
 use crate::verify::watch::{HighWatermark, Watch};
 use crate::verify::{files, kept};
 
-/// What a row takes in a ledger of hashes, with its key.
+/// The estimated memory for one key and row hash in a ledger.
 const HASH_BYTES: usize = 256;
-/// Keys in one statement.
+/// The maximum number of keys per statement.
 const MOST_KEYS: usize = 200;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,17 +50,17 @@ pub(super) struct Live<'c> {
     rows: Rows,
     watch: Watch,
     ordered: bool,
-    /// Where the source has an order, and not that of Doris.
+    /// Set if the source is read in a key order that differs from Doris' order.
     order: Option<SourceOrder>,
     kept_up_to: Option<i64>,
     scan: Scan,
-    /// Of the first scan of a range, and how far that is.
+    /// The row count check for the first scan of a range, and its status.
     count: Option<(RowCount, Counting)>,
     /// Keys in Doris that several rows of the last look-up have, with the number of those rows.
     shared_keys: BTreeMap<SinkKey, u64>,
-    /// Of the last read, until the stream has passed it.
+    /// The high watermark of the last read, until the stream has passed it.
     hw: Option<HighWatermark>,
-    /// A report may rest on the last read.
+    /// Whether a reported difference may depend on the last read.
     decisive: bool,
 }
 
@@ -177,7 +177,7 @@ impl<'c> Live<'c> {
         Ok(())
     }
 
-    /// For the rows that a repair does not find in the source. Comparisons skip kept and marked rows.
+    /// The permit to delete rows that a repair does not find in the source. Comparisons skip kept and marked rows.
     fn permit_to_delete(&self) -> Option<FullPermit> {
         let has_marks = self.subject.mapping.shape().is_some_and(|shape| shape.keep_deleted.is_some());
         grant(Reason::ReadAgain, Archive { has_marks, ..Archive::default() })?.full()
@@ -212,7 +212,7 @@ impl Sides for Live<'_> {
         let (hw, decisive) = (self.hw.take(), core::mem::take(&mut self.decisive));
         loop {
             let (tapped, mark) = self.watch.next(hw.clone()).await?;
-            // A server that has crashed may have shown what its log has lost.
+            // If the server crashed, the read may have seen transactions that its binlog has lost.
             if core::mem::take(&mut self.watch.was_lost) && decisive {
                 return Err(Halt::Away("the connection to the source was lost".to_owned()));
             }
@@ -246,7 +246,8 @@ impl Sides for Live<'_> {
     }
 
     async fn scan(&mut self) -> Result<Chunk, Halt> {
-        // So that no labels pile up during a long scan. An error comes again where the answer is needed.
+        // Keeps labels from accumulating during a long scan. An error is ignored here, since it recurs where the result
+        // is needed.
         self.watch.visible().await.ok();
         if let Some((mut count, _)) = self.count.take_if(|(_, counting)| *counting == Counting::Due) {
             self.count_rows(&mut count).await?;
@@ -286,7 +287,8 @@ impl Sides for Live<'_> {
         self.mark_deleted(&stored, &read).await?;
         self.enter((&keys, &stored), read, hw).await;
         for key in &keys {
-            // No load can name such a key, so none can race with this. Where Doris refuses, the key stays a difference.
+            // No load can contain such a key, so this delete cannot race with one. If Doris rejects it, the key stays a
+            // difference.
             if keys::values(&self.rows.table, &mut self.rows.layout, key).is_none()
                 && let Some(permit) = self.permit_to_delete()
             {

@@ -30,13 +30,13 @@ use crate::verify::state::Progress;
 use live::Live;
 use rows::{Omitted, Rows};
 
-/// A table has about so many cells, if they are neither too small nor too large then.
+/// The preferred number of cells per table, subject to the size limits in `CELL_ROWS`.
 const CELLS: u64 = 100;
 const CELL_ROWS: (u64, u64) = (10_000, 100_000);
-/// So many keys are repaired even where they are more than a hundredth of their table.
+/// Up to this many keys are repaired even if they exceed 1% of the table.
 const FEW_KEYS: u64 = 100;
 
-/// Goes on with a target until all of it is settled.
+/// Verifies a target, resuming from the saved cursor.
 pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result<(), Halt> {
     let mut rows = rows(&context.link.setup, &described)?;
     if !context.omits_rows {
@@ -56,7 +56,7 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
             cursor.left = sample.unwrap_or_else(|| all.to_vec());
         }
         cursor.read = if ordered { outcome.rows() } else { 0 };
-        // What was found in cells under way is found again.
+        // Drop the findings of unfinished cells, which are compared again.
         outcome.findings.retain(|found| proof::find(&cursor.left, &SinkKey(found.bytes.clone())).is_none());
         outcome.columns_left_out =
             rows.layout.left_out().iter().map(|c| (c.column.clone(), c.reason.clone())).collect();
@@ -84,7 +84,7 @@ pub(crate) enum Left {
     Anything,
 }
 
-/// A cascade round for one target, by value.
+/// Runs a cascade round for one target by looking up the suspect values.
 pub(crate) async fn repair_suspects(context: &mut Context, described: &Described, work: &Work) -> Result<Left, Halt> {
     let rows = rows(&context.link.setup, described)?;
     let mut live = Live::open(context, Arc::clone(&described.subject), rows, true).await?;
@@ -115,7 +115,7 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
         Some(shaped) => shaped.restrict(layout),
         None => layout,
     };
-    // Marked rows stay so after `keep_deleted` is removed.
+    // Rows stay marked after `keep_deleted` is removed.
     let has_marks = found.columns.iter().any(|column| column.name == DELETED_AT);
     let layout = if has_marks { layout.only_where_null(DELETED_AT) } else { layout };
     let omitted = match setup.config.snapshot.mode {
@@ -133,7 +133,7 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
     Ok(Rows { shaped, table, defaults, layout, omitted, retention, converted, trailing })
 }
 
-/// Where cells end. Any keys would do: these make them about equally large.
+/// Chooses cell boundaries that give cells of similar size. Correctness does not depend on the choice.
 async fn bounds(context: &mut Context, rows: &mut Rows, total: u64, ordered: bool) -> Result<Vec<SinkKey>, Halt> {
     let (cells, least) = match context.options.sample {
         Some(_) => (CELLS * 10, CELL_ROWS.0 / 1000),
@@ -156,7 +156,7 @@ async fn repair(live: &mut Live<'_>, progress: &Progress, target: &str, total: u
         open.map(|found| SinkKey(found.bytes.clone())).collect()
     });
     for keys in keys.chunks(live.terms().most_rows) {
-        // A difference must not vanish with a kill.
+        // Save the findings before repairing them, so that a crash cannot hide a difference.
         progress.shared.save();
         let left = proof::repair(live, keys).await?;
         let healed: Vec<&Vec<u8>> =

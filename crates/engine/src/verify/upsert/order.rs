@@ -27,7 +27,7 @@ impl SourceOrder {
         Self { weights: Weights::new(setup.room() / 8), fetcher, order: Vec::new() }
     }
 
-    /// Asks for the weights that these changes need. The stream does not wait for that.
+    /// Fetches the collation weights for these changes, without blocking the stream.
     pub(super) async fn prepare(&mut self, rows: &Rows, tapped: &Tapped) -> Result<(), Halt> {
         self.weights.begin();
         for part in rows.table.codec.weighed() {

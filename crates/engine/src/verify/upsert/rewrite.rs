@@ -26,14 +26,15 @@ pub(super) struct Rewrite {
     pub(super) repair: Option<Repair<BufferedRow>>,
     pub(super) hw: HighWatermark,
     pub(super) lane: Lane,
-    /// Without it, no row is deleted because the source lacks it.
+    /// Required to delete rows that the source lacks.
     pub(super) permit: Option<FullPermit>,
-    /// The rows that Doris had of each key.
+    /// The rows found in Doris for each key.
     pub(super) stored: BTreeMap<SinkKey, Vec<RowText>>,
 }
 
 impl Rewrite {
-    /// `None`: not yet. `false`: nothing is written, because the tap may lack a change or the rows may be outdated.
+    /// Writes the repaired rows. Returns `None` if it must wait, and `false` if it wrote nothing because the tap may
+    /// lack a change or the rows may be stale.
     pub(super) fn enter(&mut self, stream: &mut Stream<'_>, loads: &mut Loads) -> Result<Option<bool>, RunError> {
         let is_due = self.hw.is_passed(stream, &self.subject) && stream.has_room;
         let is_whole = |tap: &&mut Tap| tap.broken.is_none() && !tap.was_lost && !tap.was_overtaken;

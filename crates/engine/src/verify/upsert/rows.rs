@@ -16,11 +16,11 @@ use crate::snapshot::pool::TableReader;
 use crate::snapshot::values::select_values;
 use crate::verify::proof::{LoadNo, SourceRow};
 
-/// Which rows the snapshot has left out.
+/// Which rows the snapshot has skipped.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Omitted {
     None,
-    /// Those whose last selected value is not 1.
+    /// Rows whose last selected value is not 1.
     Marked,
     All,
 }
@@ -99,7 +99,7 @@ impl Rows {
         self.layout.key(|ordinal| values.get(ordinal).copied())
     }
 
-    /// The rows inside the target's filter, each with what `keep` makes of its text.
+    /// Returns the rows that pass the target's filter, with their text mapped by `keep`.
     pub(super) fn selected<V>(&mut self, rows: &[Row], keep: fn(&RowText) -> V) -> Vec<SourceRow<V>> {
         let (mut text, now) = (RowText::default(), now());
         let one = |row: &Row| {

@@ -18,18 +18,18 @@ use crate::verify::upsert::keys;
 use crate::verify::upsert::rows::Rows;
 use crate::verify::watch::{HighWatermark, Judged};
 
-/// A chunk is tried so often, each time smaller, before the cells under way are given up.
+/// The number of attempts to read a chunk, each with fewer rows, before the current cells are abandoned.
 const TRIES: u32 = 5;
 
 #[derive(Default)]
 pub(super) struct Scan {
     /// What is left to read.
     range: KeyRange,
-    /// How far the table is read then.
+    /// How far the table will have been read at the end of the scan.
     end: Reach,
     ordered: bool,
     again: bool,
-    /// Of a table that no key leads through.
+    /// The batches of a full table scan.
     pieces: Option<mpsc::Receiver<Piece>>,
     /// Bytes of a row in the last chunk.
     row_bytes: usize,
@@ -37,12 +37,12 @@ pub(super) struct Scan {
     pub(super) last_read: u64,
 }
 
-/// Rows, and where they end unless they are the last ones.
+/// A chunk's rows, its upper bound (`None` for the last chunk) and its high watermark.
 type Read = (Vec<Row>, Option<Reach>, Option<HighWatermark>);
 
 impl Scan {
-    /// A bound that the source's types cannot hold is none: more is read, and the ledger passes it over.
-    /// Returns the range that is read.
+    /// Starts a scan and returns the range that it reads. A bound that the source's types cannot represent is dropped,
+    /// and the ledger ignores the extra rows.
     pub(super) fn begin(&mut self, rows: &mut Rows, range: &SinkRange, ordered: bool, again: bool) -> SinkRange {
         let mut bound = |key: &Option<SinkKey>| keys::bound(&rows.table, &mut rows.layout, key.as_ref()?);
         let end = range.hi.clone().map_or(Reach::End, |hi| Reach::UpTo(hi.0));

@@ -25,8 +25,8 @@ pub(super) type Emit<'e> = dyn FnMut(Op, &ShapedRow<'_>) -> Result<(), RunError>
 pub(super) struct ShapedRows {
     shape: Arc<Shape>,
     shaper: Shaper,
-    /// The source table with the target's columns in the places of their origins, followed by the new columns. The key
-    /// thereby keeps its ordinals.
+    /// The source schema, with each column replaced by the target column derived from it and new columns appended. This
+    /// preserves the key's ordinals.
     compared: TableSchema,
     /// The ordinal in `compared` of each column of the target, ascending.
     places: Vec<usize>,
@@ -60,7 +60,7 @@ impl ShapedRows {
         &self.compared
     }
 
-    /// Leaves out the columns that cannot be computed again.
+    /// Excludes volatile columns, whose values cannot be recomputed.
     pub(super) fn restrict(&self, mut layout: Layout) -> Layout {
         for (column, origin) in self.shape.schema.columns.iter().zip(&self.shape.origins) {
             if origin.is_volatile() {
@@ -90,7 +90,7 @@ impl ShapedRows {
             .is_some()
     }
 
-    /// Makes the target's rows with the source key `key` equal to `row`, the source's. `stored` are those rows.
+    /// Replaces `stored`, the target's rows with the source key `key`, by the source's `row`.
     pub(super) fn repair(
         &mut self,
         (key, row): (Option<Vec<KeyValue>>, Option<Values<'_>>),

@@ -19,9 +19,9 @@ use crate::verify::upsert::keys;
 use crate::verify::upsert::live::Live;
 use crate::verify::upsert::rows::Omitted;
 
-/// Suspect values in one statement.
+/// The maximum number of suspect values per statement.
 const MOST_VALUES: usize = 500;
-/// The same for a key of several columns, where each value may need its own ORed term.
+/// The lower limit for a composite key, where each value may need its own OR term.
 const MOST_TUPLES: usize = 50;
 /// Keys in the first statement to the source, before the size of the rows is known.
 const FIRST_KEYS: usize = 8;
@@ -189,8 +189,8 @@ impl Live<'_> {
         call.await
     }
 
-    /// Waits until the cascades that the stream has seen so far are followed into the table. Returns whether any can
-    /// reach it.
+    /// Waits until the cascades that the stream has seen so far are applied to the table. Returns whether any can reach
+    /// it.
     async fn wait_for_rounds(&mut self) -> Result<bool, Halt> {
         let mut since = None;
         loop {
