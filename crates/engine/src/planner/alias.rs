@@ -57,7 +57,8 @@ impl TableSpec {
         notes.aliases.clone_from(&self.aliases);
     }
 
-    /// After a statement. `old` is the mapping before it, and `was` has each column's ordinal then.
+    /// Updates the aliases after a DDL statement. `old` is the previous mapping, and `was` has each column's previous
+    /// ordinal.
     pub(crate) fn follow_key_renames(
         &mut self,
         route: Route<'_>,
@@ -70,8 +71,8 @@ impl TableSpec {
         });
     }
 
-    /// Where the binlog does not tell: a required column that the `table` lacks takes the place of one that the shard
-    /// lacks, if `is_plausible` says so of its name.
+    /// Infers renames that the binlog does not show. A required column that `table` lacks is mapped to one that the
+    /// shard lacks, if `is_plausible` accepts the name.
     pub(crate) fn adopt_key_names(
         &mut self,
         route: Route<'_>,

@@ -18,7 +18,7 @@ use crate::sink::doris::observed::Observed;
 use crate::sink::mapping::excluded_there;
 use crate::sink::partition;
 
-/// What happens to the table of a target that the state does not have.
+/// What happens to the Doris table of a new target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
     Create,
@@ -39,10 +39,10 @@ pub(crate) enum Decision {
     },
 }
 
-/// What happens to the rows of a table that is used.
+/// What happens to the rows of an existing table that becomes a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rows {
-    /// It has none.
+    /// The table is empty.
     None,
     Truncate,
     Keep,
@@ -134,7 +134,7 @@ impl Target<'_> {
     pub(crate) fn differences(&self, found: &FoundTable) -> Result<Vec<String>, RunError> {
         let (schema, plan) = (&self.spec.schema, self.plan()?);
         let mut differences = partition::differences(&self.spec.mapping(self.sink)?, &plan, found);
-        // A kept column is not the excluded one that has its name now.
+        // A kept column is distinct from an excluded column that has since reused its name.
         let is_kept = |at: &usize| schema.columns.get(*at).is_some_and(|c| is_among(&c.name, &self.notes.all_kept()));
         let excluded: Vec<usize> = self.spec.excluded.iter().copied().filter(|at| !is_kept(at)).collect();
         differences.extend(excluded_there(schema, &excluded, &plan, found));

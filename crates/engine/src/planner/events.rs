@@ -13,13 +13,14 @@ use crate::schema::ident::QualifiedName;
 use crate::topology::{NewTarget, Origin, Planned, TableEvent};
 
 impl StartPlan {
-    /// Ends the requests for a full resync. Only tables that are still to be added need theirs.
+    /// The event that clears the requests of a full resync, except for tables that are still to be added.
     pub(crate) fn resync_begun(&self, pending: &PendingChanges) -> TableEvent {
         let appeared: HashSet<QualifiedName> = self.appeared.iter().map(QualifiedName::from).collect();
         TableEvent::ResyncBegun(pending.requests.keys().filter(|name| !appeared.contains(name)).cloned().collect())
     }
 
-    /// The tables that have something to store. `holds_more`: a target may have rows that the state does not know of.
+    /// The tables whose state must be saved. `holds_more` says whether a target may have rows that the state does not
+    /// know of.
     pub(crate) fn to_store<'t>(
         &self,
         (config, past): (&Config, StartMode),
@@ -34,7 +35,7 @@ impl StartPlan {
                 false if self.routing.remoded.contains(&target.target) => Origin::OtherMode,
                 false => Origin::New,
             };
-            // What replaces a table is filled first, whatever the mode.
+            // A replacement table always gets a snapshot, regardless of the snapshot mode.
             let is_read = past == StartMode::Dropped || origin != Origin::New || pending.begins_empty(target);
             let is_live = config.snapshot.mode == SnapshotMode::Never && !is_read;
             let done = Vec::from_iter(is_live.then(KeyRange::default));

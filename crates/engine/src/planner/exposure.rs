@@ -28,8 +28,8 @@ pub(crate) fn newly_hidden(
     columns.iter().filter(|column| new(column) && !old(column)).cloned().collect()
 }
 
-/// Of the `targets` of captured tables, and of the tables that are gone. Rows up to the sequence number `up_to` were
-/// written under the first configuration.
+/// Finds the newly hidden columns in `targets` and in the targets of dropped tables. Rows up to the sequence number
+/// `up_to` were written under the first configuration.
 pub(crate) fn all<'r>(
     (configs, case): ([&Config; 2], NameCase),
     (targets, pending): (&[StoredTarget], &PendingChanges),

@@ -9,7 +9,7 @@ fn names(of: &TableSchema, ordinals: &[usize]) -> Vec<String> {
     ordinals.iter().filter_map(|i| of.columns.get(*i)).map(|c| c.name.clone()).collect()
 }
 
-/// What is wrong if the unique index by which rows were matched so far is not what it was.
+/// Returns an error message if the unique index that serves as the key was changed or dropped.
 pub(super) fn lacks_index(now: &CatalogTable, stored: &StoredTable, index: &str) -> Option<String> {
     let schema = &stored.schema;
     let wanted = names(schema, &schema.key);

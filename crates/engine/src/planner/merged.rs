@@ -15,7 +15,7 @@ const MAX_DIGITS: u8 = 38;
 /// A merged table with the shards that join it.
 pub(crate) struct MergedTable<'s> {
     shards: Vec<&'s TargetTable>,
-    /// What it is created with, if Doris does not have it.
+    /// The definition to create if the table does not exist in Doris.
     pub(crate) definition: TargetTable,
     pub(crate) layout: TableLayout,
 }
@@ -77,7 +77,7 @@ fn definition(shards: &[&TargetTable]) -> Option<(usize, TargetTable)> {
     Some((*index, table))
 }
 
-/// A decimal that holds both, if both are decimals and there is one. Otherwise `ty`.
+/// A decimal type wide enough for both types, if both are decimals and one exists. Otherwise `ty`.
 fn with_room_for(ty: DorisType, other: DorisType) -> DorisType {
     let (DorisType::Decimal { precision: p, scale: s }, DorisType::Decimal { precision: q, scale: t }) = (ty, other)
     else {
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_decimal_gets_the_digits_of_both() {
+    fn merged_decimal_is_wide_enough_for_both_types() {
         for (ours, theirs, both) in [
             ("DECIMAL(10,2)", "DECIMAL(12,4)", "DECIMAL(12,4)"),
             ("DECIMAL(10,2)", "DECIMAL(6,5)", "DECIMAL(13,5)"),

@@ -6,12 +6,12 @@ use crate::config::{Config, NameCase};
 /// The state from which a start continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StartMode {
-    /// Nothing: the pipeline is new.
+    /// The pipeline is new and has no state.
     New,
-    /// The last durable record.
+    /// Resumes from the last checkpoint.
     Kept,
-    /// Nothing any more: every table is to be read again into emptied targets. Whatever the source has purged, reset or altered
-    /// since, and whatever cannot be followed, it begins at the source's position of now.
+    /// A full resync: every target is truncated and gets a new snapshot. The stream starts at the current binlog
+    /// position, regardless of purged binlogs, resets or schema changes.
     Dropped,
 }
 
@@ -24,7 +24,7 @@ impl StartMode {
             state.resync.iter().find(is_same).is_some_and(|r| r.truncate)
         };
         let mut tables = state.tables.iter().filter(captured).peekable();
-        // An engine releases a table as soon as it is to be emptied.
+        // A running pipeline releases a table as soon as its truncation is requested, so only the requests may remain.
         let is_any = tables.peek().is_some() || !state.resync.is_empty() && state.resync.iter().all(|r| r.truncate);
         if is_any && tables.all(emptied) { Self::Dropped } else { Self::Kept }
     }

@@ -38,7 +38,7 @@ impl Action {
     }
 }
 
-/// An action, and the phrase that explains it behind the target's name.
+/// An action, and the explanation that is printed after the target's name.
 type Fate = (Action, Option<String>);
 
 fn fate(action: Action, phrase: impl Into<String>) -> Fate {
@@ -76,7 +76,7 @@ impl Predictions {
         self.fates.insert((target, source), (action, phrase));
     }
 
-    /// The same, unless something is predicted already.
+    /// Predicts `action` unless the target already has a prediction.
     pub(crate) fn default_to(&mut self, (source, target): (QualifiedName, QualifiedName), action: Action) {
         self.fates.entry((target, source)).or_insert((action, None));
     }
@@ -117,7 +117,7 @@ impl Predictions {
         (!parts.is_empty()).then(|| format!("targets  {}", parts.join(", ")))
     }
 
-    /// Adds the targets that the state has. `topology` is the start's, before it has got the new ones.
+    /// Adds the stored targets. `topology` must not contain the new targets yet.
     pub(crate) fn add_stored(&mut self, topology: &Topology, resumed: &Resumed<'_>) {
         let Resumed { plan, pending, .. } = resumed;
         for (name, source) in topology.sources() {
@@ -162,7 +162,7 @@ impl Predictions {
     }
 }
 
-/// What a start of a pipeline that has run is about to do.
+/// The planned start of a pipeline that has run before.
 pub(crate) struct Resumed<'r> {
     pub(crate) plan: &'r StartPlan,
     pub(crate) pending: &'r PendingChanges,

@@ -21,8 +21,8 @@ fn column_names(table: &TableSchema) -> Vec<String> {
     table.columns.iter().map(|column| column.name.clone()).collect()
 }
 
-/// A table with the columns `before` has become `now`. `was` has each column's ordinal before. Unless that is `exact`,
-/// any new column may be a hidden one that is missing.
+/// Updates the protection after the columns `before` have changed to `now`. `was` has each column's old ordinal. Unless
+/// it is `exact`, any new column may be a renamed hidden column.
 pub(crate) fn follow(
     (config, case): Settings<'_>,
     (before, now): (&[String], &TableSchema),
@@ -35,8 +35,8 @@ pub(crate) fn follow(
     notes.note_renames(before, &now.columns, was);
 }
 
-/// A table is read from the catalog. It had the columns `before`, if it was captured. `has_gap`: its `ancestry` lacks
-/// the statements of a lost part of the binlog.
+/// Updates the protection of a table that is reloaded from the catalog. `before` has its old columns, if it was
+/// captured. With `has_gap`, `ancestry` lacks the statements of a lost part of the binlog.
 pub(crate) fn reload(
     settings @ (config, case): Settings<'_>,
     (before, now): (&[String], &TableSchema),
@@ -90,8 +90,8 @@ pub(crate) fn reload(
     notes.excluded.dedup();
 }
 
-/// The columns that may have been renamed from `name`, although another one has that name now: new columns at its old
-/// place, or one with which it has changed places. The other `named` columns may have moved in the same way.
+/// The columns that may have been renamed from `name`, although another column now has that name: new columns at its
+/// old position, or a column that was swapped with it. The other `named` columns may have moved in the same way.
 fn in_its_place((name, named): (&str, &[String]), before: &[String], now: &[String]) -> Option<Vec<usize>> {
     let (old, new) = (position(name, before)?, position(name, now)?);
     if old != new && now.get(old).is_some_and(|other| position(other, before) == Some(new)) {
@@ -101,7 +101,7 @@ fn in_its_place((name, named): (&str, &[String]), before: &[String], now: &[Stri
     let left = before.iter().take(old).rev().filter(|left| is_fixed(left)).find_map(|left| position(left, now));
     let place = now.iter().enumerate().skip_while(|(at, _)| Some(*at) <= left);
     let place = Vec::from_iter(place.take_while(|(at, column)| *at != new && !is_fixed(column)));
-    // If it has not moved, the first of them are its renamed neighbors.
+    // If the column has not moved, the first candidates are its renamed neighbors.
     let has_moved = place.last().is_none_or(|(at, _)| at.saturating_add(1) != new);
     let neighbors =
         before.iter().take(old).rev().take_while(|left| !(has_moved || is_fixed(left) && is_among(left, now)));
@@ -109,7 +109,7 @@ fn in_its_place((name, named): (&str, &[String]), before: &[String], now: &[Stri
     Some(place.into_iter().filter(|(_, column)| !is_among(column, before)).skip(renamed).map(|(at, _)| at).collect())
 }
 
-/// What a table passes on to one that is made from it.
+/// The protection that a renamed or copied table inherits from `table`.
 pub(crate) fn passed_on(
     (config, case): Settings<'_>,
     lineage: &Lineage,
@@ -125,9 +125,10 @@ pub(crate) fn passed_on(
     ancestry
 }
 
-/// After a binlog gap, a new table may have been made from any stored table with mostly the same columns. If the names
-/// of some begin like its own, it counts as made from those.
-/// A stored table that now has exactly the former columns of another one may have taken its place.
+/// Guesses the origins of tables after a binlog gap.
+///
+/// A new table may derive from any stored table with mostly the same columns; tables that share its name prefix are
+/// preferred. A stored table that now has exactly the former columns of another may have replaced it.
 pub(super) fn guess_origins(config: &Config, (state, catalog): (&StoredState, &Catalog), pending: &mut PendingChanges) {
     const SHORTEST_PREFIX: usize = 3;
     let stored = state.tables.iter().map(|table| (name(&table.schema), table.column_names()));

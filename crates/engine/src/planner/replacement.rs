@@ -29,7 +29,7 @@ impl Replacement<'_> {
         })
     }
 
-    /// What changes for the table's readers: types, and what a row is.
+    /// The changes that readers will see: column types, and how rows are identified.
     pub(super) fn changes(&self) -> Vec<String> {
         let old = &self.found.table;
         let retyped = old.columns.iter().filter_map(|column| {

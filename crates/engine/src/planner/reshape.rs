@@ -25,16 +25,17 @@ pub(crate) struct Reshaped {
     /// The table that readers see.
     pub(crate) name: QualifiedName,
     pub(crate) mode: TableMode,
-    /// The names of its columns so far, and those of them that get another name.
+    /// The column names before the change.
     pub(crate) columns: Vec<String>,
     pub(crate) renames: Vec<(String, String)>,
-    /// Its next swap or sweep must not leave rows from before among the new ones.
+    /// The next swap or sweep must not leave old rows among the new ones.
     pub(crate) is_outdated: bool,
     /// Its columns that have clear text and are hidden from now on.
     pub(crate) exposed: Vec<String>,
     /// A hidden column would be loaded in clear text.
     pub(crate) is_unmasked: bool,
-    /// What it needs, or why it waits for a resync. `None`: it needs nothing, or starts empty anyway.
+    /// The steps to apply, or the reason why a resync is required. `None` if nothing is needed or the target starts
+    /// empty.
     pub(crate) plan: Option<Result<Reshape, String>>,
 }
 
@@ -64,7 +65,7 @@ pub(crate) fn settings_differ([old, new]: [&Config; 2], case: NameCase, (databas
             != new.table_rules.excluded_names(database, table, case)
 }
 
-/// A target as `config` makes it.
+/// The definition of a target under `config`.
 fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode) -> Result<Form, RunError> {
     let (mapping, Shaping { zone, hash_key, .. }) = (table.mapping(sink)?, config.shaping());
     let (plan, values, shape) = (table.plan(&mapping, sink, mode)?, table.values(&mapping), mapping.to_shape());

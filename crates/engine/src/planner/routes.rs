@@ -17,9 +17,9 @@ use crate::schema::ident::QualifiedName;
 pub(crate) struct Routing {
     /// Every target of every table. Stored ones keep their numbers.
     pub(crate) targets: Vec<StoredTarget>,
-    /// The new ones that take the place of a target in another mode.
+    /// New targets that replace a target with a different mode.
     pub(crate) remoded: BTreeSet<TargetNo>,
-    /// The stored targets that are none any more. Their tables stay in Doris.
+    /// Stored targets that are no longer routed. Their tables stay in Doris.
     pub(crate) released: Vec<StoredTarget>,
 }
 
@@ -28,7 +28,7 @@ fn new_target(target: TargetNo, source: (String, String), sink: (String, String)
 }
 
 impl Routing {
-    /// Also adds the shard names to the notes in `pending`.
+    /// Assigns targets to the tables, and adds the shard names to the notes in `pending`.
     ///
     /// # Errors
     /// A merged table would get rows twice or in two modes.

@@ -1,4 +1,4 @@
-//! Keeps the name that a table has in a merged table.
+//! Stores and validates a table's shard name in a merged table.
 
 use millstream_doris_sink::merged::shard_name_problem;
 

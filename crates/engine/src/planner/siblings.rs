@@ -44,7 +44,7 @@ impl Siblings {
         self.0.iter().any(|sibling| is_among(column, &sibling.columns))
     }
 
-    /// The shards that have the column `name` or `remember` it, and all their columns.
+    /// The shards that have the column `name` or satisfy `remembers`, and all their columns.
     fn holders(&self, name: &str, remembers: impl Fn(&Sibling) -> bool) -> (Vec<&Sibling>, Vec<String>) {
         let holders: Vec<_> = self.0.iter().filter(|s| is_among(name, &s.columns) || remembers(s)).collect();
         let columns: BTreeSet<&String> = holders.iter().flat_map(|holder| &holder.columns).collect();
@@ -69,7 +69,7 @@ impl Siblings {
             let histories: Vec<&ColumnHistory> = holders.iter().map(|holder| &holder.shaped).collect();
             notes.shaped.inherit(name, &histories, &known, schema);
         }
-        // It may also have both a retired column and the one that has taken its name.
+        // The new shard may also have both a retired column and the column that reuses its name.
         let mut ancestry = Ancestry::default();
         for Sibling { shaped, excluded, .. } in &self.0 {
             ancestry.learn(shaped, (config.table_rules.excluded_names(table.0, table.1, case), excluded));

@@ -1,4 +1,4 @@
-//! What the configuration makes of one source table.
+//! Applies the configuration to one source table.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ type Bound = Result<Option<Shape>, String>;
 /// A source table with everything that follows from the configuration: routes, mappings and Doris definitions.
 #[derive(Clone, Debug)]
 pub(crate) struct TableSpec {
-    /// As the log has it.
+    /// The schema of the table's binlog rows.
     pub(crate) schema: Arc<TableSchema>,
     /// The unique index that is its key, if that is not the primary key.
     pub(crate) index: Option<String>,
@@ -54,7 +54,8 @@ pub(crate) struct TableSpec {
     /// Its merged targets, each with its shard name there.
     shards: Vec<((String, String), String)>,
     pub(super) aliases: Vec<Alias>,
-    /// Of each target. Empty if the configuration has no `partition`, and no target has further key columns.
+    /// The partitioning of each target. Empty if the configuration has no `partition`, and no target has further key
+    /// columns.
     partitionings: Vec<((String, String), Partitioning)>,
 }
 
@@ -108,7 +109,7 @@ impl TableSpec {
         })
     }
 
-    /// What is kept of it in the state.
+    /// The form in which the table is saved in the state.
     pub(crate) fn stored(&self) -> StoredTable {
         let (schema, index) = ((*self.schema).clone(), self.index.clone());
         StoredTable { schema, index, defaults: self.defaults.to_vec(), whole: self.whole }
@@ -169,7 +170,7 @@ impl TableSpec {
         layout
     }
 
-    /// What images that lack columns are completed by.
+    /// The defaults that complete partial row images.
     pub(crate) fn completing(&self) -> Arc<[ColumnDefault]> {
         let unread = self.unread();
         if unread.is_empty() {
@@ -182,12 +183,12 @@ impl TableSpec {
         (0..self.schema.columns.len().max(self.defaults.len())).map(of).collect()
     }
 
-    /// The column that says until when a row is current, if the table keeps its history.
+    /// The ordinal of the row end column of a system-versioned table.
     pub(crate) fn row_end(&self) -> Option<usize> {
         versioned::row_end(&self.defaults)
     }
 
-    /// The columns that only the log knows.
+    /// The columns that appear only in the binlog.
     pub(crate) fn unseen(&self) -> Unseen {
         Unseen::of(&self.schema, &self.defaults)
     }
@@ -197,12 +198,11 @@ impl TableSpec {
         self.whole
     }
 
-    /// Whether the target is one of its own.
     pub(crate) fn is_source_of(&self, target: &StoredTarget) -> bool {
         self.schema.database == target.source.0 && self.schema.table == target.source.1
     }
 
-    /// The table as one target knows it. `sink` is the name that its route gives it, also during a rebuild.
+    /// The row mapping for one target. `sink` is the name from the route, even during a rebuild.
     pub(crate) fn mapping(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
         let mapping = self.unpartitioned(sink)?;
         let is_it = |(database, table): &TableKey| (&**database, &**table) == sink;
@@ -215,7 +215,7 @@ impl TableSpec {
         Ok(self.aliased(mapping, sink))
     }
 
-    /// The further key columns that a table which a user has created for the upsert target `sink` needs.
+    /// The additional key columns needed by a user-created table for the upsert target `sink`.
     pub(crate) fn further_keys(&self, sink: (&str, &str), found: &FoundTable) -> Result<Vec<String>, RunError> {
         let mut table = self.clone();
         table.partitionings.iter_mut().for_each(|(_, partitioning)| partitioning.adopted.clear());
@@ -240,7 +240,7 @@ impl TableSpec {
         Ok(if self.unseen().are_behind() || may_have_row_id { shown.bounded(&self.schema) } else { shown })
     }
 
-    /// What chunks of it are read by.
+    /// Builds what the snapshot needs to read the table.
     pub(crate) fn access(
         &self,
         config: &Config,
@@ -259,7 +259,7 @@ pub(crate) fn name(schema: &TableSchema) -> (&str, &str) {
     (&schema.database, &schema.table)
 }
 
-/// Where each table is among `tables`, by its name: there may be thousands.
+/// Indexes `tables` by name, because there may be thousands.
 pub(crate) fn by_name(tables: &[TableSpec]) -> HashMap<(&str, &str), usize> {
     tables.iter().enumerate().map(|(i, t)| (name(&t.schema), i)).collect()
 }

@@ -24,7 +24,7 @@ use crate::schema::trusted_key;
 pub(super) const CATCH_UP: &str = "The source has changed the table's columns since the last run. First run `millstream run \
                                    -c FILE --until current` with the earlier settings, then change them";
 
-/// What a start is planned from.
+/// The inputs for planning a start.
 #[derive(Clone, Copy)]
 pub(crate) struct Start<'a> {
     pub(crate) config: &'a Config,
@@ -48,14 +48,14 @@ pub(crate) struct StartPlan {
     pub(crate) case: NameCase,
     /// Those of `tables` whose schema the state does not have, or only in part.
     pub(crate) unstored: BTreeSet<TableKey>,
-    /// Tables that the loop adds, each for itself: the new ones of a pipeline that has run before.
+    /// New tables of a pipeline that has run before. The main loop adds them individually.
     pub(crate) appeared: Vec<TableKey>,
     /// Stored tables that are no longer captured.
     pub(crate) forgotten: Vec<TableKey>,
-    /// Stored tables that the source no longer has, and those to which it has given other columns.
+    /// Stored tables that the source no longer has. `altered` has those whose columns have changed.
     pub(crate) missing: BTreeSet<TableKey>,
     pub(crate) altered: BTreeSet<TableKey>,
-    /// The missing tables that get no rows, and of whose end the binlog will not tell.
+    /// Missing tables that receive no rows, and whose removal the binlog will not show.
     pub(crate) vanished: Vec<TableKey>,
     /// Stored tables whose rows can no longer be identified as before, and why.
     pub(crate) unfit: Vec<(TableKey, String)>,
@@ -73,7 +73,7 @@ fn rejected(why: impl Into<String>) -> RunError {
 }
 
 impl StartPlan {
-    /// Plans a start. What is to be remembered of its tables goes into the notes of `pending`.
+    /// Plans a start, and updates the table notes in `pending`.
     ///
     /// # Errors
     /// The configuration is rejected.
@@ -137,7 +137,7 @@ impl StartPlan {
         Ok(())
     }
 
-    /// A stored table that gets rows, as this run captures it.
+    /// Plans a stored table that continues to be replicated.
     fn resume(
         &mut self,
         start: Start<'_>,
@@ -152,7 +152,7 @@ impl StartPlan {
                 notes.request_check();
             }
         }
-        // Only then can an expression begin to depend on them.
+        // An expression can start to depend on column formats only when the settings change.
         if start.former.is_some() && now.is_some_and(|now| upgrade::add_formats(&mut table, now)) {
             self.unstored.insert(key.clone());
         }
@@ -160,7 +160,7 @@ impl StartPlan {
         if start.empties_silently && now.is_some_and(|now| now.engine.eq_ignore_ascii_case("MEMORY")) && has_upserts() {
             notes.request_check();
         }
-        // The configuration may call a column of the key by the name that it had.
+        // The configuration may refer to a key column by its old name.
         let configured = rules.key(&key.0, &key.1, case).unwrap_or_default();
         let is_present = || configured.iter().all(|name| is_among(name, &stored.column_names()));
         if let Err(why) = rules.has_key(&stored.schema, case)
@@ -175,7 +175,7 @@ impl StartPlan {
             return Ok(rekeyed);
         }
         let Some(now) = now else { return Ok(table) };
-        // What has become of the table since, the stream will say.
+        // The stream will deliver the schema changes since the checkpoint.
         if start.is_behind && rules.schema(&key.0, &key.1, case).changes == Changes::Follow {
             let columns = |schema: &TableSchema| {
                 schema.columns.iter().map(|c| (c.name.clone(), c.ty.clone())).collect::<Vec<_>>()
@@ -187,7 +187,7 @@ impl StartPlan {
         Ok(table)
     }
 
-    /// Adds the tables that begin as the catalog has them.
+    /// Adds the tables whose schema is taken from the catalog.
     fn add_new(&mut self, start: Start<'_>, pending: &mut PendingChanges) -> Result<(), RunError> {
         let Start { config, state, past, catalog, .. } = start;
         let stored: HashMap<_, _> = state.tables.iter().map(|t| (name(&t.schema), t)).collect();
@@ -208,7 +208,7 @@ impl StartPlan {
             if before.is_some() && past != StartMode::Dropped {
                 continue;
             }
-            // The loop leaves out the helper table of a migration, and says so.
+            // The main loop skips the helper table of an online migration, and reports that.
             if past == StartMode::Kept || renewed.contains(&key) || before.is_none() && helpers.contains(&key) {
                 self.appeared.push(key);
                 continue;
@@ -243,7 +243,7 @@ impl StartPlan {
         !self.keys.is_empty()
     }
 
-    /// The stream begins where the table with this index was `earlier`.
+    /// Resets the table at `index` to `earlier`, its schema at the stream's start position.
     pub(crate) fn rewind(
         &mut self,
         config: &Config,
@@ -268,7 +268,8 @@ fn await_columns(start: Start<'_>, (stored, now): (&TableSchema, &TableSchema), 
     let (table, case) = (name(stored), start.catalog.case);
     notes.shaped.await_columns(&start.config.protection(table, &notes.shaped.origins, case).named(), (stored, now));
     let Some(former) = start.former else { return };
-    // If the settings have followed a rename, the column must stay hidden under its old name until then.
+    // If the settings already use a column's new name, it must stay hidden under its old name until the stream reaches
+    // the rename.
     let named: Vec<String> = former
         .protection(table, &notes.shaped.origins, case)
         .named()
