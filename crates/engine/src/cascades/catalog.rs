@@ -23,7 +23,7 @@ pub(crate) struct Definition {
     pub(crate) is_hidden: bool,
     /// No index identifies its rows.
     pub(crate) lacks_key: bool,
-    /// Of a table that is not captured: its schema, and the column that ends a system-versioned row.
+    /// Set only for an uncaptured table: its schema, and the row end column if it is system-versioned.
     pub(crate) schema: Option<(Arc<TableSchema>, Option<usize>)>,
 }
 

@@ -7,9 +7,9 @@ use crate::schema::ident::QualifiedName;
 
 #[derive(Debug, Default)]
 pub(crate) struct Graph {
-    /// By parent.
+    /// Foreign keys by parent table.
     to: BTreeMap<QualifiedName, Vec<ForeignKey>>,
-    /// By child.
+    /// Foreign keys by child table.
     of: BTreeMap<QualifiedName, Vec<ForeignKey>>,
 }
 

@@ -16,7 +16,7 @@ enum Mutant {
     NoWaitBeforeLookup,
     /// Only Doris is asked for the rows with suspect values.
     NoSourceLookup,
-    /// A row that a repair deletes is not a parent's delete.
+    /// A delete by a repair is not treated as a parent delete.
     RepairsAreNoDeletes,
     /// An insert into a middle table is not suspect.
     InsertsAreNotSuspect,
@@ -47,7 +47,7 @@ const TABLES: [(&str, usize); 12] = [
     ("u", 1),
     ("w", 1),
 ];
-/// It is not captured.
+/// The table that is not captured.
 const MISSING: &str = "m";
 /// The child, its columns, and what they reference.
 const KEYS: [(&str, &str, &str); 11] = [
@@ -287,7 +287,7 @@ impl World<'_> {
         self.round = Some(round);
     }
 
-    /// One step of anything but the application.
+    /// Runs one random step of the stream, Doris or a round.
     fn step(&mut self, now: u64) {
         match self.rng.u8(..100) {
             ..22 if self.rng.u8(..4) < self.speed => self.stream(now),
@@ -431,7 +431,7 @@ fn rounds_end_while_rows_are_inserted_into_a_tree() {
 }
 
 #[test]
-fn too_many_suspects_become_a_whole_table() {
+fn too_many_suspects_trigger_a_full_comparison() {
     let graph = graph();
     let key = &graph.keys_of(&name("g"))[0];
     for (count, width, is_whole) in [(10_000, 5, false), (10_001, 5, true), (2_000, 600, true)] {

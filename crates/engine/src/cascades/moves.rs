@@ -16,7 +16,7 @@ const LONGEST_CHAIN: usize = 16;
 pub(super) struct Moves(BTreeMap<(QualifiedName, String, String), String>);
 
 impl Moves {
-    /// A column of the parent of `key` has changed from the first value to the second.
+    /// Records that a column which `key` references has changed from `old` to `new`.
     pub(super) fn note(&mut self, graph: &Graph, (key, referenced): (&ForeignKey, &str), [old, new]: [&String; 2]) {
         let column = key.referenced.iter().zip(&key.columns).find(|(name, _)| *name == referenced);
         let Some((_, column)) = column.filter(|_| key.on_update == Action::Cascade && self.0.len() < MOST_MOVES) else {

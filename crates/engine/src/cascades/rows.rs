@@ -20,7 +20,7 @@ pub(super) fn may_cascade(rows: &RowsEvent<'_>) -> bool {
     rows.kind != RowsKind::Write && rows.flags & (NO_FOREIGN_KEY_CHECKS | CASCADES_ARE_LOGGED) == 0
 }
 
-/// The text under which a value is a suspect; `None` for types that are not looked up by value.
+/// The text form of a suspect value; `None` for types that are not looked up by value.
 pub(crate) fn value_text(column: &Column, value: ColumnValue<'_>) -> Option<String> {
     use ColumnValue as V;
     match value {

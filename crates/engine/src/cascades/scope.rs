@@ -9,7 +9,7 @@ use crate::config::{Config, NameCase, Sink, TableMode};
 use crate::schema::ddl::ForeignKey;
 use crate::schema::ident::{QualifiedName, quoted};
 
-/// The tables that a warning names for each reason.
+/// The maximum number of tables that a warning names for each reason.
 const NAMED: usize = 5;
 
 #[derive(Clone)]
@@ -44,7 +44,7 @@ impl Scope {
         self.case
     }
 
-    /// The one spelling of a table's name that this module uses.
+    /// Normalizes a table name according to the server's case sensitivity.
     pub(crate) fn name(&self, database: &str, table: &str) -> QualifiedName {
         match self.case {
             NameCase::Sensitive => QualifiedName::new(database, table),

@@ -13,7 +13,7 @@ pub(crate) type Value = Vec<String>;
 
 /// With more suspects than this, a table is compared as a whole.
 const MOST_VALUES: usize = 10_000;
-/// The same for the bytes of all tables' suspects, which are part of the state.
+/// The limit on the total size of all tables' suspects, which are saved in the state.
 const MOST_BYTES: usize = 1 << 20;
 /// InnoDB rejects a statement that cascades through more levels than this.
 const LEVELS: usize = 16;
@@ -30,7 +30,7 @@ impl Origins {
         Self(core::array::from_fn(|level| (level == 0).then_some(now)))
     }
 
-    /// The oldest origin on the last level, from which nothing follows.
+    /// Moves the oldest origin to the last level, so that it propagates no further.
     pub(super) fn last(self) -> Self {
         Self(core::array::from_fn(|level| self.oldest().filter(|_| level == LEVELS - 1)))
     }
@@ -103,13 +103,13 @@ pub(crate) type Stored = Vec<((String, String), Work)>;
 
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
-    /// For each table's next round.
+    /// The suspects for each table's next round.
     pending: BTreeMap<QualifiedName, Work>,
-    /// In running rounds. They are removed when the repairs are visible.
+    /// The suspects of running rounds. They are removed when the repairs are visible.
     running: BTreeMap<QualifiedName, Work>,
     /// Tables whose descendants were marked as a whole since the last parent change.
     untraced: BTreeSet<QualifiedName>,
-    /// At least the bytes of `pending`.
+    /// An upper bound on the size of `pending`.
     bytes: usize,
     pub(super) is_unsaved: bool,
 }
@@ -143,7 +143,7 @@ impl Suspects {
         waiting
     }
 
-    /// The time of the oldest parent change that is not yet followed into all tables.
+    /// The time of the oldest parent change whose cascades are not yet applied to all tables.
     pub(super) fn oldest(&self) -> Option<u64> {
         self.pending.values().chain(self.running.values()).filter_map(|work| work.origins.oldest()).min()
     }
@@ -201,7 +201,7 @@ impl Suspects {
         }
     }
 
-    /// Marks these tables as a whole. Nothing follows from that, so `tables` must include their own descendants.
+    /// Marks these tables for a full comparison. This does not propagate, so `tables` must include their descendants.
     pub(super) fn note_whole<'t>(&mut self, tables: impl IntoIterator<Item = &'t QualifiedName>, origins: Origins) {
         tables.into_iter().for_each(|table| self.note(table, &[], None, origins.last()));
     }
@@ -224,7 +224,7 @@ impl Suspects {
         }
     }
 
-    /// The table's columns may have other names or types from here on.
+    /// Replaces the table's suspect values by a full comparison, because its column names or types may change.
     pub(super) fn forget_values(&mut self, table: &QualifiedName) {
         for work in self.pending.get_mut(table).into_iter().chain(self.running.get_mut(table)) {
             work.make_whole();
@@ -240,19 +240,19 @@ impl Suspects {
         }
     }
 
-    /// The table has no target to repair.
+    /// Drops the suspects of a table that has no target to repair.
     pub(super) fn discard(&mut self, table: &QualifiedName) {
         self.is_unsaved |= self.pending.remove(table).is_some();
     }
 
-    /// A round begins, between transactions.
+    /// Starts a round. Must be called between transactions.
     pub(super) fn begin(&mut self, table: &QualifiedName) -> Option<Work> {
         let work = self.pending.remove(table)?;
         self.running.insert(table.clone(), work.clone());
         Some(work)
     }
 
-    /// A round has failed. `whole`: the next one must compare the whole table.
+    /// Requeues the work of a failed round. With `whole`, the next round compares the whole table.
     pub(super) fn abort(&mut self, table: &QualifiedName, whole: bool) {
         let Some(work) = self.running.remove(table) else { return };
         self.bytes = self.bytes.saturating_add(work.bytes);

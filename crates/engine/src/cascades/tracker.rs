@@ -49,7 +49,7 @@ pub(crate) struct Cascades {
     suspects: Suspects,
     moves: Moves,
     unions: Unions,
-    /// Tables whose inserted keys are suspects of their own.
+    /// Tables in which every inserted key becomes a suspect.
     watched: BTreeSet<QualifiedName>,
     /// The number of row events, of any table, that can have caused cascades that are not in the binlog.
     unlogged: u64,
@@ -85,12 +85,12 @@ impl Cascades {
         self.watched.contains(table) || self.scope.as_ref().is_some_and(|scope| scope.follows(table))
     }
 
-    /// The tables below a MERGE table.
+    /// The underlying tables of a MERGE table.
     pub(crate) fn members(&self, table: (&str, &str)) -> Vec<QualifiedName> {
         self.scope.as_ref().map(|scope| self.unions.members(scope, table)).unwrap_or_default()
     }
 
-    /// A change of the table was logged as a statement, so any row below it may have changed.
+    /// Handles a write that was logged as a statement: any row of a descendant table may have changed.
     pub(crate) fn written_by_statement(&mut self, (database, table): (&str, &str)) {
         let Some(scope) = &self.scope else { return };
         self.suspects.note_whole(self.graph.descendants(&scope.name(database, table)), Origins::at(self.now));
@@ -146,7 +146,7 @@ impl Cascades {
         self.scope.as_ref().map(|scope| scope.unfollowed(&self.tables)).unwrap_or_default()
     }
 
-    /// A table is captured from here on.
+    /// Registers a newly captured table.
     pub(crate) fn table_added(&mut self, schema: &TableSchema) {
         let name = self.name(schema);
         if !self.tables.contains_key(&name) && self.follows(&name) {
@@ -154,7 +154,7 @@ impl Cascades {
         }
     }
 
-    /// The stream has a statement that ends at `here`.
+    /// Handles a binlog statement that ends at `here`.
     pub(crate) fn statement(
         &mut self,
         statement: &Statement,
@@ -242,7 +242,7 @@ impl Cascades {
         self.maps.insert(map.table_id, (map.definition().into(), parent));
     }
 
-    /// Between transactions.
+    /// Clears the table map cache if it is full. Must be called between transactions.
     #[inline]
     pub(crate) fn trim_maps(&mut self) {
         if self.maps.len() >= TABLE_MAPS {
@@ -317,7 +317,7 @@ impl Cascades {
         !self.suspects.is_empty()
     }
 
-    /// The time of the oldest parent change that is not yet followed into `table`, or into all tables.
+    /// The time of the oldest parent change whose cascades are not yet applied to `table`, or to all tables.
     pub(crate) fn oldest(&self, table: Option<&QualifiedName>) -> Option<u64> {
         table.map_or_else(|| self.suspects.oldest(), |table| self.suspects.origins(&self.graph, table).oldest())
     }

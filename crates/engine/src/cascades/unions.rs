@@ -13,7 +13,7 @@ use crate::schema::ident::{QualifiedName, quoted};
 pub(crate) struct Unions(BTreeMap<QualifiedName, Vec<QualifiedName>>);
 
 impl Unions {
-    /// Reads those that the user can see.
+    /// Reads the MERGE tables that the user can see.
     pub(crate) async fn read(connection: &mut Connection, scope: &Scope) -> Result<Self, Error> {
         let mut unions = Self::default();
         if !scope.may_capture_myisam() {
