@@ -29,23 +29,24 @@ use crate::status::Board;
 use reach::Reach;
 use roster::{Offer, Roster};
 
-/// This engine among those of its pipeline.
+/// This process, as one of the processes that share a pipeline.
 pub(crate) struct Member {
     config: Config,
     head: Head,
     seat: Seat,
     board: Board,
     reach: watch::Receiver<Reach>,
-    /// What it tells the others while it waits, and what they tell.
+    /// The offer that this process publishes as a standby. `standbys` has the offers of the others.
     offer: watch::Sender<Option<Offer>>,
     standbys: watch::Receiver<Vec<Offer>>,
-    /// Whether servers are to be tried.
+    /// Whether connectivity probes are enabled.
     probes: Arc<AtomicBool>,
-    /// The object was there.
+    /// Whether this process has ever seen the state object.
     has_seen: bool,
     /// The version of the state's shape settings when this process first saw them.
     first_shaping: Option<u64>,
-    /// It has handed over because of a server that it can connect to: if the others fare no better, it is not worth asking until then.
+    /// No handover is requested before this time. Set after handing over because of a server that still accepts
+    /// connections, since the problem may affect every machine.
     rests_until: Option<Instant>,
     _services: JoinSet<()>,
 }
@@ -99,14 +100,14 @@ async fn keep_roster(
         roster = back;
         standbys.send_replace(others);
         tokio::select! {
-            // Not in step with the others, whose writes would collide with this one's each time.
+            // Jitter keeps the writes of several processes from colliding every time.
             () = sleep(head.heartbeat().mul_f32(0.75 + fastrand::f32() / 4.0)) => {}
             Ok(()) = offer.changed() => {}
         }
     }
 }
 
-/// Asks the store without holding up the task.
+/// Runs an object store request on a blocking thread.
 pub(crate) async fn blocking<T: Send + 'static>(request: impl FnOnce() -> T + Send + 'static) -> Result<T, RunError> {
     tokio::task::spawn_blocking(request).await.map_err(|e| StopReason::Fault.stopped(e.to_string()))
 }

@@ -7,7 +7,7 @@ use crate::checkpoint::{FileBackend, MemoryBackend, Store, StoreError, StoredSta
 use crate::config::Config;
 use crate::standby::seat::new_engine;
 
-/// Whether the configuration may go on from the object: a copy of it, and the state that it has.
+/// Checks that the state object is compatible with the configuration. Returns an in-memory copy and its state.
 pub(crate) fn fits(
     config: &Config,
     head: &Head,
@@ -32,13 +32,13 @@ pub(crate) fn fits(
     Err(StoreError::Unusable { place: head.place.clone(), reason })
 }
 
-/// Tries the store's keys and conditions. Gives a warning.
+/// Tests the store's credentials and conditional writes. May return a warning.
 pub(crate) fn check(head: &Head) -> Result<Option<String>, StoreError> {
     head.read(None)?;
     head.test_conditions(&format!("{:x}-{:016x}", std::process::id(), fastrand::u64(..)))
 }
 
-/// Owns the state for as long as `work` takes, unless an engine has it. One that was killed is waited out.
+/// Holds the lease while `work` runs. Fails if a live process owns it; waits for the lease of a dead one to expire.
 pub(crate) fn borrow<T>(head: &Head, work: impl FnOnce(Lease) -> Result<T, String>) -> Result<T, String> {
     let read = |known| head.read(known).map_err(|e| e.to_string());
     let (seen, began) = (read(None)?, Instant::now());
@@ -56,7 +56,7 @@ pub(crate) fn borrow<T>(head: &Head, work: impl FnOnce(Lease) -> Result<T, Strin
     let lease =
         Lease::take(head, &new_engine().map_err(|e| e.to_string())?, seen.as_ref()).map_err(|e| e.to_string())?;
     let done = work(lease.clone());
-    // It runs out by itself otherwise.
+    // If the release fails, the lease expires.
     lease.release().ok();
     done
 }

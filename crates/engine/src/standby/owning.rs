@@ -12,13 +12,14 @@ use crate::standby::{Member, blocking};
 use crate::status::{Board, Overview, Ownership, Phase, Role, Side, Time};
 
 const TICK: Duration = Duration::from_millis(100);
-/// Leases for which a server must be away before the pipeline is handed over.
+/// How long a server must be unreachable before a handover, in lease periods.
 const OUTAGE_LEASES: u32 = 2;
-/// Leases for which an engine does not ask back for a pipeline whose trouble may be the same on every machine.
+/// How long a process refrains from requesting the pipeline back if its problem may affect every machine, in lease
+/// periods.
 const REST_LEASES: u32 = 40;
 
 impl Member {
-    /// Runs beside the pipeline until the lease has ended, or is to be released for a standby.
+    /// Runs concurrently with the pipeline, until the lease is lost or should be released to a standby.
     pub(crate) async fn own(&mut self, lease: &Lease) {
         let mut watchdog = JoinSet::new();
         watchdog.spawn(release_when_stuck(self.board.clone(), lease.clone()));
@@ -26,7 +27,7 @@ impl Member {
             let summary = self.board.summary();
             self.show_owner(lease, &summary);
             let can_be_relieved = self.standbys.borrow().iter().any(|standby| standby.relieves);
-            // A loop that waits for an answer reports nothing.
+            // A main loop that is blocked on a request reports no outage, so the lag is checked too.
             let is_well = summary.state == Phase::Running
                 && summary.lag_seconds.is_some_and(|lag| lag < self.head.lease.as_secs_f64());
             self.probe(can_be_relieved && !is_well);
@@ -76,9 +77,10 @@ impl Member {
     }
 }
 
-/// Heartbeats have a thread of their own, and would go on beside a loop that hangs on its disk.
+/// Releases the lease if the main loop hangs, for example on disk I/O. The heartbeat thread would otherwise keep
+/// renewing it.
 async fn release_when_stuck(board: Board, lease: Lease) {
-    // Twice, as a process that has slept looks the same at first.
+    // Require two consecutive failed checks, because a process that was suspended also looks stuck at first.
     let mut was_stuck = false;
     while !core::mem::replace(&mut was_stuck, !board.is_alive()) || !was_stuck {
         sleep(Duration::from_secs(2)).await;

@@ -14,13 +14,13 @@ use crate::connect::{connect, way_on};
 use crate::error::chain;
 use crate::status::Side;
 
-/// Long enough to get past one front end and one back end that do not answer.
+/// Long enough to time out on one FE and one BE and try the next.
 const PATIENCE: Duration = Duration::from_secs(25);
 
-/// What the last try has found.
+/// The result of the last connectivity probe.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reach {
-    /// Since when all servers answer, or not all; `None`: nothing was tried lately.
+    /// When the overall reachability last changed; `None` if there was no recent probe.
     pub(super) since: Option<Instant>,
     pub(super) away: Vec<(Side, String)>,
 }
@@ -35,7 +35,7 @@ impl Reach {
     }
 }
 
-/// Tries them again and again, while that is `wanted`.
+/// Probes the servers periodically while `wanted` is set.
 pub(super) async fn serve(config: Config, pause: Duration, wanted: Arc<AtomicBool>, reach: watch::Sender<Reach>) {
     loop {
         if wanted.load(Ordering::Relaxed) {
@@ -58,11 +58,11 @@ pub(super) async fn serve(config: Config, pause: Duration, wanted: Arc<AtomicBoo
     }
 }
 
-/// Any of its hosts will do.
+/// Succeeds if any source host accepts a login.
 async fn source(config: &Config) -> Result<(), String> {
     let hosts = config.source.addresses().map(|host| {
         let options = config.source.connect_options_to(&host);
-        // A task of its own ends its handshake: a server blocks hosts that break many off.
+        // A separate task ensures that the handshake completes. MySQL blocks hosts that abort too many.
         let tried = tokio::spawn(async move {
             connect(&options).await.map_err(|e| format!("{}{}", chain(&e), way_on(&e)))?.close().await;
             Ok(())

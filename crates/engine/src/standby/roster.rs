@@ -10,11 +10,11 @@ use crate::checkpoint::remote::Head;
 
 const OBJECT: &str = "standbys";
 
-/// What a standby says of itself.
+/// A standby's announcement that it is ready to take over.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Offer {
     pub(super) name: String,
-    /// An owner that is cut off from a server may hand over to it.
+    /// Whether an owner that cannot reach a server may hand over to this standby.
     pub(super) relieves: bool,
 }
 
@@ -29,11 +29,11 @@ struct Entry {
 struct Heard {
     entry: Entry,
     changed: Instant,
-    /// It was there at the first look and has not changed since: its engine may be long dead.
+    /// The entry has not changed since the first read, so its process may be long dead.
     is_doubtful: bool,
 }
 
-/// The standbys as one engine sees them, by its own clock.
+/// One process' view of the standbys, timed by its local clock.
 pub(super) struct Roster {
     head: Head,
     me: String,
@@ -46,7 +46,7 @@ impl Roster {
         Self { head, me, beat: 0, heard: BTreeMap::new() }
     }
 
-    /// Enters this engine's offer, or withdraws it. Gives those of the others.
+    /// Publishes or withdraws this process' offer. Returns the offers of the others.
     pub(super) fn exchange(&mut self, offer: Option<Offer>) -> Vec<Offer> {
         let limit = self.head.heartbeat().saturating_mul(3).max(Duration::from_secs(3));
         if let Ok(found) = self.head.bucket.get(OBJECT, None) {
@@ -60,7 +60,7 @@ impl Roster {
             let all: BTreeMap<_, _> =
                 alive.map(|(id, heard)| (id, &heard.entry)).chain(own.iter().map(|own| (&self.me, own))).collect();
             if let (true, Ok(body)) = (was_entered || own.is_some(), serde_json::to_vec(&all)) {
-                // One beat may be missed.
+                // A single missed heartbeat is harmless.
                 self.head.bucket.put(OBJECT, version.as_ref(), body.into()).ok();
             }
         }

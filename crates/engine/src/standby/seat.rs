@@ -11,7 +11,7 @@ use crate::config::state_dir::SEAT;
 use crate::error::RunError;
 use crate::random::random_bits;
 
-/// The directories of engines that have the same `state.dir`.
+/// The directories available to processes that share a `state.dir`.
 pub(crate) fn seats(dir: &Path) -> impl Iterator<Item = PathBuf> {
     [dir.to_owned()].into_iter().chain((2..=8).map(|n| dir.join(format!("engine-{n}"))))
 }
@@ -22,17 +22,17 @@ pub(crate) fn new_engine() -> Result<Engine, RunError> {
     Ok(Engine { id: format!("{:016x}", u64::from_be_bytes(random_bits()?)), name })
 }
 
-/// One of them, locked.
+/// A local directory that this process has locked.
 pub(crate) struct Seat {
     pub(crate) dir: PathBuf,
     pub(crate) engine: Engine,
-    /// The id of the engine that had it before, and so has ended.
+    /// The id of the previous lock holder, which must have exited.
     predecessor: String,
     _lock: File,
 }
 
 impl Seat {
-    /// The first one that is free.
+    /// Locks the first free directory.
     pub(crate) fn take(state_dir: &Path) -> Result<Self, RunError> {
         let engine = new_engine()?;
         for dir in seats(state_dir) {
@@ -46,13 +46,13 @@ impl Seat {
         Err(StoreError::Locked { path: state_dir.display().to_string() }.into())
     }
 
-    /// Whether an id is this engine's or its predecessor's.
+    /// Whether `id` belongs to this process or its predecessor.
     pub(crate) fn was_of(&self, id: &str) -> bool {
         id == self.engine.id || id == self.predecessor
     }
 }
 
-/// Puts `id` into the lock file, and gives the one that was there.
+/// Locks `dir` and writes `id` to the lock file. Returns the previous id, or `None` if the lock is held.
 fn lock(dir: &Path, id: &str) -> io::Result<Option<(File, String)>> {
     let file = File::options().read(true).write(true).create(true).truncate(false).mode(0o600).open(dir.join(SEAT))?;
     match file.try_lock() {

@@ -17,23 +17,24 @@ use crate::standby::{Member, blocking};
 use crate::status::{Ownership, Phase, Role, Side};
 use crate::text::span;
 
-/// What a standby has seen.
+/// A standby's view of the state object.
 struct Watch {
     seen: Option<Seen>,
-    /// When the object was first read as it is.
+    /// When the current version of the object was first read.
     changed: Instant,
-    /// The last look succeeded.
+    /// Whether the last read succeeded.
     answers: bool,
-    /// When its values were last shown, and the era in them.
+    /// When the object's state was last shown in the status, and its era.
     shown: Option<(Instant, u32)>,
-    /// The owner that the log has named.
+    /// The owner that was last logged.
     told: Option<String>,
     /// Another process has stored other shape settings than this one has.
     is_outdated: bool,
 }
 
 impl Member {
-    /// Waits until the pipeline is this engine's. `limit`: how long servers are waited for while nobody works.
+    /// Waits until this process owns the pipeline. `limit` is the timeout for unreachable servers while there is no
+    /// owner.
     pub(crate) async fn wait(&mut self, limit: Option<Duration>) -> Result<Lease, RunError> {
         let mut watch =
             Watch { seen: None, changed: Instant::now(), answers: false, shown: None, told: None, is_outdated: false };
@@ -47,7 +48,7 @@ impl Member {
                 }
                 Ok(None) | Err(StoreError::TakenBy { .. }) => {}
                 Err(e @ StoreError::Unusable { .. }) if !self.has_seen => return Err(e.into()),
-                // Keys that have run out, say, may be mended without this engine.
+                // Errors such as expired credentials can be fixed without restarting this process.
                 Err(e @ (StoreError::Unreachable { .. } | StoreError::Unusable { .. })) => {
                     watch.answers = false;
                     self.board.away(Side::Store, Duration::ZERO, &e.to_string());
@@ -68,7 +69,7 @@ impl Member {
         }
     }
 
-    /// Reads the object, and takes it if that is due.
+    /// Polls the state object, and acquires the lease if a takeover is due.
     async fn look(&mut self, watch: &mut Watch) -> Result<Result<Option<Lease>, StoreError>, RunError> {
         let (head, known, is_first) = (self.head.clone(), watch.seen.clone(), !self.has_seen);
         let read = blocking(move || {
@@ -103,7 +104,7 @@ impl Member {
         Ok(taken.map(Some))
     }
 
-    /// Whether to take the object as it is now.
+    /// Decides whether to take over, given the current state object.
     fn judge(&mut self, watch: &mut Watch, seen: Option<Seen>) -> Result<bool, StoreError> {
         if self.has_seen && seen.is_none() {
             let reason =
@@ -137,14 +138,14 @@ impl Member {
         let Some(Seen { header, .. }) = &watch.seen else { return true };
         let (is_fit, has_run_out) = (self.reach.borrow().is_fit(), watch.changed.elapsed() >= header.lease());
         match header.free {
-            // An engine that finds nobody at its start meets the servers as one without a standby does.
+            // A process that finds no owner at startup does not wait for probes, like one without standbys.
             true if !self.has_seen => true,
             true => is_fit && (has_run_out || header.writer != self.seat.engine),
             false => self.seat.was_of(&header.writer.id) || is_fit && has_run_out,
         }
     }
 
-    /// Tells the board, the log and the owner.
+    /// Reports the standby's status to the board, the log and the owner.
     fn show(&self, watch: &mut Watch) {
         let reach = self.reach.borrow().clone();
         for side in [Side::Source, Side::Doris].into_iter().filter(|_| reach.since.is_some()) {
@@ -153,7 +154,7 @@ impl Member {
                 None => self.board.connected(side),
             }
         }
-        // After an outage that all had, the owner gets the time to come back, too.
+        // After an outage that affected all processes, the owner gets one lease period to recover.
         let relieves = reach.lasted() >= self.head.lease && self.rests_until.is_none_or(|end| Instant::now() >= end);
         let offer = (reach.is_fit() && watch.answers).then(|| Offer { name: self.seat.engine.name.clone(), relieves });
         let standbys = Some(offer.iter().map(|own| own.name.clone()).chain(self.standby_names()).collect());
