@@ -23,27 +23,27 @@ pub enum RawEvent {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EventRef<'e> {
     pub(crate) bytes: &'e [u8],
-    /// What it lies in.
+    /// The buffer that contains `bytes`.
     pub(crate) buffer: &'e Bytes,
-    /// Out of a compressed transaction: without a checksum.
+    /// The event comes from a compressed transaction, so it has no checksum.
     pub(crate) inner: bool,
-    /// Its checksum was found right already.
+    /// The checksum was already verified.
     pub(crate) checked: bool,
 }
 
 impl<'e> EventRef<'e> {
-    /// One that has its buffer to itself.
+    /// An event that fills its entire buffer.
     pub(crate) fn whole(buffer: &'e Bytes, inner: bool) -> Self {
         Self { bytes: buffer, buffer, inner, checked: false }
     }
 
-    /// Its bytes, to keep.
+    /// Returns a reference-counted handle to the event's bytes.
     pub(crate) fn share(self) -> Bytes {
         self.buffer.slice_ref(self.bytes)
     }
 }
 
-/// Where an event lies. No buffer comes near to 4 GiB: the greatest event has one.
+/// The location of an event in a buffer. `u32` is enough, because an event has at most 1 GiB.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     buffer: u32,
@@ -53,7 +53,7 @@ struct Span {
     checked: bool,
 }
 
-/// In the place of an error.
+/// The placeholder for an entry of `errors`.
 const BROKEN: Span = Span { buffer: u32::MAX, start: 0, end: 0, inner: true, checked: false };
 
 impl Span {
@@ -71,14 +71,14 @@ impl Span {
     }
 }
 
-/// Events in the stream's order, those of each compressed transaction behind it.
+/// Events in stream order. Each compressed transaction is followed by its inner events.
 #[derive(Debug, Default)]
 pub(crate) struct Events {
     buffers: Vec<Bytes>,
     spans: Vec<Span>,
-    /// So many were taken.
+    /// The number of events already consumed.
     taken: usize,
-    /// Why compressed transactions cannot be opened.
+    /// Decompression errors.
     errors: VecDeque<Error>,
 }
 
@@ -87,13 +87,13 @@ impl Events {
         Self { spans: Vec::with_capacity(events), ..Self::default() }
     }
 
-    /// An event of the log with a buffer of its own.
+    /// Appends a binlog event that has its own buffer.
     pub(super) fn push(&mut self, event: Bytes) {
         self.announce(0..event.len(), false);
         self.supply(event);
     }
 
-    /// An event in the buffer that is [supplied](Self::supply) next.
+    /// Appends an event that lies in the next buffer passed to [`supply`](Self::supply).
     #[inline]
     pub(super) fn announce(&mut self, place: Range<usize>, inner: bool) {
         let [buffer, start, end] =
@@ -110,7 +110,8 @@ impl Events {
         self.errors.push_back(error);
     }
 
-    /// The same events, with what `add` puts behind each of them. It says whether it has checked that one.
+    /// Calls `add` after each event to insert further events. `add` returns whether it has verified the event's
+    /// checksum.
     pub(super) fn expanded(self, mut add: impl FnMut(&[u8], &mut Self) -> bool) -> Self {
         let mut all = Self {
             buffers: self.buffers.clone(),
@@ -127,7 +128,7 @@ impl Events {
         all
     }
 
-    /// How many are left.
+    /// The number of remaining events.
     pub(crate) const fn len(&self) -> usize {
         self.spans.len().saturating_sub(self.taken)
     }
@@ -141,12 +142,11 @@ impl Events {
         self.buffers.iter().map(Bytes::len).sum()
     }
 
-    /// Those that are left, without errors.
+    /// Iterates over the remaining events, skipping errors.
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = EventRef<'_>> {
         self.spans.get(self.taken..).unwrap_or_default().iter().filter_map(|span| span.of(&self.buffers))
     }
 
-    /// Takes the next one.
     #[inline(always)]
     pub(crate) fn pop(&mut self) -> Option<Result<EventRef<'_>, Error>> {
         let span = self.spans.get(self.taken)?;
@@ -157,7 +157,7 @@ impl Events {
         }
     }
 
-    /// Each with a reference count of its own.
+    /// Converts the events into individually reference-counted ones.
     pub(super) fn into_raw(mut self) -> Vec<RawEvent> {
         let raw = |event: EventRef<'_>| {
             if event.inner { RawEvent::Inner(event.share()) } else { RawEvent::Logged(event.share()) }

@@ -14,10 +14,10 @@ use crate::source::identity::unavailable;
 use crate::source::monitor::Watched;
 use tokio::time::Instant;
 
-/// How long the source is away before another host is tried, where there is one.
+/// How long the source must be unreachable before another host is tried.
 pub(crate) const FAILOVER_AFTER: Duration = Duration::from_secs(5);
 
-/// A peer that is gone without a word must not hold a reader for ever; the stream has its own rule.
+/// Keeps a dead peer from blocking a snapshot reader indefinitely. The binlog stream has its own timeout.
 const READ_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The longest wait on a stalled host before the others are tried again.
@@ -26,7 +26,7 @@ const LONGEST_STALL: Duration = Duration::from_secs(300);
 struct Host {
     address: Address,
     connect: ConnectOptions,
-    /// Why it cannot be followed.
+    /// Why this host was rejected.
     refused: Option<RunError>,
 }
 
@@ -34,9 +34,9 @@ struct Host {
 pub(crate) struct Hosts {
     hosts: Vec<Host>,
     at: usize,
-    /// The server of the first attempt.
+    /// The identity of the server used in the first attempt.
     first_server: Option<String>,
-    /// How often a stalled host was left for another one, and when that last happened.
+    /// The number of switches away from a stalled host, and the time of the last one.
     switches: Option<(u32, Instant)>,
 }
 
@@ -55,8 +55,8 @@ impl Hosts {
         self.hosts.len() > 1
     }
 
-    /// Connects to the current host, or else to the next one that can be reached. Hosts that were refused are passed over;
-    /// when no other one can be reached, a refusal for its history is the answer.
+    /// Connects to the current host or the next reachable one, skipping rejected hosts. If none is reachable, an
+    /// earlier rejection because of a host's history is returned.
     pub(crate) async fn connect(&mut self) -> Result<(Connection, ConnectOptions), RunError> {
         let mut last = None;
         for _ in 0..self.hosts.len() {
@@ -79,7 +79,8 @@ impl Hosts {
                 }
             }
         }
-        // A different history needs a decision. For any other rejection, a host that comes back is enough.
+        // A different history needs the user's decision. After any other rejection, waiting for a host to return is
+        // enough.
         let refusals: Vec<RunError> = self.hosts.iter_mut().filter_map(|host| host.refused.take()).collect();
         let is_final = |e: &RunError| matches!(e.reason(), Some(StopReason::OtherSource | StopReason::LogPurged));
         Err(match (refusals.into_iter().rev().max_by_key(is_final), last) {
@@ -106,7 +107,7 @@ impl Hosts {
         self.switches.filter(|(_, at)| at.elapsed() < LONGEST_STALL.saturating_mul(2)).map_or(0, |(count, _)| count)
     }
 
-    /// A switch restarts the attempt. If it leads back to a stalled host, the next one comes later.
+    /// The hosts for the monitor. A switch restarts the attempt, so repeated switches back off exponentially.
     pub(crate) fn watched(&self) -> Watched {
         let patience = FAILOVER_AFTER.saturating_mul(2_u32.saturating_pow(self.recent_switches())).min(LONGEST_STALL);
         Watched { hosts: self.hosts.iter().map(|host| host.connect.clone()).collect(), current: self.at, patience }
@@ -116,14 +117,14 @@ impl Hosts {
         self.hosts.get(self.at).map(|host| &host.address)
     }
 
-    /// The current host holds what it must.
+    /// Accepts the current host, and clears all rejections.
     pub(crate) fn accept(&mut self) {
         for host in &mut self.hosts {
             host.refused = None;
         }
     }
 
-    /// The current host cannot be followed, for `why`: worth another attempt while there is another host.
+    /// Rejects the current host. The returned error is retryable if there is another host.
     pub(crate) fn refuse(&mut self, why: RunError) -> RunError {
         let several = self.are_several();
         match self.hosts.get_mut(self.at) {
@@ -137,7 +138,7 @@ impl Hosts {
         }
     }
 
-    /// The current host is behind what was judged: others are tried, and it is tried again.
+    /// Moves on from a host that lags behind the processed position. It will be tried again.
     pub(crate) fn wait_for(&mut self, why: RunError) -> RunError {
         if !self.are_several() {
             return why;
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_ends_the_run_only_where_there_is_no_other_host() {
+    fn rejected_host_is_fatal_only_without_other_hosts() {
         let mut one = hosts(1);
         assert_eq!(one.refuse(RunError::stopped("it lacks x:1")).kind(), RunErrorKind::Stopped);
         assert_eq!(one.wait_for(RunError::stopped("it lacks x:1")).kind(), RunErrorKind::Stopped);
@@ -188,7 +189,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn when_no_other_host_can_be_reached_the_refusal_is_the_answer() {
+    async fn rejection_is_returned_when_other_hosts_are_unreachable() {
         // Nothing listens on port 1 and 2.
         let mut two = hosts(2);
         let _: RunError = two.refuse(RunError::stopped("it lacks x:1"));
@@ -197,14 +198,14 @@ mod tests {
             (e.kind(), e.to_string().as_str()),
             (RunErrorKind::Stopped, "cannot replicate from h1: it lacks x:1")
         );
-        // Asked again, it is tried again.
+        // The next call retries the rejected host.
         assert_eq!(two.connect().await.err().unwrap().kind(), RunErrorKind::Away);
         two.accept();
         assert_eq!(two.to_string(), "h2");
     }
 
     #[test]
-    fn positions_are_of_one_server() {
+    fn positions_are_valid_only_on_the_first_server() {
         let mut hosts = hosts(1);
         assert!(hosts.is_first_server("a") && hosts.is_first_server("a") && !hosts.is_first_server("b"));
     }

@@ -10,11 +10,11 @@ use crate::source::scan::{ScanError, dump_from, files};
 /// What has become of the binlog file that was read last.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Binlog {
-    /// It is unchanged, or nothing is known about it.
+    /// The file is unchanged, or nothing is known about it.
     Same,
-    /// It was purged, and later files follow.
+    /// The file was purged, and later files exist.
     Purged,
-    /// It has lost its end, or was replaced. The text says how that shows.
+    /// The file was truncated or replaced. The text gives the evidence.
     Changed(String),
 }
 
@@ -52,8 +52,8 @@ pub(crate) async fn compare(
     })
 }
 
-/// Whether the transaction that a MySQL server has under the GTID of `last` is that transaction. `None` if its binlog
-/// cannot tell.
+/// Whether the server's transaction with the GTID of `last` matches that fingerprint. `None` if the binlog is
+/// inconclusive.
 pub(crate) async fn has_same(
     server: (&ConnectOptions, u32),
     (executed, purged): (&GtidSet, &GtidSet),
@@ -68,7 +68,7 @@ pub(crate) async fn has_same(
         Err(ScanError::Wire(e)) if e.is_purged() => return Ok(None),
         found => found?,
     };
-    // An empty transaction that an administrator has injected under this GTID has a time of its own.
+    // An empty transaction that an administrator has injected under this GTID has a different timestamp.
     Ok(found
         .time
         .filter(|_| found.has_changes && found.gtid.as_ref() == Some(&last.gtid))
@@ -90,7 +90,7 @@ impl Found {
     }
 }
 
-/// Reads the head of a dump and, if it is `wanted`, of its first transaction.
+/// Reads the first events of a dump and, if `wanted`, the start of its first transaction.
 async fn first_transaction(
     (connect, server_id): (&ConnectOptions, u32),
     start: DumpStart,

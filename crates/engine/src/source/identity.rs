@@ -18,8 +18,8 @@ use crate::snapshot::xa_recover::{is_refused, logs_prepare};
 use crate::snapshot::{ReadError, reader};
 use crate::source::{ScanError, StreamPlan, files, start_time};
 
-/// Whether the server prints whole doubles inside of JSON like integers: MySQL 5.7 does. The stream has them in binary, and nothing tells
-/// them apart in a text.
+/// Whether the server prints integral doubles in JSON like integers, as MySQL 5.7 does. The binlog's binary JSON
+/// distinguishes them, but that text does not.
 pub(crate) async fn prints_plain_doubles(connection: &mut Connection) -> Result<bool, millstream_wire::Error> {
     if !connection.version().is_at_least(Flavor::MySql, (5, 7, 8)) {
         return Ok(false);
@@ -28,30 +28,29 @@ pub(crate) async fn prints_plain_doubles(connection: &mut Connection) -> Result<
     Ok(answer.scalar() == Some("1"))
 }
 
-/// What the source says of itself.
+/// The source's identity and binlog state.
 pub(crate) struct SourceFacts {
-    /// Which server it is.
     pub(crate) server_uuid: String,
-    /// What its log shows it by, for a new pipeline.
+    /// Whether transactions are identified by GTID or by binlog position.
     pub(crate) kind: SourceKind,
     pub(crate) executed: GtidSet,
     pub(crate) purged: GtidSet,
-    /// The end of its log.
+    /// The end of the binlog.
     pub(crate) end: Position,
-    /// The log's files, oldest first; empty where nobody has to know them.
+    /// The binlog files, oldest first; empty if they are not needed.
     pub(crate) files: Vec<String>,
     pub(crate) case: NameCase,
 }
 
 impl SourceFacts {
-    /// UUIDs of the servers whose transactions it has; none where they are not known by their GTIDs.
+    /// The server UUIDs in the executed GTID set; empty without GTIDs.
     pub(crate) fn servers(&self) -> Vec<String> {
         let mut servers: Vec<String> = self.executed.tsids().map(|(tsid, _)| tsid.uuid.to_string()).collect();
         servers.dedup();
         servers
     }
 
-    /// S0 of a pipeline that begins now.
+    /// The start position (S0) of a pipeline that starts now.
     pub(crate) fn now(&self) -> SourceOffset {
         match self.kind {
             SourceKind::Gtid => self.executed.clone().into(),
@@ -74,14 +73,15 @@ pub(crate) fn unavailable(e: millstream_wire::Error) -> RunError {
     StopReason::SourceRefuses.stopped(format!("a request to the source failed: {e}")).with_source(e)
 }
 
-/// Where nothing is gone on from (`stored` is none) a server with gtid_mode=ON is known by its GTIDs, and any other by
-/// positions.
+/// Queries the source. Unless `stored` returns a kind, GTIDs are used if `gtid_mode=ON`, and binlog positions
+/// otherwise.
 pub(crate) async fn source_facts(
     connection: &mut Connection,
     stored: impl FnOnce(NameCase) -> Option<SourceKind>,
 ) -> Result<SourceFacts, RunError> {
     let server_uuid = reader::server_identity(connection).await.map_err(unread)?;
-    // S0 is the set alone; the end of the log (P0) is read after it, never from the same row.
+    // The start position (S0) is only the GTID set. The end of the binlog (P0) must be read afterwards, in a separate
+    // query.
     let statement = if connection.version().is_mariadb() {
         "SELECT @@GLOBAL.lower_case_table_names AS name_case"
     } else {
@@ -122,7 +122,7 @@ pub(crate) async fn source_facts(
     Ok(SourceFacts { server_uuid, kind, executed, purged, end, files, case })
 }
 
-/// What `judged` lacks and the source does not have any more, as text; `None` if the source cannot be asked.
+/// Describes the unprocessed transactions that the source has purged; `None` if the source cannot be queried.
 pub(crate) async fn missing_set(plan: &StreamPlan, judged: &SourceOffset) -> Option<String> {
     let judged = match judged {
         SourceOffset::Gtids(set) => set,
@@ -135,7 +135,7 @@ pub(crate) async fn missing_set(plan: &StreamPlan, judged: &SourceOffset) -> Opt
     Some(format!("transactions: {purged}"))
 }
 
-/// Without a snapshot nothing shows the rows of an XA transaction that is prepared now and commits later.
+/// Checks for prepared XA transactions. Without a snapshot, their rows would be missed when they commit.
 pub(crate) async fn check_xa(control: &mut Connection) -> Result<(), RunError> {
     if !logs_prepare(control.version()) {
         return Ok(());
@@ -148,7 +148,7 @@ pub(crate) async fn check_xa(control: &mut Connection) -> Result<(), RunError> {
             list.len(),
             list.first().map(ToString::to_string).unwrap_or_default()
         ))),
-        // The preflight has warned of it.
+        // Preflight has already warned about the missing privilege.
         Err(e) if e.connection().is_some_and(is_refused) => Ok(()),
         Err(e) => Err(unread(e)),
     }
@@ -238,15 +238,17 @@ async fn locate(
     Ok(SourceOffset::Position(BinlogOffset { position: at, created: Some(created) }))
 }
 
-/// How often, and after which pause, the source is asked again whether it lists what was judged.
+/// How often to poll until `gtid_executed` includes all processed transactions.
 const LISTED_TRIES: u32 = 100;
 const LISTED_PAUSE: Duration = Duration::from_millis(100);
 
-/// The same for another server, as long as nothing comes.
+/// After a failover, the number of polls without progress before giving up.
 const APPLIED_TRIES: u32 = 30;
 
-/// A transaction is sent before it is listed: what was judged just before a crash may not be listed yet. Another server may
-/// still be applying what it got from the one before it.
+/// Waits until `gtid_executed` includes all processed transactions.
+///
+/// The server sends a transaction before adding it to that set. After a failover, the new server may still be applying
+/// its relay log.
 pub(crate) async fn wait_until_listed(
     connection: &mut Connection,
     at: &Relocation,
@@ -272,7 +274,7 @@ fn places(at: &Relocation) -> impl Iterator<Item = &TargetOffset> {
     at.targets.values().filter_map(|t| t.ahead.as_ref()).chain([&at.stream])
 }
 
-/// Everything that was judged, by any target.
+/// The transactions that the stream or any target has processed.
 pub(crate) fn replicated(at: &Relocation) -> GtidSet {
     let mut judged = GtidSet::new();
     for place in places(at) {
@@ -281,23 +283,23 @@ pub(crate) fn replicated(at: &Relocation) -> GtidSet {
     judged
 }
 
-/// What was judged and the source does not list.
+/// The processed transactions that are not in the source's `gtid_executed`.
 fn lacking(at: &Relocation, facts: &SourceFacts) -> GtidSet {
     let mut judged = replicated(at);
     judged.subtract(&facts.executed);
     judged
 }
 
-/// Why a server cannot be followed.
+/// Why the pipeline cannot resume from a server.
 #[derive(Debug)]
 pub(crate) enum Unfit {
-    /// It has nothing that was not judged, and lacks some that was: it may still get it.
+    /// The server has a strict subset of the processed transactions, so it may still catch up.
     Behind(RunError),
-    /// It has another history, or has purged what is needed.
+    /// The server has a different history, or has purged required binlogs.
     Other(RunError),
 }
 
-/// The source must hold what was judged, and must not have purged what was not.
+/// Checks that the source has all processed transactions, and has purged no unprocessed ones.
 pub(crate) fn descends(at: &Relocation, facts: &SourceFacts) -> Result<(), Unfit> {
     if facts.kind == SourceKind::Position {
         return is_the_same_log(at, facts).map_err(Unfit::Other);
@@ -326,7 +328,7 @@ pub(crate) fn descends(at: &Relocation, facts: &SourceFacts) -> Result<(), Unfit
     Ok(())
 }
 
-/// Without GTIDs a place means something on one server alone, and only while its log is the same.
+/// Checks that the server and its binlog are unchanged. Without GTIDs, positions are meaningless otherwise.
 fn is_the_same_log(at: &Relocation, facts: &SourceFacts) -> Result<(), RunError> {
     let before = &at.source.server_uuid;
     if *before != facts.server_uuid {
@@ -358,7 +360,7 @@ fn is_the_same_log(at: &Relocation, facts: &SourceFacts) -> Result<(), RunError>
     Ok(())
 }
 
-/// The rows of XA transactions that are still prepared must come again.
+/// Checks that the binlog still has the prepared XA transactions, whose rows must be read again.
 pub(crate) fn retains(xa: &XaCheckpoint, facts: &SourceFacts) -> Result<(), RunError> {
     let missing = match &xa.read_from {
         None => return Ok(()),

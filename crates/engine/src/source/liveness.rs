@@ -15,7 +15,7 @@ fn locks(pipeline: u64) -> [String; 2] {
     [0, 1].map(|n| format!("'millstream.{pipeline:016x}.{n}'"))
 }
 
-/// Makes `connection` hold the pipeline's lock. A server without named locks shows nothing.
+/// Acquires the pipeline's lock on `connection`. Does nothing if the server has no named locks.
 pub(crate) async fn announce(connection: &mut Connection, pipeline: u64) -> Result<(), Error> {
     let [first, second] = locks(pipeline);
     match connection.execute(&format!("SELECT IF(GET_LOCK({first}, 0), 1, GET_LOCK({second}, 0))")).await {

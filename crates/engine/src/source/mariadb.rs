@@ -27,7 +27,7 @@ pub(crate) async fn state_at(connection: &mut Connection, position: &Position) -
     Ok(Some(server.logged.iter().filter(is_earlier).chain(last.iter()).collect()).filter(|_| server.has_shared_gtids))
 }
 
-/// What a server says about its GTIDs.
+/// A server's GTID state and settings.
 pub(crate) struct Server {
     logged: MariaGtidList,
     applied: MariaGtidPos,
@@ -69,7 +69,7 @@ impl Server {
         })
     }
 
-    /// Whether it has nothing later in the domain of a transaction that it lacks, so that it may still get it.
+    /// Whether the server may still receive `gtid`, because it has nothing later in that domain.
     pub(crate) fn may_get(&self, gtid: MariaGtid) -> bool {
         !self.logged.pos().contains(gtid)
     }
@@ -78,7 +78,7 @@ impl Server {
 /// A position to find.
 #[derive(Clone, Debug)]
 pub(crate) enum Wanted {
-    /// The first one after all of these transactions.
+    /// The first position after all of these transactions.
     After(MariaGtidList),
     /// The start of this transaction.
     Start(MariaGtid),
@@ -180,7 +180,8 @@ impl Search<'_> {
         seen.iter().all(|gtid| state.contains(gtid) || !self.server.logged.contains(gtid))
     }
 
-    /// Between transactions: `state` is before `here`, and `next` begins there.
+    /// Checks a transaction boundary for wanted positions. `state` has the GTIDs before `here`, and `next` starts
+    /// there.
     fn reach(
         &self,
         state: &MariaGtidList,

@@ -19,7 +19,7 @@ use crate::status::Board;
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Failed checks in a row, about a minute. The stream reports shorter outages.
 const FAILURES_BEFORE_WARNING: u32 = 12;
-/// The time limit for one look at one host.
+/// The timeout for polling one host.
 const PATIENCE: Duration = Duration::from_secs(4);
 
 /// What the main loop has to act on.
@@ -41,7 +41,7 @@ pub(crate) struct Watched {
     pub(crate) patience: Duration,
 }
 
-/// Dropping it ends the task.
+/// A handle to the monitor task. Dropping it ends the task.
 pub(crate) struct Monitor {
     findings: mpsc::Receiver<Finding>,
     task: JoinHandle<()>,
@@ -54,7 +54,7 @@ impl Drop for Monitor {
 }
 
 impl Monitor {
-    /// `first` is what the start has read from `server`.
+    /// Starts the task. `first` is the replication status read from `server` at startup.
     pub(crate) fn start(watched: Watched, server: String, first: &Upstream, board: Board) -> Self {
         let (sender, findings) = mpsc::channel(4);
         let mut delay = Delay::default();
@@ -68,7 +68,7 @@ impl Monitor {
     }
 }
 
-/// `None` if the host cannot be asked. The stream reports outages.
+/// Reads a host's identity and replication status. `None` on failure; the stream reports outages.
 pub(crate) async fn look(host: &ConnectOptions) -> Option<(String, Upstream)> {
     let ask = async {
         let mut connection = connect(host).await.ok()?;
@@ -95,7 +95,7 @@ async fn watch(watched: Watched, server: String, mut delay: Delay, board: Board,
             continue;
         };
         failures = 0;
-        // A name may flip back and forth while it is being moved.
+        // Require two consecutive results, because a host name may alternate between servers during a DNS change.
         if core::mem::replace(&mut was_other, identity != server) && identity != server {
             findings.try_send(Finding::Moved(identity)).ok();
         }
@@ -134,7 +134,7 @@ impl Delay {
         self.seconds = match (&self.stall, upstream.queue) {
             (Some(_), _) => before + INTERVAL.saturating_add(now.duration_since(since)).as_secs_f64(),
             (None, Some(Queue { applied, waiting })) => {
-                // It is behind at least since the oldest observation whose transactions it has not all applied.
+                // The delay is at least the age of the oldest observation that still has unapplied transactions.
                 self.received.retain(|(_, received)| *received > applied && waiting > 0);
                 let received = applied.saturating_add(waiting);
                 if self.received.back().is_none_or(|(_, last)| *last < received) {

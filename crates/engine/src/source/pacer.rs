@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn sparse_traffic_a_backlog_and_a_reader_in_a_hurry_do_not_sleep() {
+    fn no_sleep_with_sparse_traffic_a_backlog_or_a_zero_limit() {
         assert_eq!(follow(2, 100 * MS).1, Duration::ZERO);
         assert_eq!(follow(400_000, 100 * MS).1, Duration::ZERO);
         assert_eq!(follow(1000, Duration::ZERO), (10_000, Duration::ZERO));

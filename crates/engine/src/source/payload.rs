@@ -9,13 +9,13 @@ use millstream_wire::BinlogStream;
 
 use crate::source::events::Events;
 
-/// The server's own limit of an event's bytes.
+/// The server's maximum event size, in bytes.
 const MAX_EVENT: usize = 1 << 30;
-/// Large ones are opened in parts, so that their size does not matter.
+/// Unlimited, because large payloads are decompressed in parts.
 const MAX_PAYLOAD: u64 = u64::MAX;
-/// Where an event's header has the event's type.
+/// The offset of the type code in an event header.
 const TYPE_AT: usize = 4;
-/// An event of more bytes is not copied out of its transaction.
+/// Inner events larger than this are not copied.
 const LARGE_EVENT: u32 = 1 << 20;
 
 /// Puts an event of a compressed transaction into `buffer`, which is to be supplied to `out` next.
@@ -26,7 +26,7 @@ fn copy(inner: &[u8], buffer: &mut Vec<u8>, out: &mut Events) {
     out.announce(start..buffer.len(), true);
 }
 
-/// The same for all events of a small transaction, with one copy.
+/// Appends all events of a small transaction to `buffer` with a single copy.
 #[inline]
 fn copy_all(
     reader: &mut PayloadReader,
@@ -39,7 +39,7 @@ fn copy_all(
     while let Some(inner) = events.next_borrowed()? {
         let end = start.wrapping_add(inner.len());
         if end > buffer.len() {
-            // More than it has said: that is an error at its end.
+            // The payload exceeds its declared size. The error is reported at its end.
             buffer.truncate(start);
             buffer.extend_from_slice(inner);
         }
@@ -48,7 +48,8 @@ fn copy_all(
     Ok(())
 }
 
-/// Opens payloads. Clones share the contexts of decompression, which cost more to make than a small transaction to open.
+/// Decompresses payloads. Clones share a pool of contexts, because creating one costs more than decompressing a small
+/// transaction.
 #[derive(Clone, Debug)]
 pub(crate) struct PayloadDecompressor {
     /// Knows whether events have checksums.
@@ -57,14 +58,14 @@ pub(crate) struct PayloadDecompressor {
 }
 
 impl PayloadDecompressor {
-    /// For a stream from its start.
+    /// Creates a decompressor for a new stream.
     pub(crate) fn new() -> Self {
         let options = DecoderOptions { stream_checksum: Some(Checksum::Crc32), ..DecoderOptions::default() };
         Self { decoder: EventDecoder::new(options), readers: Arc::default() }
     }
 
-    /// Takes note of an event in its turn. For a compressed transaction: how many bytes it says that its events have. What is
-    /// broken is left to whoever judges the event.
+    /// Inspects the next event, and returns its declared uncompressed size if it is a compressed transaction. Malformed
+    /// events are left for the dispatcher to report.
     #[inline]
     pub(crate) fn packed(&mut self, raw: &[u8]) -> Option<u64> {
         match raw.get(TYPE_AT).map(|ty| EventType(*ty)) {
@@ -73,7 +74,7 @@ impl PayloadDecompressor {
                 None
             }
             Some(EventType::TRANSACTION_PAYLOAD) => match self.decoder.decode_again(raw).ok()?.body {
-                // One that does not say so may have any size.
+                // Without a declared size, assume the maximum.
                 EventBody::TransactionPayload(payload) => Some(payload.uncompressed_size.unwrap_or(u64::MAX)),
                 _ => None,
             },
@@ -81,8 +82,9 @@ impl PayloadDecompressor {
         }
     }
 
-    /// The events, those of each compressed transaction behind it. These say that they have so many `bytes`. It must know what was
-    /// known before the first event: a file with or without checksums may begin among them.
+    /// Inserts the inner events after each compressed transaction. `bytes` is their declared total size.
+    ///
+    /// `self` must have the state from before the first event, because the checksum setting may change within `events`.
     pub(crate) fn open_all(mut self, events: Events, bytes: usize) -> Events {
         let (mut reader, mut buffer) = (self.reader(), Vec::with_capacity(bytes));
         let mut opened = events.expanded(|raw, out| {
@@ -90,7 +92,7 @@ impl PayloadDecompressor {
             if !matches!(ty, Some(EventType::TRANSACTION_PAYLOAD | EventType::FORMAT_DESCRIPTION)) {
                 return false;
             }
-            // Its checksum is computed here, where its bytes are needed anyway.
+            // Verify the checksum here, where the bytes are read anyway.
             let Ok(Event { body: EventBody::TransactionPayload(payload), .. }) = &self.decoder.decode(raw) else {
                 return false;
             };
@@ -102,8 +104,10 @@ impl PayloadDecompressor {
         opened
     }
 
-    /// Opens about `limit` bytes of a large compressed transaction, from `place` on. Where it goes on, or `None` at its end. Of a
-    /// large event that `is_unwanted` the head alone is kept; the events before it are in an earlier part.
+    /// Decompresses about `limit` bytes of a large transaction, starting at `place`. Returns where to continue, or
+    /// `None` at the end.
+    ///
+    /// A large event that `is_unwanted` is cut to its first bytes; the events before it are in an earlier part.
     pub(crate) fn open_part(
         &self,
         reader: &mut PayloadReader,
@@ -161,7 +165,7 @@ pub(super) mod tests {
     use super::*;
     use crate::source::RawEvent;
 
-    /// An event of the log, with its checksum.
+    /// Builds a binlog event with a checksum.
     pub(crate) fn logged(ty: u8, body: &[u8]) -> Bytes {
         let raw = event(ty, &[body, &[0; 4]].concat());
         let summed = &raw[..raw.len().saturating_sub(4)];
@@ -177,7 +181,7 @@ pub(super) mod tests {
         raw.into()
     }
 
-    /// A TRANSACTION_PAYLOAD that is not packed, of these events, which says that it has `size` bytes when opened.
+    /// Builds an uncompressed `TRANSACTION_PAYLOAD` that contains `events` and declares `size` bytes.
     pub(crate) fn payload(events: &[u8], size: u32) -> Bytes {
         let [a, b, c, _] = size.to_le_bytes();
         let head = [2, 3, 0xfc, 255, 0, 3, 4, 0xfd, a, b, c, 0];
@@ -200,7 +204,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn events_of_a_payload_come_behind_it_whole_or_in_parts() {
+    fn inner_events_follow_their_payload_whole_or_in_parts() {
         let inner = [event(2, b"BEGIN"), event(19, &[0; 40]), event(16, &[0; 8])].concat();
         let size = u32::try_from(inner.len()).unwrap();
         let whole = payload(&inner, size);
@@ -213,7 +217,7 @@ pub(super) mod tests {
         assert_eq!(parts(&whole, 30).into_iter().map(shown).collect::<Vec<_>>(), ["I2 I19 ", "I16 "]);
     }
 
-    /// Deletes are not wanted.
+    /// Decompresses `raw` in parts, treating delete events as unwanted.
     fn parts(raw: &[u8], limit: usize) -> Vec<Events> {
         let opener = PayloadDecompressor::new();
         let (mut reader, mut place, mut parts) = (opener.reader(), None, Vec::new());
@@ -228,7 +232,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_large_event_is_a_part_of_its_own_and_of_an_unwanted_one_the_head_is_left() {
+    fn large_event_gets_its_own_part_and_is_truncated_if_unwanted() {
         let body: Vec<u8> = (0..=250).cycle().take(3 << 20).collect();
         let all = [event(2, b"BEGIN"), event(30, &body), event(32, b"small"), event(32, &body), event(16, &[0; 8])];
         let inner = all.concat();
@@ -243,7 +247,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_payload_with_a_wrong_checksum_is_left_to_the_judging() {
+    fn payload_with_a_bad_checksum_is_left_to_the_dispatcher() {
         let sound = payload(&event(16, &[0; 8]), 27);
         let mut damaged = sound.to_vec();
         damaged[sound.len() - 5] ^= 1;
@@ -253,7 +257,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_is_broken_comes_in_its_turn() {
+    fn decompression_errors_are_reported_in_stream_order() {
         let inner = [event(2, b"BEGIN"), event(16, &[0; 8])].concat();
         let size = u32::try_from(inner.len()).unwrap();
         let opener = PayloadDecompressor::new();

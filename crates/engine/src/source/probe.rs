@@ -19,7 +19,7 @@ use crate::status::watermark::{Clock, Probe};
 const INTERVAL: Duration = Duration::from_secs(5);
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Dropping it ends the task.
+/// A handle to the probe task. Dropping it ends the task.
 pub(crate) struct Prober {
     probes: mpsc::Receiver<Probe>,
     wanted: Arc<Notify>,
@@ -27,7 +27,8 @@ pub(crate) struct Prober {
 }
 
 impl Prober {
-    /// Without `is_regular`, it probes only on request. Only the `server` of the stream counts.
+    /// Starts the task. Without `is_regular`, it probes only on request. Answers from any server but `server` are
+    /// ignored.
     pub(crate) fn start(source: ConnectOptions, server: String, is_regular: bool) -> Self {
         let ((sender, probes), wanted, mut task) = (mpsc::channel(4), Arc::new(Notify::new()), JoinSet::new());
         let requests = Arc::clone(&wanted);

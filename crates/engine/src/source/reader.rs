@@ -25,15 +25,16 @@ use crate::source::unwanted::Unwanted;
 const UNIT: usize = 1024;
 /// A batch ends at this many bytes.
 const BATCH_BYTES: usize = 256 * 1024;
-/// One with compressed transactions at this many, opened ones included: it takes four times as long for each byte of the log, and
-/// while one thread is held up with it the others would run out of work.
+/// The size limit of a batch with compressed transactions, including decompressed bytes. Such a batch takes four times
+/// as long per binlog byte, so with a larger one the other threads would run out of work.
 const PACKED_BATCH_BYTES: usize = 640 * 1024;
-/// And at this many events.
+/// The maximum number of events in a batch.
 const BATCH_EVENTS: usize = 4096;
-/// Batches that wait, for each thread that may open them. Many more would leave the processor's caches before they are judged.
+/// Queued batches per decompression thread. With many more, they would be evicted from the CPU cache before they are
+/// processed.
 const BATCHES_AHEAD: usize = 4;
 
-/// A compressed transaction of more bytes than this, once it is opened, is opened in parts.
+/// A transaction whose uncompressed size exceeds this is decompressed in parts.
 const LARGE: u64 = 1024 * 1024;
 
 /// The settings for opening a binlog stream.
@@ -57,13 +58,13 @@ pub struct Batch {
     _memory: OwnedSemaphorePermit,
 }
 
-/// A [`Batch`] as the engine takes it.
+/// The internal form of a [`Batch`].
 pub(crate) type ReadAhead = (Events, OwnedSemaphorePermit);
 
-/// What comes next.
+/// An item in the read-ahead queue.
 enum Ahead {
     Ready(ReadAhead),
-    /// Its compressed transactions are being opened.
+    /// A batch that is being decompressed.
     Opening(JoinHandle<ReadAhead>),
     End(StreamEnd),
 }
@@ -86,7 +87,7 @@ pub enum StreamEnd {
 #[derive(Debug)]
 pub struct SourceReader {
     batches: mpsc::Receiver<Ahead>,
-    /// The next batch, while it is being opened.
+    /// The next batch, while it is being decompressed.
     opening: Option<JoinHandle<ReadAhead>>,
     max_delay: watch::Sender<Duration>,
     task: JoinHandle<()>,
@@ -106,8 +107,8 @@ impl SourceReader {
         Self::open_without(plan, (judged, History::default()), memory, None, None)
     }
 
-    /// The same after a proof that the server still has `history`. Of large `unwanted` events, only the heads are read.
-    /// The connection shows that `pipeline` is running.
+    /// Like [`open`](Self::open), but first checks that the server still has `history`. Large `unwanted` events are cut
+    /// to their first bytes. The connection holds the liveness lock of `pipeline`.
     pub(crate) fn open_without(
         plan: StreamPlan,
         (judged, history): (SourceOffset, History),
@@ -119,14 +120,14 @@ impl SourceReader {
         let (sender, batches) = mpsc::channel(workers.saturating_mul(BATCHES_AHEAD));
         let units = (memory / UNIT).clamp(1, Semaphore::MAX_PERMITS);
         let mut plan = plan;
-        // Smaller ones are read ahead of the budget. Of the others the next one comes when this one is judged: rows of prepared XA
-        // transactions that are so large are kept in files.
+        // Smaller events are read before their memory is reserved. Larger ones are read one at a time, each after the
+        // previous one is processed; prepared XA transactions spill such rows to disk.
         plan.connect = plan.connect.large_packets(LargePackets::over(memory));
         let (max_delay, delay) = watch::channel(Duration::ZERO);
         let task = tokio::spawn(async move {
             let feed = BatchSender { sender, budget: Arc::new(Semaphore::new(units)), units };
             if let Err(end) = feed.read((&plan, pipeline), (judged, &history), unwanted, delay).await {
-                // The receiver may be gone; then nobody wants to know.
+                // The receiver may have been dropped.
                 drop(feed.sender.send(Ahead::End(end)).await);
             }
         });
@@ -143,7 +144,7 @@ impl SourceReader {
         Some(self.next_events().await?.map(|(events, memory)| Batch { events: events.into_raw(), _memory: memory }))
     }
 
-    /// The same for the engine.
+    /// Like [`next`](Self::next), but without a reference count for each event.
     pub(crate) async fn next_events(&mut self) -> Option<Result<ReadAhead, StreamEnd>> {
         loop {
             if let Some(opening) = &mut self.opening {
@@ -151,7 +152,7 @@ impl SourceReader {
                 self.opening = None;
                 match opened {
                     Ok(batch) => return Some(Ok(batch)),
-                    // Only the end of the runtime stops such a task.
+                    // Only a runtime shutdown cancels this task.
                     Err(_) => return None,
                 }
             }
@@ -173,14 +174,14 @@ fn dump_start(judged: &SourceOffset) -> DumpStart {
     }
 }
 
-/// What the task of a reader passes on to.
+/// The sending side of the read-ahead queue.
 struct BatchSender {
     sender: mpsc::Sender<Ahead>,
     budget: Arc<Semaphore>,
     units: usize,
 }
 
-/// Nobody reads any more.
+/// The receiver was dropped.
 struct Gone;
 
 impl BatchSender {
@@ -209,11 +210,11 @@ impl BatchSender {
             crate::source::liveness::announce(&mut connection, pipeline).await.map_err(StreamEnd::Wire)?;
         }
         let mut dump = BinlogDump::new(dump_start(&judged), plan.server_id, plan.replica_uuid.as_str());
-        // Places that a MariaDB does not state are counted from lengths: nothing must be left out.
+        // Positions that MariaDB omits are computed from event lengths, so every event must be sent.
         dump.annotate_rows = true;
         let mut stream = connection.dump(dump).await.map_err(StreamEnd::Wire)?;
         let mut opener = PayloadDecompressor::new();
-        // As many as there were in the last batch.
+        // The number of events in the previous batch, as a capacity hint.
         let mut expected = 0;
         let mut pacer = Pacer::new(Instant::now());
         loop {
@@ -222,7 +223,7 @@ impl BatchSender {
             let mut gathered = Gathered { events: Events::with_capacity(expected), ..Gathered::default() };
             let before = opener.clone();
             gathered.push(first, &mut opener);
-            // What came before an error may say why.
+            // Deliver the events before an error first, since they may explain it.
             let end = gathered.fill(&mut stream, &mut opener).map_err(StreamEnd::Wire);
             expected = gathered.events.len();
             pacer.received(gathered.bytes);
@@ -243,7 +244,7 @@ impl BatchSender {
         }
     }
 
-    /// `before` and `opener`: as the events' first and last one have found it.
+    /// Queues a batch. The two decompressors have the state at its first and at its last event.
     async fn pass_on(
         &self,
         gathered: Gathered,
@@ -260,7 +261,7 @@ impl BatchSender {
             self.ready(events).await?;
         }
         let Some(raw) = large else { return Ok(()) };
-        // Its parts are opened as they are wanted.
+        // Decompress the large transaction part by part, on demand.
         let (mut reader, mut place) = (opener.reader(), None);
         let mut part = Events::default();
         part.push(raw.clone());
@@ -283,7 +284,7 @@ impl BatchSender {
         self.send(Ahead::Ready((events, memory))).await
     }
 
-    /// Waits for room. In the order of the stream, so that what is judged next always has its own.
+    /// Reserves memory. Reservations are made in stream order, so later batches cannot starve the next one.
     async fn memory(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Gone> {
         let need = u32::try_from(bytes.div_ceil(UNIT).min(self.units)).unwrap_or(u32::MAX);
         Arc::clone(&self.budget).acquire_many_owned(need).await.map_err(|_| Gone)
@@ -294,20 +295,20 @@ impl BatchSender {
     }
 }
 
-/// Events that come as one batch.
+/// A batch that is being collected.
 #[derive(Default)]
 struct Gathered {
     events: Events,
-    /// As large as they will be.
+    /// The size of the batch after decompression.
     bytes: usize,
-    /// Bytes of the compressed transactions among them once they are opened, if there are any.
+    /// The uncompressed size of the compressed transactions, if there are any.
     opened: Option<usize>,
-    /// The last event is a compressed transaction that is opened in parts.
+    /// The last event, if it is a transaction that must be decompressed in parts.
     large: Option<Bytes>,
 }
 
 impl Gathered {
-    /// Takes what the stream has without waiting, as far as there is room.
+    /// Adds events until the batch is full or the stream would block.
     fn fill(&mut self, stream: &mut BinlogStream, opener: &mut PayloadDecompressor) -> Result<(), Error> {
         loop {
             let buffer = stream.try_many(|at, event| {
@@ -330,7 +331,7 @@ impl Gathered {
         if self.count(&event, opener) { self.events.push(event) } else { self.large = Some(event) }
     }
 
-    /// `false` for a large compressed transaction, which is not counted.
+    /// Adds an event's size to the batch. Returns `false`, without adding it, for a large compressed transaction.
     #[inline]
     fn count(&mut self, event: &[u8], opener: &mut PayloadDecompressor) -> bool {
         if let Some(size) = opener.packed(event) {
@@ -360,7 +361,7 @@ mod tests {
     use crate::source::payload::tests::{logged, payload};
 
     #[test]
-    fn a_batch_counts_what_its_payloads_will_take_and_ends_with_a_large_one() {
+    fn batch_counts_uncompressed_sizes_and_ends_at_a_large_payload() {
         let mut opener = PayloadDecompressor::new();
         let mut gathered = Gathered::default();
         gathered.push(logged(33, &[0; 25]), &mut opener);

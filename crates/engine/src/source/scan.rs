@@ -36,7 +36,7 @@ pub(super) async fn dump_from(
     start: DumpStart,
 ) -> Result<(BinlogStream, EventDecoder), ScanError> {
     let connection = crate::connect::connect(connect).await?;
-    // A UUID of its own: the pipeline's would end a running dump.
+    // Reusing the pipeline's UUID would end its running dump.
     let mut dump = BinlogDump::new(start, server_id, "00000000-0000-4000-8000-000000000001");
     (dump.non_blocking, dump.register, dump.annotate_rows) = (true, false, true);
     let decoder =
@@ -44,7 +44,7 @@ pub(super) async fn dump_from(
     Ok((connection.dump(dump).await?, decoder))
 }
 
-/// The same from the start of a file.
+/// Starts a non-blocking dump at the beginning of a file.
 pub(super) async fn dump(
     connect: &ConnectOptions,
     server_id: u32,

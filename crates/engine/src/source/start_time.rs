@@ -62,7 +62,7 @@ pub(super) async fn position(
                 (began, MARGIN)
             }
             EventBody::Query(query) => {
-                // DDL has its duration. If it ended before the time, so did everything before it.
+                // DDL events carry their duration. If one ended before `time`, so did everything before it.
                 let statement =
                     ddl::read(&ddl::statement_text(&query), query.status.sql_mode().unwrap_or(0), is_mariadb);
                 if !statement.changed_tables().is_empty()

@@ -17,7 +17,7 @@ use crate::error::chain;
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The time limit of a poll, and the time without readers after which polling ends.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// An older answer allows no read.
+/// How long a poll result permits reads.
 const VALID: Duration = Duration::from_secs(1);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -68,7 +68,7 @@ impl ReadThrottle {
         }))
     }
 
-    /// Whether a read may start now. A caller that is turned away must ask again.
+    /// Whether a read may start now. If not, the caller must poll again.
     pub(crate) fn allows_read(&self) -> bool {
         let Some((shared, _)) = &self.0 else { return true };
         shared.wanted.notify_one();

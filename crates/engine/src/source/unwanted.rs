@@ -10,10 +10,10 @@ use crate::config::{NameCase, TablePatterns};
 use crate::schema::ident::QualifiedName;
 use crate::source::events::Events;
 
-/// Bytes of the common header, and of a table's id behind it.
+/// The size of the common event header, which the table id follows.
 const HEADER: usize = EventHeader::LEN;
 const TABLE_ID: usize = 6;
-/// So many of the last TABLE_MAPs are remembered. Rows of a statement over more tables may be kept for nothing.
+/// The number of recent `TABLE_MAP` events to remember. If a statement has more tables, rows may be kept unnecessarily.
 const MAPS: usize = 8;
 
 fn event_type(event: &[u8]) -> Option<EventType> {
@@ -35,7 +35,7 @@ fn is_rows(ty: EventType) -> bool {
     kinds.iter().any(|(first, last)| (first.0..=last.0).contains(&ty.0))
 }
 
-/// The header of an event of which the stream has kept the head alone.
+/// Returns the header if the stream has cut this event to its first bytes.
 pub(crate) fn skipped(raw: &[u8]) -> Option<EventHeader> {
     let header = EventHeader::of(raw)?;
     let is_cut = raw.len() == BinlogStream::HEAD && header.length >= 1 << 19;
@@ -48,14 +48,15 @@ pub(crate) fn table_id(head: &[u8]) -> Option<u64> {
     Some(id.iter().rev().fold(0, |id, byte| id << 8 | u64::from(*byte)))
 }
 
-/// Tells them by their heads.
+/// Recognizes unwanted events from their first bytes.
 #[derive(Debug)]
 pub(crate) struct Unwanted {
     tables: TablePatterns,
     case: NameCase,
     /// Tables that are not captured, but whose foreign key cascades reach captured ones.
     parents: Vec<QualifiedName>,
-    /// The beginnings of the last TABLE_MAPs' bodies, the newest first. The newest with an id is that of the rows with this id.
+    /// Prefixes of the recent `TABLE_MAP` bodies, newest first. A row event belongs to the newest one with its table
+    /// id.
     maps: VecDeque<Vec<u8>>,
 }
 
@@ -74,11 +75,11 @@ impl Unwanted {
         self.tables.captures(database, table, self.case) || self.parents.iter().any(is_named)
     }
 
-    /// Takes note of events in their turn.
+    /// Records the table maps in `events`. Must be called in stream order.
     pub(super) fn follow(&mut self, events: &Events) {
         let maps =
             events.iter().rev().map(|event| event.bytes).filter(|raw| event_type(raw) == Some(EventType::TABLE_MAP));
-        // Both names are within these bytes.
+        // This prefix contains both the database name and the table name.
         let maps = maps.filter_map(|raw| raw.get(HEADER..raw.len().min(600)));
         for (at, map) in maps.take(MAPS).enumerate() {
             self.maps.insert(at, map.to_vec());
@@ -99,7 +100,7 @@ impl Unwanted {
     }
 }
 
-/// A length, a name and a NUL; and what follows.
+/// Parses a length-prefixed, NUL-terminated name. Also returns the remaining bytes.
 fn name(bytes: &[u8]) -> Option<(&str, &[u8])> {
     let (length, rest) = bytes.split_first()?;
     let (name, rest) = rest.split_at_checked(usize::from(*length))?;

@@ -32,7 +32,7 @@ pub(crate) struct Queue {
     pub(crate) waiting: u64,
 }
 
-/// The default value describes a primary.
+/// The source's own replication status. The default value describes a primary.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Upstream {
     /// Why the server receives no changes, and how to fix that.
