@@ -5,8 +5,8 @@ use millstream_wire::{Flavor, ServerVersion};
 
 use crate::delivery::SourceKind;
 
-/// How long the server waits for a reader that does not read on, in seconds: large rows wait for each other, and the sink may be
-/// away for long.
+/// How long the server waits for a stalled reader, in seconds. Large rows are read one at a time, and a sink outage may
+/// be long.
 const READER_PATIENCE: u32 = 24 * 3600;
 
 /// A way to read a chunk and its low watermark (LW).
@@ -54,7 +54,7 @@ impl ChunkReadMode {
         let mysql = |since| facts.version.is_at_least(Flavor::MySql, since);
         match facts.kind {
             SourceKind::Gtid if mysql((8, 0, 30)) => Self::ExecutedSet,
-            // MySQL 5.6 lists a transaction when it is written.
+            // MySQL 5.6 adds a GTID to `gtid_executed` when it is written, before it is visible.
             SourceKind::Gtid if facts.xa_recover && mysql((5, 7, 0)) => Self::ExecutedSetWithoutXa,
             SourceKind::Position if facts.xa_recover && facts.log_status && mysql((8, 0, 11)) => Self::LogStatus,
             SourceKind::Position if facts.xa_recover && facts.binlog_snapshot && facts.version.is_mariadb() => {
@@ -106,7 +106,7 @@ impl ChunkReadMode {
     pub fn setup(self, version: ServerVersion) -> Vec<String> {
         let mysql = |since| version.is_at_least(Flavor::MySql, since);
         let isolation = match self {
-            // The latest committed rows, and no locks on gaps.
+            // Reads the latest committed rows without gap locks.
             Self::LockingRead => "READ COMMITTED",
             Self::ExecutedSet | Self::ExecutedSetWithoutXa | Self::LogStatus | Self::ConsistentSnapshot => {
                 "REPEATABLE READ, READ ONLY"
@@ -115,8 +115,7 @@ impl ChunkReadMode {
         let patience = format!("net_write_timeout = {READER_PATIENCE}");
         let mut limits = vec!["sql_select_limit = 18446744073709551615", &patience];
         if mysql((5, 7, 9)) {
-            // Without a limit of its memory the optimizer never takes a long list of ENUM numbers for a scan of the whole
-            // table.
+            // With a memory limit, the optimizer could fall back to a table scan for a long list of ENUM numbers.
             limits.extend(["range_optimizer_max_mem_size = 0", "max_execution_time = 0"]);
         }
         if version.is_mariadb() {
@@ -140,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_server_has_its_dialect() {
+    fn read_mode_depends_on_server_version_and_features() {
         use ChunkReadMode::{ConsistentSnapshot, ExecutedSet, ExecutedSetWithoutXa, LockingRead, LogStatus};
         use SourceKind::{Gtid, Position};
         // (version, kind, log_status, binlog_snapshot, XA RECOVER)
@@ -171,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn sessions_speak_each_servers_words() {
+    fn session_setup_uses_version_specific_syntax() {
         let setup = |dialect: ChunkReadMode, version| dialect.setup(ServerVersion::parse(version)).join("; ");
         let old = setup(ChunkReadMode::LockingRead, "5.6.24");
         assert!(old.contains("LEVEL READ COMMITTED") && old.contains("innodb_lock_wait_timeout"), "{old}");

@@ -63,7 +63,7 @@ impl ReadError {
     #[must_use]
     pub fn is_altered(&self) -> bool {
         let server = self.connection().and_then(millstream_wire::Error::server_error);
-        // No such database, column or table; no such index; another definition.
+        // Unknown database, column, table or index; table definition changed.
         matches!(&*self.0, Kind::Value { .. } | Kind::Key { .. } | Kind::Order { .. })
             || server.is_some_and(|e| matches!(e.code, 1049 | 1054 | 1146 | 1176 | 1412))
     }

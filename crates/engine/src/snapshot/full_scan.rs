@@ -21,41 +21,43 @@ use crate::snapshot::watermark;
 use crate::snapshot::{ReadError, reader, table_lock};
 use std::path::PathBuf;
 
-/// How long the lock waits for the driver to take note of it.
+/// How long the lock is held while waiting for the driver's acknowledgement.
 const NOTE_PATIENCE: Duration = Duration::from_secs(1);
 
-/// What comes of it.
+/// An event from a full table scan.
 #[derive(Debug)]
 pub(crate) enum WholeEvent {
-    /// Nobody can write to the table, its snapshot has begun, and the log ends at `hw`. If `noted` can be answered the lock was there
-    /// until then: the answer gives it back. It must be followed at once by what makes later changes count.
+    /// The table is locked against writes, its snapshot has begun, and the binlog ends at `hw`.
+    ///
+    /// A successful send on `noted` proves that the lock was still held, and releases it. The driver must then
+    /// immediately start to track later changes.
     Locked {
         hw: Position,
-        /// XA transactions that the snapshot has seen if they have changed the table, although their XA COMMIT may be behind `hw`.
+        /// XA transactions whose changes the snapshot includes, although their XA COMMIT may be logged after `hw`.
         seen: BTreeSet<Xid>,
         noted: oneshot::Sender<()>,
     },
     /// As many rows as were asked for, or the last ones.
     Rows(Piece),
-    /// It is over.
+    /// The scan has failed and ended.
     Failed(Failure),
 }
 
-/// Some rows.
+/// A batch of scanned rows.
 #[derive(Debug)]
 pub(crate) struct Piece {
     pub(crate) rows: Vec<Row>,
     pub(crate) last: bool,
 }
 
-/// How much may come next.
+/// The limits for the next batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Quota {
     pub(crate) rows: u64,
     pub(crate) bytes: usize,
 }
 
-/// The task that reads. It ends when this is dropped.
+/// A handle to the scan task. Dropping it ends the task.
 pub(crate) struct WholeReader {
     events: mpsc::Receiver<WholeEvent>,
     quotas: mpsc::Sender<Quota>,
@@ -82,19 +84,19 @@ impl WholeReader {
         let reading = Reading { connect, server_uuid, access, spool_dir, hooks, events: sender.clone(), quotas: asked };
         let task = tokio::spawn(async move {
             if let Err(failure) = Box::pin(reading.read()).await {
-                // Without a listener nobody wants to know.
+                // The receiver may have been dropped.
                 drop(sender.send(WholeEvent::Failed(failure)).await);
             }
         });
         Self { events, quotas, task }
     }
 
-    /// Asks for rows; they come as one event. Not before the last ones are there.
+    /// Requests the next batch. The previous one must have arrived.
     pub(crate) fn ask(&self, quota: Quota) -> bool {
         self.quotas.try_send(quota).is_ok()
     }
 
-    /// What comes next; nothing after the end.
+    /// Polls for the next event. Stays pending after the scan has ended.
     pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<WholeEvent> {
         match self.events.poll_recv(context) {
             Poll::Ready(Some(event)) => Poll::Ready(event),
@@ -146,7 +148,7 @@ impl Reading {
             {}
             return Ok(());
         }
-        // Also shows that the lock was there until now.
+        // Success also proves that the lock was held until now.
         table_lock::unlock(&mut locker).await.map_err(Failure::Read)?;
         locker.close().await;
         let mut rows = self.select(&mut connection).await?;
@@ -180,7 +182,7 @@ impl Reading {
         table_lock::lock(locker, sql)
             .await
             .map_err(|e| if e.is_locked() { Failure::Locked(e) } else { Failure::Read(e) })?;
-        // The engine is not part of the stored schema, and cannot change under the lock.
+        // The storage engine is not part of the stored schema, and cannot change under the lock.
         let engine = Storage::read(locker, &schema.database, &schema.table)
             .await
             .map_err(failed)?
@@ -190,7 +192,7 @@ impl Reading {
             return Err(Failure::Data(problem));
         }
         let spool_dir = self.spool_dir.clone().filter(|_| !storage::has_consistent_reads(&engine));
-        // Before the end of the log is read: what is logged in between is at or below that.
+        // This must precede reading HW, so that HW covers any commit logged in between.
         let seen = watermark::unlogged(locker).await.map_err(Failure::Read)?;
         let hw = match spool_dir {
             Some(_) => reader::high_watermark(locker).await,
@@ -200,7 +202,7 @@ impl Reading {
         self.at(Point::AfterLowWatermark, 0, 0).await?;
         let (noted, mut note) = oneshot::channel();
         self.events.send(WholeEvent::Locked { hw, seen, noted }).await.map_err(|_| Failure::Busy)?;
-        // Writers must not wait for a driver that is busy with something else. After `close` no note can come.
+        // A busy driver must not block writers. No acknowledgement can arrive after `close`.
         let mut is_noted = tokio::time::timeout(NOTE_PATIENCE, &mut note).await.is_ok_and(|note| note.is_ok());
         if !is_noted {
             note.close();

@@ -18,6 +18,6 @@ pub(crate) mod weights;
 pub(crate) mod xa_recover;
 
 pub use error::ReadError;
-// As earlier releases called them.
+// The module names of earlier releases.
 #[doc(hidden)]
 pub use {table_lock as whole, watermark as fence};

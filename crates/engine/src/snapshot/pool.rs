@@ -21,14 +21,13 @@ use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
 use crate::snapshot::sql::TableSql;
 use crate::snapshot::watermark::WatermarkReader;
 
-/// How often a chunk whose rows are locked is read before it is given up.
+/// The number of attempts to read a chunk whose rows are locked.
 const LOCKED_TRIES: u32 = 3;
-/// How long a reader that holds locks waits until there is room for a large row.
+/// How long a reader that holds locks waits for memory for a large row.
 const LOCKED_PATIENCE: Duration = Duration::from_secs(2);
-/// Readers at most.
 pub(crate) const MAX_WORKERS: usize = 64;
 
-/// What a table is read by.
+/// The schema, key codec and SQL statements for reading a table.
 #[derive(Debug)]
 pub(crate) struct TableReader {
     pub(crate) schema: Arc<TableSchema>,
@@ -37,7 +36,7 @@ pub(crate) struct TableReader {
 }
 
 impl TableReader {
-    /// Whether the table is read in one piece: no key leads through it.
+    /// Whether the table needs a full table scan because it has no usable key.
     pub(crate) fn is_whole(&self) -> bool {
         self.codec.is_none()
     }
@@ -55,9 +54,9 @@ pub(crate) enum Job {
         chunk: ChunkId,
         access: Arc<TableReader>,
         range: KeyRange,
-        /// D: LW must cover it.
+        /// The processed position (D), which the low watermark must cover.
         covers: SourceOffset,
-        /// XA transactions that were decided in D and may not be visible yet.
+        /// XA transactions whose commit or rollback was processed but may not be visible yet.
         decided: Arc<BTreeSet<Xid>>,
         rows: u64,
         bytes: usize,
@@ -66,7 +65,7 @@ pub(crate) enum Job {
     Cut { id: GroupId, access: Arc<TableReader>, range: KeyRange, pieces: usize },
 }
 
-/// What came of it.
+/// The result of a [`Job`].
 #[derive(Debug)]
 pub(crate) enum Outcome {
     /// A chunk's rows with their watermarks.
@@ -76,14 +75,15 @@ pub(crate) enum Outcome {
         rows: Vec<(Key, Row)>,
         bytes: usize,
         covered: Covered,
-        /// `None`: the chunk waits for none.
+        /// The high watermark; `None` if the chunk does not wait for one.
         hw: Option<Position>,
-        /// XA transactions that the SELECT may have seen, and whose XA COMMIT is not in the log at HW.
+        /// XA transactions that the SELECT may have seen, but whose XA COMMIT is not in the binlog at the high
+        /// watermark.
         unlogged: BTreeSet<Xid>,
     },
-    /// Keys to cut at.
+    /// The split points of a range.
     Cut { id: GroupId, keys: Vec<Key> },
-    /// It failed; a chunk is to be given up.
+    /// The job failed. Its chunk, if any, must be abandoned.
     Failed { chunk: Option<ChunkId>, id: Option<GroupId>, error: Failure },
 }
 
@@ -92,15 +92,15 @@ pub(crate) enum Outcome {
 pub(crate) enum Failure {
     Wire(Error),
     Read(ReadError),
-    /// Rows of the chunk stayed locked by others, again and again.
+    /// Every attempt found rows of the chunk locked by other sessions.
     Locked(ReadError),
     /// Another server answered.
     OtherServer(String),
-    /// Rows that cannot be understood.
+    /// Rows could not be decoded.
     Data(String),
     /// The driver was busy for longer than a lock may be held.
     Busy,
-    /// A test broke it.
+    /// A failpoint injected the failure.
     Hook(Broken),
 }
 
@@ -111,7 +111,7 @@ impl From<Broken> for Failure {
 }
 
 impl Failure {
-    /// Whether the job's table is not there any more, or not what it was.
+    /// Whether the job's table was dropped or altered.
     pub(crate) fn is_altered(&self) -> bool {
         matches!(self, Self::Read(e) if e.is_altered())
     }
@@ -149,16 +149,16 @@ impl core::fmt::Display for Failure {
 /// How long a reader keeps its connection without a job.
 const IDLE_CONNECTION: Duration = Duration::from_secs(60);
 
-/// The readers.
+/// The pool of reader tasks.
 pub(crate) struct Workers {
     slots: Vec<Slot>,
-    /// Readers that may have a job; those above end when theirs is done.
+    /// The number of readers that accept jobs. Surplus readers exit after their current job.
     limit: usize,
     results: mpsc::Receiver<(usize, Outcome)>,
     sender: mpsc::Sender<(usize, Outcome)>,
     tasks: JoinSet<()>,
     connect: ConnectOptions,
-    /// What large rows wait for.
+    /// Limits how many large rows are in memory at once.
     large: LargePackets,
     server_uuid: String,
     fence: WatermarkReader,
@@ -168,13 +168,13 @@ pub(crate) struct Workers {
 }
 
 struct Slot {
-    /// Gone while there is no reader.
+    /// `None` while the slot has no reader.
     jobs: Option<mpsc::Sender<Job>>,
     busy: bool,
 }
 
 impl Workers {
-    /// So many readers; each connects when it gets its first job.
+    /// Starts `count` readers. Each connects when it gets its first job.
     pub(crate) fn start(
         count: usize,
         connect: &ConnectOptions,
@@ -203,7 +203,7 @@ impl Workers {
         workers
     }
 
-    /// More or fewer readers from now on; a job that runs is finished.
+    /// Changes the number of readers. Running jobs are completed.
     pub(crate) fn resize(&mut self, count: usize) {
         self.limit = count.min(MAX_WORKERS);
         while self.slots.len() < self.limit {
@@ -211,7 +211,7 @@ impl Workers {
         }
         for (worker, slot) in self.slots.iter_mut().enumerate() {
             if worker >= self.limit {
-                // Without a sender it ends once it waits for its next job.
+                // Dropping the sender makes the reader exit after its current job.
                 slot.jobs = None;
             } else if slot.jobs.is_none() && !slot.busy {
                 let (job_sender, job_receiver) = mpsc::channel(1);
@@ -233,12 +233,12 @@ impl Workers {
         while self.tasks.try_join_next().is_some() {}
     }
 
-    /// For another reader that holds no locks: its large rows take turns with theirs.
+    /// Connection options for an additional non-locking reader, which shares the pool's limit on large rows.
     pub(crate) fn connect(&self) -> ConnectOptions {
         self.connect.clone().large_packets(self.large.clone())
     }
 
-    /// How their chunks are fenced.
+    /// How the readers take watermarks.
     pub(crate) const fn fence(&self) -> WatermarkReader {
         self.fence
     }
@@ -248,29 +248,29 @@ impl Workers {
         self.slots.iter().position(|slot| !slot.busy && slot.jobs.is_some())
     }
 
-    /// Whether they lock what they read.
+    /// Whether the readers use locking reads.
     pub(crate) const fn locks(&self) -> bool {
         self.fence.dialect.locks()
     }
 
-    /// All readers.
+    /// The configured number of readers.
     pub(crate) const fn count(&self) -> usize {
         self.limit
     }
 
-    /// Readers with a job.
+    /// The number of busy readers.
     pub(crate) fn running(&self) -> usize {
         self.slots.iter().filter(|slot| slot.busy).count()
     }
 
-    /// Gives an idle reader a job. `false` if it is gone.
+    /// Assigns a job to an idle reader. Returns `false` if the reader has exited.
     pub(crate) fn give(&mut self, worker: usize, job: Job) -> bool {
         let Some(slot) = self.slots.get_mut(worker) else { return false };
         slot.busy = slot.jobs.as_ref().is_some_and(|jobs| jobs.try_send(job).is_ok());
         slot.busy
     }
 
-    /// The next result; waits for ever when no reader has a job. Cancel-safe.
+    /// Returns the next result. Stays pending while no job is running. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Outcome {
         match self.results.recv().await {
             Some((worker, outcome)) => {
@@ -384,14 +384,14 @@ impl Reader {
                     return Ok(Outcome::Chunk { chunk, lw, rows, bytes, covered, hw: None, unlogged: BTreeSet::new() });
                 }
                 if read.abandon_connection {
-                    // Cut by bytes in the middle of the result: the rest is not worth reading.
+                    // The byte limit was reached mid-result. Reconnecting is cheaper than draining the rest.
                     connection = self.connection().await?;
                 }
                 hooks.at(Point::BeforeHighWatermark, here).await?;
                 if !self.rules.hold(Rule::LwBeforeSelect) {
                     lw = SourceOffset::from(reader::low_watermark(&mut connection).await.map_err(Failure::Read)?);
                 }
-                // Before HW: one that is logged in between is at or below it.
+                // This must precede reading HW, so that HW covers any commit logged in between.
                 let unlogged = self.fence.unlogged(&mut connection).await.map_err(Failure::Read)?;
                 let hw = match early {
                     Some(hw) => hw,
@@ -411,7 +411,7 @@ impl Reader {
     }
 }
 
-/// Real keys that cut a range into about `pieces` stretches of values; none where that cannot be told.
+/// Finds existing keys that split a range into about `pieces` intervals. Empty if none can be determined.
 async fn cut_points(
     connection: &mut Connection,
     access: &TableReader,
@@ -442,7 +442,7 @@ async fn key(connection: &mut Connection, access: &TableReader, sql: &str) -> Re
     reader::read_key(connection, access.table(ChunkReadMode::ExecutedSet), sql).await.map_err(Failure::Read)
 }
 
-/// Of many keys those that cut into `pieces`.
+/// Picks evenly spaced keys that split a range into `pieces` parts.
 fn spread(keys: Vec<Key>, pieces: usize) -> Vec<Key> {
     let wanted = pieces.saturating_sub(1);
     if keys.len() <= wanted {

@@ -2,39 +2,39 @@
 
 use std::time::Duration;
 
-/// Millionths of a row, so that a slow rate refills between two looks.
+/// Tokens are millionths of a row, so that even a slow rate adds some between two calls.
 const PARTS: i128 = 1_000_000;
-/// Who was refused rows asks again within this time, if it still wants them.
+/// A denied reader counts as waiting for this long. It retries sooner if it still wants rows.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// Who reads.
+/// The kind of reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reads {
-    /// Chunks of a table's key.
+    /// Chunked reads of key ranges.
     Ranges,
-    /// Tables in one piece.
+    /// Full table scans.
     Pieces,
 }
 
-/// A bucket of rows that fills with time. Pure: the clock comes with every call.
+/// A token bucket for rows. The caller passes in the time.
 ///
-/// A chunk is paid when it is begun, with the most rows it may read; what it did not read is given back. One may begin while
-/// the bucket is not in debt, so the mean never exceeds the rate, and a pause never earns more than one second's rows. Both kinds
-/// of readers take turns where both want rows.
+/// A chunk is charged its row limit up front, and unread rows are refunded. A chunk may start only while the bucket is
+/// not in debt, so the mean never exceeds the rate. The bucket holds one second of rows. The two kinds of readers
+/// alternate when both are waiting.
 #[derive(Clone, Debug)]
 pub(crate) struct RowRate {
-    /// Rows in a second; 0: no limit.
+    /// 0 means no limit.
     rows_per_second: u64,
-    /// What may be read now, in millionths of a row; negative: owed.
+    /// The available tokens, in millionths of a row. Negative while in debt.
     balance: i128,
     at: Duration,
-    /// Who got rows last, and who was refused them, and when.
+    /// The kind of reader that was served last. `refused` has the last denial and its time.
     last: Option<Reads>,
     refused: Option<(Reads, Duration)>,
 }
 
 impl RowRate {
-    /// A full bucket at `now` (any clock that only grows).
+    /// Creates a full bucket. `now` may come from any monotonic clock.
     pub(crate) fn new(rows_per_second: u64, now: Duration) -> Self {
         Self {
             rows_per_second,
@@ -45,12 +45,12 @@ impl RowRate {
         }
     }
 
-    /// Rows in a second; 0: no limit.
+    /// The rate; 0 means no limit.
     pub(crate) const fn rows_per_second(&self) -> u64 {
         self.rows_per_second
     }
 
-    /// Another rate from `now` on. Debt of the old one is forgiven beyond one second's rows of the new one.
+    /// Changes the rate. Existing debt is capped at one second of the new rate.
     pub(crate) fn set(&mut self, rows_per_second: u64, now: Duration) {
         self.fill(now);
         self.rows_per_second = rows_per_second;
@@ -63,11 +63,11 @@ impl RowRate {
         self.at = self.at.max(now);
         let micros = i128::try_from(passed.as_micros()).unwrap_or(i128::MAX);
         let rate = i128::from(self.rows_per_second);
-        // Rows in a second are millionths of a row in a microsecond.
+        // One row per second is one token per microsecond.
         self.balance = self.balance.saturating_add(micros.saturating_mul(rate)).min(rate.saturating_mul(PARTS));
     }
 
-    /// How many rows a chunk that begins now may read, of `wanted`; they are paid. `None`: not now.
+    /// Grants and charges up to `wanted` rows. Returns `None` if the reader must wait.
     pub(crate) fn take(&mut self, who: Reads, wanted: u64, now: Duration) -> Option<u64> {
         if self.rows_per_second == 0 {
             return Some(wanted);
@@ -79,7 +79,7 @@ impl RowRate {
             return None;
         }
         if self.balance <= 0 {
-            // Who got rows last does not hide that the others wait.
+            // The kind that was served last must not overwrite the other kind's denial.
             if self.last != Some(who) {
                 self.refused = Some((who, now));
             }
@@ -87,13 +87,13 @@ impl RowRate {
         }
         self.last = Some(who);
         self.refused = None;
-        // A chunk of many seconds would be one long burst.
+        // Cap a chunk at one second of rows, to avoid bursts.
         let rows = wanted.min(self.rows_per_second).max(1);
         self.balance = self.balance.saturating_sub(i128::from(rows).saturating_mul(PARTS));
         Some(rows)
     }
 
-    /// Rows that were paid and not read.
+    /// Refunds rows that were charged but not read.
     pub(crate) fn give_back(&mut self, rows: u64) {
         let second = i128::from(self.rows_per_second).saturating_mul(PARTS);
         self.balance = self.balance.saturating_add(i128::from(rows).saturating_mul(PARTS)).min(second);
@@ -109,10 +109,10 @@ mod tests {
     }
 
     #[test]
-    fn chunks_and_pieces_take_turns() {
+    fn chunk_reads_and_full_scans_alternate() {
         let mut rate = RowRate::new(100, ms(0));
         let mut got = Vec::new();
-        // Pieces always ask first, and for all there is.
+        // Full scans always ask first, and for everything.
         for tick in 0..200 {
             for who in [Reads::Pieces, Reads::Ranges] {
                 got.extend(rate.take(who, 1_000_000, ms(tick * 50)).map(|_| who));
@@ -122,13 +122,13 @@ mod tests {
             got.len() >= 9 && got.chunks(2).all(|pair| pair[0] != *pair.last().unwrap() || pair.len() == 1),
             "{got:?}"
         );
-        // Who has got all it wanted keeps nobody waiting.
+        // A reader that stops asking does not block the other kind.
         let alone = (200..400).filter(|tick| rate.take(Reads::Pieces, 1_000_000, ms(tick * 50)).is_some());
         assert!(alone.count() >= 9);
     }
 
     #[test]
-    fn without_a_rate_everything_goes() {
+    fn zero_rate_is_unlimited() {
         let mut rate = RowRate::new(0, ms(0));
         for _ in 0..3 {
             assert_eq!(rate.take(Reads::Ranges, 16_384, ms(0)), Some(16_384));
@@ -136,22 +136,22 @@ mod tests {
     }
 
     #[test]
-    fn chunks_are_cut_to_a_second_and_wait_until_they_are_paid() {
+    fn chunks_are_capped_at_one_second_and_wait_for_tokens() {
         let mut rate = RowRate::new(100, ms(0));
         assert_eq!(rate.take(Reads::Ranges, 16_384, ms(0)), Some(100), "the bucket is full at first");
         assert_eq!(rate.take(Reads::Ranges, 16_384, ms(0)), None);
         assert_eq!(rate.take(Reads::Ranges, 30, ms(9)), Some(30), "a look earns what passed, however little");
         assert_eq!(rate.take(Reads::Ranges, 30, ms(299)), None);
         assert_eq!(rate.take(Reads::Ranges, 30, ms(301)), Some(30));
-        // A long pause earns one second.
+        // A long pause accumulates only one second of rows.
         assert_eq!(rate.take(Reads::Ranges, 500, ms(100_000)), Some(100));
         assert_eq!(rate.take(Reads::Ranges, 500, ms(100_000)), None);
-        // A clock that goes back earns nothing.
+        // A clock that goes backwards adds no tokens.
         assert_eq!(rate.take(Reads::Ranges, 500, ms(99_000)), None);
     }
 
     #[test]
-    fn what_was_not_read_is_given_back() {
+    fn unread_rows_are_refunded() {
         let mut rate = RowRate::new(100, ms(0));
         assert_eq!(rate.take(Reads::Ranges, 80, ms(0)), Some(80));
         rate.give_back(79);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mean_is_the_rate_whoever_looks_how_often() {
+    fn mean_rate_is_independent_of_the_polling_interval() {
         for step in [1, 7, 50, 333] {
             let mut rate = RowRate::new(1000, ms(0));
             let mut read = 0;
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn another_rate_holds_at_once() {
+    fn rate_change_applies_immediately() {
         let mut rate = RowRate::new(1_000_000, ms(0));
         assert_eq!(rate.take(Reads::Ranges, 1_000_000, ms(0)), Some(1_000_000));
         rate.set(10, ms(0));

@@ -84,7 +84,7 @@ pub struct ChunkRows {
     pub abandon_connection: bool,
 }
 
-/// Bytes that a kept row takes beside its packet and key: handles, not content.
+/// The memory overhead of a buffered row, in addition to its packet and key.
 pub(crate) const ROW_OVERHEAD: usize = 96;
 
 /// The table that a chunk is read from.
@@ -92,9 +92,9 @@ pub(crate) const ROW_OVERHEAD: usize = 96;
 pub struct ChunkTable<'t> {
     /// The table.
     pub schema: &'t TableSchema,
-    /// Its key.
+    /// The table's key codec.
     pub codec: &'t KeyCodec,
-    /// Its statements.
+    /// The table's SQL statements.
     pub sql: &'t TableSql,
     /// How chunks are read.
     pub dialect: ChunkReadMode,
@@ -154,7 +154,7 @@ pub async fn read_chunk(
         _ => end.map_or(Covered::ToEnd, Covered::UpTo),
     };
     sql.found(u64::try_from(rows.len()).unwrap_or(u64::MAX), limit_rows);
-    // After the last row that was asked for only the end of the result is left.
+    // If the row limit was reached, only the end-of-result packet remains, so the connection can be reused.
     let abandon_connection = cut_by_bytes && !full;
     if !abandon_connection {
         connection.close_statement(statement).await.map_err(|e| ReadError::wire(DURING, e))?;

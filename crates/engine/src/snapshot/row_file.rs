@@ -1,4 +1,4 @@
-//! The one kind of temporary file for raw rows.
+//! An encrypted temporary file for raw rows.
 //!
 //! Raw rows have the values of excluded and replaced columns, so each file is encrypted with its own key, which exists
 //! only in memory. A record is its length in four bytes, its ciphertext and a tag.

@@ -8,7 +8,7 @@ use crate::key::{KeyValue, uuid_of_order, uuid_order};
 /// The point `i / parts` of the way from `a` to `b`.
 pub(crate) fn between(a: &KeyValue, b: &KeyValue, i: usize, parts: usize) -> Option<KeyValue> {
     let (i, parts) = (u128::try_from(i).ok()?, u128::try_from(parts).ok()?);
-    // Below 2^64 times a count of parts: far from 2^128.
+    // A 64-bit span times the number of parts fits in `u128`.
     let scale = |span: u64| u64::try_from(u128::from(span).checked_mul(i)?.checked_div(parts)?).ok();
     match (a, b) {
         (KeyValue::Int(a), KeyValue::Int(b)) => {
@@ -20,7 +20,7 @@ pub(crate) fn between(a: &KeyValue, b: &KeyValue, i: usize, parts: usize) -> Opt
         (KeyValue::Bit(a), KeyValue::Bit(b)) => Some(KeyValue::Bit(a.checked_add(scale(b.checked_sub(*a)?)?)?)),
         (KeyValue::Set(a), KeyValue::Set(b)) => Some(KeyValue::Set(a.checked_add(scale(b.checked_sub(*a)?)?)?)),
         (KeyValue::Year(a), KeyValue::Year(b)) => {
-            // The year 0 lies alone, far below 1901: halves of what is above it say more.
+            // There are no YEAR values between 0 and 1901, so interpolate from 1901.
             let a = (*a).max(1901).min(*b);
             Some(KeyValue::Year(a.checked_add(u16::try_from(scale(u64::from(b.checked_sub(a)?))?).ok()?)?))
         }
@@ -85,7 +85,7 @@ pub(crate) fn between(a: &KeyValue, b: &KeyValue, i: usize, parts: usize) -> Opt
     }
 }
 
-/// Interpolates in the eight bytes behind what the two have in common.
+/// Interpolates in the eight bytes after the common prefix.
 fn bytes_between(a: &[u8], b: &[u8], scale: impl Fn(u64) -> Option<u64>) -> Option<Vec<u8>> {
     let common = a.iter().zip(b).take_while(|(x, y)| x == y).count();
     let head = |bytes: &[u8]| {
@@ -107,7 +107,7 @@ fn bytes_between(a: &[u8], b: &[u8], scale: impl Fn(u64) -> Option<u64>) -> Opti
     Some(point)
 }
 
-/// The number before that of an ENUM or SET.
+/// The preceding numeric value of an ENUM or SET.
 pub(crate) fn before(point: &KeyValue) -> Option<KeyValue> {
     match point {
         KeyValue::Enum(v) => Some(KeyValue::Enum(v.checked_sub(1)?)),
@@ -116,7 +116,7 @@ pub(crate) fn before(point: &KeyValue) -> Option<KeyValue> {
     }
 }
 
-/// A DECIMAL's digits as a number, and how many of them are behind the point.
+/// A DECIMAL's unscaled value and its scale.
 fn digits(text: &str) -> Option<(i128, usize)> {
     let scale = text.split_once('.').map_or(0, |(_, fraction)| fraction.len());
     Some((text.replace('.', "").parse().ok()?, scale))
@@ -144,16 +144,17 @@ fn date_of(number: u64) -> Option<Date> {
     })
 }
 
-/// Digits and letters, of which one may come next in a text.
+/// The characters that are tried after a common prefix.
 const NEXT: &[u8] = b"123456789abcdefghijklmnopqrstuvwxyz";
 
-/// Texts that begin as both do and go on with each digit and letter; none in character sets in which those are not one byte.
+/// The common prefix of `a` and `b`, extended by each digit and letter. Empty for character sets in which those take
+/// several bytes.
 pub(crate) fn probes(a: &KeyValue, b: &KeyValue) -> Vec<KeyValue> {
     let (KeyValue::Text { bytes: a, charset }, KeyValue::Text { bytes: b, .. }) = (a, b) else { return Vec::new() };
     if matches!(charset, Charset::Ucs2 | Charset::Utf16 | Charset::Utf16le | Charset::Utf32) {
         return Vec::new();
     }
-    // Of what the two have in common only what is ASCII: nothing is cut inside a character.
+    // Use only the ASCII part of the common prefix, so that no character is split.
     let common: Vec<u8> = a.iter().zip(b).take_while(|(x, y)| x == y && x.is_ascii()).map(|(x, _)| *x).collect();
     NEXT.iter()
         .map(|next| KeyValue::Text { bytes: [common.as_slice(), &[*next]].concat(), charset: *charset })
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn points_lie_between() {
+    fn split_points_lie_between_the_bounds() {
         let clock = |hour| DateTime { date: date(2024, 1, 31), hour, minute: 0, second: 0, micros: 9 };
         let time = |negative, hours| Time { negative, hours, minutes: 0, seconds: 0, micros: 0 };
         for (a, b, want) in [
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_probed_behind_what_is_common() {
+    fn text_probes_extend_the_common_prefix() {
         let text = |text: &str, charset| KeyValue::Text { bytes: text.into(), charset };
         let found = probes(&text("user-a", Charset::Utf8mb4), &text("user-z", Charset::Utf8mb4));
         assert_eq!(found.len(), NEXT.len());

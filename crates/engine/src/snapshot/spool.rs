@@ -15,7 +15,7 @@ use crate::snapshot::table_lock;
 
 const BUFFER: usize = 256 << 10;
 
-/// The rows of a prepared statement.
+/// The result of a prepared statement, buffered in a file.
 pub(crate) struct Spool {
     /// `None` after a read has failed.
     reader: Option<RowReader>,

@@ -26,13 +26,13 @@ pub struct TableSql {
     /// The key columns as they are selected.
     selected_key: String,
     codec: KeyCodec,
-    /// Rows that do not fulfil it are left out.
+    /// An SQL condition that rows must match.
     filter: Option<String>,
-    /// How many times the rows of a chunk are looked at for it, as a power of two: more where few fulfil the condition.
+    /// A chunk scans up to `2^stride` times its row limit. This grows when few rows match the filter.
     stride: Arc<AtomicU32>,
 }
 
-/// The greatest stride: a chunk is to take seconds at most.
+/// The maximum stride, which keeps a chunk's query within seconds.
 const MAX_STRIDE: u32 = 6;
 
 /// A statement that looks for a real key near a point between two keys.
@@ -77,8 +77,8 @@ impl TableSql {
         Self { filter: filter.map(str::to_owned), ..self }
     }
 
-    /// The same for all rows, with more values at the end: the server's UTF-8 text of each of the columns `converted`,
-    /// and then, if there is a filter, 1 for a row that passes it.
+    /// Returns unfiltered statements with extra columns: the server's UTF-8 text of each `converted` column and, if
+    /// there is a filter, 1 for a row that passes it.
     pub(crate) fn for_verification<'n>(&self, converted: impl Iterator<Item = &'n str>) -> Self {
         let texts = converted.map(|name| format!("CONVERT({} USING utf8mb4)", quoted(name)));
         let mark = self.filter.as_deref().map(|filter| format!("{} IS TRUE", condition(filter)));
@@ -209,7 +209,7 @@ impl TableSql {
             .into_iter()
             .filter_map(|point| {
                 let from = match greatest {
-                    // An ENUM or SET from a number on: everything above the one before.
+                    // For an ENUM or SET, `>= n` is expressed as `> n - 1`.
                     Some(_) => comparison(column, &before(&point)?, Side::Above, true, greatest)?,
                     None => format!("{column} >= {}", crate::key::literal(&point)),
                 };
@@ -255,7 +255,7 @@ impl TableSql {
     }
 }
 
-/// A condition that someone wrote, as one term. A comment at its end must not take the bracket with it.
+/// Parenthesizes a user's condition. The newline keeps a trailing comment from swallowing the closing parenthesis.
 pub(crate) fn condition(text: &str) -> String {
     format!("({text}\n)")
 }
@@ -267,7 +267,8 @@ enum Side {
     UpTo,
 }
 
-/// One column beyond its part of a bound, or at it when it is the last part of an upper bound. `None` when no value can be.
+/// Compares one column with its part of a bound. Only the last part of an upper bound is inclusive. `None` if no value
+/// can match.
 fn comparison(column: &str, value: &KeyValue, side: Side, last: bool, greatest: Option<u64>) -> Option<String> {
     let at = match value {
         KeyValue::Enum(v) => Some(u64::from(*v)),
@@ -337,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_of_one_column() {
+    fn single_column_key_uses_simple_range_conditions() {
         let (schema, codec) = table(vec![0]);
         let sql = TableSql::new(&schema, &codec, None);
         let low = key(&codec, &[ColumnValue::Int(-5)]);
@@ -403,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn dives_go_between_the_values_that_differ() {
+    fn dives_interpolate_in_the_first_differing_column() {
         let (schema, codec) = table(vec![0, 1]);
         let sql = TableSql::new(&schema, &codec, None);
         let at = |a: i64, b: &[u8]| key(&codec, &[ColumnValue::Int(a), ColumnValue::Bytes(b)]);

@@ -31,7 +31,7 @@ pub fn select_values<'r>(
         }
         (Some((ordinal, _)), Some(Err(_))) => Some(Err(Mismatch { ordinal, what: "the value cannot be parsed" })),
         (Some((ordinal, _)), None) => Some(Err(Mismatch { ordinal, what: "the column is missing from the row" })),
-        // What may follow are the weights of its key.
+        // Any further values are the key's collation weights.
         (None, _) => None,
     })
 }
@@ -95,7 +95,7 @@ pub fn convert<'r>(column: &Column, value: Value<'r>) -> Option<ColumnValue<'r>>
     })
 }
 
-/// A result row has the zeros of ZEROFILL before a DECIMAL, and the log has not.
+/// Strips the ZEROFILL padding of a DECIMAL, which result rows have but the binlog does not.
 fn without_zerofill(mut text: &[u8]) -> &[u8] {
     while let [b'0', rest @ ..] = text
         && rest.first().is_some_and(u8::is_ascii_digit)
@@ -116,7 +116,7 @@ fn uuid(text: &[u8]) -> Option<[u8; 16]> {
     digits.next().is_none().then_some(uuid)
 }
 
-/// The moment of a UTC date and time from 1970 on; all zeros are the zero value.
+/// Converts a UTC date and time, from 1970 on, to a timestamp. The zero date becomes the zero timestamp.
 fn timestamp(v: DateTime) -> Option<Timestamp> {
     let Date { year, month, day } = v.date;
     if v.date.is_zero() {
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn values_take_the_columns_type() {
+    fn values_are_converted_to_the_column_type() {
         for (ty, value, want) in [
             (ColumnType::Int { unsigned: false }, Value::Int(-1), Some(ColumnValue::Int(-1))),
             (ColumnType::Int { unsigned: true }, Value::UInt(1), Some(ColumnValue::UInt(1))),
@@ -196,8 +196,8 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_the_inverse_of_dates() {
-        // Every day to the year 2200 by the binlog's own arithmetic.
+    fn timestamps_round_trip_through_dates() {
+        // Round-trip every day up to the year 2200 through the binlog crate's conversion.
         for day in 0..84_000_u64 {
             let moment = Timestamp { seconds: day.wrapping_mul(86_400).wrapping_add(12_345), micros: 6 };
             assert_eq!(timestamp(moment.to_utc()), Some(moment));

@@ -25,7 +25,7 @@ pub struct WatermarkReader {
     pub broken: bool,
 }
 
-/// The first pause before LW is read again, and the longest.
+/// The initial and maximum interval for polling the low watermark.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
 
 /// Old name of [`WatermarkReader`].
@@ -136,8 +136,10 @@ impl WatermarkReader {
     }
 }
 
-/// Whether rows are visible before the log has the XA COMMIT, where another session decides than the one that prepared: MySQL 5.7.
-/// 8.0.19 has the other order; the versions before it are taken for like 5.7.
+/// Whether rows can be visible before their XA COMMIT is logged.
+///
+/// MySQL 5.7 does this if the committing session is not the one that prepared. 8.0.19 logs first; earlier versions are
+/// assumed to behave like 5.7.
 pub(crate) fn logs_xa_late(version: ServerVersion) -> bool {
     version.is_at_least(Flavor::MySql, (5, 7, 7)) && !version.is_at_least(Flavor::MySql, (8, 0, 19))
 }
@@ -152,7 +154,7 @@ pub async fn unlogged(connection: &mut Connection) -> Result<BTreeSet<Xid>, Read
         return Ok(BTreeSet::new());
     }
     match prepared_xa(connection).await {
-        // Without the right (8.0 alone asks for one) nothing can be known; `check` names it.
+        // MySQL 8.0 requires a privilege for XA RECOVER. `check` reports if it is missing.
         Err(e) if e.connection().is_some_and(|e| e.server_error().is_some()) => Ok(BTreeSet::new()),
         listed => listed,
     }
@@ -163,7 +165,7 @@ async fn run(connection: &mut Connection, statement: &'static str) -> Result<(),
     Ok(())
 }
 
-/// Where MariaDB's log ended when the open snapshot was taken (`binlog_snapshot_file`, `binlog_snapshot_position`).
+/// The binlog position of MariaDB's open snapshot (`binlog_snapshot_file`, `binlog_snapshot_position`).
 async fn snapshot_position(connection: &mut Connection) -> Result<Position, ReadError> {
     const STATEMENT: &str = "SHOW STATUS LIKE 'binlog_snapshot_%'";
     let rows =
@@ -213,7 +215,7 @@ pub async fn dialect_facts(connection: &mut Connection, kind: SourceKind) -> Res
     Ok(facts)
 }
 
-/// Whether there was an answer; a server that refuses is no error, a connection that breaks is.
+/// Whether a query succeeded. Only a connection failure is returned as an error.
 fn answers<T>(answer: Result<T, ReadError>) -> Result<bool, ReadError> {
     match answer {
         Ok(_) => Ok(true),

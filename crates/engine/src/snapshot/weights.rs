@@ -15,19 +15,19 @@ use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::pool::Failure;
 use crate::snapshot::{ReadError, reader};
 
-/// Texts of one statement: a select list has at most 4096 columns.
+/// The maximum number of texts per statement. A select list has at most 4096 columns.
 const STATEMENT_TEXTS: usize = 500;
-/// And their bytes.
+/// The maximum total size of the texts in one statement.
 const STATEMENT_BYTES: usize = 256 * 1024;
 
-/// Each question with its answer, or why there is none.
+/// Each requested text with its weight.
 pub(crate) type Answers = Result<Vec<(Question, Box<[u8]>)>, Failure>;
 
-/// The task that asks.
+/// A handle to the task that fetches weights.
 pub(crate) struct WeightFetcher {
     questions: mpsc::Sender<(Vec<Question>, Collations)>,
     answers: mpsc::Receiver<Answers>,
-    /// Collations that the asker has not heard of.
+    /// Collations that have not been sent to the task yet.
     learned: Collations,
     busy: bool,
     task: JoinHandle<()>,
@@ -40,8 +40,7 @@ impl Drop for WeightFetcher {
 }
 
 impl WeightFetcher {
-    /// It connects when it is asked first.
-    /// After `patience` without an answer it gives up (`None`: never).
+    /// Starts the task, which connects on the first request. `patience` limits its retries; `None` means no limit.
     pub(crate) fn start(
         connect: ConnectOptions,
         server_uuid: String,
@@ -61,12 +60,12 @@ impl WeightFetcher {
         }
     }
 
-    /// Whether an answer is awaited.
+    /// Whether a request is in flight.
     pub(crate) const fn is_busy(&self) -> bool {
         self.busy
     }
 
-    /// Asks, unless an answer is awaited.
+    /// Sends a request, unless one is in flight.
     pub(crate) fn ask(&mut self, questions: impl FnOnce() -> Vec<Question>) {
         if !self.busy {
             let learned = core::mem::take(&mut self.learned);
@@ -74,12 +73,12 @@ impl WeightFetcher {
         }
     }
 
-    /// Collations of a table that was added.
+    /// Registers the collations of a newly added table.
     pub(crate) fn learn(&mut self, collations: Collations) {
         self.learned.extend(collations);
     }
 
-    /// The answers to what was asked. Waits for ever when nothing was. Cancel-safe.
+    /// Returns the result of the request. Stays pending if there is none. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Answers {
         match self.answers.recv().await {
             Some(answers) => {
@@ -110,7 +109,7 @@ impl Asker {
         }
     }
 
-    /// Asks again and again while the server is away: the stream waits for the answer.
+    /// Fetches the weights. Retries while the server is unreachable, because the stream cannot continue without them.
     async fn answers(&mut self, questions: Vec<Question>) -> Answers {
         let mut answers: Vec<Box<[u8]>> = Vec::with_capacity(questions.len());
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
@@ -139,7 +138,7 @@ impl Asker {
         Ok(questions.into_iter().zip(answers).collect())
     }
 
-    /// One statement's answers, in order.
+    /// Fetches as many weights as fit in one statement, in order.
     async fn some(&mut self, questions: &[Question]) -> Result<Vec<Box<[u8]>>, Failure> {
         self.hooks.at(Point::BeforeWeights, Subject::Weights { texts: questions.len() }).await?;
         let mut connection = match self.connection.take() {
@@ -151,7 +150,7 @@ impl Asker {
         Ok(weights)
     }
 
-    /// A connection to the stream's server: another one may weigh otherwise.
+    /// Connects to the stream's server. Another server may compute different weights.
     async fn open(&self) -> Result<Connection, Failure> {
         let mut connection = crate::connect::connect(&self.connect).await.map_err(Failure::Wire)?;
         reader::session_setup(&mut connection, ChunkReadMode::ExecutedSet).await.map_err(Failure::Read)?;
@@ -160,7 +159,7 @@ impl Asker {
     }
 }
 
-/// The weights of as many texts as one statement takes ([`batch`]), in order.
+/// Fetches the weights of one [`batch`] of texts, in order.
 pub(crate) async fn fetch_weights(
     connection: &mut Connection,
     collations: &Collations,
@@ -186,7 +185,7 @@ pub(crate) async fn fetch_weights(
     if weights.len() == questions.len() { Ok(weights) } else { Err(unclear()) }
 }
 
-/// The first questions, as many as one statement takes; at least one.
+/// The longest prefix of `questions` that fits in one statement; at least one.
 pub(crate) fn batch(questions: &[Question]) -> &[Question] {
     let mut bytes = 0usize;
     let fits = questions.iter().take(STATEMENT_TEXTS).take_while(|q| {

@@ -16,18 +16,17 @@ use crate::snapshot::{ReadError, reader};
 /// The server's answer to XA RECOVER without the privilege (ER_XAER_RMERR).
 const REFUSED: u16 = 1401;
 
-/// What came of it.
+/// The result of a poll.
 #[derive(Debug)]
 pub(crate) enum Answer {
-    /// The prepared transactions, listed before and after the end of the log was read.
+    /// The prepared transactions, listed both before and after reading the end of the binlog.
     Listed(BTreeSet<Xid>, Position),
-    /// The account may not ask.
+    /// The user lacks the privilege.
     Refused(ReadError),
-    /// It failed.
     Failed(Failure),
 }
 
-/// The task that asks.
+/// A handle to the task that runs XA RECOVER.
 pub(crate) struct XaPoller {
     asks: mpsc::Sender<()>,
     answers: mpsc::Receiver<Answer>,
@@ -42,7 +41,7 @@ impl Drop for XaPoller {
 }
 
 impl XaPoller {
-    /// It connects when it is asked first.
+    /// Starts the task, which connects on the first request.
     pub(crate) fn start(connect: ConnectOptions, server_uuid: String) -> Self {
         let (asks, mut asked) = mpsc::channel(1);
         let (answered, answers) = mpsc::channel(1);
@@ -61,19 +60,19 @@ impl XaPoller {
         Self { asks, answers, busy: false, task }
     }
 
-    /// Whether an answer is awaited.
+    /// Whether a request is in flight.
     pub(crate) const fn is_busy(&self) -> bool {
         self.busy
     }
 
-    /// Asks, unless an answer is awaited.
+    /// Sends a request, unless one is in flight.
     pub(crate) fn ask(&mut self) {
         if !self.busy {
             self.busy = self.asks.try_send(()).is_ok();
         }
     }
 
-    /// The answer. Waits for ever when nothing was asked. Cancel-safe.
+    /// Returns the result of the request. Stays pending if there is none. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Answer {
         match self.answers.recv().await {
             Some(answer) => {
@@ -112,12 +111,13 @@ async fn ask(
     };
     let mut xids = prepared_xa(open).await.map_err(Failure::Read)?;
     let end = reader::high_watermark(open).await.map_err(Failure::Read)?;
-    // One that was still being prepared may be committed below the end by now, and not visible: then it is listed now.
+    // List again: a transaction that was still being prepared may have logged its commit before `end` without being
+    // visible yet.
     xids.append(&mut prepared_xa(open).await.map_err(Failure::Read)?);
     Ok((xids, end))
 }
 
-/// Whether the account may not ask for prepared transactions.
+/// Whether XA RECOVER failed for lack of a privilege.
 pub(crate) fn is_refused(e: &Error) -> bool {
     e.is_access_denied() || e.server_error().is_some_and(|e| e.code == REFUSED)
 }
