@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::control::protocol::{REPLY_LIMIT, Reply, Request};
 use crate::control::{SOCKET, address};
 
-/// Longer than an engine needs to say that it does not answer.
+/// Longer than the server side's timeout, so that its error reply arrives first.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Sends a request to the process that uses the state directory `dir`. Returns `None` if no process listens there.
@@ -19,7 +19,7 @@ pub fn ask(dir: &Path, request: &Request) -> Result<Option<Reply>, String> {
     exchange(dir, request)
 }
 
-/// The same for any request and reply.
+/// Like [`ask`], for any request and reply type.
 pub(crate) fn exchange<R: serde::de::DeserializeOwned>(
     dir: &Path,
     request: &impl serde::Serialize,

@@ -7,7 +7,6 @@ use crate::config::Shaping;
 use crate::control::protocol::Resync;
 use crate::status::{Overview, Paused};
 
-/// A request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "lowercase")]
 pub(crate) enum Command {
@@ -36,13 +35,13 @@ pub(crate) enum Command {
     Reshape {
         settings: Shaping,
     },
-    /// As `verify::protocol` has it.
+    /// A request defined in `verify::protocol`.
     Verify {
         request: serde_json::Value,
     },
 }
 
-/// Its reply. An engine that does not know the request answers with an error.
+/// The reply to a [`Command`]. A version that does not know the command replies with an error.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Answer {

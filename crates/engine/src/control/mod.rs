@@ -38,20 +38,20 @@ use protocol::{REQUEST_LIMIT, Reply, Request};
 
 /// The socket's name in the state directory.
 const SOCKET: &str = "control.sock";
-/// The directory in which it is made, for its owner alone.
+/// The private directory in which the socket is created before it is moved into place.
 const SOCKET_TMP_DIR: &str = "control.new";
 /// A socket's path has 108 bytes on Linux, a NUL included, and fewer elsewhere.
 const PATH_LIMIT: usize = 100;
-/// Connections at a time. The oldest gives way to a new one, so that idle clients keep nobody out.
+/// The maximum number of connections. The oldest is closed for a new one, so that idle clients cannot block others.
 const CONNECTIONS: usize = 64;
-/// How long a request may take to come, and the engine to answer it.
+/// The timeout for receiving a request, and for the main loop's reply.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What the loop is asked, with the way back.
+/// A request to the main loop, with its reply channel.
 #[derive(Debug)]
 pub(crate) enum Asked {
     Request(Request, oneshot::Sender<Reply>),
-    /// To read the board, and to write its tables there.
+    /// Asks the loop to read the board and publish the status of its tables there.
     Refresh(oneshot::Sender<()>),
     /// A resync with options that [`Request::Resync`] does not have.
     Resync(protocol::Resync, resync::Options, oneshot::Sender<Result<String, String>>),
@@ -62,7 +62,7 @@ pub(crate) enum Asked {
     State(oneshot::Sender<Result<Vec<(String, String)>, String>>),
 }
 
-/// The socket of a running engine. It is gone when this is.
+/// The listening control socket. Dropping it removes the socket file.
 pub(crate) struct Control {
     requests: mpsc::Receiver<Asked>,
     observer: Observer,
@@ -73,14 +73,14 @@ impl Drop for Control {
     fn drop(&mut self) {
         if let Some((path, task)) = &self.socket {
             task.abort();
-            // A missing and a stale socket both mean that no engine runs.
+            // Failure is harmless: clients treat a stale socket like a missing one.
             fs::remove_file(path).ok();
         }
     }
 }
 
 impl Control {
-    /// Makes the socket in `dir`, whose lock the caller holds. Without one the engine runs all the same.
+    /// Creates the socket in `dir`, which the caller must have locked. If that fails, the pipeline runs without it.
     pub(crate) fn open(dir: &Path, board: Board) -> (Self, ProbeWishes) {
         let (sender, requests) = mpsc::channel(CONNECTIONS);
         let (probes, wishes) = mpsc::channel(CONNECTIONS);
@@ -102,7 +102,7 @@ impl Control {
         &self.observer
     }
 
-    /// The next request. Cancel-safe; waits for ever when there is no socket.
+    /// Returns the next request. Stays pending if there is no socket. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Asked {
         match self.requests.recv().await {
             Some(asked) => asked,
@@ -111,7 +111,7 @@ impl Control {
     }
 }
 
-/// The name of a socket `name` in `dir` that is short enough; what must stay open while it is used.
+/// Returns a path to the socket that fits the length limit, and any handle that must stay open while the path is used.
 fn address(dir: &Path, name: &str) -> io::Result<(PathBuf, Option<File>)> {
     let path = dir.join(name);
     if path.as_os_str().len() <= PATH_LIMIT {
@@ -132,7 +132,7 @@ fn bind(dir: &Path) -> io::Result<UnixListener> {
     let (name, _open) = address(&private, "s")?;
     let listener = std::os::unix::net::UnixListener::bind(name)?;
     fs::set_permissions(&made, Permissions::from_mode(0o600))?;
-    // In one step, over what a killed engine left.
+    // Atomically replaces any socket left by a killed process.
     fs::rename(&made, dir.join(SOCKET))?;
     fs::remove_dir(&private)?;
     listener.set_nonblocking(true)?;
@@ -150,7 +150,7 @@ async fn serve(listener: UnixListener, observer: Observer) {
     }
 }
 
-/// The tasks of a listener's connections, [`CONNECTIONS`] at most. They end with it.
+/// The connection tasks of a listener, at most [`CONNECTIONS`]. Dropping this aborts them.
 #[derive(Default)]
 pub(crate) struct Connections {
     tasks: JoinSet<()>,
@@ -158,7 +158,7 @@ pub(crate) struct Connections {
 }
 
 impl Connections {
-    /// Its result is dropped: a client that goes away has lost its own answer.
+    /// Spawns a connection task. Its result is ignored, because a failure affects only that client.
     pub(crate) fn add(&mut self, connection: impl Future + Send + 'static) {
         while self.tasks.try_join_next().is_some() {}
         self.by_age.retain(|task| !task.is_finished());
@@ -236,7 +236,7 @@ async fn ask_for_resync(observer: &Observer, resync: protocol::Resync, options: 
     answer.flatten().map_or_else(Answer::Error, Answer::Done)
 }
 
-/// A request that is not answered in time is not carried out later: its way back is closed.
+/// Sends a request to the main loop. A timeout closes the reply channel, so the request is not executed later.
 async fn ask_loop<T>(observer: &Observer, request: impl FnOnce(oneshot::Sender<T>) -> Asked) -> Result<T, String> {
     observer.board.refusal().map_or(Ok(()), Err)?;
     let (reply, answered) = oneshot::channel();
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_request_one_reply_whatever_the_length_of_the_path() {
+    async fn request_gets_a_reply_with_short_and_long_socket_paths() {
         let home = tempfile::tempdir().unwrap();
         for dir in [home.path().join("s"), home.path().join("long/".repeat(40))] {
             fs::create_dir_all(&dir).unwrap();
@@ -294,10 +294,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_socket_that_a_killed_engine_left_is_replaced() {
+    async fn stale_socket_is_replaced() {
         let home = tempfile::tempdir().unwrap();
         let dir = home.path();
-        // Bound, and closed without being removed; and a start that was cut off.
+        // Leave a stale socket, and the directory of an interrupted start.
         drop(bind(dir).unwrap());
         fs::create_dir(dir.join(SOCKET_TMP_DIR)).unwrap();
         fs::write(dir.join(SOCKET_TMP_DIR).join("s"), b"").unwrap();
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_request_never_reaches_the_engine() {
+    async fn invalid_requests_never_reach_the_main_loop() {
         let home = tempfile::tempdir().unwrap();
         let mut control = open(home.path());
         for (text, want) in [
@@ -318,7 +318,7 @@ mod tests {
             (Vec::new(), "cannot be read"),
         ] {
             let mut stream = UnixStream::connect(home.path().join(SOCKET)).await.unwrap();
-            // It may be answered and closed before all of it is written.
+            // The server may reply and close before the whole request is written.
             stream.write_all(&text).await.ok();
             stream.shutdown().await.ok();
             let mut reply = String::new();

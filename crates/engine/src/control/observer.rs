@@ -9,14 +9,14 @@ use tokio::time::timeout;
 use crate::control::Asked;
 use crate::status::{Board, Overview, Paused, Phase};
 
-/// How long the loop and the source are waited for. Without their answer the last one is shown.
+/// Timeouts for the main loop and the source. After a timeout, the previous values are shown.
 const LOOP_PATIENCE: Duration = Duration::from_secs(3);
 const SOURCE_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Wishes for fresh facts of the source's log, each with the way to say that they are on the board.
+/// Requests to refresh the source's binlog status. Each sender is notified once the board is updated.
 pub(crate) type ProbeWishes = mpsc::Receiver<oneshot::Sender<()>>;
 
-/// Looks at a run.
+/// A handle for reading the status of a run, and for pausing it.
 #[derive(Clone, Debug)]
 pub(crate) struct Observer {
     pub(super) board: Board,
@@ -35,14 +35,14 @@ impl Observer {
         self.board.overview()
     }
 
-    /// Has the source asked about its log and the sizes of tables. Nobody needs to wait for the result.
+    /// Requests a query of the source's binlog status and table sizes. The receiver may be dropped.
     pub(crate) fn probe(&self) -> oneshot::Receiver<()> {
         let (done, probed) = oneshot::channel();
         self.probes.try_send(done).ok();
         probed
     }
 
-    /// Has the loop, if it runs, read the board and write its tables there.
+    /// Asks the main loop, if it is running, to read the board and publish the status of its tables there.
     async fn refresh(&self) {
         let (done, refreshed) = oneshot::channel();
         if matches!(self.board.phase(), Phase::Running | Phase::Stopping)
@@ -52,7 +52,7 @@ impl Observer {
         }
     }
 
-    /// Pauses or resumes the parts that `what` names; says what holds then.
+    /// Pauses or resumes the parts in `what`. Returns a description of the resulting state.
     pub(super) async fn pause(&self, what: Paused, paused: bool) -> String {
         let now = self.board.pause(|now| {
             now.stream = if what.stream { paused } else { now.stream };

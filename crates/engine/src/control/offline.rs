@@ -61,7 +61,8 @@ pub fn stored_status(state: &StoredState) -> Status {
     }
 }
 
-/// Transactions that are known to be committed in every target that is not quarantined. A record is written before its commits.
+/// Transactions that are known to be committed in every target that is not quarantined. A checkpoint precedes its
+/// commits, so it may be ahead of this.
 fn committed(state: &StoredState) -> SourceOffset {
     let open = state.record.iter().filter(|record| !record.committed);
     let before =
@@ -76,7 +77,7 @@ fn stored_topology(state: &StoredState, pending: &PendingChanges) -> Topology {
     Topology::restore(Policy::default(), (state, pending), &|_| true, fastrand::Rng::new())
 }
 
-/// [`stored_status`] with what the store keeps beside the state.
+/// Like [`stored_status`], including the data that is stored outside `StoredState`.
 pub(crate) fn whole_status<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<Status, StoreError> {
     Ok(status_and_topology(store, state)?.0)
 }
@@ -149,7 +150,7 @@ impl From<Status> for Tables {
     }
 }
 
-/// What a status says of the tables that the configuration matches and that are not captured.
+/// The status of the tables that match the configuration but are not captured.
 pub(crate) fn uncaptured(topology: &Topology) -> impl Iterator<Item = TableStatus> {
     topology.sources().filter(|(_, source)| !source.is_captured()).map(|(name, source)| {
         let (state, reason) = match source.state {
@@ -161,7 +162,7 @@ pub(crate) fn uncaptured(topology: &Topology) -> impl Iterator<Item = TableStatu
     })
 }
 
-/// What a status says of a target that is quarantined.
+/// The status line of a quarantined target.
 pub(crate) fn left_out(Quarantined { source, target, reason, .. }: &Quarantined) -> String {
     format!("{target} (from {source}): {reason}")
 }

@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_read_as_they_are_written() {
+    fn requests_round_trip() {
         for (request, text) in [
             (Request::Status, r#"{"command":"status"}"#),
             (
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_request_is_told_why() {
+    fn invalid_requests_are_rejected_with_a_reason() {
         let many = format!(r#"{{"command":"resync","tables":{:?}}}"#, vec!["a.b"; TABLES_LIMIT + 1]);
         let long = format!(r#"{{"command":"resync","tables":["{}"]}}"#, "x".repeat(REQUEST_LIMIT));
         for (text, want) in [

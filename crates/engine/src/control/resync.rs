@@ -10,27 +10,26 @@ use crate::delivery::TableMode;
 use crate::schema::ident::QualifiedName;
 use crate::topology::{CaptureState, SourceTable, Topology};
 
-/// Tables that an answer names.
+/// The maximum number of tables listed in a reply.
 const NAMED: usize = 20;
 
-/// A table, as far as a request is about it.
+/// The properties of a table that matter for a resync request.
 #[derive(Clone, Debug)]
 pub(crate) struct Known {
     name: QualifiedName,
-    /// Its append targets that get rows.
+    /// The table's active append targets.
     append: Vec<String>,
-    /// It has an upsert target, and whether such targets keep rows that the source does not have.
+    /// Whether the table has an upsert target. `keeps_rows` says whether that keeps rows which the source lacks.
     has_upsert: bool,
     keeps_rows: bool,
-    /// It is read by a full table scan.
+    /// Whether the table needs a full table scan.
     whole: bool,
-    /// Its targets that get no rows.
     quarantined: Vec<String>,
-    /// An automatic retry has overtaken the advice to resync it.
+    /// An automatic retry has begun, so the earlier advice to resync is outdated.
     is_recovering: bool,
-    /// It is not captured at present.
+    /// The table is not currently captured.
     waits: bool,
-    /// The source has dropped it.
+    /// The table was dropped in the source.
     gone: bool,
 }
 
@@ -72,7 +71,8 @@ impl Known {
     }
 }
 
-/// The tables that can be asked for. Those of `renewals` that the source has dropped may have come back while no engine ran.
+/// The tables that can be resynced. This includes dropped tables, which may have been recreated while the pipeline was
+/// stopped.
 pub(crate) fn known(topology: &Topology, renewals: &[Renewal]) -> Vec<Known> {
     let gone =
         renewals.iter().map(|r| QualifiedName::new(&r.database, &r.table)).filter(|name| topology.find(name).is_none());
@@ -107,7 +107,7 @@ fn some_of(names: impl ExactSizeIterator<Item = String>) -> String {
 }
 
 impl Asking<'_> {
-    /// What to store for each table and what to answer; or why nothing is stored.
+    /// Validates the request. Returns what to store for each table, and the reply.
     pub(crate) fn accept(
         self,
         is_doris: bool,
@@ -163,7 +163,7 @@ impl Asking<'_> {
         Ok((requests.into_iter().map(|(k, request)| (k.name.clone(), request)).collect(), answer))
     }
 
-    /// Lines that are written cannot be taken back one table at a time, nor under an engine that writes to them.
+    /// A file sink can be resynced only as a whole, and only while the pipeline is stopped.
     fn check_sink(self, is_doris: bool) -> Result<(), String> {
         let is_whole = self.resync.all && self.resync.truncate && !self.options.only_quarantined;
         if is_doris || is_whole && !self.running {
@@ -290,7 +290,7 @@ mod tests {
     const CASE: NameCase = NameCase::Sensitive;
 
     #[test]
-    fn a_request_names_captured_tables_and_no_history_twice() {
+    fn resync_requires_captured_tables_and_never_duplicates_append_rows() {
         let refill = |name: &str| [(name.to_owned(), Request::REFILL)];
         assert_eq!(asked(&["shop.orders", "shop.orders"], PLAIN, CASE).unwrap(), refill("shop.orders"));
         assert_eq!(asked(&["a.b.c"], PLAIN, CASE).unwrap(), refill("a.b.c"));
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_begin_anew_as_a_whole_or_not_at_all() {
+    fn file_sink_allows_only_a_full_resync() {
         for (all, truncate, running, may) in [
             (true, true, false, true),
             (true, true, true, false),

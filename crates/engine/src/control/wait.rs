@@ -22,7 +22,7 @@ pub(crate) struct Wait {
 pub(crate) struct WaitReply {
     /// Why the goal is not reached; empty once it is.
     pub(crate) blockers: Vec<String>,
-    /// Why waiting is useless.
+    /// Why the goal can never be reached.
     pub(crate) invalid: Option<String>,
     pub(crate) is_replica: bool,
 }
@@ -48,7 +48,7 @@ impl Goal {
         text.parse().map(Self::Binlog).map_err(|_| format!("{text:?} is not allowed: {form}"))
     }
 
-    /// Why the source of this probe can never show the goal.
+    /// Why the goal cannot be evaluated on the probed source.
     pub(crate) const fn problem(&self, probe: &Probe, has_gtids: bool) -> Option<&'static str> {
         match self {
             Self::Binlog(Until::Gtids(_)) if !has_gtids => Some("a MySQL GTID set needs a source with gtid_mode = ON"),
