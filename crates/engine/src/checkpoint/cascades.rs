@@ -18,7 +18,7 @@ impl<B: Backend> Store<B> {
         self.backend.value(SUSPECTS)?.map_or_else(|| Ok(T::default()), |text| decode(SUSPECTS, &text))
     }
 
-    /// They are durable no later than the next checkpoint, or with `at_once` when this returns.
+    /// Stores the suspects. They are durable by the next checkpoint or, with `at_once`, on return.
     pub(crate) fn set_suspects<T: Serialize>(
         &mut self,
         era: u32,

@@ -33,14 +33,15 @@ pub(super) const NOTES: &str = "notes/";
 pub(super) const MIGRATIONS: &str = "copies";
 pub(super) const BEFORE: &str = "before/";
 const FOLLOWS: &str = "follows";
-/// So many versions of a table are remembered. Those of one epoch are needed, and of the time that a target may be late.
+/// The maximum number of stored schema versions per table. They must cover one epoch plus the time that a target may
+/// lag.
 const VERSIONS: usize = 100;
 
-/// One step of a target's change. Whether it is done, its table tells.
+/// One step of a target's schema change. The Doris table shows whether it was applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Step {
-    /// Its table is described, and the steps that follow are fitted to the columns that it has.
+    /// Reads the table's definition, and adapts the following steps to its columns.
     Describe,
     Add {
         name: String,
@@ -61,30 +62,30 @@ pub(crate) enum Step {
         #[serde(default)]
         nullable: bool,
     },
-    /// Its rows go: an empty table takes its place.
+    /// Replaces the table with an empty one.
     Empty,
-    /// The target is made anew beside the table whose place it is to take.
+    /// Creates the new table for a rebuild.
     Create,
-    /// It takes that place.
+    /// Swaps the rebuilt table in.
     Replace,
-    /// It is emptied on request, and made to fit its source: created if it is missing, replaced if its columns are other ones.
+    /// Truncates the table on request. It is created if missing, and replaced if its columns differ from the source's.
     Reset,
     /// The rows of an interrupted full table scan are removed.
     Clear,
-    /// It is used as it is: created if it is missing. A history also gets the columns that it lacks.
+    /// Uses the existing table, or creates it. An append target also gets its missing columns.
     Adopt,
-    /// Its [`Sweep`] is carried out.
+    /// Runs the target's [`Sweep`].
     Sweep,
-    /// Its rows are copied into `table`, which then replaces it. That makes a change that Doris cannot make in place:
-    /// `change`, or else the types that a shard needs.
+    /// Copies the rows into `table` and swaps it in, for a change that Doris cannot make in place: `change`, or else
+    /// the types that a shard needs.
     Rewrite {
         table: String,
         change: Option<Box<Self>>,
         attempt: u32,
     },
-    /// It gets the configured layout, by a rewrite if it has another one.
+    /// Rewrites the table if its layout differs from the configured one.
     Layout,
-    /// A history gets a row that says that its source table was emptied or replaced.
+    /// Adds a row to an append target, recording that its source table was truncated or replaced.
     Mark(Marker),
 }
 
@@ -101,7 +102,7 @@ impl Step {
         matches!(self, Self::Layout) || matches!(self, Self::Rewrite { change: Some(change), .. } if change.is_layout())
     }
 
-    /// A step that Doris does by itself.
+    /// Returns the step as a column change that Doris makes in place, if it is one.
     pub(crate) fn of_columns(&self) -> Option<SchemaStep> {
         let parse = |ty: &String| DorisType::parse(ty);
         Some(match self {
@@ -130,23 +131,23 @@ impl Step {
     }
 }
 
-/// The change of a target that is under way: nothing is loaded into it before the last step is done.
+/// A schema change in progress. The target gets no loads until the last step is done.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Altering {
     pub(crate) steps: Vec<Step>,
-    /// The first one that may not be done.
+    /// The index of the first step that is not known to be done.
     #[serde(default)]
     pub(crate) next: usize,
-    /// Since which statement.
+    /// The statement that caused the change.
     #[serde(default)]
     pub(crate) statement: String,
-    /// The dated table that keeps what the step would lose, if anything.
+    /// The name of the dated backup table for the data that the step would lose, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) keep_as: Option<String>,
     /// The sequence number up to which the step has copied rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) carried: Option<i64>,
-    /// The key up to which it has copied the rows of an upsert table, as SQL literals.
+    /// The key up to which the step has copied the rows of an upsert table, as SQL literals.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) copied_key: Vec<String>,
     /// A user has asked for this shard to be read again, which allows rewriting a table that other pipelines share.
@@ -169,7 +170,7 @@ impl Altering {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Rebuild {
-    /// Stored as the target's own table.
+    /// The new table, which is stored as the target's table during the rebuild.
     #[serde(skip)]
     pub(crate) table: String,
     /// The position up to which the old table has its rows.
@@ -197,11 +198,11 @@ impl Sweep {
     }
 }
 
-/// Everything that is under way.
+/// All unfinished work on tables and targets.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PendingChanges {
     pub(crate) altering: BTreeMap<TargetNo, Altering>,
-    /// The table whose place each target is to take.
+    /// For each target that is being rebuilt, the table that it will replace.
     pub(crate) beside: BTreeMap<TargetNo, String>,
     pub(crate) renewals: Vec<Renewal>,
     pub(crate) notes: BTreeMap<(String, String), TableNotes>,
@@ -249,7 +250,8 @@ impl PendingChanges {
     }
 }
 
-/// What a table was in front of a statement that no target needed a change for. Whoever begins there meets the statement again.
+/// A table's schema before a statement that changed no target. A restart from an earlier position replays the
+/// statement.
 #[derive(Serialize, Deserialize)]
 struct Before {
     txn: TxnId,
@@ -260,9 +262,9 @@ struct Before {
 #[derive(Clone, Debug)]
 pub(crate) struct Rewind {
     pub(crate) name: QualifiedName,
-    /// Its schema there, if that is not the last one that was stored.
+    /// The schema at that position, if it differs from the latest stored schema.
     pub(crate) table: Option<StoredTable>,
-    /// The position from which that schema holds, if a statement is in front of it.
+    /// The position from which that schema is valid, if a schema change precedes it.
     pub(crate) since: Option<SourceOffset>,
 }
 
@@ -274,17 +276,17 @@ pub(super) fn named(kind: &str, database: &str, table: &str) -> String {
     format!("{kind}{database}\0{table}")
 }
 
-/// The values that go with a target.
+/// The additional state keys of a target.
 pub(crate) fn keys_of(target: TargetNo) -> [String; 4] {
     [ALTERING, BESIDE, REBUILD, SWEEP].map(|kind| numbered(kind, target))
 }
 
-/// And with a table.
+/// The additional state keys of a table.
 pub(crate) fn keys_of_table(database: &str, table: &str) -> [String; 2] {
     [named(NOTES, database, table), named(BEFORE, database, table)]
 }
 
-/// A table and what is to be remembered of it: what is written, and what goes.
+/// Encodes a table and its notes. Returns the values to write and the keys to remove.
 #[allow(clippy::type_complexity, reason = "as a backend takes it")]
 pub(super) fn written(
     table: &StoredTable,
@@ -301,7 +303,7 @@ pub(super) fn written(
 }
 
 impl<B: Backend> Store<B> {
-    /// Whether this is the first run that follows schema changes of a pipeline that has run before.
+    /// Whether this is the first run of an existing pipeline that applies schema changes.
     pub(crate) fn begins_to_follow(&mut self, era: u32) -> Result<bool, StoreError> {
         if self.backend.value(FOLLOWS)?.is_some() {
             return Ok(false);
@@ -319,7 +321,7 @@ impl<B: Backend> Store<B> {
         self.apply(&[encode(Remark::Lineage.key(), lineage)?], &[])
     }
 
-    /// Keeps what is known of migrations that are under way.
+    /// Stores the online schema migrations in progress.
     pub(crate) fn set_migrations(&mut self, era: u32, migrations: &Migrations) -> Result<(), StoreError> {
         self.own(era)?;
         self.apply(&[encode(MIGRATIONS, migrations)?], &[])
@@ -329,7 +331,7 @@ impl<B: Backend> Store<B> {
         self.backend.value(key)?.map(|text| decode(key, &text)).transpose()
     }
 
-    /// One captured table, and its past.
+    /// Reads a captured table and its notes.
     pub(crate) fn table(&self, database: &str, table: &str) -> Result<(StoredTable, TableNotes), StoreError> {
         let key = state::table_key(database, table);
         let missing = || StoreError::Corrupt { key: key.clone(), reason: "it is missing".to_owned() };
@@ -342,7 +344,7 @@ impl<B: Backend> Store<B> {
         self.decoded(&named(RENEWAL, database, table))
     }
 
-    /// Changes what is remembered of a table.
+    /// Updates a table's notes.
     pub(crate) fn note(
         &mut self,
         era: u32,
@@ -359,12 +361,11 @@ impl<B: Backend> Store<B> {
         self.apply(&[encode(&named(NOTES, database, table), &notes)?], &[])
     }
 
-    /// Those of a table that may not be stored yet.
+    /// Reads a table's notes, or the default if none are stored.
     pub(crate) fn notes(&self, (database, table): (&str, &str)) -> Result<TableNotes, StoreError> {
         Ok(self.decoded(&named(NOTES, database, table))?.unwrap_or_default())
     }
 
-    /// What is under way.
     pub(crate) fn pending_changes(&self) -> Result<PendingChanges, StoreError> {
         let mut found = PendingChanges::default();
         let number = |key: &str, kind: &str| key.strip_prefix(kind).and_then(|n| n.parse().ok()).map(TargetNo);
@@ -424,8 +425,8 @@ impl<B: Backend> Store<B> {
         Ok(self.decoded::<Vec<Before>>(&key)?.is_some_and(|all| all.iter().all(is_followed)).then_some(key))
     }
 
-    /// Stores a schema change that needs no change of any target, and behind which none stands yet: `before` is what the table was. `false`: there
-    /// are too many such, and nothing is written.
+    /// Stores a schema change that alters no target and that no target has passed yet. `before` is the old schema.
+    /// Returns `false`, without writing, if too many versions are stored.
     pub(crate) fn evolve_at(
         &mut self,
         era: u32,
@@ -447,11 +448,11 @@ impl<B: Backend> Store<B> {
         Ok(true)
     }
 
-    /// What a start at `place` has to know of a table's earlier schemas, if it has any.
+    /// Returns the table's schema as of `place`, if earlier versions are stored.
     pub(crate) fn as_of(&self, name: &QualifiedName, place: &SourceOffset) -> Result<Option<Rewind>, StoreError> {
         let key = named(BEFORE, &name.database, &name.table);
         let Some(all) = self.decoded::<Vec<Before>>(&key)? else { return Ok(None) };
-        // Rows in front of a statement may come again for another table's sake.
+        // Rows from before a statement may be read again because another table needs that part of the binlog.
         let since = all.iter().any(|before| place.contains(&before.txn)).then(|| place.clone());
         let before = all.into_iter().find(|before| !place.contains(&before.txn));
         let table = before.map(|before| schema::from_stored(before.table, &key)).transpose()?;

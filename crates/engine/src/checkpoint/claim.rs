@@ -13,13 +13,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 /// The number of low bits in a sequence number. The era is stored above them.
 pub const SEQUENCE_BITS: u32 = 44;
 
-/// Half of an era's numbers: the upper half is for rows that the run of the next era puts below its changes.
+/// Half of an era's sequence numbers. The next era uses the upper half for rows that must sort before its changes.
 const HALF: i64 = 1 << (SEQUENCE_BITS - 1);
 
 /// Returns the lowest sequence number that the run of `era` can assign.
 #[must_use]
 pub const fn first_number(era: u32) -> i64 {
-    // So that the number after the last era has room.
+    // Subtracting first avoids an overflow for the era after the last one.
     ((era as i64).saturating_sub(1) << SEQUENCE_BITS).saturating_add(HALF)
 }
 
@@ -86,7 +86,7 @@ pub enum Standing {
     Behind,
 }
 
-/// So many marks are remembered of starts that were not let go on.
+/// The maximum number of marks remembered for starts that were not accepted.
 const TRIES: usize = 32;
 
 /// The start history of a state.
@@ -136,18 +136,18 @@ impl Claims {
         seen.fold(self.begun, u32::max).saturating_add(1)
     }
 
-    /// A start begins, or leaves another mark.
+    /// Records a mark that a start is about to write.
     pub(crate) fn claim(&mut self, mark: Mark, behind: bool) {
         self.behind |= behind;
         self.begun = mark.era;
         if self.marks.len() >= TRIES {
-            // The first one is that of the last run.
+            // Keep the first mark, which belongs to the last accepted run.
             self.marks.remove(1);
         }
         self.marks.push(mark);
     }
 
-    /// It may go on. `left` are marks of earlier starts that it could not replace.
+    /// Accepts the current start. `left` has the marks of earlier starts that it could not replace.
     pub(crate) fn accept(&mut self, early: bool, left: &[Mark]) {
         self.known = first_number(self.begun);
         let begun = self.begun;
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_is_the_name_of_a_column() {
+    fn mark_round_trips_as_a_column_name() {
         let name = mark(0x1f, 0xabc).to_string();
         assert_eq!(name, "era_0001f_0000000000000abc");
         assert_eq!(name.parse(), Ok(mark(0x1f, 0xabc)));
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_belong_to_the_run_that_gave_them() {
+    fn sequence_numbers_map_to_the_era_that_assigned_them() {
         assert!(first_number(0) < 0);
         for era in [0, 1, 7, crate::checkpoint::MAX_ERA] {
             let first = first_number(era);
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_is_behind_once_another_has_begun() {
+    fn state_copy_is_outdated_once_another_copy_starts() {
         let mut state = Claims::without(4);
         assert_eq!(state.standing(&mark(5, 9)), Standing::Behind, "of a newer version, on a copy");
         let first = mark(state.next_era([], None), 1);
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_that_was_refused_makes_nothing_known() {
+    fn rejected_start_does_not_advance_the_known_sequence() {
         let mut state = Claims::without(4);
         let known = state.known;
         for bits in 0..100 {

@@ -1,4 +1,4 @@
-//! Remembers which comments were copied to each target, so that they can be told from comments that a user wrote in Doris.
+//! Remembers which comments were copied to each target, to distinguish them from comments that a user wrote in Doris.
 
 use std::collections::BTreeSet;
 
@@ -13,14 +13,14 @@ const COMMENTS: &str = "comments/";
 /// The default stands for a source table without comments.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CopiedComments {
-    /// Identifies the Doris table and all comments that it was to get.
+    /// A digest of the Doris table's identity and all comments intended for it.
     pub(crate) digest: u32,
     /// A hash of each text.
     pub(crate) texts: BTreeSet<u32>,
 }
 
 impl<B: Backend> Store<B> {
-    /// A value that cannot be read counts as none.
+    /// Returns the default if the stored value is missing or unreadable.
     pub(crate) fn copied_comments(&self, target: TargetNo) -> CopiedComments {
         self.decoded(&numbered(COMMENTS, target)).ok().flatten().unwrap_or_default()
     }

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::delivery::TableMode;
 
-/// It stays until neither the target nor one of its dated tables has such a value.
+/// A target that has clear text in a hidden column. The entry stays until neither the target nor its dated tables have
+/// any.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Exposure {
     pub(crate) source: (String, String),

@@ -28,7 +28,7 @@ impl FileBackend {
     /// Whether there is a state file in `dir`.
     #[must_use]
     pub fn exists(dir: &Path) -> bool {
-        // One that this user may not see is not a pipeline that has never run: opening it tells why.
+        // An inaccessible file counts as existing, so that opening it reports the permission error.
         dir.join(FILE).try_exists().unwrap_or_else(|e| e.kind() == std::io::ErrorKind::PermissionDenied && dir.is_dir())
     }
 
@@ -49,7 +49,7 @@ impl FileBackend {
         if length.is_none_or(|bytes| bytes == 0) {
             let new = dir.join(format!("{FILE}.{}", std::process::id()));
             Self::begin(dir, &new, &path, length.is_some()).map_err(|e| {
-                // On a full disk every start would leave one more.
+                // Otherwise, every start on a full disk would leave a temporary file.
                 std::fs::remove_file(&new).ok();
                 failed(&path, "created", e)
             })?;
@@ -57,14 +57,15 @@ impl FileBackend {
         Self::checked(Database::create(&path), path, dir)
     }
 
-    /// Removes the state file in `dir`, which the caller holds and which has no state.
+    /// Removes an empty state file that the caller has locked.
     pub(crate) fn discard(dir: &Path) {
-        // One that stays is a new pipeline's all the same.
+        // Failure is harmless: an empty state also means a new pipeline.
         std::fs::remove_file(dir.join(upgrade::WRITER)).ok();
         std::fs::remove_file(dir.join(FILE)).ok();
     }
 
-    /// Opens it for a run: it must be this user's, is closed to other users, and is copied first if another version wrote it.
+    /// Opens the state for a run. Checks its owner, restricts its permissions, and backs it up if another version wrote
+    /// it.
     pub(crate) fn open_to_run(config: &Config) -> Result<Self, StoreError> {
         let (dir, lists_loads) = (&config.state_dir, matches!(config.sink, Sink::Doris(_)));
         Self::check_owner(dir)?;
@@ -84,7 +85,7 @@ impl FileBackend {
         Ok(backend)
     }
 
-    /// Makes a directory that is this user's alone, for the files of a state that is kept elsewhere.
+    /// Creates a private directory for local files when the state is in an object store.
     pub(crate) fn prepare(dir: &Path) -> Result<(), StoreError> {
         Self::check_owner(dir)?;
         private::create_dir(dir).and_then(|()| private::close(dir)).map_err(|e| failed(dir, "created", e))
@@ -95,13 +96,15 @@ impl FileBackend {
         private::is_ours(dir).map_err(|e| failed(dir, "used", e))
     }
 
-    /// Makes an empty file for rows or keys that its owner alone can read, and its folder.
+    /// Creates an empty file that only its owner can read, and any missing directories.
     pub(crate) fn create_private(path: &Path) -> std::io::Result<std::fs::File> {
         private::create(path)
     }
 
-    /// Makes an empty state file by way of `new`. It is there as a whole or not at all: half of one, which a killed process left, could never be
-    /// opened again. `emptied`: there is a file without a byte, which is replaced by one that remembers it.
+    /// Creates an empty state file atomically, via the temporary path `new`. A partly written file could never be
+    /// opened.
+    ///
+    /// With `emptied`, it replaces a zero-length file and records that fact.
     fn begin(
         dir: &Path,
         new: &Path,
@@ -117,7 +120,7 @@ impl FileBackend {
         }
         drop(db);
         std::fs::File::open(new)?.sync_all()?;
-        // Never over a file that another process has begun meanwhile.
+        // Unlike a rename, a link does not overwrite a file that another process has just created.
         let linked = std::fs::hard_link(new, path);
         match linked {
             Err(_) if !path.exists() => std::fs::rename(new, path)?,
@@ -144,7 +147,7 @@ impl FileBackend {
             }
             other => StoreError::Corrupt { key: path.display().to_string(), reason: other.to_string() },
         })?;
-        // Damage that redb would meet much later, or never.
+        // Detect corruption now; redb would otherwise notice it much later, or never.
         let broken = |reason: String| StoreError::Corrupt { key: path.display().to_string(), reason };
         match db.check_integrity() {
             Ok(_) => Ok(Self { path, db, upgrade: None }),
@@ -275,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn values_survive_and_a_second_opener_is_told() {
+    fn values_persist_and_a_concurrent_open_fails() {
         let dir = tempfile::tempdir().unwrap();
         let mut first = FileBackend::open(dir.path()).unwrap();
         assert!(first.read().unwrap().is_empty());
@@ -291,9 +294,9 @@ mod tests {
     }
 
     #[test]
-    fn a_state_whose_first_process_was_killed_at_once_begins_anew() {
+    fn interrupted_creation_yields_a_new_state() {
         let dir = tempfile::tempdir().unwrap();
-        // What it wrote when it got no further, under a number that may come again.
+        // A partial file from a killed process whose PID is reused.
         let half = dir.path().join(format!("millstream.redb.{}", std::process::id()));
         std::fs::write(&half, vec![0; 4096]).unwrap();
         let mut first = FileBackend::open(dir.path()).unwrap();
@@ -304,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_without_a_byte_is_remembered_until_a_pipeline_goes_on_with_it() {
+    fn zero_length_file_is_flagged_until_a_pipeline_starts() {
         use crate::checkpoint::StoredState;
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("millstream.redb"), b"").unwrap();
@@ -322,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_was_cut_or_overwritten_at_the_start_is_refused_by_name() {
+    fn truncated_or_overwritten_state_is_reported_as_corrupt() {
         let dir = tempfile::tempdir().unwrap();
         let mut first = FileBackend::open(dir.path()).unwrap();
         first.write(&[("a".to_owned(), "1".to_owned())]).unwrap();
@@ -341,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_no_state_is_refused_by_name() {
+    fn foreign_file_is_reported_as_corrupt() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("millstream.redb"), b"not a database, but long enough to look like one")
             .unwrap();

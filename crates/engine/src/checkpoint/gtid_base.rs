@@ -14,7 +14,7 @@ use crate::delivery::{EpochRecord, SourceOffset, TargetOffset};
 
 const BASE: &str = "gtid_base/";
 const REFERENCE: &str = "6d696c6c-7374-7265-616d-2d6261736521:";
-/// A set of so many intervals is stored as it is.
+/// A set with at most this many intervals is stored inline.
 const SMALL: usize = 32;
 
 fn is_small(set: &GtidSet) -> bool {
@@ -33,7 +33,7 @@ fn damaged(number: impl core::fmt::Display) -> StoreError {
     StoreError::Corrupt { key: format!("{BASE}{number}"), reason: "it is missing or is not a GTID set".to_owned() }
 }
 
-/// Every place that a record has.
+/// All positions in a checkpoint.
 pub(super) fn places(record: &mut EpochRecord) -> impl Iterator<Item = &mut TargetOffset> {
     let targets =
         record.targets.iter_mut().flat_map(|change| [&mut change.previous.ahead, &mut change.next.ahead]).flatten();
@@ -47,7 +47,7 @@ pub(super) fn places(record: &mut EpochRecord) -> impl Iterator<Item = &mut Targ
 #[derive(Debug, Default)]
 pub(super) struct Bases(BTreeMap<u64, GtidSet>);
 
-/// What has to be written together with places that were made small.
+/// The writes that must be applied together with the shortened positions.
 #[derive(Default)]
 pub(super) struct Changes {
     pub(super) batch: Vec<(String, String)>,
@@ -67,7 +67,8 @@ impl Bases {
         stored.map(base).collect::<Result<_, _>>().map(Self)
     }
 
-    /// Makes large places small. Unless the changes are written, these bases must not be used again.
+    /// Replaces large GTID sets by references to bases. `self` must be discarded if the returned changes are not
+    /// written.
     pub(super) fn shrink<'p>(
         &mut self,
         backend: &impl Backend,
@@ -92,7 +93,7 @@ impl Bases {
         Ok(changes)
     }
 
-    /// A base of the set, and the little that it has beyond.
+    /// Finds a base that `set` exceeds only slightly. Returns its number and the remainder.
     fn beyond(&self, set: &GtidSet) -> Option<(u64, GtidSet)> {
         self.0.iter().rev().filter(|(_, base)| set.is_superset(base)).find_map(|(number, base)| {
             let mut rest = set.clone();
@@ -134,14 +135,14 @@ fn gtids(place: &mut TargetOffset) -> Option<&mut GtidSet> {
     if let SourceOffset::Gtids(set) = &mut place.passed { Some(set) } else { None }
 }
 
-/// Gives the places of a state that was read from `values` their whole sets.
+/// Expands the base references in a state that was read from `values`.
 pub(super) fn expand(state: &mut StoredState, values: &BTreeMap<String, String>) -> Result<(), StoreError> {
     if !may_have_bases(values) {
         return Ok(());
     }
     let (bases, ours) = (Bases::read(values)?, reference(1)?.tsid);
     let targets = state.targets.iter_mut().filter_map(|target| target.state.ahead.as_mut());
-    // Equal places share their memory.
+    // Equal GTID sets share their memory.
     let mut known: Vec<(GtidSet, GtidSet)> = Vec::new();
     for set in state.record.iter_mut().flat_map(places).chain(targets).chain([&mut state.stream]).filter_map(gtids) {
         let Some((_, number, _)) = set.iter().find(|(tsid, ..)| *tsid == ours) else { continue };
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_set_is_stored_a_few_times_however_many_places_have_it() {
+    fn large_gtid_set_is_shared_between_stored_positions() {
         let mut state = StoredState::new(1, "u".to_owned(), "n".to_owned());
         state.targets.extend((0..100).map(|no| {
             let (source, sink, state) = Default::default();

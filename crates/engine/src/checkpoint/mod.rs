@@ -206,20 +206,19 @@ const ERA: &str = "era";
 const RECORD: &str = "record";
 const CLAIMS: &str = "claims";
 const NOT_FOLLOWED: &str = "not_followed";
-/// The state file was there without a byte.
+/// The key that records that a zero-length state file was found.
 const EMPTIED: &str = "emptied";
-/// Where the state has gone.
+/// The key that holds the new location of a moved state.
 const MOVED: &str = "moved";
 
-/// What a target's value has beside the target: the greatest sequence number that a record has brought it. Versions without marks
-/// neither write nor keep it.
+/// A target's highest checkpointed sequence number. Versions without marks neither write nor preserve it.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Reached {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     last: Option<i64>,
 }
 
-/// A target's value.
+/// The stored form of a target.
 #[derive(serde::Serialize)]
 struct Kept<'t> {
     #[serde(flatten)]
@@ -228,7 +227,7 @@ struct Kept<'t> {
     reached: Reached,
 }
 
-/// A record on its way to being durable.
+/// A checkpoint write in progress.
 pub(crate) type Recording = futures_util::future::BoxFuture<'static, Result<CommitPermit, StoreError>>;
 
 /// Reads and writes a pipeline's state through a backend.
@@ -366,7 +365,7 @@ impl<B: Backend> Store<B> {
         let stored = self.backend.value(CLAIMS)?.map(|text| decode::<Claims>(CLAIMS, &text)).transpose()?;
         Ok(match stored {
             Some(claims) if claims.begun == era => claims,
-            // A version without marks has been at work since.
+            // A version that writes no marks has run since.
             Some(claims) => Claims { marks: claims.marks, ..Claims::without(era) },
             None => Claims::without(era),
         })
@@ -599,7 +598,7 @@ impl<B: Backend> Store<B> {
         self.apply(&[], &gone)
     }
 
-    /// Nothing to write costs nothing.
+    /// Applies a batch, skipping the write if it is empty.
     fn apply(&mut self, batch: &[(String, String)], remove: &[String]) -> Result<(), StoreError> {
         if batch.is_empty() && remove.is_empty() { Ok(()) } else { self.backend.apply(batch, remove) }
     }
@@ -620,7 +619,7 @@ impl<B: Backend> Store<B> {
         self.backend.write(&batch)
     }
 
-    /// A target, and the greatest sequence number that a record has brought it.
+    /// Reads a target and its highest checkpointed sequence number.
     fn target(&self, target: TargetNo) -> Result<(StoredTarget, Option<i64>), StoreError> {
         let key = state::target_key(target);
         let text = self.backend.value(&key)?;
@@ -703,7 +702,7 @@ mod tests {
     }
 
     #[test]
-    fn eras_end_by_name_and_begin_again_under_another_number() {
+    fn era_overflow_fails_until_the_pipeline_id_is_renewed() {
         let mut store = store();
         store.raise_era(MAX_ERA - 1).unwrap();
         assert!(!store.is_worn_out().unwrap());
@@ -715,7 +714,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_carries_its_state_and_is_marked() {
+    fn checkpoint_stores_its_state_and_can_be_marked_committed() {
         let mut store = store();
         let era = store.next_era().unwrap();
         store.add_tables(era, &[], &[target()]).unwrap();
@@ -729,7 +728,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_forgotten_past_nothing_is_read_again() {
+    fn forget_past_prevents_reading_earlier_positions() {
         let mut store = store();
         let era = store.next_era().unwrap();
         store.add_tables(era, &[], &[target()]).unwrap();
@@ -737,7 +736,7 @@ mod tests {
         let needs = XaCheckpoint { read_from: Some(at(4).passed), ..XaCheckpoint::default() };
         let xa = XaChange { previous: needs.clone(), next: needs.clone() };
         store.write_record(era, &EpochRecord { next: at(900), xa, ..record(7, era) }).unwrap();
-        // The log was reset: the new place is below the last one.
+        // The binlog was reset, so the new position is before the old one.
         let now = at(150);
         assert_eq!(*store.read().unwrap().unwrap().xa_at(&now.passed), needs);
         assert!(store.forget_past(era + 1, &now).is_err(), "not the owner");
@@ -749,7 +748,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quarantine_is_durable_and_outlives_records_of_other_targets() {
+    fn quarantine_survives_checkpoints_of_other_targets() {
         let mut store = store();
         let era = store.next_era().unwrap();
         let other = StoredTarget { target: TargetNo(2), ..target() };
@@ -774,7 +773,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_stays_until_it_is_carried_out_in_one_step() {
+    fn resync_request_persists_until_it_is_applied_atomically() {
         let mut store = store();
         let era = store.next_era().unwrap();
         store.add_tables(era, &[], &[target()]).unwrap();
@@ -788,7 +787,7 @@ mod tests {
         store.begin_again(era, &[(TargetNo(1), again.clone(), true)], &state.resync).unwrap();
         let state = store.read().unwrap().unwrap();
         assert_eq!((&state.targets[0].state, state.targets[0].emptying, state.resync.len()), (&again, true, 0));
-        // A record of another epoch leaves the intent alone.
+        // A checkpoint does not clear the pending truncation.
         store.write_record(era, &record(1, era)).unwrap();
         assert!(store.read().unwrap().unwrap().targets[0].emptying);
         store.emptied(era, &[TargetNo(1)]).unwrap();
@@ -796,7 +795,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_file_is_asked_for_in_one_step_with_its_tables() {
+    fn new_file_request_is_stored_atomically_with_its_resyncs() {
         let mut store = store();
         let era = store.next_era().unwrap();
         store.add_tables(era, &[], &[target()]).unwrap();
@@ -808,7 +807,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_forgotten_is_gone_with_its_requests() {
+    fn forget_removes_tables_and_their_requests() {
         let mut store = store();
         let era = store.next_era().unwrap();
         store.add_tables(era, &[], &[target(), StoredTarget { target: TargetNo(2), ..target() }]).unwrap();
@@ -822,7 +821,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_value_is_named() {
+    fn corrupt_value_error_names_its_key() {
         let mut backend = store().into_backend();
         backend.write(&[("stream".to_owned(), "{".to_owned())]).unwrap();
         let error = Store::new(backend).read().unwrap_err().to_string();

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use crate::checkpoint::format::FORMAT;
 use crate::checkpoint::{Backend, MOVED, StoreError, state};
 
-/// The id of the last move, in both places.
+/// The key for the id of the last move, in both backends.
 const MOVE: &str = "move";
-/// A format that makes releases without moves refuse what is left.
+/// A format number that makes releases without `state move` reject the old location.
 const LEFT_BEHIND: &str = "1000";
 
-/// Why a state stays where it is.
+/// Why a state cannot be moved.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MoveError {
     #[error("there is no state to move")]
@@ -26,7 +26,7 @@ fn has_state(values: &BTreeMap<String, String>) -> bool {
     values.contains_key(state::NAME)
 }
 
-/// Moves the state to `place`, whose backend is `to`. `beside` copies what belongs to it.
+/// Moves the state to `place`, whose backend is `to`. `beside` copies the associated files.
 pub(crate) fn carry(
     from: &mut impl Backend,
     (to, place): (&mut impl Backend, &str),
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
     use crate::checkpoint::{MemoryBackend, Store, StoredState};
 
-    /// Writes so many times.
+    /// A backend that fails after a given number of writes.
     struct Mortal<'a>(&'a mut MemoryBackend, &'a AtomicI32);
 
     impl Backend for Mortal<'_> {
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_that_is_killed_leaves_one_state_at_most_and_is_finished_by_the_next() {
+    fn interrupted_move_leaves_at_most_one_state_and_can_be_resumed() {
         let state = StoredState::new(1, "uuid".to_owned(), "shop".to_owned());
         let opens = |backend: &MemoryBackend| Store::new(backend.clone()).read().ok().flatten();
         let (mut a, mut b) = (MemoryBackend::default(), MemoryBackend::default());

@@ -13,7 +13,7 @@ use crate::schema::ident::QualifiedName;
 use crate::schema::migration::{Migrations, belongs_to};
 use crate::schema::shape::ColumnHistory;
 
-/// A place in one server's log.
+/// A position in one server's binlog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogPlace {
     pub(crate) server: String,
@@ -21,7 +21,7 @@ pub(crate) struct LogPlace {
     pub(crate) offset: u64,
 }
 
-/// What is to be remembered of a table's past.
+/// The stored history of a table, apart from its schema.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct TableNotes {
@@ -33,15 +33,15 @@ pub(crate) struct TableNotes {
     /// Targets that a user has created with more key columns than the source has, each with those columns.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) adopted_keys: Vec<((String, String), Vec<String>)>,
-    /// Its merged targets, each with the table's shard name there.
+    /// The table's merged targets, each with its shard name there.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) shards: Vec<((String, String), String)>,
-    /// Shard names that it had before a `resync --truncate`, until their rows are removed.
+    /// Shard names from before a `resync --truncate`, until their rows are removed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) former_shards: Vec<((String, String), String)>,
-    /// Columns that the source has no more, and upsert targets keep.
+    /// Columns that were dropped in the source but are kept in upsert targets.
     pub(crate) kept_columns: Vec<String>,
-    /// And those that append targets keep.
+    /// Columns that were dropped in the source but are kept in append targets.
     pub(crate) kept_in_history: Vec<String>,
     /// Upsert targets have unmarked rows that the source lacks: those of dropped partitions, or from before the pipeline.
     pub(crate) keeps_rows: bool,
@@ -62,16 +62,16 @@ pub(crate) struct TableNotes {
     pub(crate) keeps_deleted: bool,
     /// Append targets lack rows that came with a partition.
     pub(crate) history_lacks_rows: bool,
-    /// Append targets hold the history of an earlier table of this name, which a restarted full scan leaves alone: the first
-    /// sequence numbers of this one's rows, and of its changes.
+    /// Set if append targets hold the history of an earlier table with this name, which a restarted full scan must
+    /// preserve. It has the first sequence numbers of the current table's snapshot rows and of its changes.
     pub(crate) history_end: Option<(i64, i64)>,
-    /// Columns of the tables in Doris that a rebuild may do without: what they hold is read again under another name, or is to be dropped.
+    /// Doris columns that a rebuild may omit, because they were renamed or are to be dropped.
     pub(crate) superseded: Vec<String>,
-    /// A place behind a statement. Everything in front of it is in the targets, and may have another schema.
+    /// The position after a DDL statement. Earlier rows are already in the targets, and may have a different schema.
     pub(crate) since: Option<SourceOffset>,
-    /// The schema is the catalog's: statements up to here may be in it already.
+    /// Set if the schema was read from the catalog. It may already reflect statements up to this position.
     pub(crate) from_catalog: Option<LogPlace>,
-    /// The last statement that was followed, and what was done for it.
+    /// The last DDL statement that was applied, and the action taken.
     pub(crate) last: Option<String>,
     /// The source's columns when targets were quarantined: their tables in Doris still have these.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -116,7 +116,7 @@ pub(crate) struct Alias {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Retry {
     pub(crate) target: TargetNo,
-    /// How many were started since the target was last healthy for a day.
+    /// The number of retries since the target was last healthy for a day.
     pub(crate) attempts: u32,
     pub(crate) phase: RetryPhase,
 }
@@ -172,7 +172,7 @@ impl TableNotes {
         self.shards.iter().find(|((database, table), _)| (&**database, &**table) == sink).map(|(_, name)| &**name)
     }
 
-    /// A target has these key columns besides those that it has by the configuration.
+    /// Records a target's key columns beyond the configured ones.
     pub(crate) fn adopt_key(&mut self, sink: (&str, &str), columns: Vec<String>) {
         if self.adopted_key(sink) == columns {
             return;
@@ -187,7 +187,7 @@ impl TableNotes {
         all.into_iter().cloned().collect()
     }
 
-    /// The targets are emptied: what they kept counts no more.
+    /// Clears the notes about the targets' content after a truncation.
     pub(crate) fn emptied(&mut self) {
         self.gaps.clear();
         self.replaces.clear();
@@ -207,8 +207,8 @@ impl TableNotes {
         self.keeps_rows.then_some(self.last_kept.unwrap_or(i64::MAX))
     }
 
-    /// Whether `resync --truncate --quarantined` empties a quarantined target. Beside a target with kept rows, a
-    /// history is rebuilt instead, which keeps the old one.
+    /// Whether `resync --truncate --quarantined` empties a quarantined target. If the table has kept rows, an append
+    /// target is rebuilt instead, which preserves the old table.
     pub(crate) fn is_discarded(&self, mode: TableMode) -> bool {
         mode == TableMode::Upsert || !self.keeps_rows || self.rebuild_refused
     }
@@ -226,7 +226,7 @@ impl TableNotes {
         self.supersede(columns);
     }
 
-    /// None of its quarantined targets can resume from the binlog any more.
+    /// Prevents the table's quarantined targets from resuming from the binlog.
     pub(crate) fn forbid_resuming(&mut self, why: &str) {
         for stop in &mut self.stops {
             stop.obstacle.get_or_insert_with(|| why.to_owned());
@@ -238,7 +238,7 @@ impl TableNotes {
         self.unchecked = Some(fastrand::u64(..));
     }
 
-    /// These columns came from the source, so a new table may do without them.
+    /// Records that these columns came from the source, so a rebuild may omit them.
     pub(crate) fn supersede(&mut self, columns: impl IntoIterator<Item = String>) {
         add_names(&mut self.superseded, columns);
     }
@@ -270,25 +270,26 @@ impl TableNotes {
         self.old_tables.push(old);
     }
 
-    /// A target is quarantined while the source has these columns.
+    /// Records the source's columns when a target is quarantined.
     pub(crate) fn froze(&mut self, columns: impl IntoIterator<Item = String>) {
         add_names(&mut self.frozen_columns, columns);
     }
 
-    /// The source had the columns `before` and has these `now`. `keep`: upsert targets keep those that are gone.
+    /// Records that the source's columns changed from `before` to `now`. With `keep`, upsert targets keep the dropped
+    /// ones.
     pub(crate) fn reconcile(&mut self, before: &[String], now: &[String], keep: bool) {
         add_names(&mut self.kept_columns, before.iter().filter(|name| keep && !is_among(name, now)).cloned());
         // The source may also drop or rename the others before the old table is replaced.
         self.supersede(before.iter().cloned());
     }
 
-    /// Quarantined targets get rows again, while the source has these columns.
+    /// Reconciles the notes with the source's current columns when a quarantine ends.
     pub(crate) fn recovered(&mut self, now: &[String], keep: bool) {
         let frozen = core::mem::take(&mut self.frozen_columns);
         self.reconcile(&frozen, now, keep);
     }
 
-    /// For `status`: the last statement, and in what the targets differ from the source. It is not shown during a
+    /// Describes the last statement and how the targets differ from the source, for `status`. It is not shown during a
     /// rebuild.
     pub(crate) fn summary(&self, name: &QualifiedName, migrations: &Migrations) -> Option<String> {
         let belongs = |(d, t): &&(String, String)| {

@@ -51,8 +51,9 @@ impl<B: Backend> Store<B> {
         Ok(CommitPermit::issue(record.epoch))
     }
 
-    /// The same with the binlog's history, and without waiting for an object store: the permit comes when the record is
-    /// durable. A record without loads permits nothing, so it travels with the next write.
+    /// Starts to write a checkpoint and the binlog history. The future yields the permit once they are durable.
+    ///
+    /// In an object store, a checkpoint without loads is deferred to the next write, since it has nothing to commit.
     pub(crate) fn begin_record(
         &mut self,
         era: u32,

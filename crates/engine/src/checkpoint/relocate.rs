@@ -55,7 +55,7 @@ impl<B: Backend> Store<B> {
         Ok(self.target(target)?.1)
     }
 
-    /// No target needs the binlog before the head any more.
+    /// Ends a replay, once no target needs the binlog before the replay head.
     pub(crate) fn end_replay(&mut self, era: u32) -> Result<(), StoreError> {
         self.own(era)?;
         self.apply(&[encode(FORMAT, &WITH_SHAPES)?], &[Remark::ReplayHead.key().to_owned()])

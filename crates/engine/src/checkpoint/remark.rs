@@ -5,16 +5,16 @@ use serde::de::DeserializeOwned;
 
 use crate::checkpoint::{Backend, Store, StoreError, encode};
 
-/// Which remark.
+/// The key of a metadata value.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Remark {
     /// Why the last run ended, if not by request.
     LastStop,
-    /// How many rows are read of tables whose snapshot is not done.
+    /// The number of rows read so far for each unfinished snapshot.
     SnapshotRows,
-    /// Digests of the targets that the last start found fit.
+    /// Digests of the targets that passed validation at the last start.
     CheckedTargets,
-    /// With `state.url`: the engine that ran the pipeline last.
+    /// With `state.url`, the process that last ran the pipeline.
     Worker,
     /// The tables that `exclude` rules named at the last start. Such a rule stays valid if its table disappears.
     ProtectedTables,
@@ -22,7 +22,7 @@ pub(crate) enum Remark {
     History,
     /// The GTIDs that `millstream accept` has declared harmless.
     Accepted,
-    /// The least era of the next start, because a table that is to be added has higher sequence numbers.
+    /// The minimum era of the next start, because a table that is to be added has higher sequence numbers.
     LeastEra,
     /// The Doris databases in which the pipeline may have claims.
     ClaimDatabases,
@@ -34,7 +34,7 @@ pub(crate) enum Remark {
     Resume,
     /// A [`ReplayHead`](super::resume::ReplayHead).
     ReplayHead,
-    /// Whether `source.on_purged`, and no user, has asked for the pending [`Rebuild`](Self::Rebuild).
+    /// Whether the pending [`Rebuild`](Self::Rebuild) was requested by `source.on_purged` rather than by a user.
     RebuildIsAutomatic,
     /// The last load of each table that may not have been visible at the last checkpoint.
     Unpublished,

@@ -7,7 +7,7 @@ use crate::checkpoint::state::Quarantine;
 use crate::delivery::{TableMode, TargetNo, TargetOffset};
 use crate::schema::ident::QualifiedName;
 
-/// What users have asked for a table. Requests add up until they are carried out.
+/// The pending user requests for a table. They accumulate until they are executed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Request {
     /// Read its upsert targets again, over the rows that they have.
@@ -16,7 +16,7 @@ pub(crate) struct Request {
     pub(crate) sweep: bool,
     /// Rebuild all of its targets, with the schema of the catalog.
     pub(crate) rebuild: bool,
-    /// Give its targets the configured layout. This reads nothing, and is no consent to anything else.
+    /// Apply the configured layout to its targets. This does not read the source or authorize any other change.
     pub(crate) layout: bool,
     /// Empty all of its targets first.
     pub(crate) truncate: bool,
@@ -64,7 +64,7 @@ impl Request {
     }
 }
 
-/// Requested work that had begun for a target, and begins again with the next table of its source's name.
+/// Requested work on a target that was interrupted. It restarts when a source table with the same name is captured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Unfinished {
@@ -79,47 +79,47 @@ pub(crate) struct DetachedTarget {
     /// The table that readers see.
     pub(crate) sink: (String, String),
     pub(crate) mode: TableMode,
-    /// The position up to which it has its rows.
+    /// The position up to which the target is loaded.
     pub(crate) at: TargetOffset,
     pub(crate) quarantine: Option<Quarantine>,
     pub(crate) unfinished: Option<Unfinished>,
-    /// The greatest sequence number that a checkpoint has brought it.
+    /// The target's highest checkpointed sequence number.
     pub(crate) last: Option<i64>,
 }
 
-/// A table that is not captured until the catalog shows what it is. Its targets are filled again then.
+/// A table that is detached until its schema can be reloaded from the catalog. Its targets then get a new snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Renewal {
     pub(crate) database: String,
     pub(crate) table: String,
-    /// Since which statement.
+    /// The statement that caused the table to be detached.
     pub(crate) statement: String,
-    /// The tables in Doris that belong to it, whatever they hold.
+    /// The Doris tables that it owns, regardless of their content.
     pub(crate) targets: Vec<(String, String)>,
-    /// What else is known of them. Earlier releases stored none of this.
+    /// The state of those targets. Earlier releases did not store it.
     #[serde(default)]
     pub(crate) detached: Vec<DetachedTarget>,
-    /// The columns that they have from it.
+    /// The source columns that the targets have.
     #[serde(default)]
     pub(crate) columns: Vec<String>,
     #[serde(default)]
     pub(crate) notes: TableNotes,
-    /// It is the same table, so that columns which it lacks were dropped from it.
+    /// The table was altered rather than replaced, so missing columns count as dropped.
     #[serde(default)]
     pub(crate) altered: bool,
     /// How earlier releases stored [`Request::TRUNCATE`] for it.
     #[serde(default)]
     pub(crate) asked: bool,
-    /// The source no longer has it. It may come back.
+    /// The table no longer exists in the source, but may be recreated.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) gone: bool,
-    /// A part of the binlog was skipped since.
+    /// A part of the binlog was skipped after the table was detached.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) has_gap: bool,
 }
 
 impl Renewal {
-    /// Of a table with these columns and this past, since `statement`. It has no targets yet.
+    /// Creates the entry, without targets, for a table that `statement` has detached.
     pub(crate) fn new(name: &QualifiedName, columns: Vec<String>, notes: TableNotes, statement: &str) -> Self {
         let (database, table) = name.pair();
         Self {

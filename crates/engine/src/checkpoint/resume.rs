@@ -40,7 +40,7 @@ pub(crate) struct Stop {
 pub(crate) struct ResumeRequest {
     pub(crate) targets: BTreeSet<TargetNo>,
     pub(crate) max_delay: Option<Duration>,
-    /// A user has asked, so it never leads to a rebuild.
+    /// A user made the request, so it never falls back to a rebuild.
     pub(crate) is_manual: bool,
     /// A running pipeline does not restart for it before this Unix time.
     pub(crate) not_before: u64,

@@ -28,7 +28,7 @@ impl Again {
         let mut again = Self::default();
         for target in targets.iter().filter(|t| t.quarantine.is_none()) {
             let request = requests.iter().find(|r| r.database == target.source.0 && r.table == target.source.1);
-            // An intent to empty is never taken back.
+            // A pending truncation is never canceled.
             let empty = target.emptying || request.is_some_and(|r| r.truncate);
             if empty {
                 again.emptied.push(target.target);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_that_is_read_again_keeps_its_place_and_loses_its_ranges() {
+    fn resync_keeps_the_position_and_clears_completed_ranges() {
         let before = TargetState {
             ahead: Some(TargetOffset::default()),
             done: vec![KeyRange::default()],
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_in_one_piece_begins_anew_unless_it_was_finished() {
+    fn unfinished_full_scan_restarts() {
         let targets = [target(1, "orders", TableMode::Upsert), target(2, "log", TableMode::Append)];
         let live = TargetState { done: vec![KeyRange::default()], ..LIVE };
         let asked = [ResyncRequest { database: "shop".to_owned(), table: "log".to_owned(), truncate: false }];
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn an_intent_to_empty_outlives_a_request_that_does_not_ask_for_it() {
+    fn pending_truncation_survives_a_plain_resync_request() {
         let (orders, log) = (target(1, "orders", TableMode::Upsert), target(2, "log", TableMode::Append));
         let begun = StoredTarget { emptying: true, ..orders.clone() };
         let why = Quarantine { at: TargetOffset::default(), reason: String::new(), since: 0 };

@@ -28,7 +28,7 @@ impl StoredTable {
         self.schema.columns.iter().map(|column| column.name.clone()).collect()
     }
 
-    /// The table behind a statement.
+    /// Returns the table's definition after a DDL statement.
     pub(crate) fn evolved(&self, evolution: &Evolution) -> Self {
         let before = |ordinal: usize| self.defaults.get((*evolution.was.get(ordinal)?)?);
         let default =
@@ -38,7 +38,7 @@ impl StoredTable {
         let (index, whole) = match &evolution.catalog {
             Some(catalog) => (catalog.index.clone(), catalog.whole),
             None => {
-                // What stands for columns that only the log knows.
+                // Keep the trailing entries, which describe columns that appear only in the binlog.
                 defaults.extend(self.defaults.iter().skip(self.schema.columns.len()).cloned());
                 (self.index.clone(), self.whole)
             }
@@ -67,18 +67,19 @@ pub(crate) struct StoredSchema {
     table: String,
     columns: Vec<StoredColumn>,
     key: Vec<usize>,
-    /// The unique index that is the key; missing: the primary key.
+    /// The unique index used as the key; `None` for the primary key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     index: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     defaults: Vec<ColumnDefault>,
-    /// No key leads through it. So it is without a key, whatever this says.
+    /// Whether the table needs a full table scan. A table without a key always does, regardless of this field.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     whole: bool,
     /// The table's default collation. It is not among `defaults`, so that earlier releases can still read those.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     collation: Option<u16>,
-    /// The ordinals of the `TINYINT(1)` columns, apart for the same reason.
+    /// The ordinals of the `TINYINT(1)` columns. They are separate from `defaults` for compatibility with earlier
+    /// releases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     booleans: Vec<usize>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -132,7 +133,7 @@ enum StoredType {
     Inet6,
 }
 
-/// Writes both directions from one list, so that they cannot differ.
+/// Generates both conversions from one list, so that they cannot diverge.
 macro_rules! mirror {
     ($($plain:ident { $($field:ident),* }),* $(,)?) => {
         fn type_to_stored(ty: &ColumnType) -> StoredType {

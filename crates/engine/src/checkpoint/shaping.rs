@@ -15,13 +15,14 @@ const HASH_VERSION: &str = "remark/hash_version";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredShaping {
-    /// How often they have changed.
+    /// Incremented whenever the settings change.
     pub(crate) version: u64,
     pub(crate) settings: Shaping,
 }
 
 impl<B: Backend> Store<B> {
-    /// A state without them is of a pipeline that copies its tables. What it does not know is as in `present`.
+    /// Reads the stored settings; none means no shaping. Settings that earlier releases did not store are taken from
+    /// `present`.
     pub(crate) fn shaping(&self, present: &Shaping) -> Result<StoredShaping, StoreError> {
         let mut stored: StoredShaping = self.decoded(SHAPING)?.unwrap_or_default();
         if self.backend.value(WITH_EXCLUDES)?.is_none() {

@@ -18,7 +18,7 @@ const LOOK_BACK: usize = 16;
 /// Target, part, first and last sequence number, rows.
 type Part = (TargetNo, u16, i64, i64, u64);
 
-/// What was left out of a checkpoint, by the index of the entry that it repeats.
+/// The entries omitted from a checkpoint, by the index of the entry that they repeat.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Repeats {
     loads: BTreeMap<usize, Vec<Part>>,
@@ -151,7 +151,8 @@ mod tests {
         store
     }
 
-    /// Targets of `tables` tables in turn. Every hundredth one is in its snapshot, and every seventh one was held.
+    /// A checkpoint whose targets cycle through `tables` tables. Every hundredth is in its snapshot, and every seventh
+    /// was held.
     fn record(epoch: u64, targets: u32, tables: u32) -> EpochRecord {
         let done =
             |no: u32| vec![KeyRange { lo: None, hi: no.is_multiple_of(100).then(|| no.to_be_bytes().to_vec().into()) }];
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn busy_shards_are_not_written_one_by_one_and_keep_their_last_numbers_when_they_rest() {
+    fn busy_shards_share_a_write_and_keep_sequence_numbers_when_idle() {
         let (mut store, mut expected) = (store(60), BTreeMap::new());
         let mut write = |store: &mut Store<MemoryBackend>, record: EpochRecord| {
             let before = store.backend.read().unwrap();
@@ -211,7 +212,7 @@ mod tests {
         assert_eq!(write(&mut store, record(2, 60, 1)), 1);
         assert_eq!(write(&mut store, EpochRecord { loads: Vec::new(), ..record(3, 60, 1) }), 0);
         assert_eq!(write(&mut store, record(4, 40, 1)), 1);
-        // Too many are idle now. Shard 7 has no twin among ten either.
+        // Too many shards are idle now. Among these ten, the change of shard 7 is also unique.
         assert_eq!(write(&mut store, record(5, 10, 1)), 50 + 2);
         assert_eq!(write(&mut store, record(6, 40, 1)), 1);
 

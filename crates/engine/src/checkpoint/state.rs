@@ -11,9 +11,9 @@ use crate::checkpoint::{RECORD, StoreError, decode, encode};
 use crate::delivery::{EpochRecord, SourceOffset, TableMode, TargetNo, TargetOffset, TargetState};
 use crate::merge::XaCheckpoint;
 
-/// There in states whose default for `sink.format` is `auto`.
+/// Present in states whose default for `sink.format` is `auto`.
 pub(crate) const AUTO_FORMAT: &str = "auto_format";
-/// There in states whose zero dates become NULL by default.
+/// Present in states whose zero dates become NULL by default.
 pub(crate) const NULL_ZERO_DATES: &str = "null_zero_dates";
 /// Present in states whose default for `source.cascades` is `follow`.
 pub(crate) const FOLLOW_CASCADES: &str = "follow_cascades";
@@ -140,7 +140,7 @@ impl StoredState {
         targets.peek().is_some() && targets.all(|t| t.quarantine.is_some())
     }
 
-    /// All such tables.
+    /// The source tables whose targets are all quarantined.
     pub(crate) fn left_out(&self) -> BTreeSet<(&str, &str)> {
         let sources = |out| {
             self.targets
@@ -201,7 +201,7 @@ pub(crate) fn resync_key(database: &str, table: &str) -> String {
     format!("{RESYNC}{database}\0{table}")
 }
 
-/// The pipeline's number, as it is stored.
+/// Encodes the pipeline ID.
 pub(crate) fn pipeline(number: u64) -> Result<(String, String), StoreError> {
     encode(PIPELINE, &format!("{number:016x}"))
 }

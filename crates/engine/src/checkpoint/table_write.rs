@@ -19,16 +19,16 @@ use crate::schema::ident::QualifiedName;
 #[derive(Clone, Debug)]
 pub(crate) enum TableWrite {
     Update(Box<TableUpdate>),
-    /// The same for several tables whose schemas stay.
+    /// Updates several tables without changing their schemas.
     Updates(Vec<TableUpdate>),
-    /// A table is no longer captured, and its targets move into its renewal. Requests for it stay.
+    /// A table is no longer captured, and its targets move into `renewal`. Its pending requests are kept.
     Released {
         renewal: Box<Renewal>,
         leftovers: Vec<QualifiedName>,
     },
     /// The source has dropped a table that is not captured.
     Gone(QualifiedName),
-    /// These are added to the requests that are stored.
+    /// Adds to the stored requests.
     Requests(Vec<(QualifiedName, Request)>),
     /// All tables that cannot be captured.
     Refusals(Vec<NotFollowed>),
@@ -49,10 +49,10 @@ pub(crate) enum TableWrite {
 #[derive(Clone, Debug)]
 pub(crate) struct TableUpdate {
     pub(crate) name: QualifiedName,
-    /// Its schema, if that is new.
+    /// The new schema, if it has changed.
     pub(crate) table: Option<StoredTable>,
     pub(crate) notes: TableNotes,
-    /// What is still requested for it.
+    /// The requests that remain pending.
     pub(crate) request: Request,
     pub(crate) targets: Vec<TargetUpdate>,
     /// Tables of abandoned rebuilds, to be dropped.
@@ -65,13 +65,13 @@ pub(crate) struct TargetUpdate {
     /// The table that readers see.
     pub(crate) name: QualifiedName,
     pub(crate) mode: TableMode,
-    /// `None`: it stays where the last checkpoint has it.
+    /// `None` keeps the state from the last checkpoint.
     pub(crate) state: Option<TargetState>,
     pub(crate) quarantine: Option<Quarantine>,
     pub(crate) altering: Option<Altering>,
     pub(crate) rebuild: Option<Rebuild>,
     pub(crate) sweep: Option<Sweep>,
-    /// The greatest sequence number that it holds from an earlier table.
+    /// The highest sequence number that the target has from an earlier source table.
     pub(crate) last: Option<i64>,
 }
 
@@ -111,15 +111,15 @@ fn key(kind: &str, name: &QualifiedName) -> String {
 }
 
 impl<B: Backend> Store<B> {
-    /// Stores one transition. In an object store it travels with the next write, which precedes every commit and every
-    /// step in Doris, so that many tables share one write.
+    /// Stores one transition. In an object store, it is batched into the next write, which precedes every commit and
+    /// every step in Doris.
     pub(crate) fn write_table(&mut self, era: u32, write: &TableWrite) -> Result<(), StoreError> {
         self.own(era)?;
         if let TableWrite::Refusals(tables) = write {
             return self.set_not_followed(era, tables);
         }
         let batch = self.batch(write, &BTreeSet::new())?;
-        // A user is told that a request is stored.
+        // Requests are acknowledged to the user, so they must be durable immediately.
         if matches!(write, TableWrite::Requests(_)) {
             self.apply(&batch.values, &batch.removed)
         } else {
@@ -155,7 +155,7 @@ impl<B: Backend> Store<B> {
         self.apply(&Vec::from_iter(all.into_iter().filter_map(|(key, text)| Some((key, text?)))), &removed)
     }
 
-    /// `forgotten`: the targets that earlier transitions of the same write remove.
+    /// Encodes a transition. `forgotten` has the targets that earlier transitions of the same write remove.
     fn batch(&self, write: &TableWrite, forgotten: &BTreeSet<TargetNo>) -> Result<Batch, StoreError> {
         let mut batch = Batch::default();
         match write {

@@ -7,19 +7,20 @@ use std::path::Path;
 
 use crate::config::state_dir::{FILE, has_other_files, is_engines, user};
 
-/// Makes a folder and those above it, as far as they are missing.
+/// Creates a directory and its missing parents.
 pub(super) fn create_dir(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
-/// Makes an empty file, and its folder. What had the name is replaced, not written through: it may be a link, or open elsewhere.
+/// Creates an empty file and its directory. An existing file is unlinked first, because it may be a link or be open
+/// elsewhere.
 pub(super) fn create(path: &Path) -> io::Result<File> {
     path.parent().map_or(Ok(()), create_dir)?;
     gone(fs::remove_file(path))?;
     File::options().create_new(true).read(true).write(true).mode(0o600).open(path)
 }
 
-/// What was not there is removed well enough.
+/// Treats the removal of a missing file as a success.
 pub(super) fn gone(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|e| if e.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(e) })
 }
@@ -47,7 +48,7 @@ fn owner_of_new_files(dir: &Path) -> io::Result<u32> {
     Ok(made?.uid())
 }
 
-/// Closes the engine's files in `dir` to others, and `dir` itself where nobody else has business there.
+/// Restricts millstream's files in `dir` to their owner, and `dir` too unless it is shared.
 pub(super) fn close(dir: &Path) -> io::Result<()> {
     let before = fs::metadata(dir)?;
     let is_sticky = before.mode() & 0o1000 != 0;
@@ -63,7 +64,7 @@ pub(super) fn close(dir: &Path) -> io::Result<()> {
     fs::read_dir(dir)?.flatten().filter(|entry| is_engines(&entry.file_name())).try_for_each(|entry| close_all(&entry))
 }
 
-/// Links are not followed.
+/// Restricts permissions recursively, without following symbolic links.
 fn close_all(entry: &fs::DirEntry) -> io::Result<()> {
     let (path, kind) = (entry.path(), entry.file_type()?);
     if kind.is_file() {

@@ -10,22 +10,23 @@ use crate::checkpoint::file::private;
 use crate::config::state_dir::{FILE, LOADS};
 use crate::delivery::EpochRecord;
 
-/// The folder with the copy.
+/// The backup directory.
 const BEFORE: &str = "millstream.redb.before-upgrade";
-/// The file that names the program which committed last. Early releases left none.
+/// The file that identifies the build which committed last. Early releases did not write it.
 pub(super) const WRITER: &str = "millstream.redb.version";
 
-/// A start whose first commit has not come yet.
+/// An upgrade whose first commit is still pending.
 pub(super) struct Upgrade {
     dir: PathBuf,
-    /// The era of the record that this start found. Recovery marks it committed, which is no commit of this program's.
+    /// The era of the checkpoint found at startup. Recovery marks that checkpoint committed, which does not end the
+    /// upgrade.
     era: Option<u32>,
-    /// Records list their loads, so an epoch without any leaves the copy as good as it was.
+    /// Whether checkpoints list their loads. If so, an epoch without loads leaves the backup valid.
     lists_loads: bool,
 }
 
 impl Upgrade {
-    /// Copies the state if another program wrote it. The caller holds its lock, and has written nothing.
+    /// Backs up the state if another build wrote it. The caller must hold the lock and must not have written yet.
     pub(super) fn begin(dir: &Path, is_new: bool, record: Option<&str>, lists_loads: bool) -> io::Result<Option<Self>> {
         let era = record.and_then(parse).map(|record| record.era);
         let upgrade = Self { dir: dir.to_owned(), era, lists_loads };
@@ -33,7 +34,7 @@ impl Upgrade {
             upgrade.name_writer()?;
         }
         let before = dir.join(BEFORE);
-        // A start that failed has made it already, and may have changed the state since.
+        // Keep the backup from an earlier failed start, which may have changed the state since.
         if !before.exists() {
             if fs::read_to_string(dir.join(WRITER)).is_ok_and(|writer| writer == this_program()) {
                 return Ok(None);
@@ -47,13 +48,13 @@ impl Upgrade {
         Ok(Some(upgrade))
     }
 
-    /// Whether this batch says that an epoch is committed.
+    /// Whether `batch` records a commit that invalidates the backup.
     pub(super) fn ends_with(&self, batch: &[(String, String)]) -> bool {
         let mut records = batch.iter().filter(|(key, _)| key == RECORD).filter_map(|(_, value)| parse(value));
         records.any(|r| r.committed && Some(r.era) != self.era && !(self.lists_loads && r.loads.is_empty()))
     }
 
-    /// The state is this program's now.
+    /// Records this build as the writer, and removes the backup.
     pub(super) fn finish(self) -> io::Result<()> {
         self.name_writer()?;
         private::gone(fs::remove_dir_all(self.dir.join(BEFORE)))
@@ -68,13 +69,13 @@ fn parse(record: &str) -> Option<EpochRecord> {
     serde_json::from_str(record).ok()
 }
 
-/// Builds from the repository share a version; their sizes tell them apart.
+/// Identifies this build. Development builds share a version, so the executable's size is included.
 fn this_program() -> String {
     let bytes = std::env::current_exe().and_then(fs::metadata).map_or(0, |program| program.len());
     format!("{} ({bytes} bytes)\n", env!("CARGO_PKG_VERSION"))
 }
 
-/// The copy is there as a whole or not at all.
+/// Creates the backup atomically.
 fn copy_state(dir: &Path, to: &Path) -> io::Result<()> {
     let partial = to.with_extension("partial");
     private::gone(fs::remove_dir_all(&partial))?;

@@ -3,34 +3,34 @@
 
 use bytes::Bytes;
 
-/// The store's name for one content of an object.
+/// Identifies one version of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Version {
     pub(super) etag: Option<String>,
-    /// Google's conditions go by this.
+    /// Google Cloud Storage uses this for preconditions.
     pub(super) generation: Option<String>,
 }
 
-/// Why a request did nothing, or may have done nothing.
+/// Why a request failed or has an unknown outcome.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum Failure {
-    /// A write named another version than the object's, or a read the one that it still has.
+    /// A precondition failed: a write's expected version is outdated, or a read found the object unmodified.
     #[error("a conditional request was rejected")]
     Condition,
-    /// The keys, their rights or the bucket will not do.
+    /// The credentials, permissions or bucket are invalid.
     #[error("{0}")]
     Denied(String),
     /// The store limits the rate of requests.
     #[error("it returned HTTP 429 (too many requests)")]
     Throttled,
-    /// No answer, or "later". A write may still be carried out.
+    /// A timeout or transient error. A write may still be applied.
     #[error("{0}")]
     Away(String),
 }
 
 /// The objects under one prefix.
 pub(crate) trait Bucket: Send + Sync {
-    /// An object, unless it still has the version `known`.
+    /// Reads an object, unless it still has the version `known`.
     fn get(&self, name: &str, known: Option<&Version>) -> Result<Option<(Bytes, Version)>, Failure>;
 
     /// Replaces the version `seen`, or creates the object if none was seen.

@@ -17,7 +17,7 @@ use tokio::runtime::{Builder, Runtime};
 use crate::checkpoint::remote::bucket::{Bucket, Failure, Version};
 use crate::config::remote::{Provider, RemoteState};
 
-/// Callers block, and may be the only thread of their own runtime.
+/// A dedicated runtime, because callers block and may be the only thread of their own runtime.
 static RUNTIME: LazyLock<std::io::Result<Runtime>> =
     LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).thread_name("state-store").enable_all().build());
 
@@ -44,7 +44,7 @@ impl Cloud {
         Ok(Self { store, prefix: state.prefix.clone(), patience })
     }
 
-    /// Runs a request that moves so many bytes: it has a second more for each MiB.
+    /// Runs a request. The timeout is extended by one second per MiB of `bytes`.
     fn run<T: Send + 'static>(
         &self,
         bytes: u64,
@@ -106,7 +106,7 @@ impl Bucket for Cloud {
 
 fn client_options(state: &RemoteState) -> Result<ClientOptions, String> {
     let is_plain = state.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
-    // An image has no roots of its own.
+    // The container image has no system root certificates.
     let public = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter();
     let mut roots: Vec<_> = public.filter_map(|root| Certificate::from_der(root).ok()).collect();
     if let Some(path) = &state.tls_ca {
@@ -120,7 +120,7 @@ fn client_options(state: &RemoteState) -> Result<ClientOptions, String> {
 }
 
 fn build(state: &RemoteState, options: ClientOptions) -> Result<Arc<dyn ObjectStore>, Box<Error>> {
-    // A write that the library repeats may be refused because of its own first try.
+    // Disable retries: a retried conditional write could conflict with its own first attempt.
     let once = RetryConfig { max_retries: 0, ..RetryConfig::default() };
     let keys = state.keys.as_ref().map(|(name, secret)| (name, secret.reveal()));
     let endpoint = state.endpoint.iter().map(|endpoint| endpoint.trim_end_matches('/'));
@@ -163,7 +163,8 @@ fn build(state: &RemoteState, options: ClientOptions) -> Result<Arc<dyn ObjectSt
     })
 }
 
-/// Without the line breaks that secrets made from files end with: no header can have one.
+/// Reads the AWS settings from the environment. Strips the trailing newlines of file-based secrets, which are invalid
+/// in headers.
 fn aws_from_env() -> AmazonS3Builder {
     let keys = [AmazonS3ConfigKey::AccessKeyId, AmazonS3ConfigKey::SecretAccessKey, AmazonS3ConfigKey::Token];
     keys.into_iter().fold(AmazonS3Builder::from_env(), |store, key| match store.get_config_value(&key) {
@@ -176,13 +177,14 @@ fn root_cause(error: &(dyn core::error::Error + 'static)) -> String {
     core::iter::successors(Some(error), |error| error.source()).last().map(ToString::to_string).unwrap_or_default()
 }
 
-/// The code in the body of a refusal.
+/// Extracts the error code from a response body.
 fn code(text: &str) -> &str {
     let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next());
     code.filter(|code| code.len() < 64).unwrap_or_default()
 }
 
-/// Of a refusal only status and code are kept: its body may quote the request, tokens included.
+/// Classifies an error. Only the status and code of a response are kept, because its body may echo tokens from the
+/// request.
 fn failure(error: &Error) -> Failure {
     if matches!(error, Error::Precondition { .. } | Error::AlreadyExists { .. } | Error::NotModified { .. }) {
         return Failure::Condition;

@@ -53,7 +53,7 @@ pub(crate) struct Seen {
     frames: Bytes,
 }
 
-/// A state in an object store, whoever owns it.
+/// A handle to the state object that does not imply ownership.
 #[derive(Clone)]
 pub(crate) struct Head {
     pub(crate) bucket: Arc<dyn Bucket>,
@@ -76,7 +76,7 @@ fn bucket(_: &RemoteState) -> Result<Arc<dyn Bucket>, String> {
 }
 
 impl Head {
-    /// Nothing is asked yet.
+    /// Creates the client without sending a request.
     pub(crate) fn open(state: &RemoteState) -> Result<Self, StoreError> {
         let place =
             state.endpoint.as_ref().map_or_else(|| state.to_string(), |endpoint| format!("{state} at {endpoint}"));
@@ -86,7 +86,7 @@ impl Head {
         }
     }
 
-    /// How often an owner writes at least, and a standby says that it is there.
+    /// The heartbeat interval of owners and standbys.
     pub(crate) fn heartbeat(&self) -> Duration {
         self.lease.div_f32(3.0).min(Duration::from_secs(5))
     }
@@ -100,7 +100,7 @@ impl Head {
         }
     }
 
-    /// The object as it is now; no bytes are moved if that is `known`.
+    /// Reads the current object. The download is skipped if it still equals `known`.
     pub(crate) fn read(&self, known: Option<&Seen>) -> Result<Option<Seen>, StoreError> {
         self.fetch(known).map_err(|failure| self.failed(failure))
     }
@@ -121,7 +121,7 @@ impl Head {
         values.map(Option::unwrap_or_default).map_err(|why| self.failed(Failure::Denied(why)))
     }
 
-    /// A copy of the state, to look at.
+    /// Returns an in-memory copy of the state.
     pub(crate) fn copy(&self, seen: Option<&Seen>) -> Result<Store<MemoryBackend>, StoreError> {
         let mut copy = MemoryBackend::default();
         copy.write(&Vec::from_iter(self.values(seen)?.all().clone()))?;
@@ -139,7 +139,7 @@ impl Head {
             let found = self.fetch(None)?;
             match (settle(write, ours, found.as_ref().map(|found| &*found.header.write)), found, failure) {
                 (Settled::Written, Some(found), _) => Ok(Ok(found.version)),
-                // S3 refuses both of two requests that collide.
+                // S3 may reject both of two concurrent writes.
                 (Settled::Again, _, Failure::Condition) => Err(Failure::Away(Failure::Condition.to_string())),
                 (Settled::Again, _, failure) => Err(failure),
                 (_, Some(found), _) => Ok(Err(Miss::TakenBy(found.header.writer.name))),
@@ -149,7 +149,7 @@ impl Head {
         self.patiently(once).map_err(Miss::Store)?
     }
 
-    /// Repeats a request while the store is away, for as long as a lease outlasts a heartbeat.
+    /// Retries a request after transient errors, for up to the lease duration minus one heartbeat.
     pub(super) fn patiently<T>(&self, request: impl Fn() -> Result<T, Failure>) -> Result<T, Failure> {
         let (began, mut backoff) = (Instant::now(), Backoff::new(Duration::from_millis(20), Duration::from_secs(1)));
         loop {

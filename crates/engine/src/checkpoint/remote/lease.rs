@@ -19,10 +19,10 @@ use crate::checkpoint::remote::unanswered::Unanswered;
 use crate::checkpoint::{Backend, StoreError};
 use rustix::time::{ClockId, clock_gettime};
 
-/// Leases after which an ALTER without an answer is given up for lost.
+/// An ALTER without a response is considered lost after this many lease periods.
 const UNANSWERED_LEASES: u32 = 20;
 
-/// This process's writes, over all of its leases.
+/// Counts this process' writes across all its leases.
 static WRITES: AtomicU64 = AtomicU64::new(0);
 
 /// Writes that are not checkpoints wait until this long after the previous write, so that many of them share one.
@@ -56,7 +56,7 @@ struct Shared {
     owner: Engine,
     began: Instant,
     held: Mutex<Held>,
-    /// Both tell of changes in `held`: to threads, and to tasks.
+    /// Notifies threads of changes to `held`. `tasks` does the same for async tasks.
     threads: Condvar,
     tasks: watch::Sender<()>,
 }
@@ -64,20 +64,21 @@ struct Shared {
 struct Held {
     values: Values,
     unanswered: Unanswered,
-    /// Objects to remove once the values of now are durable.
+    /// Objects to remove once the current values are durable.
     obsolete: Vec<String>,
-    /// Changes are counted: the last one, the last that somebody waits for, and the last that is durable.
+    /// The number of the latest change. `wanted` is the latest that a caller waits for, and `written` the latest that
+    /// is durable.
     changed: u64,
     wanted: u64,
     written: u64,
-    /// When the last write began that succeeded, and how long it took.
+    /// The start time and duration of the last successful write.
     last: (BootTime, Duration),
     releasing: bool,
     end: Option<Result<(), Miss>>,
 }
 
 impl Lease {
-    /// Takes the pipeline, if the object is still as it was `seen`.
+    /// Acquires the lease, provided that the object is unchanged since `seen`.
     pub(crate) fn take(head: &Head, owner: &Engine, seen: Option<&Seen>) -> Result<Self, StoreError> {
         let began = Instant::now();
         let held = Mutex::new(Held {
@@ -108,7 +109,7 @@ impl Lease {
             let rest = self.head().heartbeat().saturating_sub(held.last.0.elapsed());
             let woken = self.0.threads.wait_timeout_while(held, rest, |held| held.wanted <= held.written);
             let (mut held, _) = woken.unwrap_or_else(PoisonError::into_inner);
-            // A run that was dropped has not released it.
+            // Release the lease if the run was dropped without doing so.
             held.releasing |= Arc::strong_count(&self.0) == 1;
             held.unanswered
                 .expire(self.0.began.elapsed().saturating_sub(self.head().lease.saturating_mul(UNANSWERED_LEASES)));
@@ -139,7 +140,7 @@ impl Lease {
         }
     }
 
-    /// What stays is removed by the next start.
+    /// Deletes objects in the background. The next start removes any that remain.
     fn remove(&self, names: Vec<String>) {
         if !names.is_empty() {
             let bucket = Arc::clone(&self.head().bucket);
@@ -196,7 +197,7 @@ impl Lease {
         }
     }
 
-    /// Changes values; they travel with the next write.
+    /// Changes values in memory. The next write persists them.
     pub(crate) fn stage(&self, batch: &[(String, String)], remove: &[String]) {
         let mut held = self.held();
         if held.values.apply(batch, remove) {
@@ -204,7 +205,8 @@ impl Lease {
         }
     }
 
-    /// Begins a write now. If it succeeds, what was staged is durable, and the pipeline was this engine's after this call.
+    /// Starts a write. Success means that the staged changes are durable, and that this process was still the owner
+    /// after this call.
     pub(crate) fn renew(&self) -> impl Future<Output = Result<(), StoreError>> + use<> {
         self.clone().reached(self.flush(true))
     }
@@ -231,14 +233,15 @@ impl Lease {
         if matches!(self.held().end, Some(Ok(()))) { Ok(()) } else { lost }
     }
 
-    /// Frees the pipeline, so that nobody waits for the lease to run out. Fails if the lease was lost before.
+    /// Releases the lease, so that a successor need not wait for it to expire. Fails if it was already lost.
     pub(crate) fn release(&self) -> Result<(), StoreError> {
         self.held().releasing = true;
         let lost = self.wait(self.flush(true));
         if matches!(self.held().end, Some(Ok(()))) { Ok(()) } else { lost }
     }
 
-    /// Removes an object behind the next write: until then the stored state may need it, or the pipeline be another engine's.
+    /// Removes an object after the next successful write. Until then, the stored state or a new owner may still need
+    /// it.
     pub(super) fn remove_later(&self, name: String) {
         self.held().obsolete.push(name);
     }
@@ -253,7 +256,7 @@ impl Lease {
         (began.elapsed(), took)
     }
 
-    /// Whether no standby can have seen the lease run out.
+    /// Whether the lease cannot have expired yet for any standby.
     fn is_fresh(&self) -> bool {
         let held = self.held();
         held.end.is_none() && !held.releasing && held.last.0.elapsed() < self.head().lease
@@ -295,7 +298,7 @@ impl Fence for Lease {
             let longest = humantime::format_duration(self.head().lease.saturating_mul(UNANSWERED_LEASES));
             admitted.map_err(|why| format!("{why}; the next statement waits for up to {longest}"))?;
             self.write_soon(true).await.map_err(|e| e.to_string())?;
-            // The process may have slept while the answer came.
+            // The process may have been suspended while the response was in flight.
             self.holds().await
         })
     }

@@ -12,21 +12,22 @@ use crate::checkpoint::remote::unanswered::Statement;
 use crate::checkpoint::state;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// The oldest release that can go on from what this one writes. Raise it with whatever an earlier one would misread.
+/// The oldest release that can resume from this version's state. Raise it with any change that earlier releases would
+/// misread.
 const OLDEST_VERSION: &str = "0.1.0";
-/// No state opens to more bytes.
+/// The maximum decompressed size of a state.
 const LIMIT: u64 = 1 << 30;
 
-/// One process.
+/// The identity of a millstream process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Engine {
-    /// Random.
+    /// A random id.
     pub(crate) id: String,
-    /// For people.
+    /// The host name and PID, for messages.
     pub(crate) name: String,
 }
 
-/// The members of the first line that no release may change.
+/// The header fields that must stay compatible across all releases.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Releases {
     version: String,
@@ -39,25 +40,25 @@ impl Releases {
     }
 }
 
-/// The first line.
+/// The first line of the state object.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Header {
     #[serde(flatten)]
     pub(super) releases: Releases,
     pub(crate) writer: Engine,
-    /// No two writes have the same, and so no two have the same ETag.
+    /// A unique id for each write, which also makes the ETag unique.
     pub(crate) write: String,
-    /// The writer has given the pipeline up.
+    /// Whether the writer has released the lease.
     pub(crate) free: bool,
     pub(super) lease_ms: u64,
-    /// Unix time by the writer's clock: it is shown, and decides nothing.
+    /// Unix time on the writer's clock, for display only.
     pub(crate) written_at: f64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) unanswered: Vec<Statement>,
 }
 
 impl Header {
-    /// The writer's lease, which counts where a standby's configuration has another.
+    /// The writer's lease duration. It takes precedence over a standby's own setting.
     pub(crate) const fn lease(&self) -> Duration {
         Duration::from_millis(self.lease_ms)
     }
@@ -70,7 +71,7 @@ fn damaged(why: impl core::fmt::Display) -> String {
     )
 }
 
-/// An object's header, and the frames behind it.
+/// Splits an object into its header and its zstd frames.
 pub(super) fn split(body: &Bytes) -> Result<(Header, Bytes), String> {
     let line = body.split_inclusive(|b| *b == b'\n').next().unwrap_or_default();
     let Releases { version, oldest_version } = serde_json::from_slice(line).map_err(damaged)?;
@@ -89,7 +90,7 @@ pub(super) fn split(body: &Bytes) -> Result<(Header, Bytes), String> {
 #[derive(Default)]
 pub(super) struct Values {
     all: BTreeMap<String, String>,
-    /// The frame of the tables' definitions, which are most of the bytes and seldom change.
+    /// The cached frame of table definitions, which are most of the bytes and seldom change.
     tables: Option<Vec<u8>>,
 }
 
@@ -109,7 +110,7 @@ impl Values {
         &self.all
     }
 
-    /// Whether anything is different now.
+    /// Applies a batch. Returns whether any value changed.
     pub(super) fn apply(&mut self, batch: &[(String, String)], remove: &[String]) -> bool {
         let mut any = false;
         for (key, new) in
@@ -147,14 +148,14 @@ mod tests {
     const LINE: &str = r#"{"version":"7.0.0","oldest_version":"0.1.0","writer":{"id":"1","name":"a"},"write":"1-1","free":false,"lease_ms":1000,"written_at":0,"later":1}"#;
 
     #[test]
-    fn a_later_release_says_who_may_take_over() {
+    fn header_sets_the_oldest_version_that_may_take_over() {
         assert!(split(&LINE.into()).is_ok());
         let refusal = split(&r#"{"version":"7.0.0","oldest_version":"6.10.0"}"#.into()).unwrap_err();
         assert!(refusal.contains("only 6.10.0 or later"), "{refusal}");
     }
 
     #[test]
-    fn an_object_opens_whole_or_not_at_all() {
+    fn state_object_decodes_completely_or_fails() {
         let (header, mut values) = (split(&LINE.into()).unwrap().0, Values::default());
         let open = |body: Bytes| Values::decode(&split(&body).ok()?.1).ok().map(|values| values.all);
         for (key, value) in [("table/d\0t", "1"), ("era", "2"), ("table/d\0t", "3")] {

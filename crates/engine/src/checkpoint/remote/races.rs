@@ -9,7 +9,7 @@ use crate::checkpoint::StoreError;
 use crate::checkpoint::remote::bucket::{Failure, Version};
 use crate::checkpoint::remote::head::Head;
 
-/// Objects that are raced for, each once to create it and once to replace it.
+/// The number of test objects. Each has one race to create it and one to replace it.
 const OBJECTS: usize = 8;
 /// How many races a check has.
 pub(crate) const RACES: usize = 2 * OBJECTS;
@@ -25,7 +25,7 @@ fn unique() -> Bytes {
     fastrand::u128(..).to_string().into()
 }
 
-/// Runs `work` on so many threads, from the same moment on.
+/// Runs `work` on `count` threads that start simultaneously.
 fn together<T: Send>(count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
     let (start, work) = (&Barrier::new(count), &work);
     std::thread::scope(|scope| {
@@ -41,7 +41,7 @@ fn together<T: Send>(count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
 }
 
 impl Head {
-    /// Tries the store on objects of its own, named by `id`, which are removed again. Gives a warning.
+    /// Tests conditional writes on temporary objects named after `id`. May return a warning.
     pub(crate) fn test_conditions(&self, id: &str) -> Result<Option<String>, StoreError> {
         let tried = together(OBJECTS, |i| {
             let name = format!("check-{id}-{i}");
@@ -80,7 +80,7 @@ impl Head {
         Ok(second)
     }
 
-    /// Two writers name the same version. Gives the next one.
+    /// Races two writes that expect the same version. Returns the resulting version.
     fn race(&self, name: &str, seen: Option<&Version>) -> Result<Version, Failure> {
         let answers = together(2, |_| {
             let body = unique();

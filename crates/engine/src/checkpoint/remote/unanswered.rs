@@ -9,13 +9,13 @@ use std::time::Duration;
 use millstream_doris_sink::client::{Scope, TableStatement};
 use serde::{Deserialize, Serialize};
 
-/// One of them, as the state object has it.
+/// An unanswered ALTER, as stored in the state object.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Statement {
     table: String,
     sql: String,
     columns: Vec<String>,
-    /// When it was sent, since the beginning of the lease. A successor counts anew.
+    /// When it was sent, relative to the start of the lease. A new owner restarts the timer.
     #[serde(skip)]
     sent: Duration,
 }
