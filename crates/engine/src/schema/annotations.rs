@@ -8,14 +8,14 @@ use millstream_wire::{Connection, Error, Flavor, ResultSet};
 use super::described::{AT_ONCE, among};
 use super::ident::QualifiedName;
 
-/// What the catalog says of a table now.
+/// A table's current comments and size.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Annotation {
-    /// By the source's column names.
+    /// The comments, by source column name.
     pub(crate) comments: Comments,
-    /// The size of its rows, if that was asked for.
+    /// The data size, if requested.
     pub(crate) bytes: Option<u64>,
-    /// The server's estimate, likewise.
+    /// The estimated row count, if requested.
     pub(crate) rows: Option<u64>,
 }
 

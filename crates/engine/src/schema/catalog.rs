@@ -136,8 +136,10 @@ impl CatalogTable {
         )
     }
 
-    /// Whether the values of the key's columns tell every row from the others, though nothing may be known of their order. Where
-    /// beginnings are unique, so are the values. Floating-point numbers are no key in Doris, and their text is no identity.
+    /// Whether the key identifies each row, even if its sort order is unknown.
+    ///
+    /// A unique prefix implies unique values. Floating-point columns do not qualify: Doris rejects them as keys, and
+    /// their text is ambiguous.
     pub(crate) fn has_identity(&self) -> bool {
         let columns = || self.schema.key.iter().filter_map(|i| self.schema.columns.get(*i));
         !self.schema.key.is_empty() && columns().all(is_identity)
@@ -214,8 +216,9 @@ impl From<millstream_wire::Error> for CatalogError {
     }
 }
 
-/// Generated invisible keys are in the log whether or not the catalog shows them. (A MariaDB takes what is in a comment for
-/// MySQL 8 as meant for it.)
+/// The session setup for catalog queries. Generated invisible keys must be shown, because the binlog always has them.
+///
+/// A version comment cannot be used for this, since MariaDB would execute it too.
 fn setup(version: ServerVersion) -> &'static str {
     if version.is_at_least(Flavor::MySql, (8, 0, 30)) {
         "SET SESSION show_gipk_in_create_table_and_information_schema = ON, SESSION sql_mode = ''"
@@ -245,9 +248,9 @@ pub async fn read_with(
     read_known(connection, patterns, rules, |_, _| true).await
 }
 
-/// MariaDB's kind of a table that keeps its history.
+/// MariaDB's `TABLE_TYPE` of a system-versioned table.
 const VERSIONED: &str = "SYSTEM VERSIONED";
-/// What has rows of its own.
+/// The table types that store rows.
 const BASE: [&str; 2] = ["BASE TABLE", VERSIONED];
 
 /// Returns whether a base table with this name exists and is visible to the user.
@@ -263,7 +266,7 @@ pub async fn exists(
     Ok(is_table(connection, database, table, case).await? == Some(true))
 }
 
-/// Whether what has this name is a base table, and no view or sequence; `None` if there is nothing, for this user.
+/// Whether the name refers to a base table rather than a view or sequence; `None` if the user sees no such object.
 ///
 /// # Errors
 /// The connection breaks.
@@ -302,11 +305,12 @@ pub async fn read_known(
     let case = case.scalar().and_then(|n| n.parse().ok()).map(NameCase::from_lower_case_table_names);
     let case = case.ok_or_else(|| CatalogError::answer("lower_case_table_names is not a number"))?;
     let listed = list_named(connection, patterns, case).await?;
-    // Of a pipeline that has run before, a table that is gone since says so in the stream; and the others go on.
+    // A missing table is an error only for a new pipeline. Otherwise the stream reports the drop, and other tables
+    // continue.
     let begins = known("", "");
     let Selection { chosen, mut problems, warnings } = select(patterns, case, &listed, begins);
     if !begins && chosen.is_empty() {
-        // All of them may be gone for a while.
+        // All tables may be missing temporarily.
         problems.clear();
     }
     let ids = collation_ids(connection).await?;
@@ -407,7 +411,8 @@ pub(crate) async fn memory_tables(
         .collect())
 }
 
-/// The tables that the patterns may name. Where one names none, all tables: they may tell what was meant.
+/// Lists the tables that the patterns may match. If a pattern matches none, lists all tables so that the message can
+/// give a hint.
 async fn list_named(
     connection: &mut Connection,
     patterns: &TablePatterns,
@@ -469,7 +474,8 @@ struct Selection<'a> {
     warnings: Vec<String>,
 }
 
-/// Chooses base tables; says which patterns found nothing, which is a problem where a pipeline `begins` and names a table.
+/// Selects the matching base tables, and reports patterns without a match. For a new pipeline (`begins`), a missing
+/// named table is an error.
 fn select<'a>(patterns: &TablePatterns, case: NameCase, listed: &'a [Listed], begins: bool) -> Selection<'a> {
     let chosen: Vec<&Listed> =
         listed.iter().filter(|l| l.base && patterns.captures(&l.database, &l.table, case)).collect();
@@ -546,7 +552,7 @@ pub(crate) fn doubt(pattern: &Pattern) -> String {
 pub(crate) async fn collation_ids(
     connection: &mut Connection,
 ) -> Result<BTreeMap<String, u16>, millstream_wire::Error> {
-    // A MariaDB's UCA collations are there for many character sets, under one short name.
+    // MariaDB's UCA collations share one short name across character sets, so the full name is needed.
     let statement = if connection.version().is_at_least(Flavor::MariaDb, (10, 10, 0)) {
         "SELECT FULL_COLLATION_NAME AS n, ID AS i FROM information_schema.COLLATION_CHARACTER_SET_APPLICABILITY"
     } else {
@@ -609,7 +615,8 @@ async fn table(
     if let Some(Err(problem)) = denied.map(|denied| denied.behind(&schema, &mut defaults)) {
         problems.push(problem);
     }
-    // MariaDB keeps a unique key over long values as a column of hashes, which the log has behind all others; no key leads through it.
+    // MariaDB implements a unique key on long values as a hidden hash column, which comes last in the binlog. Such an
+    // index does not support range scans.
     let is_hash = |row: usize| mariadb && indexes.text(row, "kind") == Some("HASH");
     if (0..indexes.len()).any(is_hash) && defaults.len() == schema.columns.len() {
         defaults.push(ColumnDefault::Hashes);
@@ -650,8 +657,8 @@ struct Keys {
     unique: Vec<UniqueIndex>,
 }
 
-/// The key by which rows are matched: one that can be walked before one that only tells rows apart, then the primary key, then
-/// the unique index over the fewest columns, then the one whose name comes first.
+/// Chooses the key that identifies rows. Prefers one that supports range scans, then the primary key, then the fewest
+/// columns, then the first name.
 fn keys(schema: &TableSchema, parts: &[IndexPart<'_>]) -> Keys {
     let mut keys = Keys::default();
     let ordinal = |part: &IndexPart<'_>| schema.columns.iter().position(|c| Some(c.name.as_str()) == part.column);
@@ -668,7 +675,7 @@ fn keys(schema: &TableSchema, parts: &[IndexPart<'_>]) -> Keys {
             keys.unique.push(UniqueIndex { name: name.to_owned(), columns, prefix_column });
         }
     }
-    // How well a key serves; less is better.
+    // Lower ranks are better.
     let rank = |columns: &[usize], prefix_column: &Option<String>| {
         let all = |fit: fn(&Column) -> bool| columns.iter().filter_map(|i| schema.columns.get(*i)).all(fit);
         (prefix_column.is_some() || !all(can_be_key), !all(is_identity))
@@ -688,7 +695,7 @@ fn keys(schema: &TableSchema, parts: &[IndexPart<'_>]) -> Keys {
 fn choose_key(table: &mut CatalogTable, columns: &[String]) -> Result<(), String> {
     let CatalogTable { schema, index, prefix_column, unique, .. } = table;
     let same = |u: &&UniqueIndex| is_key(schema, &u.columns, columns);
-    // One that can be walked, where there are several over these columns.
+    // Among several indexes on these columns, prefer one that supports range scans.
     let chosen = unique.iter().filter(same).min_by_key(|u| u.prefix_column.is_some());
     let is_better = prefix_column.is_some() && chosen.is_some_and(|u| u.prefix_column.is_none());
     if is_key(schema, &schema.key, columns) && !is_better {
@@ -773,7 +780,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_choose_tables_and_say_what_they_miss() {
+    fn patterns_select_tables_and_report_missing_matches() {
         let all = listed(&["crm.users", "shop.items", "shop.orders", "view shop.report", "shop.tmp_1"]);
         for (patterns, chosen, problems, warnings) in [
             (vec!["shop.*", "!shop.tmp_*"], vec!["items", "orders"], 0, 1),
@@ -842,11 +849,11 @@ mod tests {
                 2,
             ),
             (vec![part("a", Some("f"), true)], vec![3], Some("a"), 1),
-            // A beginning is unique, but cannot be walked.
+            // A prefix index is unique, but does not support chunked reads.
             (vec![part("p", Some("a"), false)], vec![0], Some("p"), 1),
             (vec![part("p", Some("a"), false), part("q", Some("b"), true)], vec![1], Some("q"), 2),
             (vec![part("f", Some("f"), true), part("p", Some("a"), false)], vec![0], Some("p"), 2),
-            // NULLs and expressions make no key.
+            // Nullable columns and expressions cannot form a key.
             (vec![part("n", Some("n"), true)], vec![], None, 0),
             (vec![part("e", None, true), part("e", Some("a"), true)], vec![], None, 0),
             (vec![], vec![], None, 0),

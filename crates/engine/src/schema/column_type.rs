@@ -31,7 +31,7 @@ pub struct ColumnRow<'a> {
     pub collation: Option<u16>,
 }
 
-/// MySQL's collation id of bytes.
+/// The id of MySQL's `binary` collation.
 const BINARY: u16 = 63;
 
 /// Returns the column that `row` describes.
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn types_that_are_not_known_are_named() {
+    fn unknown_type_is_named_in_the_error() {
         let row = ColumnRow { name: "c", data_type: "geography", column_type: "geography", ..ColumnRow::default() };
         assert_eq!(column(&row).unwrap_err(), "column c has the type geography, which is not supported");
         let row = ColumnRow {

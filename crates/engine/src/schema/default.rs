@@ -141,7 +141,7 @@ pub(crate) fn set_table_collation(defaults: &mut Vec<ColumnDefault>, id: u16) {
     defaults.push(ColumnDefault::TableCollation(id));
 }
 
-/// The value that a server that is not strict stores where none was given.
+/// The implicit default that a server stores outside strict mode.
 fn zero(ty: &ColumnType) -> Option<ColumnValue<'static>> {
     Some(match ty {
         ColumnType::Char { .. } | ColumnType::VarChar { .. } | ColumnType::Text { .. } => {
@@ -214,14 +214,14 @@ fn constant_of<'a>(ty: &ColumnType, text: &'a str) -> Option<ColumnValue<'a>> {
         ColumnType::Date => ColumnValue::Date(date(text)?),
         ColumnType::DateTime { .. } | ColumnType::OldDateTime { .. } => ColumnValue::DateTime(datetime(text)?),
         ColumnType::Time { .. } | ColumnType::OldTime { .. } => ColumnValue::Time(time(text)?),
-        // In the time zone of whoever asks, but for the zero value.
+        // Any other TIMESTAMP default is shown in the querying session's time zone.
         ColumnType::Timestamp { .. } | ColumnType::OldTimestamp { .. } if text.starts_with("0000-00-00 00:00:00") => {
             ColumnValue::Timestamp(Timestamp { seconds: 0, micros: 0 })
         }
         ColumnType::Char { .. } | ColumnType::VarChar { .. } => {
             ColumnValue::Text { bytes: text.as_bytes(), charset: Charset::Utf8mb4 }
         }
-        // Printed as hexadecimal digits where they are more than that.
+        // Other binary defaults are shown in hexadecimal.
         ColumnType::Binary { .. } | ColumnType::VarBinary { .. } if text.is_ascii() && !text.starts_with("0x") => {
             ColumnValue::Bytes(text.as_bytes())
         }
@@ -235,7 +235,7 @@ fn date(text: &str) -> Option<Date> {
     Some(Date { year: year.parse().ok()?, month: month.parse().ok()?, day: day.parse().ok()? })
 }
 
-/// Hours (or more digits), minutes, seconds, microseconds.
+/// Parses hours (possibly more than two digits), minutes, seconds and microseconds.
 fn clock(text: &str) -> Option<(u16, u8, u8, u32)> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let mut parts = whole.splitn(3, ':');
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_catalog_says_becomes_a_value() {
+    fn catalog_defaults_are_parsed_into_values() {
         let int = || ColumnType::Int { unsigned: false };
         let text = || ColumnType::VarChar { max_bytes: 40 };
         let labels = || vec!["a".to_owned(), "b".to_owned()].into();

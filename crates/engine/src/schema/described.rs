@@ -6,7 +6,7 @@ use millstream_wire::{Connection, Error, Flavor, ResultSet, ServerVersion};
 
 use crate::schema::ident::text_literal;
 
-/// Tables that one statement names.
+/// The maximum number of tables per query.
 pub(super) const AT_ONCE: usize = 1000;
 
 /// A condition on `information_schema.STATISTICS`: an index that the optimizer must not use cannot be forced.
@@ -20,7 +20,7 @@ fn usable(version: ServerVersion) -> &'static str {
     }
 }
 
-/// A condition: the column has one of these values. Servers look an equation up, and may search for a list.
+/// Builds a condition that `column` is one of `names`. A single name uses `=`, because servers may scan for an IN list.
 pub(crate) fn among<'n>(column: &str, names: impl Iterator<Item = &'n str>) -> String {
     let literals: Vec<String> = names.collect::<BTreeSet<_>>().into_iter().map(text_literal).collect();
     match literals.as_slice() {
@@ -30,10 +30,10 @@ pub(crate) fn among<'n>(column: &str, names: impl Iterator<Item = &'n str>) -> S
     }
 }
 
-/// Of one table.
+/// The catalog rows of one table.
 pub(super) struct Described {
     pub(super) columns: ResultSet,
-    /// An expression has no column name.
+    /// The unique indexes. A functional key part has no column name.
     pub(super) indexes: ResultSet,
 }
 
@@ -70,7 +70,7 @@ pub(super) async fn describe(connection: &mut Connection, tables: &[(&str, &str)
         let name = [table.0.to_owned(), table.1.to_owned()];
         described.push(match columns.remove(&name) {
             Some(columns) => Described { columns, indexes: indexes.remove(&name).unwrap_or_default() },
-            // A server whose names have no case may spell it otherwise here.
+            // A case-insensitive server may return the name in a different case.
             None => ask(connection, &[*table]).await?,
         });
     }

@@ -31,7 +31,7 @@ fn may_hide_characters(column: &Column, text: &str) -> bool {
 /// The table that is being read.
 struct Table<'c> {
     connection: &'c mut Connection,
-    /// Quoted.
+    /// The quoted table name.
     name: String,
 }
 

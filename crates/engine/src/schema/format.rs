@@ -3,7 +3,7 @@
 use crate::expr::Declared;
 use crate::schema::default::ColumnDefault;
 
-/// Of a type with this name in lower case and these arguments.
+/// Derives the format from a lower-case type name and its arguments.
 pub(crate) fn of_type(name: &str, args: &[&str], is_zerofill: bool) -> Declared {
     let [width, scale] = [0, 1].map(|at| args.get(at).and_then(|arg| arg.trim().parse::<u8>().ok()));
     let (is_float, default) = match name {
@@ -20,7 +20,7 @@ pub(crate) fn of_type(name: &str, args: &[&str], is_zerofill: bool) -> Declared 
     Declared { decimals: scale.filter(|_| is_float), zerofill: is_zerofill.then_some(width) }
 }
 
-/// Of the catalog's `COLUMN_TYPE`.
+/// Parses the format from the catalog's `COLUMN_TYPE`.
 pub(crate) fn parse(text: &str) -> Declared {
     let mut words = text.split(['(', ',', ')', ' ']);
     of_type(words.next().unwrap_or_default(), &Vec::from_iter(words.take(2)), text.ends_with(" zerofill"))

@@ -9,8 +9,9 @@ use crate::config::{NameCase, TableRules};
 use crate::schema::default::ColumnDefault;
 use crate::snapshot::sql::quoted;
 
-/// Ordinals of the columns that no target gets, ascending. `renamed`: what [`renamed_after`] gave last; it holds as long as the
-/// configuration excludes one of these names.
+/// The ordinals of the columns that no target gets, ascending.
+///
+/// `renamed` is the last result of [`renamed_after`]. It applies while the configuration excludes one of its names.
 ///
 /// # Errors
 /// As [`TableRules::excluded`].
@@ -21,7 +22,7 @@ pub(crate) fn excluded(
     renamed: &[String],
     case: NameCase,
 ) -> Result<Vec<usize>, Vec<String>> {
-    // What is excluded may have another name by now.
+    // An excluded column may have been renamed.
     let all_seen = !defaults.contains(&ColumnDefault::Unseen) && renamed.is_empty();
     let mut ordinals = rules.excluded_of(schema, case, all_seen)?;
     let holds = rules.excluded_names(&schema.database, &schema.table, case).iter().any(|name| is_among(name, renamed));
@@ -111,20 +112,20 @@ pub(crate) fn renamed_after(
     names
 }
 
-/// The same where nothing is known of what happened between the two.
+/// Like [`renamed_after`], when the statements between the two schemas are unknown.
 pub(crate) fn renamed_after_gap(excluded: (&[String], &[String]), before: &[String], now: &TableSchema) -> Vec<String> {
     let was = |c: &Column| before.iter().position(|name| name.to_lowercase() == c.name.to_lowercase());
     renamed_after(excluded, before, now, &now.columns.iter().map(was).collect::<Vec<_>>(), false)
 }
 
-/// Columns that the catalog does not show this account, by the names that the configuration excludes.
+/// Columns that the user has no privileges on. They are assigned the names that the configuration excludes.
 pub(crate) struct Denied {
     names: Vec<String>,
     found: usize,
 }
 
 impl Denied {
-    /// Looks at what `information_schema.COLUMNS` shows of a table; `None` if that is everything.
+    /// Checks whether `information_schema.COLUMNS` hides columns of a table; `None` if it shows all.
     pub(crate) async fn read(
         connection: &mut Connection,
         (database, table): (&str, &str),
@@ -147,7 +148,7 @@ impl Denied {
         }
     }
 
-    /// Columns that stand before the one in this row of the catalog, of which `schema` has what came before.
+    /// Appends placeholders to `schema` for the hidden columns that precede the catalog row `row`.
     pub(crate) fn before(
         &mut self,
         columns: &ResultSet,
@@ -158,17 +159,17 @@ impl Denied {
         while place(columns, row).is_some_and(|at| at > schema.columns.len()) {
             let name = self.names.get(self.found).cloned().unwrap_or_default();
             self.found = self.found.saturating_add(1);
-            // Its type is the log's.
+            // A placeholder; the real type comes from the binlog.
             let ty = ColumnType::TinyInt { unsigned: false };
             schema.columns.push(Column { name, ty, nullable: true, charset: Charset::Binary, collation: 63 });
             defaults.push(ColumnDefault::Unseen);
         }
     }
 
-    /// Notes that there may be more behind the last column.
+    /// Records that more hidden columns may follow the last visible one.
     ///
     /// # Errors
-    /// Columns that are neither seen nor excluded.
+    /// A column is neither visible nor excluded.
     pub(crate) fn behind(&self, schema: &TableSchema, defaults: &mut Vec<ColumnDefault>) -> Result<(), String> {
         if self.found > self.names.len() {
             let (database, table) = (&schema.database, &schema.table);
@@ -208,11 +209,11 @@ pub(crate) fn with_row_id(mut schema: TableSchema, logged: Option<&TableSchema>)
     schema
 }
 
-/// The columns of a captured table that only the log knows.
+/// The columns of a captured table that appear only in the binlog.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unseen {
     ordinals: Vec<usize>,
-    /// There may be others behind the last one.
+    /// Whether more columns may follow the last known one.
     more: bool,
 }
 
@@ -224,7 +225,7 @@ impl Unseen {
         Self { ordinals: (0..columns).filter(is_unseen).collect(), more }
     }
 
-    /// Whether rows may have values behind those of the last column that is known.
+    /// Whether rows may have values after the last known column.
     pub(crate) const fn are_behind(&self) -> bool {
         self.more
     }
@@ -269,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_seen_is_the_logs() {
+    fn hidden_columns_use_binlog_metadata() {
         let known = schema(&["id", "", "name"]);
         let logged = schema(&["@1", "@2", "@3", "@4"]);
         let names = |schema: &TableSchema| schema.columns.iter().map(|c| c.name.clone()).collect::<Vec<_>>().join(" ");

@@ -25,7 +25,7 @@ impl QualifiedName {
         (self.database.to_string(), self.table.to_string())
     }
 
-    /// The same for all spellings of it.
+    /// A case-insensitive key for this name.
     pub(crate) fn folded(&self) -> String {
         format!("{}\0{}", self.database, self.table).to_lowercase()
     }

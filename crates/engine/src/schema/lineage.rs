@@ -13,7 +13,7 @@ use crate::config::{Config, NameCase, Origins};
 use crate::schema::hidden::is_among;
 use crate::schema::shape::ColumnHistory;
 
-/// What is known of the past of all tables that had one name.
+/// The combined history of all tables that have had one name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Ancestry {
@@ -35,7 +35,7 @@ impl Ancestry {
         self.renames.extend(pairs.map(|(a, b)| (a.to_lowercase(), b.to_lowercase())).filter(|(a, b)| a != b));
     }
 
-    /// One statement renames these columns. `named` are the configured names.
+    /// Records the column renames of one statement. `named` are the configured names.
     pub(crate) fn rename_columns(&mut self, renames: &[(&str, &str)], named: &[String]) {
         let moved = named.iter().flat_map(|name| renames.iter().map(move |pair| (name, pair)));
         let moved = moved.filter(|(name, (from, _))| self.was_called(from, name));
@@ -56,7 +56,7 @@ impl Ancestry {
     }
 }
 
-/// By table name, in lower case if the source ignores case.
+/// The ancestry of each table name, in lower case if the source ignores case.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lineage(BTreeMap<String, Ancestry>);
 

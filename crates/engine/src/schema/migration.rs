@@ -7,19 +7,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::delivery::{SourceOffset, TxnId};
 
-/// Copies that are remembered, and statements about each.
+/// The limits on tracked shadow tables, and on statements per shadow table.
 const COPIES: usize = 100;
 const STATEMENTS: usize = 8;
 
 /// A table's database and name.
 type Name = (String, String);
 
-/// The migrations that the stream has seen. This may be durable before the stream's place is, so everything has its transaction.
+/// The migrations that the stream has seen. This may be stored ahead of the checkpoint, so every entry records its
+/// transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Migrations {
     /// Oldest first.
     copies: Vec<TableCopy>,
-    /// Tables of the tools that `source.tables` matches, and that get no targets.
+    /// Helper tables that match `source.tables` but are not replicated.
     pub(crate) left_out: BTreeSet<Name>,
 }
 
@@ -27,14 +28,14 @@ pub(crate) struct Migrations {
 struct TableCopy {
     name: Name,
     created: TxnId,
-    /// Each with its text and `sql_mode`.
+    /// The ALTER statements, each with its text and `sql_mode`.
     alters: Vec<(TxnId, String, u64)>,
-    /// From here on it is gone, or differs from its table by more than these.
+    /// The transaction after which the copy is gone, or differs from the original by more than `alters`.
     ended: Option<TxnId>,
 }
 
 impl Migrations {
-    /// A copy is made.
+    /// Records the creation of a shadow table.
     pub(crate) fn created(&mut self, name: Name, txn: &TxnId) {
         self.copies.retain(|copy| copy.name != name);
         if self.copies.len() >= COPIES {
@@ -43,7 +44,7 @@ impl Migrations {
         self.copies.push(TableCopy { name, created: txn.clone(), alters: Vec::new(), ended: None });
     }
 
-    /// A table is altered. Whether it is a copy, which remembers that.
+    /// Records an ALTER if `name` is a tracked shadow table. Returns whether it is.
     pub(crate) fn altered(&mut self, name: &Name, txn: &TxnId, sql: &[u8], sql_mode: u64) -> bool {
         let Some(copy) = self.copies.iter_mut().find(|copy| copy.name == *name && copy.ended.is_none()) else {
             return false;
@@ -53,7 +54,7 @@ impl Migrations {
         true
     }
 
-    /// Anything else is done to a table: neither it nor a copy of it is known any more. Whether one was.
+    /// Stops tracking a table and its shadow tables after any other DDL. Returns whether one was tracked.
     pub(crate) fn ended(&mut self, (database, table): &Name, txn: &TxnId) -> bool {
         let concerns = |name: &str| name == table || belongs_to(name).is_some_and(|(of, _)| of == table);
         let mut any = false;
@@ -70,7 +71,7 @@ impl Migrations {
         Some(copy.alters.iter().map(|(_, sql, mode)| (sql.as_str(), *mode)).collect())
     }
 
-    /// Forgets what lies behind `place`, where the stream begins: it comes again.
+    /// Forgets everything after the stream's start position `place`, because it will be read again.
     pub(crate) fn rewind(&mut self, place: &SourceOffset) {
         self.copies.retain_mut(|copy| {
             copy.alters.retain(|(txn, ..)| place.contains(txn));
@@ -79,16 +80,16 @@ impl Migrations {
     }
 }
 
-/// What such a table is to the one that it belongs to.
+/// The role of a helper table in a migration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// The copy.
+    /// The shadow table that will replace the original.
     Copy,
-    /// The table as it was, or a log of the migration.
+    /// The old table or the migration's changelog.
     Other,
 }
 
-/// The table that one of this name belongs to: `_orders_gho`, `__orders_new`, `_orders_20240131120000_del`.
+/// Returns the original table for a helper name such as `_orders_gho`, `__orders_new` or `_orders_20240131120000_del`.
 pub(crate) fn belongs_to(table: &str) -> Option<(&str, Role)> {
     let name = table.trim_start_matches('_');
     if name.len() == table.len() {
@@ -111,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tables_of_a_migration_are_known_by_their_names() {
+    fn migration_helper_tables_are_recognized_by_name() {
         for (table, want) in [
             ("_orders_gho", Some(("orders", Role::Copy))),
             ("__orders_new", Some(("orders", Role::Copy))),

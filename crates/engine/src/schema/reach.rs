@@ -7,7 +7,7 @@ use crate::schema::catalog::collation_ids;
 use crate::schema::ddl::{Facts, Name, Object, Question, Routine, View};
 use crate::schema::ident::{quoted, text_literal};
 
-/// Answers a question. What the account may not see is said to be hidden, never to be missing.
+/// Queries the catalog. Objects that the user cannot see are reported as hidden, never as missing.
 ///
 /// # Errors
 /// The connection breaks.
@@ -30,7 +30,7 @@ pub(crate) async fn answer(connection: &mut Connection, question: &Question) -> 
     Ok(facts)
 }
 
-/// What the server takes where a column's definition is silent.
+/// Reads the server defaults that apply to column definitions.
 async fn server_defaults(connection: &mut Connection, facts: &mut Facts) -> Result<(), Error> {
     let sets = "SELECT CHARACTER_SET_NAME AS c, DEFAULT_COLLATE_NAME AS n FROM information_schema.CHARACTER_SETS";
     let sets = connection.query_all(sets).await?;
@@ -55,7 +55,7 @@ async fn object(connection: &mut Connection, name: &Name) -> Result<Object, Erro
     let statement = format!("SELECT TABLE_TYPE AS k FROM information_schema.TABLES WHERE {}", place(name));
     let found = connection.query_all(&statement).await?;
     match found.text(0, "k") {
-        // A temporary table, or gone since: it has no triggers now.
+        // The table is temporary or was dropped, so it has no triggers now.
         None => Ok(Object { triggers: Some(Vec::new()), ..Object::default() }),
         Some("VIEW" | "SYSTEM VIEW") => Ok(Object { view: Some(view(connection, name).await?), ..Object::default() }),
         Some(_) => Ok(Object {
@@ -72,14 +72,14 @@ async fn view(connection: &mut Connection, name: &Name) -> Result<View, Error> {
     let text = found.text(0, "v").filter(|text| !text.is_empty()).map(str::to_owned);
     let mut databases: Vec<String> = Vec::new();
     if text.is_none() && connection.version().is_mariadb() {
-        // Its columns tell of which database they are. (MySQL names the view's own.)
+        // The result metadata has each column's database. MySQL reports the view's own database.
         let tried = connection.query(&format!("SELECT * FROM {}.{} LIMIT 0", quoted(&name.0), quoted(&name.1))).await;
         match tried {
             Ok(mut rows) => {
                 databases.extend(rows.columns().iter().map(|c| c.schema.clone()).filter(|d| !d.is_empty()));
                 while rows.next().await?.is_some() {}
             }
-            // It may stand for a table that is gone.
+            // The view may refer to a dropped table.
             Err(e) if e.server_error().is_some() => {}
             Err(e) => return Err(e),
         }
@@ -89,7 +89,7 @@ async fn view(connection: &mut Connection, name: &Name) -> Result<View, Error> {
     Ok(View { text, databases })
 }
 
-/// The account as the lists of rights have it. A name may hold an `@`, a host does not.
+/// The current user in the format of the privilege tables. A user name may contain `@`, but a host cannot.
 const GRANTEE: &str = "CONCAT('''', LEFT(CURRENT_USER(), CHAR_LENGTH(CURRENT_USER()) - LOCATE('@', REVERSE(CURRENT_USER()))), \
                        '''@''', SUBSTRING_INDEX(CURRENT_USER(), '@', -1), '''')";
 
@@ -103,7 +103,7 @@ async fn triggers(connection: &mut Connection, name: &Name) -> Result<Option<Vec
     if !found.is_empty() {
         return Ok(Some((0..found.len()).filter_map(|row| found.text(row, "body")).map(str::to_owned).collect()));
     }
-    // None, or none that this account may see.
+    // Either there are no triggers, or the user cannot see them.
     let may = format!("PRIVILEGE_TYPE = 'TRIGGER' AND GRANTEE = {GRANTEE}");
     let statement = format!(
         "SELECT 1 AS x FROM information_schema.USER_PRIVILEGES WHERE {may} UNION \
@@ -114,8 +114,8 @@ async fn triggers(connection: &mut Connection, name: &Name) -> Result<Option<Vec
     Ok((!may.is_empty()).then(Vec::new))
 }
 
-/// Tables whose rows change with those of this one by a foreign key. Older servers, and MariaDB, hide foreign keys from an account that
-/// may only read; `check` warns of those of captured tables.
+/// The child tables of cascading foreign keys. Older MySQL versions and MariaDB hide foreign keys from a read-only
+/// user; `check` warns about those of captured tables.
 async fn children(connection: &mut Connection, (database, table): &Name) -> Result<Vec<Name>, Error> {
     if !connection.version().is_at_least(Flavor::MySql, (8, 0, 0)) {
         return Ok(Vec::new());

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-/// The statement with the strings that follow `BY`, `AS`, `USING`, `REPLACE`, `PASSWORD` or `=` replaced by `'***'`. For
-/// account and server statements only: elsewhere such words stand before other things.
+/// Replaces the strings after `BY`, `AS`, `USING`, `REPLACE`, `PASSWORD` or `=` with `'***'`. It is meant for account
+/// and server statements; elsewhere these words precede harmless values.
 pub(crate) fn redacted(sql: &[u8]) -> Cow<'_, [u8]> {
     let mut out = Vec::new();
     let mut rest = sql;
@@ -46,7 +46,7 @@ const fn is_word(b: u8) -> bool {
     b.is_ascii_alphanumeric() || matches!(b, b'_' | b'$') || b >= 0x80
 }
 
-/// Bytes of the string at the front with both quotes; all of the rest when it is not closed.
+/// The byte length of the leading string including its quotes, or of all `text` if it is not closed.
 fn quoted_len(text: &[u8]) -> usize {
     let Some((quote, inside)) = text.split_first() else { return 0 };
     let mut bytes = inside.iter().enumerate();
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_go_and_the_rest_stays() {
+    fn only_secrets_are_redacted() {
         for (sql, want) in [
             (
                 "CREATE USER 'u'@'%' IDENTIFIED WITH 'caching_sha2_password' AS '$A$005$it''s' REQUIRE NONE",

@@ -91,7 +91,7 @@ pub(crate) fn may_empty_silently(version: millstream_wire::ServerVersion) -> boo
 /// Opens a table. A restart empties MEMORY tables, but the server logs that only when each one is next opened.
 pub(crate) async fn open(connection: &mut Connection, database: &str, table: &str) -> Result<(), Error> {
     match connection.execute(&format!("SELECT 1 FROM {}.{} LIMIT 0", quoted(database), quoted(table))).await {
-        // It is gone, or another session has opened and locked it.
+        // The table was dropped, or another session has opened and locked it.
         Err(e) if e.server_error().is_some() && !e.is_retryable() => Ok(()),
         result => result.map(drop),
     }

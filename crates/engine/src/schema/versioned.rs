@@ -10,7 +10,7 @@ use crate::schema::column_type::{ColumnRow, column};
 use crate::schema::default::ColumnDefault;
 use crate::schema::ident::text_literal;
 
-/// The columns of the period that a table shows, by name: those that its CREATE TABLE does not name are hidden.
+/// The names of the ROW START and ROW END columns; `None` if they are implicit.
 pub(crate) struct Period {
     start: Option<String>,
     end: Option<String>,
@@ -37,10 +37,10 @@ impl Period {
         Ok(Self { start: named("ROW START"), end: named("ROW END") })
     }
 
-    /// Marks the period's columns of a table, and adds them where they are hidden: the log has them behind all others.
+    /// Marks the period columns. Implicit ones are appended, because they come last in the binlog.
     ///
     /// # Errors
-    /// Why its changes cannot be followed.
+    /// The table's changes cannot be replicated.
     pub(crate) fn complete(&self, schema: &mut TableSchema, defaults: &mut Vec<ColumnDefault>) -> Result<(), String> {
         for (shown, hidden, is_end) in [(&self.start, "row_start", false), (&self.end, "row_end", true)] {
             let mark =
@@ -75,16 +75,16 @@ const fn is_time(column: &Column) -> bool {
     matches!(column.ty, millstream_binlog::ColumnType::Timestamp { .. })
 }
 
-/// The ordinal of the column that says until when a row is what it is, if the table keeps its history.
+/// The ordinal of the ROW END column, if the table is system-versioned.
 pub(crate) fn row_end(defaults: &[ColumnDefault]) -> Option<usize> {
     defaults.iter().position(|default| matches!(default, ColumnDefault::RowEnd { .. }))
 }
 
-/// What a change means for the rows that are current; `None` if it is one of the history alone. A row that is deleted is logged as
-/// an update that ends it.
+/// Translates a change into its effect on current rows; `None` if it affects only history rows. A delete is logged as
+/// an update of ROW END.
 pub(crate) fn current<'a, 't>(change: RowChange<'a, 't>, row_end: Option<usize>) -> Option<RowChange<'a, 't>> {
     let Some(end) = row_end else { return Some(change) };
-    // An image may lack what it did not change.
+    // A row image may omit unchanged columns.
     let is_current = |row: &Row<'_, '_>| row.value(end).map(|value| is_open(&value));
     match change {
         RowChange::Insert(row) | RowChange::Delete(row) => is_current(&row).unwrap_or(true).then_some(change),
@@ -100,7 +100,7 @@ pub(crate) fn current<'a, 't>(change: RowChange<'a, 't>, row_end: Option<usize>)
     }
 }
 
-/// The end of time: 2038 on older servers, 2106 since MariaDB 11.5.
+/// Whether ROW END has the maximum value, which marks a current row: 2038 on older servers, 2106 since MariaDB 11.5.
 fn is_open(value: &ColumnValue<'_>) -> bool {
     const ENDS: [u64; 2] = [i32::MAX as u64, u32::MAX as u64];
     matches!(value, ColumnValue::Timestamp(Timestamp { seconds, micros: 999_999 }) if ENDS.contains(seconds))
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_current_until_the_end_of_time() {
+    fn maximum_row_end_marks_a_current_row() {
         for (value, open) in [
             (time(2_147_483_647, 999_999), true),
             (time(4_294_967_295, 999_999), true),

@@ -11,7 +11,7 @@ use crate::schema::ddl::token::Token;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AlterTable {
     pub(crate) table: TableName,
-    /// Rows that do not fit what is asked for are thrown away (MariaDB, and MySQL before 5.7).
+    /// IGNORE silently deletes rows that violate the new definition (MariaDB, and MySQL before 5.7).
     pub(crate) ignore: bool,
     pub(crate) clauses: Vec<Clause>,
 }
@@ -19,39 +19,40 @@ pub(crate) struct AlterTable {
 /// What one clause does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Clause {
-    /// Columns, key and rows stay as they are. `checks`: a row may not fit, which is an error unless IGNORE stands before.
+    /// Changes no columns, key or rows. With `checks`, rows are validated, and a violation is an error unless IGNORE is
+    /// given.
     Same { checks: bool },
-    /// A foreign key is made.
+    /// Adds a foreign key.
     ForeignKey,
-    /// An index is made.
+    /// Adds an index.
     MakesIndex { unique: bool },
     /// An index is dropped, renamed or hidden.
     LosesIndex(String),
-    /// Columns are new; those that are there already are left as they are, if that is asked for.
+    /// Adds columns. With `if_missing` (IF NOT EXISTS), existing ones are skipped.
     Adds { columns: Vec<Definition>, if_missing: bool },
-    /// The primary key goes.
+    /// Drops the primary key.
     LosesKey,
-    /// These columns are the primary key.
+    /// Adds a primary key on these columns.
     AddsKey(Vec<String>),
-    /// Texts get another character set and collation.
+    /// CONVERT TO CHARACTER SET.
     Converts(Collating),
     /// The table gets another default character set or collation. Existing columns keep theirs.
     Collates(Collating),
-    /// Rows go with their partitions.
+    /// Drops or truncates partitions.
     LosesRows,
-    /// A column is defined anew, or gets another name. Nothing, if it is not there and `if_exists`.
+    /// MODIFY or CHANGE COLUMN. With `if_exists`, a missing column is skipped.
     Defines { column: String, if_exists: bool, definition: Box<Definition> },
-    /// A column goes.
+    /// Drops a column.
     Loses { column: String, if_exists: bool },
-    /// A column gets another name.
+    /// Renames a column.
     Names { column: String, to: String, if_exists: bool },
-    /// A column's default is another one; its rows stay as they are.
+    /// Changes a column's default without changing rows.
     Default { column: String, default: Literal },
-    /// The table has this name from now on.
+    /// Renames the table.
     Renames(TableName),
-    /// Rows come from this table, or go there.
+    /// Moves rows to or from another table.
     Exchanges(TableName),
-    /// Rows or columns are others, or it is not known what this does.
+    /// Changes rows or columns in another way, or is not recognized.
     Changes,
 }
 
@@ -71,7 +72,7 @@ impl AlterTable {
         names.filter(|(from, to)| from != to).collect()
     }
 
-    /// What CONVERT TO names.
+    /// The character set and collation of a CONVERT TO clause.
     pub(crate) fn converts(&self) -> Option<&Collating> {
         self.clauses.iter().find_map(|clause| if let Clause::Converts(to) = clause { Some(to) } else { None })
     }
@@ -93,7 +94,7 @@ impl AlterTable {
         self.clauses.iter().filter_map(|clause| if let Clause::Exchanges(name) = clause { Some(name) } else { None })
     }
 
-    /// Whether it makes a rule that rows may not fit.
+    /// Whether the statement adds a constraint that existing rows may violate.
     pub(crate) fn checks_rows(&self) -> bool {
         self.clauses.iter().any(|clause| match clause {
             Clause::Same { checks } => *checks,
@@ -105,7 +106,7 @@ impl AlterTable {
         })
     }
 
-    /// Whether no schema of the table is needed to tell that its columns and rows stay as they are.
+    /// Whether the statement leaves columns and rows unchanged, whatever the table's schema is.
     pub(crate) fn is_harmless(&self) -> bool {
         let ignore = self.ignore;
         self.clauses.iter().all(|clause| match clause {
@@ -121,7 +122,7 @@ impl AlterTable {
 const SAME: Clause = Clause::Same { checks: false };
 const CHECKED: Clause = Clause::Same { checks: true };
 
-/// What follows `ALTER … TABLE`.
+/// Parses the rest of `ALTER … TABLE`.
 pub(crate) fn alter_table(c: &mut Cursor<'_>, ignore: bool) -> Option<AlterTable> {
     c.if_exists()?;
     let table = c.table()?;
@@ -137,7 +138,7 @@ pub(crate) fn alter_table(c: &mut Cursor<'_>, ignore: bool) -> Option<AlterTable
     Some(AlterTable { table, ignore, clauses })
 }
 
-/// One clause, up to the comma behind it. The partitioning at the end of a statement has none before it.
+/// Parses one clause, up to the next comma. A trailing partitioning clause is not preceded by a comma.
 fn clause(c: &mut Cursor<'_>) -> Option<Clause> {
     if let Some(partitions) = partitions(c)? {
         return Some(partitions);
@@ -165,7 +166,7 @@ fn clause(c: &mut Cursor<'_>) -> Option<Clause> {
         c.next()?;
         SAME
     } else if c.take_all(&["ORDER", "BY"]) {
-        // Nothing but names follows.
+        // Only column names can follow.
         return to_the_end(c, SAME);
     } else if c.take_any(&["FORCE", "SECONDARY_LOAD", "SECONDARY_UNLOAD"]) {
         SAME
@@ -176,7 +177,7 @@ fn clause(c: &mut Cursor<'_>) -> Option<Clause> {
     Some(found)
 }
 
-/// What is done with partitions stands alone, at the statement's end.
+/// Parses a partition operation, which is always the last clause.
 fn partitions(c: &mut Cursor<'_>) -> Option<Option<Clause>> {
     const HARMLESS: [&str; 6] = ["REBUILD", "OPTIMIZE", "ANALYZE", "CHECK", "REPAIR", "COALESCE"];
     let found = if c.take_all(&["PARTITION", "BY"]) || c.take_all(&["ADD", "PARTITION"]) {
@@ -227,7 +228,7 @@ fn to_the_end(c: &mut Cursor<'_>, found: Clause) -> Option<Clause> {
 fn add(c: &mut Cursor<'_>) -> Option<Clause> {
     if c.take("CONSTRAINT") {
         c.if_exists()?;
-        // The name may be missing.
+        // The constraint name is optional.
         if !c.is_any(&["UNIQUE", "FOREIGN", "CHECK", "PRIMARY"]) {
             c.next();
         }
@@ -251,7 +252,7 @@ fn add(c: &mut Cursor<'_>) -> Option<Clause> {
     Some(Clause::Adds { columns, if_missing })
 }
 
-/// One definition, or some in brackets.
+/// Parses one column definition or a parenthesized list.
 fn columns(c: &mut Cursor<'_>) -> Option<Vec<Definition>> {
     const INDEXES: [&str; 9] =
         ["INDEX", "KEY", "UNIQUE", "PRIMARY", "FULLTEXT", "SPATIAL", "CONSTRAINT", "FOREIGN", "CHECK"];
@@ -270,7 +271,7 @@ fn columns(c: &mut Cursor<'_>) -> Option<Vec<Definition>> {
     (!inside || c.take_symbol(b')')).then_some(columns)
 }
 
-/// What follows CONVERT TO.
+/// Parses the rest of CONVERT TO.
 fn converts(c: &mut Cursor<'_>) -> Option<Clause> {
     let mut to = Collating::default();
     while to.take(c)? {}
@@ -289,7 +290,7 @@ fn constraint(c: &mut Cursor<'_>) -> Option<Clause> {
     }
 }
 
-/// The columns of a primary key, if it holds all of them.
+/// Parses the columns of a primary key. `None` unless all are indexed in full.
 fn primary_key(c: &Cursor<'_>) -> Option<Vec<String>> {
     let mut c = c.clone();
     while !c.take_symbol(b'(') {
@@ -368,7 +369,7 @@ fn rename(c: &mut Cursor<'_>) -> Option<Clause> {
     Some(Clause::Renames(c.table()?))
 }
 
-/// What follows MODIFY, and CHANGE, which names the column twice.
+/// Parses the rest of MODIFY or, with `twice`, of CHANGE, which has an old and a new name.
 fn define(c: &mut Cursor<'_>, twice: bool) -> Option<Clause> {
     c.take("COLUMN");
     let if_exists = c.if_exists()?;
@@ -377,9 +378,9 @@ fn define(c: &mut Cursor<'_>, twice: bool) -> Option<Clause> {
     Some(Clause::Defines { column, if_exists, definition: Box::new(definition(c, name, false)?) })
 }
 
-/// Options of a table: a name, perhaps `=`, and a value, one behind the other.
+/// Parses a sequence of table options of the form `name [=] value`.
 fn options(c: &mut Cursor<'_>) -> Option<Clause> {
-    /// Those that say how rows are stored, or nothing about rows.
+    /// Options that do not affect the content of rows.
     const HARMLESS: [&str; 31] = [
         "AUTO_INCREMENT",
         "AUTOEXTEND_SIZE",

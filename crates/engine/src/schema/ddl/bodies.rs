@@ -9,28 +9,28 @@ use crate::schema::ddl::dml::{self, Target, Writes};
 use crate::schema::ddl::facts::{Facts, Name, Question, Routine, View};
 use crate::schema::ddl::token::Tokens;
 
-/// Objects that are looked at for one statement: a server follows no deeper either.
+/// The maximum number of objects inspected per statement. Servers do not nest deeper either.
 const MOST: usize = 1000;
 
-/// What a change leads to.
+/// The direct and indirect effects of a write.
 #[derive(Debug, Default)]
 pub(crate) struct Followed {
     /// Captured tables that it writes to.
     pub(crate) written: Vec<Name>,
-    /// What has to be known to go on.
+    /// The catalog information that is still needed.
     pub(crate) ask: Question,
-    /// Databases that the bodies name which are seen.
+    /// The databases named in the visible bodies.
     pub(crate) named: Vec<String>,
-    /// Databases behind views whose text is hidden.
+    /// The databases underlying views whose definition is hidden.
     pub(crate) views: Vec<String>,
-    /// There is a view of which nothing is known.
+    /// Whether a view was reached whose underlying databases are unknown.
     pub(crate) any_view: bool,
     /// A table whose triggers, or a routine whose body, is hidden.
     pub(crate) unseen: Option<Name>,
 }
 
 impl Followed {
-    /// What a body writes to, and the database that it means where it names none.
+    /// Returns the writes of a trigger or routine body, and its default database.
     fn body(&mut self, text: &str, database: &str) -> (Writes, String) {
         let tokens = || Tokens::new(text.as_bytes(), 0, true);
         self.named.extend(crate::schema::ddl::parse::databases(tokens()).unwrap_or_default());
@@ -39,7 +39,7 @@ impl Followed {
     }
 }
 
-/// Follows `writes` of a session, or of a body, in `database`. `captured` finds a captured table.
+/// Resolves `writes` transitively, with `database` as the default database. `captured` looks up a captured table.
 pub(crate) fn follow<'s>(
     writes: &Writes,
     database: &str,

@@ -10,14 +10,14 @@ pub(crate) struct Definition {
     pub(crate) name: String,
     /// The type's name in lower case. A name of several words is replaced with its one-word synonym.
     pub(crate) ty: String,
-    /// Its numbers or labels.
+    /// The type's arguments: lengths, or ENUM and SET labels.
     pub(crate) args: Vec<String>,
     pub(crate) unsigned: bool,
     pub(crate) zerofill: bool,
     /// What NULL and NOT NULL say, or what another attribute implies.
     pub(crate) nullable: Option<bool>,
     pub(crate) collating: Collating,
-    /// AUTO_INCREMENT: zeros and NULLs become numbers.
+    /// `AUTO_INCREMENT`, which replaces zeros and NULLs with generated values.
     pub(crate) numbered: bool,
     pub(crate) default: Literal,
     /// It has a constraint that rows may violate.
@@ -161,7 +161,7 @@ fn attribute(c: &mut Cursor<'_>, d: &mut Definition) -> Option<bool> {
     Some(true)
 }
 
-/// The same for constraints.
+/// Like [`attribute`], for constraints.
 fn constraint(c: &mut Cursor<'_>, d: &mut Definition) -> Option<bool> {
     if c.take_all(&["PRIMARY", "KEY"]) || c.take("KEY") {
         (d.nullable, d.primary) = (Some(false), true);
@@ -192,7 +192,7 @@ fn constraint(c: &mut Cursor<'_>, d: &mut Definition) -> Option<bool> {
     Some(true)
 }
 
-/// The same for attributes that choose a character set or collation.
+/// Like [`attribute`], for character sets and collations.
 fn string_attribute(c: &mut Cursor<'_>, collating: &mut Collating) -> Option<bool> {
     let synonyms = [("ASCII", "latin1"), ("UNICODE", "ucs2"), ("BYTE", "binary")];
     if let Some((_, charset)) = synonyms.iter().find(|(word, _)| c.take(word)) {

@@ -78,7 +78,7 @@ impl<'a> Cursor<'a> {
         self.take_all(words).then_some(())
     }
 
-    /// `IF EXISTS` or `IF NOT EXISTS`, if that is next: whether it is.
+    /// Consumes `IF EXISTS` or `IF NOT EXISTS`. Returns whether it was present.
     pub(crate) fn if_exists(&mut self) -> Option<bool> {
         if !self.take("IF") {
             return Some(false);
@@ -87,7 +87,7 @@ impl<'a> Cursor<'a> {
         self.all(&["EXISTS"]).map(|()| true)
     }
 
-    /// How long a MariaDB waits for its lock.
+    /// Skips MariaDB's `WAIT n` or `NOWAIT`.
     pub(crate) fn lock_wait(&mut self) {
         if !self.take("NOWAIT") && self.take("WAIT") {
             self.next();
@@ -125,20 +125,20 @@ impl<'a> Cursor<'a> {
         Some(tables)
     }
 
-    /// The end of the statement, a semicolon allowed.
+    /// Expects the end of the statement, after optional semicolons.
     pub(crate) fn end(&mut self) -> Option<()> {
         while self.take_symbol(b';') {}
         self.peek().is_none().then_some(())
     }
 
-    /// Whether this symbol comes behind the next token.
+    /// Whether `symbol` follows the next token.
     pub(crate) fn then_is_symbol(&self, symbol: u8) -> bool {
         let mut ahead = self.clone();
         ahead.next();
         ahead.is_symbol(symbol)
     }
 
-    /// Passes over a token, or over what stands in brackets.
+    /// Skips one token or one parenthesized group.
     pub(crate) fn step(&mut self) -> Option<()> {
         if self.is_symbol(b'(') {
             return self.skip_brackets();
@@ -149,7 +149,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Passes over what stands in brackets, if a bracket is next.
+    /// Skips a parenthesized group, if one is next.
     pub(crate) fn skip_brackets(&mut self) -> Option<()> {
         let mut depth = 0_usize;
         while depth > 0 || self.is_symbol(b'(') {
@@ -167,12 +167,12 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// The primary key's name as an index.
+/// Whether this index name denotes the primary key.
 pub(crate) const fn is_primary(index: &str) -> bool {
     index.eq_ignore_ascii_case("PRIMARY")
 }
 
-/// Passes over the rest of a clause.
+/// Skips the rest of a clause.
 pub(crate) fn skip(c: &mut Cursor<'_>) -> Option<()> {
     while !is_over(c) {
         c.step()?;
@@ -180,18 +180,18 @@ pub(crate) fn skip(c: &mut Cursor<'_>) -> Option<()> {
     Some(())
 }
 
-/// Whether a clause is over.
+/// Whether the cursor is at the end of a clause.
 pub(crate) fn is_over(c: &Cursor<'_>) -> bool {
     matches!(c.peek(), None | Some(Token::Symbol(b',' | b';'))) || is_partitioning(c)
 }
 
-/// Whether the partitioning follows that ends a statement.
+/// Whether a trailing partitioning clause is next.
 fn is_partitioning(c: &Cursor<'_>) -> bool {
     c.is("PARTITION") && c.clone().take_all(&["PARTITION", "BY"])
         || c.is("REMOVE") && c.clone().take_all(&["REMOVE", "PARTITIONING"])
 }
 
-/// A word, a name or a text.
+/// Consumes a bare word, a quoted identifier or a string.
 pub(crate) fn word_or_text(c: &mut Cursor<'_>) -> Option<String> {
     match c.next()? {
         Token::Text(text) => String::from_utf8(text.into_owned()).ok(),

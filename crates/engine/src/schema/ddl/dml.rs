@@ -5,11 +5,11 @@ use crate::schema::ddl::TableName;
 use crate::schema::ddl::cursor::Cursor;
 use crate::schema::ddl::token::Token;
 
-/// Where a statement, or a body of many, may write.
+/// The tables and routines through which a statement or a routine body may write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Writes {
     pub(crate) tables: Vec<Target>,
-    /// Everything that is called: functions of the server itself are among them.
+    /// All called routines, including built-in functions.
     pub(crate) calls: Vec<TableName>,
 }
 
@@ -17,7 +17,7 @@ pub(crate) struct Writes {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
     pub(crate) table: TableName,
-    /// Where a column is given a value and its table is not said: the table is written to if it has this one.
+    /// For an assignment to an unqualified column: the table is written only if it has this column.
     pub(crate) column: Option<String>,
 }
 
@@ -30,7 +30,7 @@ impl Writes {
     }
 
     fn call(&mut self, database: Option<&Token<'_>>, routine: &Token<'_>) {
-        /// What often stands before a bracket and calls nothing.
+        /// Common words that precede a parenthesis but are not stored routines.
         const NO_CALL: [&str; 38] = [
             "ALL", "AND", "ANY", "AS", "BETWEEN", "BY", "CASE", "COUNT", "DISTINCT", "ELSE", "EXISTS", "FROM",
             "HAVING", "IF", "IN", "INTERVAL", "INTO", "JOIN", "KEY", "LIKE", "LIMIT", "MAX", "MIN", "NOT", "NOW", "ON",
@@ -45,7 +45,7 @@ impl Writes {
             return;
         }
         if let Some(table) = text(routine) {
-            // Routines are called in any case.
+            // Routine names are case-insensitive.
             let call = TableName { database: database.and_then(text), table: table.to_lowercase() };
             if !self.calls.contains(&call) {
                 self.calls.push(call);
@@ -54,7 +54,7 @@ impl Writes {
     }
 }
 
-/// What `text` writes to; `None` if it cannot be read.
+/// Collects the writes of the remaining tokens; `None` if they cannot be parsed.
 pub(crate) fn writes(c: &mut Cursor<'_>) -> Option<Writes> {
     let mut found = Writes::default();
     let mut before = None;
@@ -109,7 +109,8 @@ enum Verb {
 }
 
 impl Verb {
-    /// `ON UPDATE`, `FOR UPDATE`, `KEY UPDATE`, `AFTER DELETE` and names begin nothing.
+    /// Recognizes a keyword that starts a write. It does not in `ON UPDATE`, `FOR UPDATE`, `KEY UPDATE`, `AFTER DELETE`
+    /// or a name.
     fn of(word: &[u8], before: Option<&Token<'_>>) -> Option<Self> {
         const VERBS: [(&[u8], Verb); 7] = [
             (b"INSERT", Verb::Insert),
@@ -128,7 +129,7 @@ impl Verb {
     }
 }
 
-/// Passes over one token and gives it. Notes what is called.
+/// Consumes and returns one token, recording any routine call.
 fn step<'a>(c: &mut Cursor<'a>, found: &mut Writes) -> Option<Token<'a>> {
     let token = c.next()?;
     match &token {
@@ -150,7 +151,7 @@ fn step<'a>(c: &mut Cursor<'a>, found: &mut Writes) -> Option<Token<'a>> {
     Some(token)
 }
 
-/// Passes over one token, or over what stands in brackets. Notes what is called.
+/// Skips one token or one parenthesized group, recording routine calls.
 fn step_over(c: &mut Cursor<'_>, found: &mut Writes) -> Option<()> {
     let mut depth = 0_usize;
     loop {
@@ -170,7 +171,7 @@ fn insert(c: &mut Cursor<'_>, found: &mut Writes) -> Option<()> {
     while c.take_any(&["LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY", "IGNORE"]) {}
     c.take("INTO");
     found.write(c.table()?, None);
-    // The columns behind it are no call.
+    // The column list after the table name is not a call.
     Some(())
 }
 
@@ -188,14 +189,14 @@ fn load(c: &mut Cursor<'_>, found: &mut Writes) -> Option<()> {
     Some(())
 }
 
-/// A table that a statement names, and the name by which it goes on.
+/// A table reference with its optional alias.
 struct Reference {
     table: TableName,
     alias: Option<String>,
 }
 
 impl Reference {
-    /// Whether `name`, as a column or a list of targets has it, means this one.
+    /// Whether `name`, a column qualifier or a DELETE target, refers to this table.
     fn is(&self, name: &TableName) -> bool {
         match &self.alias {
             Some(alias) => name.database.is_none() && alias.eq_ignore_ascii_case(&name.table),
@@ -208,7 +209,7 @@ impl Reference {
     }
 }
 
-/// Words that may follow a table and are no other name of it.
+/// Keywords that can follow a table name and are not aliases.
 const NO_ALIAS: [&str; 25] = [
     "SET",
     "WHERE",
@@ -237,7 +238,7 @@ const NO_ALIAS: [&str; 25] = [
     "TABLESAMPLE",
 ];
 
-/// The tables up to one of these words, or the end of the statement.
+/// Parses table references up to one of the `end` keywords or the end of the statement.
 fn references(c: &mut Cursor<'_>, end: &[&str], found: &mut Writes) -> Option<Vec<Reference>> {
     let mut all = Vec::new();
     let mut wanted = true;
@@ -247,7 +248,7 @@ fn references(c: &mut Cursor<'_>, end: &[&str], found: &mut Writes) -> Option<Ve
             let mut inner = c.clone();
             inner.next();
             if inner.is_any(&["SELECT", "WITH", "VALUES"]) {
-                // A table of its own.
+                // A derived table.
                 step_over(c, found)?;
                 wanted = false;
             } else {
@@ -264,7 +265,7 @@ fn references(c: &mut Cursor<'_>, end: &[&str], found: &mut Writes) -> Option<Ve
             let alias = if named { Some(c.name()?) } else { None };
             all.push(Reference { table, alias });
         } else if c.is_symbol(b'(') {
-            // A condition, with commas of its own.
+            // A join condition, which may contain commas.
             step_over(c, found)?;
         } else {
             wanted = c.is_symbol(b',') || c.is_any(&["JOIN", "STRAIGHT_JOIN"]) || wanted && c.is("LATERAL");
@@ -274,7 +275,7 @@ fn references(c: &mut Cursor<'_>, end: &[&str], found: &mut Writes) -> Option<Ve
     Some(all)
 }
 
-/// `UPDATE references SET column = value, …`: those count whose columns are given values.
+/// Parses `UPDATE references SET column = value, …`. Only tables with assigned columns count as written.
 fn update(c: &mut Cursor<'_>, found: &mut Writes) -> Option<()> {
     while c.take_any(&["LOW_PRIORITY", "IGNORE"]) {}
     let all = references(c, &["SET"], found)?;
@@ -315,7 +316,7 @@ fn delete(c: &mut Cursor<'_>, found: &mut Writes) -> Option<()> {
     const END: [&str; 4] = ["WHERE", "ORDER", "LIMIT", "RETURNING"];
     while c.take_any(&["LOW_PRIORITY", "QUICK", "IGNORE"]) {}
     if c.take_all(&["HISTORY", "FROM"]) {
-        // Rows that a table does not have any more.
+        // DELETE HISTORY does not affect current rows.
         c.table()?;
         return Some(());
     }

@@ -15,59 +15,59 @@ use crate::schema::default::{ColumnDefault, booleans};
 use crate::schema::exact::labels;
 use crate::schema::format::declared;
 
-/// A captured table as a statement leaves it.
+/// A captured table's definition after a DDL statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Evolution {
     pub(crate) schema: TableSchema,
-    /// Which column each one was before.
+    /// Each column's previous ordinal; `None` for a new column.
     pub(crate) was: Vec<Option<usize>>,
-    /// Each column's default, where it is another one than before.
+    /// Each column's new default, if it has changed.
     pub(crate) defaults: Vec<Option<ColumnDefault>>,
     pub(crate) rows: Rows,
-    /// The key has other columns or another order: bounds of ranges that were read mean nothing any more.
+    /// The key's columns or sort order changed, which invalidates the bounds of completed ranges.
     pub(crate) reordered: bool,
-    /// Set where the schema is the catalog's, and no prediction.
+    /// Set if the schema was read from the catalog instead of predicted.
     pub(crate) catalog: Option<FromCatalog>,
     /// The table's default collation, if the statement changes it; 0 if the new one is not known.
     pub(crate) collation: Option<u16>,
     /// The ordinals of the `TINYINT(1)` columns, where the statement predicts the columns.
     pub(crate) booleans: Option<Vec<usize>>,
-    /// In that case also how each column is declared.
+    /// The declared number format of each column, if the columns are predicted.
     pub(crate) formats: Vec<Declared>,
     /// A copy has replaced the table. The binlog does not prove that it has the same rows.
     pub(crate) copied: bool,
 }
 
-/// What a statement does to the rows that are there, without a row event.
+/// How a statement affects existing rows without logging row events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rows {
-    /// Nothing, but that a new column has its constant default.
+    /// Rows are unchanged, except that new columns get their constant defaults.
     Same,
-    /// The same keys, with values that only reading tells.
+    /// The keys are unchanged, but the values must be read again.
     Changed,
-    /// Some are gone with their partition.
+    /// A partition's rows were removed.
     Dropped,
-    /// Some are gone with their partition, and others have come.
+    /// A partition's rows were replaced by others.
     Exchanged,
-    /// All are gone.
+    /// All rows were removed.
     Emptied,
-    /// They have other keys, or nobody can tell which are left.
+    /// The keys changed, or it is unknown which rows remain.
     Other,
 }
 
-/// What comes with a schema of the catalog.
+/// Additional properties of a schema that was read from the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FromCatalog {
     /// The unique index by which rows are matched.
     pub(crate) index: Option<String>,
-    /// The table is read in one piece.
+    /// Whether the table needs a full table scan.
     pub(crate) whole: bool,
-    /// Statements up to here may be in the schema already.
+    /// The schema may already reflect statements up to this position.
     pub(crate) log_end: Position,
 }
 
 impl Evolution {
-    /// A table whose columns stay as they are.
+    /// An evolution that affects only rows.
     pub(crate) fn of_rows(schema: &TableSchema, rows: Rows) -> Self {
         let columns = schema.columns.len();
         let (was, defaults) = ((0..columns).map(Some).collect(), vec![None; columns]);
@@ -85,7 +85,7 @@ impl Evolution {
         }
     }
 
-    /// A table that the catalog shows as `now`. Columns are known by their names, as `clauses` leave them.
+    /// An evolution to the catalog's definition `now`. Columns are matched by name, after the renames in `clauses`.
     pub(crate) fn seen(known: &Known<'_>, now: &Seen, clauses: &[Clause], rows: Rows) -> Self {
         let names: Vec<Option<&str>> = known.schema.columns.iter().map(|c| name_behind(&c.name, clauses)).collect();
         let was = |now: &Column| names.iter().position(|name| name.is_some_and(|name| same(name, &now.name)));
@@ -107,12 +107,12 @@ impl Evolution {
         evolution.with_key_compared(known.schema, Conversion::WORST)
     }
 
-    /// Each column that was there before: as it was, and as it is.
+    /// The old and new definition of each surviving column.
     pub(crate) fn pairs<'a>(&'a self, before: &'a TableSchema) -> impl Iterator<Item = (&'a Column, &'a Column)> {
         self.was.iter().zip(&self.schema.columns).filter_map(|(was, now)| Some((before.columns.get((*was)?)?, now)))
     }
 
-    /// Whether a name that the table had means another column now.
+    /// Whether an old column name now refers to a different column.
     pub(crate) fn reuses_a_name(&self, before: &TableSchema) -> bool {
         let had = |now: &Column| before.columns.iter().position(|c| same(&c.name, &now.name));
         self.schema.columns.iter().zip(&self.was).any(|(now, was)| had(now).is_some_and(|i| Some(i) != *was))
@@ -138,7 +138,7 @@ impl Evolution {
     }
 }
 
-/// What a column is called behind these clauses; `None`: it is dropped.
+/// A column's name after these clauses; `None` if it is dropped.
 fn name_behind<'a>(name: &'a str, clauses: &'a [Clause]) -> Option<&'a str> {
     let of_clause = |clause: &'a Clause| match clause {
         Clause::Loses { column, .. } if same(column, name) => Some(None),
@@ -200,10 +200,10 @@ fn same(a: &str, b: &str) -> bool {
     a.to_lowercase() == b.to_lowercase()
 }
 
-/// The table behind `alter`; `None`: that cannot be told.
+/// Predicts the table after `alter`; `None` if that is not possible.
 pub(crate) fn evolve(known: &Known<'_>, alter: &AlterTable, resolver: Resolver<'_>) -> Option<Evolution> {
     let mut table = Table { known, resolver, items: Vec::new(), rows: Rows::Same };
-    // As the server does it: what stays or is defined anew first, each in its place; then what has a new place.
+    // Like the server, first handle the columns that keep their position, then the added and moved ones.
     for (ordinal, column) in known.schema.columns.iter().enumerate() {
         if name_behind(&column.name, &alter.clauses).is_some() {
             table.carry_over(ordinal, column, alter)?;
@@ -216,7 +216,7 @@ pub(crate) fn evolve(known: &Known<'_>, alter: &AlterTable, resolver: Resolver<'
 }
 
 impl Table<'_> {
-    /// Values of a column may be others; in the key, that makes other rows.
+    /// Records that a column's values may change. For a key column, this changes the rows' identity.
     fn values_change(&mut self, was: Option<usize>) {
         let in_key = was.is_some_and(|ordinal| self.known.schema.key.contains(&ordinal));
         self.rows = if in_key || self.rows == Rows::Other { Rows::Other } else { Rows::Changed };
@@ -379,7 +379,7 @@ impl Table<'_> {
         let kept: Option<Vec<usize>> = kept.collect();
         let loses = known.index.is_none() && alter.clauses.contains(&Clause::LosesKey);
         let key = match key {
-            // Whether it serves better than what rows are matched by now, only the catalog tells.
+            // Only the catalog can show whether the new primary key should replace the current key.
             Some(_) if known.index.is_some() || known.schema.key.is_empty() => return None,
             Some(key) => key,
             None if loses => return None,
@@ -409,7 +409,7 @@ impl Table<'_> {
     }
 }
 
-/// Gives a text the collation `id`.
+/// Converts a text column to the collation `id`.
 fn convert(column: &mut Column, id: u16) -> Option<()> {
     let now = Charset::from_collation(id).filter(|charset| *charset != Charset::Binary)?;
     // Some servers keep the bytes of labels instead of converting them.
@@ -427,7 +427,7 @@ fn convert(column: &mut Column, id: u16) -> Option<()> {
             // A VARCHAR that no longer fits becomes a TEXT.
             *max_bytes = bytes(*max_bytes).filter(|n| u16::try_from(*n).is_ok())?;
         }
-        // So that what is there has room.
+        // The server widens the type so that existing values fit.
         ColumnType::Text { length_bytes } if after > before => *length_bytes = length_bytes.saturating_add(1).min(4),
         _ => {}
     }

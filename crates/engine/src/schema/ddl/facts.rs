@@ -24,22 +24,22 @@ impl Known<'_> {
     }
 }
 
-/// What is asked of the catalog.
+/// A request for catalog information.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Question {
-    /// Tables: whether they exist. The answer also has the server's collations and settings.
+    /// Tables to check for existence. The reply also has the server's collations and settings.
     pub(crate) tables: BTreeSet<Name>,
-    /// Tables and views that are written to: what that leads to.
+    /// Written tables and views whose triggers, definitions and foreign keys are needed.
     pub(crate) written: BTreeSet<Name>,
     /// Stored routines.
     pub(crate) routines: BTreeSet<Name>,
-    /// Tables: what they are now.
+    /// Tables whose current definition is needed.
     pub(crate) definitions: BTreeSet<Name>,
     /// The position from which those definitions must fit the rows.
     pub(crate) at: Option<Position>,
 }
 
-/// What the catalog has answered.
+/// The catalog's reply to a [`Question`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Facts {
     /// Whether each table exists.
@@ -52,7 +52,7 @@ pub(crate) struct Facts {
     pub(crate) system_is_utc: bool,
     pub(crate) written: BTreeMap<Name, Object>,
     pub(crate) routines: BTreeMap<Name, Routine>,
-    /// `None`: it is not there, cannot be captured, or may not fit the next rows.
+    /// `None` for a table that is missing, cannot be captured, or may not match the next row events.
     pub(crate) definitions: BTreeMap<Name, Option<Definition>>,
 }
 
@@ -62,9 +62,9 @@ pub(crate) struct Definition {
     pub(crate) schema: TableSchema,
     pub(crate) index: Option<String>,
     pub(crate) defaults: Vec<ColumnDefault>,
-    /// It is read in one piece.
+    /// Whether the table needs a full table scan.
     pub(crate) whole: bool,
-    /// The end of the log after the catalog was read.
+    /// The end of the binlog after the catalog was read.
     pub(crate) log_end: Position,
 }
 
@@ -80,29 +80,28 @@ impl Facts {
     }
 }
 
-/// What a change of a table or view leads to.
+/// The ways in which a write to a table or view can reach other tables.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Object {
     pub(crate) view: Option<View>,
     /// The bodies of its triggers; `None`: the account may not see them.
     pub(crate) triggers: Option<Vec<String>>,
-    /// Tables whose rows a foreign key changes with it.
+    /// The child tables of cascading foreign keys.
     pub(crate) children: Vec<Name>,
 }
 
-/// A view.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct View {
     /// Its SELECT; `None`: the account may not see it.
     pub(crate) text: Option<String>,
-    /// The databases of its columns, where the server tells them.
+    /// The databases of its columns, if the server reports them.
     pub(crate) databases: Vec<String>,
 }
 
 /// A stored function or procedure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Routine {
-    /// There is none: a function of the server.
+    /// No such stored routine exists, so the call is to a built-in function.
     Missing,
     /// The account may not see its body.
     Hidden,

@@ -114,7 +114,7 @@ mod tests {
 
     /// Conformance: E16
     #[test]
-    fn keys_with_actions_are_found_and_texts_are_not() {
+    fn cascading_keys_are_found_except_in_string_literals() {
         let create = "CREATE TABLE `c` (\n  `id` int COMMENT 'CONSTRAINT `x` FOREIGN KEY (`a`) REFERENCES `p` (`a`) ON DELETE CASCADE',\n  \
             CONSTRAINT `r` FOREIGN KEY (`a`) REFERENCES `p` (`id`) ON DELETE RESTRICT ON UPDATE NO ACTION,\n  \
             CONSTRAINT `k``1` FOREIGN KEY (`A`, `b``)`) REFERENCES `o.d`.`p` (`x`, `y`) ON DELETE NO ACTION ON UPDATE CASCADE,\n  \

@@ -44,7 +44,7 @@ fn statement(rng: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
-fn damaged_statements_are_answered_and_predictions_are_sound() {
+fn corrupted_statements_never_panic_and_predictions_are_sound() {
     let rounds = if std::env::var_os("MILLSTREAM_LONG").is_some() { 200_000 } else { 10_000 };
     let mut rng = Rng::with_seed(std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap()));
     let is_predicted = |_: &u32| {
@@ -66,7 +66,7 @@ fn the_seeds_of_the_fuzz_targets_pass() {
 }
 
 #[test]
-fn deep_statements_take_no_stack() {
+fn deep_nesting_does_not_overflow_the_stack() {
     for (head, part) in [
         ("", "SET STATEMENT a=1 FOR "),
         ("ALTER TABLE t ADD a INT DEFAULT ", "("),

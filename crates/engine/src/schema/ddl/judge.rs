@@ -17,7 +17,7 @@ use crate::schema::default::{ColumnDefault, booleans};
 use crate::schema::format::declared;
 use crate::schema::migration::{Migrations, Role, belongs_to};
 
-/// What is captured now.
+/// The currently captured tables.
 pub(crate) trait Tables {
     fn case(&self) -> NameCase;
     fn find(&self, database: &str, table: &str) -> Option<Known<'_>>;
@@ -27,18 +27,18 @@ pub(crate) trait Tables {
     }
 }
 
-/// How well a table's schema is known where the stream is.
+/// How reliably a table's schema is known at the stream's position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Certainty {
-    /// Exactly: what a statement makes of it can be predicted.
+    /// The schema is exact, so a statement's result can be predicted.
     Sure,
-    /// It has columns that only the log knows, or that keep a history.
+    /// The table has system versioning columns, or columns that appear only in the binlog.
     HiddenColumns,
-    /// It is the catalog's of a later moment: the statement may be in it already.
+    /// The schema was read from the catalog at a later position, so it may already include the statement.
     Ahead,
 }
 
-/// What is not in a statement's own text.
+/// A statement's text and the context needed to interpret it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Context<'a> {
     /// Its text, in UTF-8 as far as its character set is known.
@@ -46,10 +46,10 @@ pub(crate) struct Context<'a> {
     pub(crate) session: Session<'a>,
     /// The session's database.
     pub(crate) database: &'a str,
-    /// The databases whose tables the server had to do with, through whatever the statement led to; `None`: it does not say.
+    /// The databases that the statement accessed, directly or indirectly; `None` if the event does not list them.
     pub(crate) accessed: Option<&'a [String]>,
     pub(crate) facts: &'a Facts,
-    /// What was altered of the copies by which tools change captured tables.
+    /// The ALTERs applied to the shadow tables of online schema change tools.
     pub(crate) migrations: &'a Migrations,
 }
 
@@ -62,41 +62,40 @@ impl<'a> Context<'a> {
 /// What a statement does to captured tables, if anything.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Effect {
-    /// What it counts as where it does nothing to them.
+    /// The rule under which the statement is counted if it affects no captured table.
     pub(crate) rule: SkipRule,
-    /// Tables whose target is not what it must be any more.
+    /// The tables whose targets no longer match the source.
     pub(crate) harms: Vec<Harm>,
     /// A table of which only defaults change.
     pub(crate) defaults: Option<Box<Evolution>>,
-    /// What may have happened without a sign of it.
+    /// Possible writes by triggers or routines that cannot be inspected.
     pub(crate) unseen: Option<Unseen>,
     /// The tables whose rows it changes without row events, whether or not they are captured.
     pub(crate) written: Vec<Name>,
 }
 
-/// What the rows behind a statement do not show.
+/// A change to a captured table that row events do not show.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Harm {
     pub(crate) table: Name,
     pub(crate) what: String,
-    /// The source has no such table any more: nothing is wrong with its target, but that it stays as it is.
+    /// The table no longer exists in the source. Its targets are still valid, but get no more changes.
     pub(crate) gone: bool,
-    /// How its targets can follow.
     pub(crate) follow: Follow,
 }
 
-/// How the targets of a table can follow a statement.
+/// How a statement is applied to a table's targets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Follow {
-    /// The table is this one from now on.
+    /// Switch to this new definition.
     Evolve(Box<Evolution>),
-    /// What it is now only the catalog tells, and its rows are to be read again.
+    /// Reload the schema from the catalog, and take a new snapshot.
     Renew,
-    /// Another table has its name.
+    /// Another table has taken the name.
     Replace,
-    /// It is dropped; another table may have its name by now.
+    /// The table was dropped. Its name may have been reused since.
     Drop,
-    /// Its rows were changed without a word in the log, which may happen again at any time.
+    /// Quarantine the targets: rows changed without row events, which may recur at any time.
     LeaveOut,
 }
 
@@ -106,10 +105,10 @@ impl Follow {
     }
 }
 
-/// A table is written to whose triggers, or a routine is called whose body, the account may not see.
+/// A statement reached triggers or a routine body that the user cannot read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Unseen {
-    /// What they belong to.
+    /// The table with the triggers, or the routine.
     pub(crate) of: Name,
     /// The captured tables that they could write to.
     pub(crate) may: Vec<Name>,
@@ -121,7 +120,7 @@ impl Effect {
     }
 }
 
-/// What a statement does to captured tables; or what has to be known first.
+/// Returns a statement's effect on captured tables, or the catalog information that is needed first.
 #[allow(clippy::result_large_err, reason = "a question is rare, and taken apart at once")]
 pub(crate) fn judge(statement: &Statement, c: &Context<'_>, tables: &dyn Tables) -> Result<Effect, Question> {
     let mut judge = Judge { c, tables, effect: Effect::none(SkipRule::OtherTable), ask: Question::default() };
@@ -132,7 +131,7 @@ pub(crate) fn judge(statement: &Statement, c: &Context<'_>, tables: &dyn Tables)
 
 /// What an ALTER TABLE changes.
 enum Altered {
-    /// At most defaults.
+    /// Nothing, or only column defaults.
     Defaults(Box<Evolution>),
     /// Columns, key or rows, with a description.
     Table(String, Follow),
@@ -162,7 +161,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// The table has lost its name, for now or for good.
+    /// Handles a table that was dropped or renamed. Its name may have been reused since.
     fn lost(&mut self, known: Known<'_>, what: String, follow: Follow) {
         let table = known.name();
         match self.c.facts.tables.get(&table) {
@@ -178,7 +177,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// A name is given up, or given to another table.
+    /// Handles a dropped, renamed or replaced table, if it is captured.
     fn name_lost(&mut self, verb: &str, name: &TableName, follow: Follow) {
         if let Some(known) = self.captured(name) {
             self.lost(known, of_captured(verb, known), follow);
@@ -255,7 +254,8 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// What the catalog shows of a table of which nothing can be predicted. `rows`: what the statement does to them, at least.
+    /// Falls back to the catalog's definition if the result cannot be predicted. `rows` is the minimum effect on
+    /// existing rows.
     fn seen(&mut self, known: Known<'_>, clauses: &[Clause], rows: Rows) -> Follow {
         let name = known.name();
         let Some(found) = self.c.facts.definitions.get(&name) else {
@@ -316,7 +316,7 @@ impl<'a> Judge<'a> {
             Some(_) => self.seen(known, &alter.clauses, if keeps { Rows::Same } else { Rows::Changed }),
         };
         if let Follow::Evolve(evolution) = &mut follow {
-            // Rows that do not fit are gone.
+            // IGNORE deletes the rows that violate a constraint.
             let skipped = alter.ignore && (alter.checks_rows() || evolution.merges_values(known.schema));
             if skipped || alter.clauses.contains(&Clause::Changes) {
                 evolution.rows = Rows::Other;
@@ -327,7 +327,7 @@ impl<'a> Judge<'a> {
 
     /// How targets follow an ALTER TABLE that changes columns or rows.
     fn follow(&mut self, known: Known<'_>, alter: &AlterTable, resolver: Resolver<'_>) -> Follow {
-        // Only ALGORITHM and its like can stand before what is done with partitions.
+        // Only options such as ALGORITHM can precede a partition operation.
         match alter.clauses.last() {
             Some(Clause::LosesRows) => return Follow::rows(known, Rows::Dropped),
             Some(Clause::Exchanges(_)) => return Follow::rows(known, Rows::Exchanged),
@@ -340,7 +340,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// A copy of a captured table takes its place, altered by a tool: as if the table had been altered itself. Gives that table.
+    /// Treats the swap of an online schema change as an ALTER of the original table. Returns that table.
     fn migrated(&mut self, pairs: &[(TableName, TableName)]) -> Option<Name> {
         let [(table, aside), (copy, to)] = pairs else { return None };
         let (of, from) = (self.full(table), self.full(copy));
@@ -351,7 +351,8 @@ impl<'a> Judge<'a> {
                 Altered::Table(_, follow) => follow,
                 Altered::Defaults(evolution) => Follow::Evolve(evolution),
             },
-            // It began before the pipeline did, or it is not what the tools do: any row may be missing.
+            // The migration began before the pipeline, or does not follow the tools' pattern, so any row may be
+            // missing.
             None => self.seen(known, &[], Rows::Other),
         };
         if let Follow::Evolve(evolution) = &mut follow {
@@ -365,13 +366,13 @@ impl<'a> Judge<'a> {
     fn alter_of_copy(&self, copy: &Name) -> Option<(AlterTable, Session<'static>)> {
         let mariadb = self.c.session.mariadb;
         let read = |(sql, mode): (&str, u64)| match crate::schema::ddl::read(sql.as_bytes(), mode, mariadb) {
-            // Rows that did not fit were not copied.
+            // The tools skip rows that violate a constraint, as IGNORE does.
             Statement::Alter(alter) => Some((AlterTable { ignore: true, ..alter }, Session::with_mode(mode, mariadb))),
             _ => None,
         };
         let mut alters = self.c.migrations.alters(copy)?.into_iter().map(read);
         let first = alters.next()??;
-        // gh-ost sets AUTO_INCREMENT by a second one.
+        // gh-ost sets `AUTO_INCREMENT` in a second ALTER.
         let is_idle = |(alter, _): (AlterTable, _)| alter.clauses.iter().all(|c| *c == Clause::Same { checks: false });
         alters.all(|alter| alter.is_some_and(is_idle)).then_some(first)
     }
@@ -453,7 +454,7 @@ impl<'a> Judge<'a> {
             self.ask = found.ask;
             return;
         }
-        // The server had to do with a database that nothing names which can be seen.
+        // Look for accessed databases that neither the statement nor any visible body names.
         let mut named: Vec<String> = found.named;
         named.extend(databases(self.c));
         let unnamed = |database: &str| {
@@ -480,7 +481,7 @@ impl<'a> Judge<'a> {
     }
 }
 
-/// What it means that a table loses an index, if its rows are matched by that.
+/// Returns an error message if the index `lost` is the one that identifies the table's rows.
 fn lost_key(known: Known<'_>, lost: &str) -> Option<String> {
     let index = known.index.filter(|index| index.eq_ignore_ascii_case(lost))?;
     let (database, table) = known.name();
@@ -527,7 +528,7 @@ fn mark_as_copied(evolution: &mut Evolution, known: Known<'_>) {
     evolution.copied = true;
 }
 
-/// Whether a statement that cannot be read may be about a table: it names it.
+/// Whether an unparsable statement mentions the table.
 fn is_named(c: &Context<'_>, case: NameCase, known: Known<'_>) -> bool {
     let (database, table) = (known.schema.database.as_str(), known.schema.table.as_str());
     let text = |token: &Token<'_>| match token {
@@ -535,13 +536,13 @@ fn is_named(c: &Context<'_>, case: NameCase, known: Known<'_>) -> bool {
         Token::Name(name) => Some(String::from_utf8_lossy(name).into_owned()),
         _ => None,
     };
-    // A name in a character set that is not known may be any that is not ASCII.
+    // A name in an unknown character set may match any non-ASCII name.
     let is = |name: &str| case.same(name, table) || name.contains('\u{fffd}') && !table.is_ascii();
     let mut tokens = c.tokens().peekable();
     let mut of = None;
     while let Some(token) = tokens.next() {
         if token == Token::Bad {
-            // What is text and what is a name cannot be told apart any more.
+            // Strings and identifiers can no longer be distinguished, so search the raw text.
             return String::from_utf8_lossy(c.sql).to_lowercase().contains(&table.to_lowercase());
         }
         let name = text(&token);
@@ -561,7 +562,7 @@ fn of_captured(verb: &str, known: Known<'_>) -> String {
     format!("{verb} of the captured table {}.{}", known.schema.database, known.schema.table)
 }
 
-/// The databases that a statement names, and the one that it means where it names none.
+/// The databases that a statement names, plus its default database.
 fn databases(c: &Context<'_>) -> Vec<String> {
     let mut all = crate::schema::ddl::parse::databases(c.tokens()).unwrap_or_default();
     all.push(c.database.to_owned());

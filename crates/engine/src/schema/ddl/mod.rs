@@ -213,12 +213,13 @@ pub enum Verdict {
 /// Classifies a statement. Names in `sql` must be UTF-8. `sql_mode` is the session's SQL mode, or 0 if it is unknown.
 #[must_use]
 pub fn classify(sql: &[u8], sql_mode: u64) -> Classified {
-    // Whose log it is, is not known: rather one change too many.
+    // The server flavor is unknown, so read MariaDB's executable comments too. A false positive is safer than a missed
+    // change.
     let tokens = token::Tokens::new(sql, sql_mode, true);
     parse::statement(tokens.clone()).map_or(Classified::Unclassifiable, |statement| statement.classified(tokens))
 }
 
-/// What a statement does, in the words of the server that executed it. `sql` as for [`classify`].
+/// Parses a statement in the dialect of the server that executed it. `sql` is as for [`classify`].
 pub(crate) fn read(sql: &[u8], sql_mode: u64, mariadb: bool) -> Statement {
     parse::statement(token::Tokens::new(sql, sql_mode, mariadb)).unwrap_or(Statement::Unknown)
 }
@@ -236,7 +237,7 @@ pub(crate) fn savepoint(sql: &[u8], sql_mode: u64) -> Option<(String, bool)> {
     (is_rollback || verb.eq_ignore_ascii_case(b"SAVEPOINT")).then_some((name, is_rollback))
 }
 
-/// The beginning of a statement for a message: without secrets, and without what may be values of rows unless `values` are wanted.
+/// The start of a statement, for messages. Secrets are redacted, and so are possible row values unless `values` is set.
 pub(crate) fn excerpt(statement: &Statement, c: &Context<'_>, values: bool) -> String {
     /// Characters that a message shows.
     const SHOWN: usize = 300;
@@ -249,7 +250,7 @@ pub(crate) fn excerpt(statement: &Statement, c: &Context<'_>, values: bool) -> S
     let text = match statement {
         _ if has_values && !values => tokens.without_literals(SHOWN * 4).into(),
         Statement::Dml { .. } => c.sql.into(),
-        // What is not known may be about accounts, and a table may have a connection of its own.
+        // An unknown statement may concern accounts, and table options may contain a connection string.
         _ => crate::schema::secret::redacted(c.sql),
     };
     String::from_utf8_lossy(&text).chars().take(SHOWN).collect()
@@ -258,7 +259,7 @@ pub(crate) fn excerpt(statement: &Statement, c: &Context<'_>, values: bool) -> S
 /// Classifies the statement of a QUERY event, using the event's character set and SQL mode.
 #[must_use]
 pub fn classify_query(query: &Query<'_>) -> Classified {
-    // As the server begins nearly every transaction.
+    // Fast path: nearly every transaction starts with this.
     if query.sql == b"BEGIN" {
         return Classified::Begin;
     }

@@ -7,30 +7,30 @@ use crate::schema::ddl::dml::{self, Writes};
 use crate::schema::ddl::token::{Token, Tokens};
 use crate::schema::ddl::{Classified, SkipRule, TableName, Xid};
 
-/// What a statement does, as far as captured tables may care.
+/// A parsed statement, reduced to what can affect captured tables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Statement {
-    /// Of transactions, or nothing that could change a table's columns or rows.
+    /// Transaction control, or another statement that cannot change columns or rows.
     Plain(Classified),
-    /// CREATE TABLE; with OR REPLACE what was there is gone.
+    /// CREATE TABLE. OR REPLACE drops an existing table.
     Create { table: TableName, like: Option<TableName>, replace: bool },
-    /// A temporary table is made (or gone): until then its name means this one, for the session.
+    /// Creates or drops temporary tables, which shadow permanent ones within their session.
     Temporary { tables: Vec<TableName>, made: bool },
     /// ALTER TABLE.
     Alter(AlterTable),
-    /// An index alone is made or dropped. `lost`: one of this name is not there any more, or is another.
+    /// CREATE INDEX or DROP INDEX. `lost` names the index that is dropped or replaced.
     Index { table: TableName, lost: Option<String> },
     /// DROP TABLE.
     Drop(Vec<TableName>),
     /// TRUNCATE TABLE.
     Truncate(TableName),
-    /// RENAME TABLE: old and new names, one after the other.
+    /// RENAME TABLE, with `(old, new)` pairs in execution order.
     Rename(Vec<(TableName, TableName)>),
     /// DROP DATABASE.
     DropDatabase(String),
     /// A change that is logged as a statement.
     Dml { verb: &'static str, writes: Writes },
-    /// Cannot be told.
+    /// A statement that cannot be parsed.
     Unknown,
 }
 
@@ -80,7 +80,7 @@ impl Statement {
         }
     }
 
-    /// What is told to those who know no more of tables than their names.
+    /// Converts the statement to the public classification, which needs no schemas.
     pub(crate) fn classified(self, tokens: Tokens<'_>) -> Classified {
         let ddl = |verb, tables| Classified::Ddl { verb, tables };
         match self {
@@ -116,7 +116,7 @@ pub(crate) fn statement(tokens: Tokens<'_>) -> Option<Statement> {
 }
 
 fn from(mut c: Cursor<'_>) -> Option<Statement> {
-    // MariaDB: settings for what follows.
+    // Skip MariaDB's `SET STATEMENT … FOR` prefix.
     while c.is("SET") && c.take_all(&["SET", "STATEMENT"]) {
         while !c.take("FOR") {
             c.step()?;
@@ -209,7 +209,7 @@ fn xa(c: &mut Cursor<'_>) -> Option<Classified> {
     Some(classified)
 }
 
-/// What a kind of object other than a table or database is skipped as.
+/// The skip rule for each kind of object other than tables and databases.
 const KINDS: [(&str, SkipRule); 18] = [
     ("USER", SkipRule::Account),
     ("ROLE", SkipRule::Account),
@@ -231,8 +231,10 @@ const KINDS: [(&str, SkipRule); 18] = [
     ("INSTANCE", SkipRule::Administration),
 ];
 
-/// Something that is no table: words may stand before its kind, of which servers get more (`JSON RELATIONAL DUALITY VIEW`). What no
-/// server has yet is no table either, unless it says so.
+/// Parses DDL on an object that is not a table.
+///
+/// New servers add modifiers (`JSON RELATIONAL DUALITY VIEW`) and object kinds, so unknown words are accepted unless a
+/// keyword such as TABLE appears.
 fn other_object(c: &mut Cursor<'_>) -> Option<Statement> {
     c.peek()?;
     while let Some(Token::Word(_)) = c.peek() {
@@ -292,7 +294,7 @@ fn create(c: &mut Cursor<'_>) -> Option<Statement> {
         return Some(if temporary { made } else { Statement::Create { table, like, replace } });
     }
     if c.take_any(&["DATABASE", "SCHEMA"]) {
-        // MariaDB's OR REPLACE drops what was there.
+        // MariaDB's OR REPLACE drops an existing database.
         return if replace { database_name(c) } else { Some(skip(SkipRule::Database)) };
     }
     c.take_any(&["ONLINE", "OFFLINE"]);
@@ -371,7 +373,7 @@ fn alter(c: &mut Cursor<'_>) -> Option<Statement> {
     if c.take_any(&["DATABASE", "SCHEMA"]) { Some(skip(SkipRule::Database)) } else { other_object(c) }
 }
 
-/// Every name before a point: it may be a database.
+/// Every identifier before a dot, since each may be a database name.
 pub(crate) fn databases(tokens: Tokens<'_>) -> Option<Vec<String>> {
     let mut databases: Vec<String> = Vec::new();
     let mut before: Option<Token<'_>> = None;

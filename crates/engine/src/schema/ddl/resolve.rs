@@ -28,7 +28,7 @@ pub(crate) struct Resolver<'a> {
     pub(crate) conversion: Conversion,
     /// The table's default collation after the statement; `None` if it is not known.
     table_collation: Option<u16>,
-    /// What CONVERT TO names.
+    /// The character set and collation of a CONVERT TO clause.
     converts: Option<&'a Collating>,
 }
 
@@ -97,7 +97,7 @@ impl<'a> Resolver<'a> {
         let default = match d.default {
             _ if d.generated => ColumnDefault::Generated { logged: !self.session.mariadb },
             _ if d.numbered || is_rounded => ColumnDefault::Unknown,
-            // It may be the current time.
+            // The implicit default may be the current time.
             Literal::Missing if is_timestamp && !nullable => ColumnDefault::Unknown,
             _ => d.default.stored(&column, &self.session),
         };
@@ -159,7 +159,7 @@ impl<'a> Resolver<'a> {
             _ => self.collation(&d.collating)?,
         };
         let is_bytes = collation == BINARY;
-        // A definition counts characters.
+        // Declared lengths are in characters.
         let width = Charset::from_collation(collation)?.max_char_bytes();
         let length = |default: u64| {
             let characters = d.args.first().map_or(Some(default), |text| text.parse().ok())?;

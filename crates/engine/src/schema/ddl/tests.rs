@@ -7,7 +7,7 @@ use crate::schema::ddl::*;
 use crate::schema::default::ColumnDefault;
 use crate::schema::migration::Migrations;
 
-/// A short form: what it is, and every name in it.
+/// Formats a classification as its kind and names.
 fn shown(classified: &Classified) -> String {
     let name = |t: &TableName| match &t.database {
         Some(database) => format!("{database}.{}", t.table),
@@ -76,7 +76,7 @@ pub(super) const STATEMENTS: &[(&str, &str)] = &[
     ("OPTIMIZE TABLE t", "skip administration_statement"),
     ("INSTALL PLUGIN x SONAME 'x.so'", "skip administration_statement"),
     ("ALTER INSTANCE ROTATE INNODB MASTER KEY", "skip administration_statement"),
-    // Objects that are no tables.
+    // Objects other than tables.
     ("CREATE VIEW v AS SELECT * FROM shop.orders", "skip view_ddl"),
     (
         "CREATE OR REPLACE ALGORITHM=UNDEFINED DEFINER=`root`@`localhost` SQL SECURITY DEFINER VIEW `v` AS select 1",
@@ -190,7 +190,7 @@ pub(super) const STATEMENTS: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn statements_are_told_apart() {
+fn statements_are_classified_by_kind() {
     let mut wrong = Vec::new();
     for (sql, want) in STATEMENTS {
         let got = shown(&classify(sql.as_bytes(), 0));
@@ -203,7 +203,7 @@ fn statements_are_told_apart() {
 }
 
 #[test]
-fn the_sql_mode_moves_quotes() {
+fn sql_mode_changes_quote_parsing() {
     assert_eq!(shown(&classify(b"DROP TABLE \"a\".\"b\"", 1 << 2)), "DROP TABLE: a.b");
     assert_eq!(shown(&classify(b"DROP TABLE \"a\"", 0)), "?");
     let comment = b"ALTER TABLE t COMMENT 'x\\', RENAME TO u";
@@ -212,7 +212,7 @@ fn the_sql_mode_moves_quotes() {
 }
 
 #[test]
-fn names_of_other_character_sets_are_converted_or_not_believed() {
+fn non_utf8_names_are_converted_or_rejected() {
     let latin1 = b"DROP TABLE gr\xf6\xdfe";
     assert_eq!(shown(&classify(latin1, 0)), "?");
     assert_eq!(shown(&classify(&utf8(latin1, Some(Charset::Latin1)), 0)), "DROP TABLE: größe");
@@ -224,7 +224,7 @@ fn names_of_other_character_sets_are_converted_or_not_believed() {
 
 /// Conformance: P2
 #[test]
-fn only_captured_tables_stop() {
+fn only_statements_on_captured_tables_get_a_stop_verdict() {
     let patterns = TablePatterns::parse(&["shop.*", "!shop.tmp_*", "crm.users"]).unwrap();
     let captured = (&patterns, Sensitive);
     for (sql, database, want) in [
@@ -256,7 +256,7 @@ fn only_captured_tables_stop() {
     }
 }
 
-/// What is asked first, then what is done to which table: `-` for nothing, `+` for another default.
+/// Formats the catalog request or the affected tables: `-` means none, and `+` a changed default.
 fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, facts: &Facts) -> String {
     let accessed: Option<Vec<String>> = accessed.map(|all| all.iter().map(ToString::to_string).collect());
     let context = Context {
@@ -292,7 +292,7 @@ fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, f
 
 /// Conformance: P2
 #[test]
-fn what_an_alter_leaves_as_it_was_is_told_from_what_it_changes() {
+fn harmless_alters_are_distinguished_from_table_changes() {
     for (clauses, want) in [
         // Storage, partitions, comments.
         ("ADD PARTITION (PARTITION p3 VALUES LESS THAN (30))", "-"),
@@ -366,7 +366,7 @@ fn what_an_alter_leaves_as_it_was_is_told_from_what_it_changes() {
         let sql = format!("ALTER TABLE orders {clauses}");
         assert_eq!(judged(&sql, "shop", false, None, &catalog()), want, "{sql}");
     }
-    // What the server did is not what the text seems to say.
+    // Statements whose effect is not obvious from their text.
     for (sql, mariadb, want) in [
         ("ALTER IGNORE TABLE log ADD UNIQUE (email)", true, "log"),
         ("ALTER ONLINE IGNORE TABLE log ADD INDEX (email)", true, "-"),
@@ -394,7 +394,7 @@ fn what_an_alter_leaves_as_it_was_is_told_from_what_it_changes() {
 }
 
 #[test]
-fn names_that_go_are_looked_up_and_what_cannot_be_read_concerns_what_it_names() {
+fn dropped_names_are_looked_up_and_unparsable_sql_affects_named_tables() {
     let asked = |sql| judged(sql, "shop", false, None, &Facts::default());
     assert_eq!(asked("DROP TABLE users, other.t"), "ask shop.users");
     assert_eq!(asked("ALTER TABLE orders MODIFY name VARCHAR(20)"), "ask shop.orders");
@@ -421,7 +421,8 @@ fn names_that_go_are_looked_up_and_what_cannot_be_read_concerns_what_it_names() 
     }
 }
 
-/// What statements in `ops` lead to: a trigger, views, functions. `hidden`: the account may not see triggers and views.
+/// A catalog for the database `ops`, with a trigger, views and functions. With `hidden`, triggers and views are
+/// unreadable.
 fn ops(hidden: bool) -> Facts {
     let name = |name: &str| ("ops".to_owned(), name.to_owned());
     let seen = |text: &str| if hidden { None } else { Some(text.to_owned()) };
@@ -464,7 +465,7 @@ fn ops(hidden: bool) -> Facts {
 #[test]
 fn changes_logged_as_statements_are_followed_to_the_tables_that_they_reach() {
     for (sql, want) in [
-        // Reading is no change, whoever reads.
+        // Direct and indirect reads are not writes.
         ("REPLACE INTO plain SELECT COUNT(*) FROM shop.orders /* checksum */", "-"),
         ("INSERT INTO plain (a, b) VALUES (reads(1), UPPER('x'))", "-"),
         ("UPDATE plain p JOIN shop.orders o ON p.id = o.id SET p.name = o.name, p.a = 1 WHERE o.id > 1", "-"),
@@ -475,7 +476,7 @@ fn changes_logged_as_statements_are_followed_to_the_tables_that_they_reach() {
         ("DO reads(1)", "-"),
         ("DELETE HISTORY FROM shop.log", "-"),
         ("LOAD DATA INFILE 'x' INTO TABLE plain (a, b)", "-"),
-        // Changes.
+        // Direct writes.
         ("INSERT IGNORE INTO shop.log SELECT * FROM plain", "log"),
         ("INSERT INTO plain VALUES (1) ON DUPLICATE KEY UPDATE a = 2", "-"),
         ("UPDATE plain p JOIN shop.orders o ON p.id = o.id SET p.a = 1, o.name = 'x'", "orders"),
@@ -483,7 +484,7 @@ fn changes_logged_as_statements_are_followed_to_the_tables_that_they_reach() {
         ("DELETE o.* FROM plain, shop.orders o WHERE 1", "orders"),
         ("DELETE FROM shop.log, shop.orders USING shop.log JOIN shop.orders", "log, orders"),
         ("LOAD DATA INFILE 'x' REPLACE INTO TABLE shop.log", "log"),
-        // By others.
+        // Indirect writes.
         ("INSERT INTO jobs VALUES (1)", "log"),
         ("UPDATE seen SET id = 1", "orders"),
         ("SELECT `ops`.`writes`(1)", "orders"),
@@ -494,13 +495,13 @@ fn changes_logged_as_statements_are_followed_to_the_tables_that_they_reach() {
         assert_eq!(judged(sql, "ops", true, None, &ops(false)), want, "{sql}");
     }
     for (sql, accessed, want) in [
-        // MySQL tells with which databases the server had to do.
+        // MySQL logs which databases a statement accessed.
         ("INSERT INTO anything VALUES (f(1))", Some(&["ops"][..]), "-"),
         ("INSERT INTO jobs VALUES (1)", Some(&["ops", "shop"]), "log, orders, users"),
         ("INSERT INTO plain SELECT id FROM shop.log", Some(&["ops", "shop"]), "unseen ops.plain"),
         ("INSERT INTO shop.tmp VALUES (1)", Some(&["shop"]), "-"),
         ("UPDATE seen SET id = 1", Some(&["shop"]), "log, orders, users"),
-        // Where it does not, triggers that are not seen may be there, and a view surely stands for a table.
+        // Without that list, hidden triggers are only a possibility, but a write to a view certainly reaches a table.
         ("INSERT INTO jobs VALUES (1)", None, "unseen ops.jobs"),
         ("UPDATE seen SET id = 1", None, "log, orders, users"),
         ("INSERT INTO shop.log VALUES (1)", None, "log"),
@@ -511,13 +512,13 @@ fn changes_logged_as_statements_are_followed_to_the_tables_that_they_reach() {
 
 proptest! {
     #[test]
-    fn odd_bytes_are_answered(bytes in prop::collection::vec(any::<u8>(), 0..200), mode in any::<u64>()) {
+    fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200), mode in any::<u64>()) {
         drop(classify(&bytes, mode));
         drop(read(&bytes, mode, false));
     }
 
     #[test]
-    fn cut_and_mixed_statements_are_answered(i in 0..STATEMENTS.len(), j in 0..STATEMENTS.len(), at in 0..200_usize) {
+    fn truncated_and_spliced_statements_never_panic(i in 0..STATEMENTS.len(), j in 0..STATEMENTS.len(), at in 0..200_usize) {
         let (a, b) = (STATEMENTS[i].0.as_bytes(), STATEMENTS[j].0.as_bytes());
         let mixed = [&a[..at.min(a.len())], &b[at.min(b.len())..]].concat();
         drop(classify(&mixed, 0));
@@ -533,7 +534,8 @@ proptest! {
     }
 }
 
-/// The columns behind a statement, each with its type and what it was; `!`: rows are to be read again, `key`: it is another one.
+/// Formats the predicted columns with their types and origins. `!` means that rows must be read again, and `key` that
+/// the key changed.
 fn evolved(clauses: &str, mode: u64) -> String {
     let sql = format!("ALTER TABLE orders {clauses}");
     let facts = catalog();
@@ -571,7 +573,7 @@ fn evolved(clauses: &str, mode: u64) -> String {
 }
 
 #[test]
-fn what_a_table_is_behind_an_alter_is_predicted() {
+fn schema_after_an_alter_is_predicted() {
     const STRICT: u64 = 1 << 21;
     for (clauses, mode, want) in [
         ("ADD coupon varchar(32) DEFAULT NULL COMMENT 'a; b' AFTER vat", STRICT, "coupon VARCHAR of 128 bytes = Null"),

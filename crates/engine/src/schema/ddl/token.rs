@@ -39,9 +39,9 @@ pub(crate) struct Tokens<'a> {
     backslash: bool,
     /// Inside `/*! … */`, whose end is to be skipped.
     conditional: bool,
-    /// A MariaDB has executed what stands in `/*M! … */` too; to others it is a comment.
+    /// Whether `/*M! … */` is executed, as on MariaDB, or is a plain comment.
     mariadb: bool,
-    /// The last token began as `X'…'` and `0x…` do.
+    /// Whether the last token began like a hexadecimal literal (`X'…'` or `0x…`).
     pub(crate) hexadecimal: bool,
 }
 
@@ -57,7 +57,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// What was executed begins behind a version of five or six digits.
+    /// Enters an executable comment, skipping its optional version of five or six digits.
     fn executed(&mut self, rest: &'a [u8]) {
         let digits = rest.iter().take(6).take_while(|b| b.is_ascii_digit()).count();
         self.rest = if digits < 5 { rest } else { rest.get(digits..).unwrap_or_default() };
@@ -89,7 +89,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// What stands between here and the closing `quote`, doubled quotes and escapes resolved.
+    /// Reads up to the closing `quote`, resolving doubled quotes and escapes.
     fn quoted(&mut self, quote: u8, backslash: bool) -> Option<Cow<'a, [u8]>> {
         let start = self.rest;
         let mut plain = 0_usize;
@@ -151,7 +151,7 @@ impl<'a> Tokens<'a> {
         out
     }
 
-    /// After a quote or comment that is not closed nothing can be said about the rest.
+    /// Discards the rest of the input after an unclosed quote or comment.
     fn bad(&mut self) -> Token<'a> {
         self.rest = &[];
         Token::Bad
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_are_the_servers() {
+    fn tokenization_follows_the_server_rules() {
         for (sql, want) in [
             ("DROP TABLE `a``b`.c", "DROP TABLE <a`b> . c"),
             ("a/* x */b -- y\nc # z\nd --", "a b c d"),

@@ -67,7 +67,7 @@ impl<'b> Binder<'b> {
         [self.input(name).ok(), self.table.find(name, self.table.history.present(name)).ok()]
     }
 
-    /// Compiles `expr`, which is made of `rules`. With `own`, that name means that column.
+    /// Compiles `expr`, which combines `rules`. `own` binds one column name to a fixed ordinal.
     fn compile(
         &self,
         (rules, expr): (&[&Rule], &Expr),

@@ -21,7 +21,7 @@ pub(crate) struct ColumnHistory {
     /// Columns that the table gets later in the binlog. Their entries apply from then on.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     awaited: BTreeSet<String>,
-    /// For a name that a renamed column has left to a new one: the present name of the new one.
+    /// For a name that another column has reused after a rename: that column's current name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     reused: BTreeMap<String, String>,
     /// The tables whose masks, exclusions and filters it has inherited.
@@ -50,7 +50,7 @@ impl ColumnHistory {
         !self.awaited.is_empty()
     }
 
-    /// Notes those of `names` that a table does not have `now`, and has `later`.
+    /// Records the `names` that are missing in the schema `now` but present in `later`.
     pub(crate) fn await_columns(&mut self, names: &[String], (now, later): (&TableSchema, &TableSchema)) {
         let is_awaited = |name: &&String| !has(now, self.present(name)) && has(later, name);
         let awaited: Vec<String> = names.iter().filter(is_awaited).map(|name| name.to_lowercase()).collect();
@@ -87,7 +87,7 @@ impl ColumnHistory {
         self.renamed.iter().chain(&self.reused).chain(secret)
     }
 
-    /// These columns of the table `now` were called `name` before.
+    /// Records that these columns of `now` were formerly called `name`.
     pub(crate) fn adopt(&mut self, (name, is_replaced): (&str, bool), columns: &[String], now: &TableSchema) {
         let name = name.to_lowercase();
         if let [column] = columns
@@ -100,7 +100,7 @@ impl ColumnHistory {
         }
     }
 
-    /// These columns may have the values of the replaced column `name`.
+    /// Records that these columns may have the values of the replaced column `name`.
     pub(crate) fn withhold(&mut self, name: &str, columns: &[String]) {
         if !columns.is_empty() {
             let secret = self.secret.entry(name.to_lowercase()).or_default();

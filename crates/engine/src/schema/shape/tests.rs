@@ -98,14 +98,14 @@ fn a_replaced_column_stays_secret_under_any_name() {
     let names = |names: &str| names.split(' ').map(str::to_owned).collect::<Vec<_>>();
     let shown = |schema: &TableSchema, history: &ColumnHistory| columns(&bound(&config, schema, history, "t").unwrap());
 
-    // It is renamed, and a new column takes its name.
+    // The masked column is renamed, and a new column takes its name.
     let now = table("id tel phone");
     let renamed =
         ColumnHistory::default().after(&sections, &names("id phone"), &now, (&[Some(0), Some(1), None], true));
     assert_eq!(shown(&now, &renamed), "id=id tel=hash(`tel`) phone=hash(`phone`)");
     assert_eq!(renamed.stale_names(), ["phone (now tel)"]);
 
-    // After a gap, any new column may be it.
+    // After a binlog gap, any new column may be the masked one.
     let now = table("id a b");
     assert_eq!(
         shown(&now, &renamed.after(&sections, &names("id tel phone"), &now, (&[Some(0), None, None], false))),
