@@ -89,7 +89,7 @@ fn check(expr: &Expr, scope: Option<Scope<'_>>) -> Result<Node, Mistake> {
 fn argument(func: Func, arg: &Expr, scope: Option<Scope<'_>>) -> Result<Node, Mistake> {
     let is_hashed_column = func == Func::Hash && matches!(arg.kind, Kind::Column(_));
     match scope.filter(|scope| is_hashed_column || func.is_digest() && scope.dialect.legacy_hashes) {
-        // What earlier releases rejected has no earlier hashes to keep.
+        // If earlier releases rejected the argument, there are no legacy hashes to preserve.
         Some(scope) => {
             check(arg, Some(scope.with_legacy(true))).or_else(|_| check(arg, Some(scope.with_legacy(false))))
         }

@@ -8,7 +8,7 @@ use super::number::MAX_SCALE;
 use super::syntax::Func;
 use super::types::Type;
 
-/// What is known at a place in the expression.
+/// The context of a subexpression.
 #[derive(Clone, Copy, Default)]
 struct Place<'p> {
     /// Only whether the value is true matters, so NULL and false are the same.

@@ -38,7 +38,7 @@ pub(super) enum Detail {
     Sorted(usize),
     /// The position of the member that `find_in_set` looks for, in the declaration of a SET. MySQL returns this one.
     Member(usize),
-    /// Floating-point numbers are equal if they differ by less.
+    /// Floating-point numbers are equal if they differ by less than this.
     Tolerance(f64),
     /// A two-digit year was given its century.
     ShortYear,

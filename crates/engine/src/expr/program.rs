@@ -132,7 +132,8 @@ impl Program {
         self.has_legacy_hash
     }
 
-    /// Where it can differ from the source. Each continues a sentence that starts with the key of the setting.
+    /// Warnings about results that can differ from the source's. Each continues a sentence that starts with the key of
+    /// the setting.
     pub(crate) fn warnings(&self) -> &[String] {
         &self.warnings
     }

@@ -203,7 +203,7 @@ impl Func {
         matches!(self, Self::Hash | Self::Md5 | Self::Sha256)
     }
 
-    /// How it is written.
+    /// The name in expression syntax.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Or => "OR",

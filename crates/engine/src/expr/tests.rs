@@ -5,7 +5,7 @@ use super::fuzz::{self, compile, compile_in, evaluate};
 use super::{Dialect, Fault, calendar, parse};
 
 #[test]
-fn values() {
+fn expressions_evaluate_to_the_expected_values() {
     for (text, expected) in [
         ("1 + 2 * 3 - -i", "0"),
         ("n * 0.01", "0.1250"),
@@ -87,7 +87,7 @@ fn a_value_that_cannot_be_stored_is_an_error() {
 }
 
 #[test]
-fn mistakes_name_their_place() {
+fn errors_report_their_position() {
     for (text, expected) in [
         ("i = 'x'", "at character 5, near \"'x'\": this is text, but the other value is a whole number"),
         ("s = 'é' AND", "at the end: expected a value"),

@@ -23,7 +23,7 @@ const fn ignores_trailing_spaces(collation: u16) -> bool {
     !matches!(collation, 63 | 255..=323 | NO_PAD..2048)
 }
 
-/// A column whose text is part of a value, and what was done to it on the way.
+/// A column that contributes text to a value, and the functions applied to it.
 struct Source<'n> {
     column: &'n Column,
     /// The last call of `lower` or `upper`.
