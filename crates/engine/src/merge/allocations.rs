@@ -24,7 +24,7 @@ fn column(name: &str, ty: ColumnType, charset: Charset, collation: u16) -> Colum
     Column { name: name.into(), ty, nullable: false, charset, collation }
 }
 
-/// Keys of every kind of part, in a table with a column before and behind.
+/// A table with every kind of key part, and a non-key column before and after them.
 fn schema() -> TableSchema {
     let binary = |name, ty| column(name, ty, Charset::Binary, 63);
     let columns = vec![
@@ -117,7 +117,7 @@ fn keys_and_verdicts_take_no_allocation() {
     assert_eq!(pass(&mut merge, gtid(2), ChangeKind::Put), 0);
     assert_eq!(counts.get(), [3_400, 3_300, 3_300, 0]);
     merge.commit(at(10));
-    // Held changes are kept: a key, and its share of the map.
+    // A held change allocates its key and a share of the map.
     let held = pass(&mut merge, gtid(3), ChangeKind::Put);
     merge.commit(at(20));
     assert!((3_000..6_000).contains(&held), "{held} allocations");

@@ -21,11 +21,11 @@ pub enum ChangeKind {
 #[derive(Clone, Debug)]
 struct Held<R> {
     txn: TxnId,
-    /// LW may say whether the SELECT saw it.
+    /// Whether LW can show that the SELECT saw this transaction.
     by_lw: bool,
     /// `None` is a delete.
     row: Option<R>,
-    /// The row has some of its columns: how it goes onto the row that was there, which the SELECT saw.
+    /// For a partial row, the function that applies it to the row that the SELECT returned.
     onto: Option<Onto<R>>,
     bytes: usize,
 }
@@ -33,10 +33,10 @@ struct Held<R> {
 /// Applies a partial row (the second argument) to the existing row (the first).
 pub type Onto<R> = fn(R, R) -> R;
 
-/// Where a chunk stands. The steps are in the order in which they must happen.
+/// The stages of a chunk, in the order in which they must occur.
 #[derive(Clone, Debug)]
 enum Stage<R> {
-    /// Marked; D is known, LW is not.
+    /// The range is marked as Reading. D is known, but LW is not.
     Opened { covers: SourceOffset },
     /// LW is known; the SELECT may run.
     Fenced { lw: SourceOffset },
@@ -44,27 +44,27 @@ enum Stage<R> {
     Read { lw: SourceOffset, hw: Option<Position>, rows: Vec<(Key, R)> },
 }
 
-/// A chunk between its mark and its entry into the output.
+/// A chunk that was opened and has not been emitted yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Chunk<R> {
     pub(crate) table: GroupId,
     pub(crate) range: KeyRange,
     stage: Stage<R>,
-    /// It does not enter, whatever the stream has reached.
+    /// Prevents the chunk from being emitted, even after the stream has reached HW.
     pub(crate) held_back: bool,
-    // Only the last change of a key matters: if it is in LW the SELECT saw past all earlier ones, and if it is not,
-    // it decides what the key is.
+    // The last change of each key. If it is in LW, the SELECT also saw all earlier ones; otherwise it determines the
+    // row.
     held: BTreeMap<Key, Held<R>>,
     pub(crate) held_bytes: usize,
 }
 
-/// What a change belongs to.
+/// The transaction of a change, and how LW applies to it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Of<'a> {
     pub(crate) txn: &'a TxnId,
-    /// LW may say whether the SELECT saw it.
+    /// Whether LW can show that the SELECT saw this transaction.
     pub(crate) by_lw: bool,
-    /// If LW says so, older held changes of its key are forgotten.
+    /// Whether a change in LW discards the older held changes of its key.
     pub(crate) forget_older: bool,
 }
 
@@ -73,7 +73,7 @@ pub(crate) struct Of<'a> {
 pub(crate) enum Judged {
     InLowWatermark,
     Held,
-    /// What the key is cannot be told from what is here: the chunk must be read again.
+    /// The row cannot be reconstructed, so the chunk must be read again.
     Unknown,
 }
 
@@ -94,7 +94,7 @@ impl<R> Chunk<R> {
         }
     }
 
-    /// One change of the stream in this chunk's range.
+    /// Holds a change in this chunk's range, unless LW covers it.
     pub(crate) fn judge(&mut self, key: &[u8], of: Of<'_>, row: impl FnOnce() -> Option<(R, usize)>) -> Judged {
         let Of { txn, by_lw, forget_older } = of;
         if by_lw && self.lw().is_some_and(|lw| lw.contains(txn)) {
@@ -112,7 +112,7 @@ impl<R> Chunk<R> {
         Judged::Held
     }
 
-    /// One change of some columns of a row in this chunk's range. `based`: the row was there before, under the same key.
+    /// Handles a partial row in this chunk's range. `based` means that the row already existed with the same key.
     pub(crate) fn judge_patch(
         &mut self,
         key: &[u8],
@@ -135,7 +135,7 @@ impl<R> Chunk<R> {
         let bytes = size.saturating_add(key.len()).saturating_add(128);
         let held = match self.held.remove(key) {
             None => Held { txn: txn.clone(), by_lw, row: Some(row), onto: Some(onto), bytes },
-            // A row that is gone is not changed.
+            // A partial update cannot apply to a deleted row.
             Some(Held { row: None, bytes, .. }) => {
                 self.held_bytes = self.held_bytes.saturating_sub(bytes);
                 return Judged::Unknown;
@@ -151,7 +151,7 @@ impl<R> Chunk<R> {
         Judged::Held
     }
 
-    /// Whether every held change of some columns finds the row it goes onto.
+    /// Whether every held partial row has a selected row to apply to.
     pub(crate) fn is_complete(&self) -> bool {
         let Stage::Read { rows, .. } = &self.stage else { return false };
         let seen = |key: &Key| rows.binary_search_by(|(k, _)| k.cmp(key)).is_ok();
@@ -176,7 +176,7 @@ impl<R> Chunk<R> {
         self.held_bytes = bytes;
     }
 
-    /// LW is known. `Err` gives it back when it does not cover D, or when it was known already.
+    /// Sets LW. Returns it as `Err` if it does not cover D, or if LW was already set.
     pub(crate) fn fence(&mut self, lw: SourceOffset, must_cover: bool) -> Result<(), SourceOffset> {
         match &self.stage {
             Stage::Opened { covers } if !must_cover || lw.is_superset(covers) => {
@@ -188,8 +188,7 @@ impl<R> Chunk<R> {
         }
     }
 
-    /// Rows are known, and HW if the chunk waits for one. `range` is what the SELECT covered; held changes outside are
-    /// forgotten.
+    /// Sets the rows and the optional HW. `range` is what the SELECT covered; held changes outside it are discarded.
     pub(crate) fn read(&mut self, range: KeyRange, rows: Vec<(Key, R)>, hw: Option<Position>) -> bool {
         let Stage::Fenced { lw } = &self.stage else { return false };
         self.stage = Stage::Read { lw: lw.clone(), hw, rows };
@@ -198,12 +197,12 @@ impl<R> Chunk<R> {
         true
     }
 
-    /// Whether rows are known.
+    /// Whether the SELECT's rows have arrived.
     pub(crate) const fn is_read(&self) -> bool {
         matches!(self.stage, Stage::Read { .. })
     }
 
-    /// Whether it enters now that the stream is at `at`.
+    /// Whether the chunk can be emitted when the stream is at `at`.
     pub(crate) fn is_due(&self, at: Option<&Position>) -> bool {
         match &self.stage {
             _ if self.held_back => false,
@@ -213,9 +212,10 @@ impl<R> Chunk<R> {
         }
     }
 
-    /// What its rows have of the stream that is still to come: of a chunk that waited for HW nothing is. Its own LW counts
-    /// only while no change outside of it was put over what the SELECT saw. Not where transactions are places in a log:
-    /// there a decision about a prepared one can be below LW and not visible.
+    /// The upcoming transactions that the chunk's rows already include. There are none if it waited for HW.
+    ///
+    /// LW qualifies only if no held change was applied to the rows. It must also be a GTID set: an XA decision can
+    /// precede a binlog position without being visible.
     pub(crate) fn watermark(&self, must_be_unspent: bool) -> Option<Watermark> {
         match &self.stage {
             Stage::Read { lw: lw @ SourceOffset::Gtids(_), hw: None, .. }
@@ -227,7 +227,7 @@ impl<R> Chunk<R> {
         }
     }
 
-    /// The rows as they are at the entry: what was selected, with every held change applied, in key order.
+    /// Returns the selected rows with all held changes applied, in key order.
     pub(crate) fn normalize(self) -> Vec<(Key, R)> {
         let Stage::Read { rows, .. } = self.stage else { return Vec::new() };
         if self.held.is_empty() {

@@ -31,14 +31,14 @@ pub enum DeferPolicy {
     Everything,
 }
 
-/// A table that is being read in one piece.
+/// A full table scan in progress.
 #[derive(Clone, Debug)]
 pub(crate) struct Whole {
-    /// The end of the log under the lock.
+    /// The end of the binlog while the table was locked.
     hw: Position,
     /// Every row is in the output.
     read: bool,
-    /// XA transactions that the snapshot has seen if they have changed the table, although their XA COMMIT is behind `hw`.
+    /// XA transactions whose changes the snapshot includes, although their XA COMMIT is logged after `hw`.
     seen: BTreeSet<Xid>,
 }
 
@@ -79,7 +79,7 @@ impl<R> Merge<R> {
     #[must_use]
     pub fn judge_whole(&self, table: GroupId, at: &Position) -> Option<Verdict> {
         let whole = self.tables.get(table)?.whole.as_ref()?;
-        // The log does not end inside of a transaction: every event of one is on the same side.
+        // `hw` is never inside a transaction, so all its events get the same verdict.
         let seen = *at <= whole.hw || self.decides.as_ref().is_some_and(|xid| whole.seen.contains(xid));
         Some(if seen { Verdict::Drop(DropRule::BelowHighWatermark) } else { Verdict::Emit })
     }
@@ -158,21 +158,21 @@ mod tests {
 
     fn judge(m: &mut Merge<u32>, end: u64) -> Option<Verdict> {
         let verdict = m.judge_whole(T, &at(end));
-        // What the driver asks where there is no answer.
+        // Like the driver, fall back to the normal verdict if no scan is running.
         verdict.or_else(|| Some(m.change(T, &[], 0, ChangeKind::Put, || (0, 1))))
     }
 
     #[test]
-    fn changes_are_in_the_snapshot_or_behind_it() {
+    fn changes_are_dropped_up_to_the_scan_position_and_emitted_after_it() {
         let mut m = merge();
         m.begin(gtid(2));
         assert_eq!(judge(&mut m, 18), Some(Verdict::Drop(DropRule::Unread)));
-        // The lock is given while the stream is inside of a transaction.
+        // The lock is granted while the stream is inside a transaction.
         assert!(m.open_whole(T, at(40)) && !m.open_whole(T, at(50)));
         assert_eq!(judge(&mut m, 20), Some(Verdict::Drop(DropRule::BelowHighWatermark)));
         m.commit(at(20));
         assert!(m.whole_ahead().eq([T]));
-        // Before its rows are there: nothing is Done, nothing can be opened.
+        // Until the rows arrive, no range is Done and no chunk can be opened.
         assert!(m.durable_ranges(T).is_empty() && !m.is_live(T) && m.open(T, KeyRange::default()).is_none());
         m.whole_read(T);
         assert_eq!(m.whole_due().next(), None, "the stream has not reached the snapshot");
@@ -180,7 +180,7 @@ mod tests {
         assert_eq!(judge(&mut m, 40), Some(Verdict::Drop(DropRule::BelowHighWatermark)));
         m.commit(at(40));
         assert!(m.whole_ahead().next().is_none());
-        // Whatever was skipped in between, an event behind the snapshot's place is behind it.
+        // An event after the snapshot's position is emitted, even if the stream skipped over that position.
         m.begin(gtid(4));
         assert_eq!(judge(&mut m, 41), Some(Verdict::Emit));
         assert_eq!(m.whole_due().next(), None, "inside of a transaction");
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_visible_before_it_was_logged_is_in_the_snapshot() {
+    fn xa_commit_visible_before_it_is_logged_counts_as_scanned() {
         let mut m = merge();
         let (seen, other) = (Xid::new(1, b"seen", b""), Xid::new(1, b"other", b""));
         assert!(m.open_whole_with(T, at(40), [seen.clone()].into()));
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_that_is_read_again_begins_anew() {
+    fn resync_restarts_a_full_scan() {
         let mut m = merge();
         assert!(m.open_whole(T, at(10)));
         m.whole_read(T);
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn not_before_the_stream_has_passed_the_end_that_the_log_had_at_the_start() {
+    fn full_scan_waits_for_the_start_position() {
         let mut m =
             Merge::<u32>::new(crate::delivery::SourceOffset::default(), Some(at(100)), crate::merge::Rules::default());
         m.add_table(T, &[], false, None);

@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use crate::delivery::TargetOffset;
 use crate::merge::{GroupId, Merge};
 
-/// Follows from the tables' own states.
+/// Sets derived from the tables' states.
 #[derive(Debug)]
 pub(super) struct Index {
     pub(super) not_live: BTreeSet<GroupId>,
-    /// Those that may have watermarks.
+    /// Tables that may have watermarks.
     pub(super) marked: BTreeSet<GroupId>,
-    /// Those that are being read in one piece.
+    /// Tables with a full table scan in progress.
     pub(super) whole: BTreeSet<GroupId>,
-    /// Those that are ahead of the stream, by their places, of which there are few.
+    /// Tables that are ahead of the stream, grouped by position. There are few distinct positions.
     pub(super) ahead: Vec<(TargetOffset, BTreeSet<GroupId>)>,
 }
 
@@ -22,7 +22,7 @@ impl Index {
         Self { not_live: BTreeSet::new(), marked: BTreeSet::new(), whole: BTreeSet::new(), ahead: Vec::new() }
     }
 
-    /// A table is added at this place, or is ahead no more.
+    /// Sets or clears the position at which a table is ahead of the stream.
     pub(super) fn set_ahead(&mut self, table: GroupId, place: Option<&TargetOffset>) {
         self.ahead.retain_mut(|(_, tables)| !(tables.remove(&table) && tables.is_empty()));
         let Some(place) = place else { return };
@@ -34,7 +34,7 @@ impl Index {
 }
 
 impl<R> Merge<R> {
-    /// A table has come or gone, or what is Done of it has changed.
+    /// Updates the index after a table was added or removed, or its Done ranges changed.
     pub(super) fn reindex(&mut self, id: GroupId) {
         let table = self.tables.get(id);
         for (set, is_in) in [
@@ -50,12 +50,12 @@ impl<R> Merge<R> {
         }
     }
 
-    /// Tables of which something is not Done, in the order of their ids.
+    /// The tables with an incomplete snapshot, ordered by id.
     pub(crate) fn not_live(&self) -> impl ExactSizeIterator<Item = GroupId> + '_ {
         self.index.not_live.iter().copied()
     }
 
-    /// Whether every change of a table is emitted without a look at its key.
+    /// Whether every change of a table is emitted, regardless of its key.
     #[inline]
     pub(crate) fn is_plain(&self, table: GroupId) -> bool {
         let look = || {

@@ -141,16 +141,17 @@ pub struct Opening {
     pub covers: SourceOffset,
 }
 
-/// So many Done ranges of a table have a watermark at most; a further one has none, which costs only changes that come twice.
+/// The maximum number of Done ranges with a watermark per table. Omitting further watermarks only causes duplicate
+/// changes.
 const WATERMARKS: usize = 16;
 
 struct Table {
     ranges: RangeSet,
-    /// The sink may hold rows of ranges that are not Done: every change goes on being emitted until the table is live.
+    /// The sink may hold rows of ranges that are not Done, so every change is emitted even during the snapshot.
     keep_emitting: bool,
     /// The table was delivered up to here before the restart, and the stream has not reached it yet.
     ahead: Option<TargetOffset>,
-    /// It is being read in one piece.
+    /// The full table scan in progress, if any.
     whole: Option<full_scan::Whole>,
 }
 
@@ -166,9 +167,9 @@ pub struct Merge<R> {
     current: Option<TxnId>,
     /// The current transaction is an XA COMMIT or XA ROLLBACK.
     decides_xa: bool,
-    /// And of which.
+    /// The XA transaction that is being committed or rolled back.
     decides: Option<Xid>,
-    /// Whether the LW of chunks says anything about those.
+    /// Whether low watermarks cover XA decisions.
     lw_covers_xa: bool,
     position: Option<Position>,
     /// No chunk is opened before the stream has passed it.
@@ -461,7 +462,7 @@ impl<R> Merge<R> {
     #[must_use]
     #[inline]
     pub fn held_bytes(&self) -> usize {
-        // Asked for every event.
+        // Fast path, because this is called for every event.
         if self.chunks.is_empty() {
             return 0;
         }
@@ -505,7 +506,7 @@ impl<R> Merge<R> {
         kind: ChangeKind,
         row: impl FnOnce() -> (R, usize),
     ) -> Verdict {
-        // Nearly always the range's state says it all.
+        // Fast path: the range's state usually determines the verdict.
         if let Some(t) = self.tables.get(table)
             && t.ahead.is_none()
             && self.current.is_some()
@@ -519,7 +520,7 @@ impl<R> Merge<R> {
         self.change_by_all(table, key, ordinal, kind, row)
     }
 
-    /// The same by everything that is known.
+    /// The slow path of [`Merge::change`], which handles all cases.
     #[inline(never)]
     fn change_by_all(
         &mut self,
@@ -539,7 +540,7 @@ impl<R> Merge<R> {
         };
         match t.ranges.state(key) {
             RangeState::Done(_) if delivered => Verdict::Drop(DropRule::AlreadyDelivered),
-            // Sent again, an old row would undo a later delete that the table's place already counts as delivered.
+            // Resending an old row would undo a later delete that the table's position already counts as delivered.
             RangeState::Unread if delivered && t.keep_emitting => Verdict::Drop(DropRule::AlreadyDelivered),
             _ if delivered && !self.rules.hold(Broken::DeliveredInDoneOnly) => {
                 Verdict::Drop(DropRule::AlreadyDelivered)
@@ -549,7 +550,7 @@ impl<R> Merge<R> {
             }
             RangeState::Done(None) => Verdict::Emit,
             RangeState::Done(Some(_)) => {
-                // What is in the set may now be older than what the sink has: it has to come again.
+                // This change may overwrite newer ones that the watermark covers, so those must be emitted again.
                 if self.rules.hold(Broken::SpentWatermark) {
                     t.ranges.spend(key);
                 }
@@ -575,7 +576,7 @@ impl<R> Merge<R> {
         }
     }
 
-    /// Whether LW may say whether a SELECT saw the current transaction.
+    /// Whether LW can show that a SELECT saw the current transaction.
     fn is_told_by_lw(&self) -> bool {
         self.lw_covers_xa || !self.decides_xa || !self.rules.hold(Broken::XaNotInLw)
     }
@@ -701,7 +702,7 @@ impl<R> Merge<R> {
         };
         let c = self.chunks.remove(&chunk)?;
         if let Some(t) = self.tables.get_mut(c.table) {
-            // Where the sink may hold more than the ranges say, even a change that the SELECT saw may have to reach it.
+            // If the sink may hold rows outside the Done ranges, it may need even the changes that the SELECT saw.
             let watermark = c.watermark(self.rules.hold(Broken::SpentWatermark));
             let watermark =
                 watermark.filter(|_| self.lw_covers_xa && !t.keep_emitting && t.ranges.watermarks() < WATERMARKS);

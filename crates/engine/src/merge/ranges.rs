@@ -48,14 +48,13 @@ struct Range {
     state: RangeState,
 }
 
-/// The first eight bytes as a number, missing ones as 0: of two byte strings whose heads differ, the one with the lower head is the
-/// lower one.
+/// The first eight bytes as a zero-padded, big-endian number. Byte strings with different heads sort as their heads do.
 #[inline]
 fn head(bytes: &[u8]) -> u64 {
     if let Some(head) = bytes.first_chunk() {
         return u64::from_be_bytes(*head);
     }
-    // An INT.
+    // Fast path for an INT key.
     if let Ok(four) = bytes.try_into() {
         return u64::from(u32::from_be_bytes(four)) << 32;
     }
@@ -64,21 +63,21 @@ fn head(bytes: &[u8]) -> u64 {
     u64::from_be_bytes(head)
 }
 
-/// How many bytes two keys begin with alike.
+/// The length of the common prefix.
 fn shared(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
-/// How far the heads of bounds are apart: evenly, nearly, where they are of ascending numbers.
+/// A linear model for interpolation search over the heads, which are almost evenly spaced for sequential keys.
 #[derive(Clone, Copy, Debug, Default)]
 struct Spread {
     least: u64,
-    /// Heads in 2^64.
+    /// The number of heads per 2^64 values.
     density: u64,
 }
 
 impl Spread {
-    /// The last head, which is no bound's, does not count.
+    /// Fits the model. The last head is a sentinel and is ignored.
     fn of(heads: &[u64]) -> Self {
         let [least, .., most, _] = *heads else { return Self::default() };
         let steps = u128::try_from(heads.len().saturating_sub(2)).unwrap_or(0);
@@ -86,7 +85,7 @@ impl Spread {
         Self { least, density: density.try_into().unwrap_or(u64::MAX) }
     }
 
-    /// The likely place of the first head that is not below this one.
+    /// Estimates the index of the first head that is at least `head`.
     #[inline]
     fn guess(self, head: u64) -> usize {
         let Some(above) = head.checked_sub(self.least).and_then(|above| above.checked_sub(1)) else { return 0 };
@@ -100,12 +99,12 @@ impl Spread {
 pub struct RangeSet {
     // Each range begins above the one before; the last one's `hi` is None. Never empty.
     ranges: Vec<Range>,
-    /// [`head`] of each range's `hi` behind what all bounds share, the last one's the greatest there is: most look-ups are decided by
-    /// these alone, which lie close together.
+    /// The [`head`] of each range's `hi` after `prefix`; the last is `u64::MAX`. Most lookups need only this
+    /// cache-friendly array.
     heads: Vec<u64>,
     spread: Spread,
-    /// Every bound begins with this: all bounds of a tenant of a composite key, say. At times all of them share more. Eight bytes of a
-    /// bound are left for its head.
+    /// A prefix of all bounds, such as the tenant in a composite key. It need not be the longest, and leaves eight
+    /// bytes for the head.
     prefix: Box<[u8]>,
 }
 
@@ -192,7 +191,7 @@ impl RangeSet {
         }
     }
 
-    /// The range of `key` from `at` on, the first one whose head is the key's.
+    /// Finds the range of `key` among those with an equal head, which start at index `at`.
     fn index_of_same_head(&self, at: usize, head: u64, key: &[u8]) -> usize {
         if self.ranges.get(at).and_then(|r| r.hi.as_deref()).is_none_or(|hi| key <= hi) {
             return at;
@@ -262,7 +261,7 @@ impl RangeSet {
         }
     }
 
-    /// Finds the heads of some ranges anew.
+    /// Recomputes the heads of these ranges.
     fn set_heads(&mut self, which: RangeInclusive<usize>) {
         let passed = self.prefix.len();
         let ranges = self.heads.iter_mut().zip(&self.ranges).take(which.end().saturating_add(1)).skip(*which.start());
@@ -286,7 +285,7 @@ impl RangeSet {
             r.state = state.clone();
         }
         self.join(|a, b| a == b && !matches!(a, RangeState::Unread));
-        // Within one assignment pieces join too; Unread neighbours stay apart only where a cut was asked for.
+        // The assigned pieces are joined too. Adjacent Unread ranges stay separate only after an explicit cut.
     }
 
     /// Sets the state of all ranges that `chunk` is reading.
@@ -371,7 +370,7 @@ mod tests {
         assert_eq!(set.done(), [range(Some(10), Some(20))]);
     }
 
-    /// Lengths around a head's, with bytes that look like missing ones, and beginnings that all bounds share or only some.
+    /// Covers lengths around eight bytes, zero bytes that look like padding, and fully or partly shared prefixes.
     #[test]
     fn look_ups_agree_with_the_order_of_the_keys() {
         let mut keys: Vec<Key> = vec![Vec::new().into()];
@@ -387,7 +386,7 @@ mod tests {
         for (from, step) in [(0, 2), (2, 3), (keys.len() / 2, 1), (keys.len() - 4, 1)] {
             let mut set = RangeSet::whole(RangeState::Unread);
             let mut bounds: Vec<&Key> = keys.iter().skip(from).step_by(step).collect();
-            // Neither from below nor from above.
+            // Insert the bounds in neither ascending nor descending order.
             bounds.sort_by_key(|key| (key.len() % 3, key.first().copied()));
             for (bound, cut) in bounds.iter().zip(1..) {
                 set.cut(bound);
@@ -396,7 +395,7 @@ mod tests {
                     assert_eq!(set.index(key), below, "{key:?} among {cut} bounds of {from}, {step}");
                 }
             }
-            // Bounds go as neighbours join.
+            // Joining adjacent ranges removes bounds.
             set.assign(&KeyRange { lo: None, hi: bounds.first().map(|b| (*b).clone()) }, RangeState::Done(None));
             for key in &keys {
                 assert_eq!(matches!(set.state(key), RangeState::Done(_)), *key <= *bounds[0], "{key:?}");
@@ -415,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_changes_no_state_and_survives() {
+    fn split_point_persists_without_changing_states() {
         let mut set = RangeSet::whole(RangeState::Unread);
         set.cut(&k(7));
         set.cut(&k(7));
@@ -431,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn the_worked_example_of_the_design_holds() {
+    fn each_range_drops_changes_up_to_its_own_watermark() {
         let at = |n: u64| Position::new("binlog.000001", n);
         let wide = |n: u32| -> Key { n.to_be_bytes().into() };
         let mut set = RangeSet::whole(RangeState::Unread);

@@ -27,7 +27,7 @@ fn at(n: u64) -> Position {
 }
 
 type Rows = BTreeMap<u8, u64>;
-/// Of one transaction: keys with the row that they have afterwards, if any.
+/// The changes of one transaction: each key with its new row, or `None` for a delete.
 type Changes = Vec<(u8, Option<u64>)>;
 
 fn apply(rows: &mut Rows, changes: &[(u8, Option<u64>)]) {
@@ -43,7 +43,7 @@ fn apply(rows: &mut Rows, changes: &[(u8, Option<u64>)]) {
 #[derive(Default)]
 struct Sink {
     rows: Rows,
-    /// Changes that it got although a chunk had brought them.
+    /// The number of received changes that a chunk already included.
     again: u64,
 }
 
@@ -53,7 +53,7 @@ fn enter(merge: &mut Merge<u64>, sink: &mut Sink) {
     }
 }
 
-/// Judges transaction `n`.
+/// Processes transaction `n`.
 fn judge(merge: &mut Merge<u64>, sink: &mut Sink, n: u64, changes: &[(u8, Option<u64>)], seen: bool) {
     merge.begin(txn(n).into());
     for ((key, row), ordinal) in changes.iter().zip(0..) {
@@ -66,8 +66,11 @@ fn judge(merge: &mut Merge<u64>, sink: &mut Sink, n: u64, changes: &[(u8, Option
     merge.commit(at(n));
 }
 
-/// A history: transactions 1 to 12 in the order of the log; each chunk's SELECT sees some of them and LW lists some of those,
-/// with gaps, but always all that its D has. Whether the sink ends as the source, and how many changes came twice.
+/// Runs a random history of 12 transactions. Returns whether the sink ends equal to the source, and the number of
+/// duplicate changes.
+///
+/// Each SELECT sees a subset of the transactions. Its LW is a subset of those, possibly with gaps, and always includes
+/// D.
 fn history(seed: u64, rules: Rules) -> (bool, u64) {
     const LAST: u64 = 12;
     let mut rng = fastrand::Rng::with_seed(seed);
@@ -81,7 +84,7 @@ fn history(seed: u64, rules: Rules) -> (bool, u64) {
     merge.add_table(T, &[], keep_emitting, None);
     merge.advance(at(0));
     merge.cut(T, &Key::from([CUT]));
-    // A sink that may hold more has what there was when the stream began.
+    // With `keep_emitting`, the sink starts with the source's initial rows.
     let mut sink = Sink { rows: if keep_emitting { begin.clone() } else { Rows::new() }, again: 0 };
     let mut seen_by: [Vec<bool>; 2] = Default::default();
     // Per range: when it is opened, when LW and when the rows become known.
@@ -95,8 +98,8 @@ fn history(seed: u64, rules: Rules) -> (bool, u64) {
                 let unread = merge.unread(T);
                 let wanted = unread.iter().find(|r| r.contains(&[if range == 0 { 0 } else { 5 }])).unwrap();
                 open[range] = Some(merge.open(T, wanted.clone()).unwrap().chunk);
-                // Row locks: a SELECT that sees a change of a key sees all earlier ones of it. Every transaction that was
-                // judged is seen; of the others any may be.
+                // Because of row locks, a SELECT that sees a change also sees all earlier changes of that key. It sees
+                // every processed transaction, and any of the others.
                 let mut seen: Vec<bool> = (1..=LAST).map(|m| m <= n || rng.bool()).collect();
                 for later in (0..log.len()).rev().filter(|later| seen[*later]).collect::<Vec<_>>() {
                     let mut todo = vec![later];
@@ -148,7 +151,7 @@ fn history(seed: u64, rules: Rules) -> (bool, u64) {
 }
 
 #[test]
-fn every_history_ends_at_the_source() {
+fn every_history_converges_to_the_source() {
     let mut again = 0;
     for seed in 0..5_000 {
         let (equal, twice) = history(seed, Rules::default());
@@ -160,7 +163,7 @@ fn every_history_ends_at_the_source() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn a_watermark_that_is_never_spent_is_noticed() {
+fn mutant_that_never_invalidates_watermarks_is_detected() {
     for broken in [Broken::SpentWatermark, Broken::Normalize, Broken::ForgetOlder] {
         assert!((0..5_000_u64).any(|seed| !history(seed, Rules::without(broken)).0), "{broken:?}");
     }
@@ -181,14 +184,14 @@ fn read(merge: &mut Merge<u64>, range: KeyRange, lw: SourceOffset, rows: &[(u8, 
 }
 
 #[test]
-fn rows_enter_at_once_and_what_lw_has_is_dropped_until_something_else_was_emitted() {
+fn changes_in_lw_are_dropped_until_another_change_is_emitted() {
     let (mut m, mut sink) = (merge(), Sink::default());
     read(&mut m, KeyRange::default(), set([1, 3, 4]), &[(1, 4), (2, 3)]);
     enter(&mut m, &mut sink);
     assert!(m.is_live(T) && m.has_watermarks(T) && !m.needs_key(T));
     judge(&mut m, &mut sink, 1, &[(1, Some(1))], true);
     assert_eq!((sink.rows[&1], sink.again), (4, 0), "dropped: the SELECT saw it");
-    // 2 was not in LW, and is older than what the chunk brought: 3 and 4 have to come again.
+    // Transaction 2 is not in LW and is older than the chunk's rows, so 3 and 4 must be emitted again.
     for (n, key) in [(2, 1), (3, 2), (4, 1)] {
         judge(&mut m, &mut sink, n, &[(key, Some(n))], true);
     }
@@ -197,7 +200,7 @@ fn rows_enter_at_once_and_what_lw_has_is_dropped_until_something_else_was_emitte
 }
 
 #[test]
-fn what_was_held_is_put_over_the_rows_and_spends_their_watermark() {
+fn held_changes_are_applied_and_invalidate_the_watermark() {
     let (mut m, mut sink) = (merge(), Sink::default());
     let chunk = m.open(T, KeyRange::default()).unwrap().chunk;
     judge(&mut m, &mut sink, 1, &[(1, Some(1)), (2, None)], false);
@@ -211,7 +214,7 @@ fn what_was_held_is_put_over_the_rows_and_spends_their_watermark() {
 }
 
 #[test]
-fn watermarks_stay_few_and_go_when_the_stream_has_passed_them() {
+fn watermarks_are_bounded_and_removed_once_passed() {
     let (mut m, mut sink) = (merge(), Sink::default());
     for n in 0..200_u8 {
         let lo = n.checked_sub(1).map(|n| Key::from([n]));

@@ -2,7 +2,7 @@
 
 use crate::merge::{GroupId, Table};
 
-/// In the order of their ids. Those are given one after the other, so a table is nearly always as far behind the first one as its id.
+/// Tables sorted by id. Ids are sequential, so a table's index is usually its id minus the first id.
 pub(crate) struct Tables(Vec<(GroupId, Table)>);
 
 impl Tables {
@@ -10,7 +10,7 @@ impl Tables {
         Self(Vec::new())
     }
 
-    /// Where a table is, or would be.
+    /// Returns the table's index, or its insertion point.
     #[inline]
     fn find(&self, id: GroupId) -> Result<usize, usize> {
         let first = self.0.first().map_or(0, |(first, _)| first.0);
@@ -32,7 +32,7 @@ impl Tables {
         self.0.get_mut(at).map(|(_, table)| table)
     }
 
-    /// Adds a table, in the place of one of the same id.
+    /// Adds a table, replacing any with the same id.
     pub(crate) fn insert(&mut self, id: GroupId, table: Table) {
         self.remove(id);
         if let Err(at) = self.find(id) {

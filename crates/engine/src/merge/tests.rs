@@ -49,7 +49,7 @@ fn key(k: u8) -> Key {
 }
 
 #[test]
-fn a_chunk_enters_at_its_high_watermark_with_what_was_held() {
+fn chunk_is_emitted_at_its_high_watermark_with_held_changes() {
     let mut m = merge();
     assert_eq!(transaction(&mut m, 2, &[(1, Some(1))]), [Verdict::Drop(DropRule::Unread)]);
     let chunk = open_all(&mut m);
@@ -102,7 +102,7 @@ fn a_table_that_is_read_again_gets_no_delivered_change_twice() {
 }
 
 #[test]
-fn a_table_ahead_of_the_stream_drops_what_it_has_and_opens_no_chunk() {
+fn table_ahead_of_the_stream_drops_delivered_changes_and_opens_no_chunk() {
     let ahead = TargetOffset { passed: set([1, 2]), partial: Some(PartialTxn { txn: gtid(3), rows: 1 }) };
     let mut m = Merge::new(set([1]), None, Rules::default());
     m.add_table(T, &[KeyRange { lo: None, hi: Some(key(5)) }], false, Some(ahead.clone()));
@@ -132,7 +132,7 @@ fn a_table_cannot_be_cut_inside_two_transactions_at_once() {
 }
 
 #[test]
-fn spellings_of_a_key_are_one_key_and_bounds_keep_theirs() {
+fn keys_compare_by_collation_and_bounds_keep_their_text() {
     let mut m = merge();
     assert!(!m.needs_key(T), "all of it is Unread");
     let bound = Key::with_text(&[5], b"e");
@@ -141,7 +141,7 @@ fn spellings_of_a_key_are_one_key_and_bounds_keep_theirs() {
     assert_eq!(unread.first().and_then(|r| r.hi.as_ref()).map(Key::text), Some(&b"e"[..]));
     let chunk = m.open(T, unread.into_iter().next().unwrap()).unwrap().chunk;
     assert!(m.fence(chunk, set([1])));
-    // The last row is the bound itself in another spelling: nothing is left of the range.
+    // The last row equals the bound under the collation, so nothing is left of the range.
     assert!(m.read(chunk, vec![(key(5), 1)], Covered::UpTo(Key::with_text(&[5], b"E")), at(10)));
     assert_eq!(m.unread(T), [KeyRange { lo: Some(bound), hi: None }]);
     transaction(&mut m, 2, &[(5, None), (5, Some(2))]);
@@ -151,14 +151,14 @@ fn spellings_of_a_key_are_one_key_and_bounds_keep_theirs() {
     assert!(m.entry().is_some() && m.is_live(T) && !m.needs_key(T));
 }
 
-/// Numbers whose halves are two columns: a change of some columns has 0 in the others.
+/// Applies a partial row. A row's two bytes are its columns, and 0 means that a column is absent.
 fn onto(base: u32, patch: u32) -> u32 {
     let pick = |mask: u32| if patch & mask == 0 { base & mask } else { patch & mask };
     pick(0xff00) | pick(0xff)
 }
 
 #[test]
-fn changes_of_some_columns_go_onto_the_rows_that_the_select_saw() {
+fn partial_rows_are_applied_to_selected_rows() {
     let patch =
         |m: &mut Merge<u32>, ordinal, key: u8, based, row| m.patch(T, &[key], ordinal, based, || (row, 4), onto);
     let mut m = merge();
@@ -177,7 +177,7 @@ fn changes_of_some_columns_go_onto_the_rows_that_the_select_saw() {
     m.begin(gtid(4));
     assert_eq!(patch(&mut m, 0, 5, true, 1), Verdict::Emit);
 
-    // Nothing that the row could go onto: the chunk is read again, at once or when it is to enter.
+    // Without a base row, the chunk is abandoned, either immediately or when it is due.
     let mut m = merge();
     let o = open_all(&mut m);
     m.begin(gtid(3));
@@ -192,7 +192,7 @@ fn changes_of_some_columns_go_onto_the_rows_that_the_select_saw() {
     assert!(m.read(o.chunk, vec![(vec![4].into(), 1)], Covered::ToEnd, at(40)));
     assert!(m.entry().is_none() && !m.is_open(o.chunk) && m.held_bytes() == 0);
 
-    // Where the sink may hold more, whole rows and deletes go on, and these do not.
+    // With `keep_emitting`, full rows and deletes are emitted, but partial rows are not.
     let mut m: Merge<u32> = Merge::new(set([1, 2]), None, Rules::default());
     m.add_table(T, &[], true, None);
     m.begin(gtid(3));
@@ -201,7 +201,7 @@ fn changes_of_some_columns_go_onto_the_rows_that_the_select_saw() {
 }
 
 #[test]
-fn an_xa_decision_is_held_where_lw_says_nothing_about_it() {
+fn xa_decision_is_held_if_lw_does_not_cover_xa() {
     for (lacks, rows) in [(false, vec![(key(1), 7)]), (true, vec![(key(1), 5), (key(2), 5)])] {
         let mut m = merge();
         if lacks {
@@ -224,7 +224,7 @@ fn an_xa_decision_is_held_where_lw_says_nothing_about_it() {
 }
 
 #[test]
-fn a_stream_that_is_known_by_positions_judges_by_where_transactions_begin() {
+fn without_gtids_verdicts_use_transaction_start_positions() {
     let mut m = Merge::new(at(100).into(), None, Rules::default());
     m.add_table(T, &[], false, None);
     m.advance(at(100));
@@ -242,7 +242,7 @@ fn a_stream_that_is_known_by_positions_judges_by_where_transactions_begin() {
     assert_eq!(judge(&mut m, 300, 400, 2, 3), Verdict::Drop(DropRule::Held));
     assert!(m.read(chunk.chunk, vec![(key(1), 2)], Covered::ToEnd, at(400)));
     assert_eq!(m.entry().unwrap().rows, [(key(1), 2), (key(2), 3)]);
-    // The next file: a place to begin from, without a transaction.
+    // A rotation advances the restart position without a transaction.
     m.rotated(Position::new("b.000002", 4));
     assert_eq!(*m.judged(), Position::new("b.000002", 4).into());
     assert_eq!(m.file_created("b.000002", 7), Ok(()));
@@ -251,14 +251,14 @@ fn a_stream_that_is_known_by_positions_judges_by_where_transactions_begin() {
 }
 
 #[test]
-fn a_table_that_is_read_again_goes_on_being_emitted_and_is_read_from_the_start() {
+fn resync_keeps_emitting_changes_and_resets_all_ranges() {
     for keep_emitting in [true, false] {
         let mut m = merge();
         let first = open_all(&mut m);
         assert!(m.fence(first.chunk, set([1])) && m.read(first.chunk, vec![(key(1), 1)], Covered::UpTo(key(1)), at(5)));
         transaction(&mut m, 2, &[]);
         assert_eq!(m.entry().map(|e| e.rows.len()), Some(1));
-        // A second chunk is on its way when the table is to be read again.
+        // A second chunk is in flight when the resync starts.
         let rest = m.unread(T).pop().unwrap();
         let second = m.open(T, rest).unwrap();
         m.restart(T, keep_emitting);
@@ -282,8 +282,8 @@ fn a_table_that_is_read_again_goes_on_being_emitted_and_is_read_from_the_start()
 #[test]
 #[allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 fn the_state_of_a_table_stays_small_however_many_chunks_were_walked() {
-    // Eight readers walk a table of a million chunks of one key each, in random order; where one comes to the end of its range,
-    // it takes half of what another one still has before it.
+    // Eight readers scan a million single-key chunks in random order. A reader that finishes its range steals half of
+    // another's remainder.
     const KEYS: u32 = 1_000_000;
     const READERS: usize = 8;
     let bound = |key: u32| Key::from(key.to_be_bytes());
@@ -303,7 +303,7 @@ fn the_state_of_a_table_stays_small_however_many_chunks_were_walked() {
             let (lo, hi) = widest.max_by_key(|(lo, hi)| hi - lo).unwrap();
             m.cut(T, &bound(lo.midpoint(hi)));
         }
-        // The same reader many times, then another one: who comes when makes no difference to the state.
+        // Each reader runs many steps in a row, since the interleaving does not affect the state.
         let range = rng.choice(m.unread(T)).unwrap();
         let first = range.lo.as_ref().map_or(0, number);
         let hi = range.hi.as_ref().map_or(KEYS, number);

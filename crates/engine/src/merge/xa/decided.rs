@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::merge::xa::{XaCheckpoint, Xid};
 
-/// How many decided transactions may not be visible at one time.
+/// An upper bound on the number of transactions that are decided but not yet visible.
 const AT_ONCE: usize = 50_000;
 
 /// XA transactions whose decision the stream has processed, but which may not be visible yet. A chunk's LW is read only

@@ -66,9 +66,9 @@ pub enum XaCommit {
 /// A prepared transaction.
 #[derive(Debug)]
 struct Prepared {
-    /// Of the PREPARE; `None` for one without rows that a checkpoint knew.
+    /// The transaction of the XA PREPARE; `None` for one without rows that was restored from a checkpoint.
     txn: Option<TxnId>,
-    /// What was behind the PREPARE, where that is a place in a log.
+    /// The position before the XA PREPARE, for a pipeline without GTIDs.
     before: Option<SourceOffset>,
     rows: bool,
     /// When it was prepared, by the source's clock, in seconds; `None`: before a restart.
@@ -76,19 +76,19 @@ struct Prepared {
     reported: Option<u64>,
 }
 
-/// What XA RECOVER said.
+/// The status of the XA RECOVER query.
 #[derive(Debug)]
 enum List {
-    /// It will not be read.
+    /// The query is not used.
     None,
-    /// It has to be read.
+    /// The query has yet to run.
     Wanted,
     Read {
-        /// What it listed, and the end of the log after it.
+        /// The listed transactions. `end` is the end of the binlog after the query.
         listed: BTreeSet<Xid>,
         end: Position,
-        /// Listed, and not seen since: neither the PREPARE nor the decision. With the end of the log after it had left the
-        /// list: its decision, if it is logged at all, is at or below that.
+        /// Listed transactions whose PREPARE and decision have not been seen. Once one leaves the list, it maps to the
+        /// end of the binlog at that time, which covers its decision if that is logged at all.
         waits: BTreeMap<Xid, Option<Position>>,
     },
 }
@@ -97,11 +97,11 @@ enum List {
 #[derive(Debug)]
 pub struct XaTracker {
     undecided: BTreeMap<Xid, Prepared>,
-    /// Until the stream has passed this place of the log, it reads what it has judged already.
+    /// Until the stream passes this position, it is rereading transactions that were already processed.
     rereads: Option<(XaCheckpoint, Position)>,
     list: List,
-    /// Tables of which nothing was Done when they came: transactions that were undecided then and may have rows of them that
-    /// nobody kept.
+    /// For each table that was added without Done ranges, the transactions that were undecided then. Their rows for it
+    /// were not kept.
     fences: BTreeMap<GroupId, BTreeSet<Xid>>,
 }
 
@@ -157,7 +157,7 @@ impl XaTracker {
             waits.remove(&xid);
         }
         let before = matches!(judged, SourceOffset::Position(_)).then(|| match &txn {
-            // Of one that comes again, what was judged says nothing.
+            // For a reread transaction, the processed position is already past its start.
             TxnId::At(begin) if judged.contains(&txn) => begin.clone().into(),
             _ => judged.clone(),
         });
@@ -203,15 +203,15 @@ impl XaTracker {
         }
     }
 
-    /// An XA COMMIT of which the PREPARE was not seen, at `position`. Of the tables that are not wholly Unread (`started`),
-    /// the first that it may have rows of which are not in its Done ranges. `None`: it can be passed over.
+    /// Handles an XA COMMIT at `position` whose PREPARE was not seen. Returns the first `started` table that may miss
+    /// its rows, or `None` if it can be skipped.
     fn unseen(&self, xid: &Xid, position: &Position, started: impl IntoIterator<Item = GroupId>) -> Option<GroupId> {
         let seen = match &self.list {
             List::None => false,
-            // Nothing of a table that waits for the list is read, even if its sink holds more.
+            // A table that waits for XA RECOVER has not been read yet, even if its target has rows.
             List::Wanted => true,
-            // The same as long as they wait for this one. Else, not listed and at or below the end of the log then: it was
-            // visible, and their chunks see it.
+            // Nor is it read while it waits for this transaction. An unlisted one at or before `end` was already
+            // visible, so the chunks see it.
             List::Read { listed, end, waits } => waits.contains_key(xid) || position <= end && !listed.contains(xid),
         };
         started.into_iter().find(|table| !(seen && self.fences.contains_key(table)))
@@ -223,7 +223,7 @@ impl XaTracker {
         self.fence_for(table, |_| true);
     }
 
-    /// The same, for those of the transactions that `may_have_rows` of it.
+    /// Like [`fence`](Self::fence), but waits only for the transactions that satisfy `may_have_rows`.
     pub(crate) fn fence_for(&mut self, table: GroupId, may_have_rows: impl Fn(&Xid) -> bool) {
         self.fences.insert(table, self.undecided.keys().filter(|xid| may_have_rows(xid)).cloned().collect());
     }
@@ -290,7 +290,7 @@ impl XaTracker {
     #[must_use]
     pub fn place(&self, judged: &SourceOffset) -> XaCheckpoint {
         if let Some((place, _)) = &self.rereads {
-            // Not everything has come again: as before.
+            // Rereading is not finished, so keep the previous state.
             return place.clone();
         }
         let kept = || self.undecided.values().filter(|p| p.rows);
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_are_told_apart_by_every_byte() {
+    fn xids_differ_if_any_byte_differs() {
         assert_eq!(Xid::new(7, b"a:b", b"\0").to_string(), "X'613a62',X'00',7");
         assert_ne!(Xid::new(1, b"a:b", b"c"), Xid::new(1, b"a", b"b:c"));
         assert_ne!(Xid::new(1, b"a", b""), Xid::new(2, b"a", b""));
@@ -378,7 +378,7 @@ mod tests {
     fn no_chunk_before_every_listed_transaction_is_decided_or_seen() {
         let mut book = fenced();
         assert!(book.wants_list() && !book.may_open(T));
-        // b was seen before, c comes, a was prepared before the start, d is never logged.
+        // b was seen earlier, c is seen later, a was prepared before the start, and d is never logged.
         book.prepared(xid("b"), txn(2), &set(1), true, 0);
         book.listed(list(&["a", "b", "c", "d"]), at(200));
         assert!(!book.may_open(T) && book.wants_list());
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unseen_commit_is_passed_over_where_chunks_see_it() {
+    fn commit_without_prepare_is_skipped_if_chunks_see_it() {
         let mut book = fenced();
         let (a, z) = (xid("a"), xid("z"));
         assert_eq!(book.unseen(&a, &at(50), []), None, "every table is Unread");
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_that_comes_later_waits_for_those_that_are_undecided_then() {
+    fn added_table_waits_for_undecided_transactions() {
         let mut book = fenced();
         book.listed(BTreeSet::new(), at(1));
         book.prepared(xid("a"), txn(2), &set(1), true, 0);
@@ -430,7 +430,7 @@ mod tests {
         assert!(book.may_open(T) && !book.may_open(GroupId(2)));
         book.decided(&xid("a"));
         assert!(book.may_open(GroupId(2)), "the rows of b are kept");
-        // After a restart those without rows may have some of a table that was added since.
+        // After a restart, a transaction without rows may have changed a newly added table.
         let mut book = XaTracker::new(XaCheckpoint { read_from: None, without_rows: list(&["c"]) }, at(9), false);
         book.fence(T);
         assert!(!book.may_open(T));
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn until_all_has_come_again_a_restart_reads_from_the_same_place() {
+    fn restart_position_is_unchanged_until_rereading_ends() {
         let place = XaCheckpoint { read_from: Some(set(3)), without_rows: list(&["n"]) };
         let mut book = XaTracker::new(place.clone(), at(500), false);
         assert_eq!(book.read_from(&set(9)), set(3));
@@ -490,13 +490,13 @@ mod tests {
     }
 
     #[test]
-    fn one_that_stays_undecided_is_reported_once_an_hour() {
+    fn undecided_transaction_is_reported_once_an_hour() {
         let mut book = XaTracker::new(XaCheckpoint { read_from: None, without_rows: list(&["n"]) }, at(1), false);
         book.prepared(xid("a"), txn(2), &set(1), true, 1_000);
         assert_eq!(book.overdue(4_600, 3_600), Vec::new());
         assert_eq!(book.overdue(4_601, 3_600), [(xid("a"), 3_601)]);
         assert_eq!(book.overdue(4_700, 3_600), Vec::new());
-        // Of n nothing is known but that it was undecided at the first look.
+        // The prepare time of n is unknown, so its age counts from the first check.
         assert_eq!(book.overdue(8_300, 3_600), [(xid("a"), 7_300), (xid("n"), 3_700)]);
         book.decided(&xid("a"));
         assert_eq!(book.overdue(99_000, 3_600), [(xid("n"), 94_400)]);

@@ -11,7 +11,7 @@ use crate::merge::xa::{XaCheckpoint, XaTracker};
 pub struct XaPlaces {
     /// Oldest first; the last is that of the last epoch. Never empty.
     places: VecDeque<(SourceOffset, XaCheckpoint)>,
-    /// What every target has behind it.
+    /// The position that every target has reached.
     least: SourceOffset,
 }
 
@@ -35,7 +35,7 @@ impl XaPlaces {
         end: &SourceOffset,
         standing: impl Iterator<Item = &'a SourceOffset>,
     ) -> XaChange {
-        // Of the places that no target stood at, at the end of the last epoch, nothing is needed any more.
+        // Drop the positions that every target had left by the end of the last epoch.
         self.places.drain(..self.needed());
         let previous = self.from(0);
         self.places.push_back((end.clone(), book.place(end)));
@@ -58,12 +58,12 @@ impl XaPlaces {
             .map_or_else(|| self.from(index), |(_, state)| state.clone())
     }
 
-    /// The last place that every target has behind it.
+    /// The index of the last position that every target has reached.
     fn needed(&self) -> usize {
         self.places.iter().skip(1).take_while(|(place, _)| self.least.is_superset(place)).count()
     }
 
-    /// What a restart anywhere from this place on has to know.
+    /// The XA state for a restart at or after the position with index `at`.
     fn from(&self, at: usize) -> XaCheckpoint {
         let Some((at, place)) = self.places.get(at) else { return XaCheckpoint::default() };
         XaCheckpoint { read_from: Some(place.read_from.as_ref().unwrap_or(at).clone()), ..place.clone() }
