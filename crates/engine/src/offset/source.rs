@@ -215,7 +215,7 @@ struct Fields {
     offset: u64,
 }
 
-/// As an object of its own.
+/// Serializes a position as a nested object.
 pub(super) mod position_text {
     use super::{Arc, Deserialize, Deserializer, Fields, Position, Serialize, Serializer};
 
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_position_holds_what_begins_below_it() {
+    fn position_contains_transactions_that_begin_before_it() {
         let mut passed = SourceOffset::from(at(1, 500));
         let begins = |file, offset| TxnId::At(at(file, offset));
         for (begin, held) in [((1, 4), true), ((1, 499), true), ((1, 500), false), ((2, 4), false)] {
@@ -277,7 +277,7 @@ mod tests {
         }
         passed.pass(&begins(1, 500), &at(1, 700));
         assert!(passed.contains(&begins(1, 500)) && !passed.contains(&begins(1, 700)));
-        // Names of files grow in length.
+        // The numeric suffix of binlog file names can get longer.
         assert!(SourceOffset::from(at(1_000_000, 4)).contains(&begins(999_999, 4)));
         passed.reach(&at(1, 600));
         assert_eq!(passed, at(1, 700).into(), "never back");
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn sets_and_positions_have_unions_and_intersections_of_their_own() {
+    fn union_and_intersection_work_for_gtid_sets_and_positions() {
         for (a, b, both, either) in [
             (set("1-4"), set("2-9"), set("2-4"), set("1-9")),
             (set("1"), set("3"), GtidSet::new().into(), set("1:3")),
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn kinds_do_not_mix() {
+    fn gtid_and_position_offsets_share_no_transactions() {
         let (mut set, place) = (set("1-4"), SourceOffset::from(at(9, 9)));
         let before = set.clone();
         set.union(&place);
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_stored_by_name() {
+    fn offsets_serialize_with_named_fields() {
         let place = SourceOffset::Position(BinlogOffset { position: at(3, 120), created: Some(1_700_000_000) });
         for (passed, text) in [
             (set("1-4"), format!(r#"{{"gtids":"{U}:1-4"}}"#)),

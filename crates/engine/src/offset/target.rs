@@ -86,7 +86,7 @@ mod tests {
     const U: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
 
     #[test]
-    fn joined_places_cover_what_either_covers() {
+    fn joined_offset_covers_both_inputs() {
         let (one, four) = (format!("{U}:1-3"), format!("{U}:1-4"));
         let five = format!("{U}:1-3:5");
         let gap = format!("{U}:4");
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_inside_a_transaction_covers_its_first_rows() {
+    fn offset_inside_a_transaction_covers_its_first_rows() {
         let p = place(&format!("{U}:1-3"), Some((&format!("{U}:4"), 2)));
         let (three, four) = (txn(&format!("{U}:3")), txn(&format!("{U}:4")));
         assert!(p.covers(&three, 9) && p.covers(&four, 1) && !p.covers(&four, 2));
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn places_of_a_log_are_ordered() {
+    fn binlog_offsets_are_ordered() {
         let inside =
             |rows| TargetOffset { passed: at(500).into(), partial: Some(PartialTxn { txn: TxnId::At(at(500)), rows }) };
         let p = inside(2);
@@ -122,9 +122,9 @@ mod tests {
         assert_eq!(p.joined(&TargetOffset::boundary(at(500))), Some(p));
     }
 
-    /// What earlier versions wrote is read, and what they could say is written as they did.
+    /// The serialized form must stay compatible with earlier versions in both directions.
     #[test]
-    fn stored_places_are_those_of_earlier_versions() {
+    fn stored_offsets_are_compatible_with_earlier_versions() {
         let text = format!(r#"{{"gtids":"{U}:1-3"}}"#);
         let whole = place(&format!("{U}:1-3"), None);
         let inside = format!(r#"{{"gtids":"{U}:1-3","partial":{{"gtid":"{U}:4","rows":2}}}}"#);
