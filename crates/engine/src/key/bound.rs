@@ -12,7 +12,7 @@ use core::ops::Deref;
 /// here too.
 #[derive(Clone, Default)]
 pub struct Key {
-    /// Order, then text.
+    /// The sort key, followed by the original text.
     bytes: Box<[u8]>,
     order: usize,
 }
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_does_not_count() {
+    fn key_comparison_ignores_the_stored_text() {
         let (a, b) = (Key::with_text(&[1, 2], b"a"), Key::with_text(&[1, 2], b"A"));
         assert_eq!(a, b);
         assert_eq!(a, Key::from([1, 2]));

@@ -16,11 +16,11 @@ const BINARY: u16 = 63;
 /// How text of a collation is ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
-    /// By its bytes, with spaces at the end that do not count.
+    /// Byte order, ignoring trailing spaces.
     Padded,
-    /// By its bytes.
+    /// Byte order.
     NoPad,
-    /// It is no text.
+    /// Binary data.
     Bytes,
     /// By weights that only the server knows.
     Weights,
@@ -84,7 +84,8 @@ impl Collation {
     }
 }
 
-/// latin2_czech_cs and cp1250_czech_cs: their weights come in several passes, and what a space weighs depends on where it is.
+/// `latin2_czech_cs` and `cp1250_czech_cs` have multi-pass weights, in which the weight of a space depends on its
+/// position.
 const SEVERAL_PASSES: [u16; 2] = [2, 34];
 
 /// The collations whose order only the server knows, by id.
@@ -114,13 +115,13 @@ impl Collations {
         Ok(collations)
     }
 
-    /// Takes what others know.
+    /// Copies the collations of `others`.
     pub(crate) fn learn(&mut self, others: &Self) {
         self.0.extend(others.0.iter().map(|(id, collation)| (*id, collation.clone())));
     }
 
     async fn ask(&mut self, connection: &mut Connection, id: u16) -> Result<(), Error> {
-        // A MariaDB's UCA collations are there for many character sets, under one short name.
+        // MariaDB's UCA collations share one short name across character sets, so the full name is needed.
         let place = if connection.version().is_at_least(Flavor::MariaDb, (10, 10, 0)) {
             "FULL_COLLATION_NAME AS n, CHARACTER_SET_NAME AS c FROM information_schema.COLLATION_CHARACTER_SET_APPLICABILITY"
         } else {
@@ -128,7 +129,8 @@ impl Collations {
         };
         let named = connection.query_all(&format!("SELECT {place} WHERE ID = {id}")).await?;
         let (Some(name), Some(charset)) = (named.text(0, "n"), named.text(0, "c")) else { return Ok(()) };
-        // A name from the catalog is letters, digits and underscores; anything else is left out, and refused as unknown.
+        // Valid names have only letters, digits and underscores. Any other collation is skipped, and later rejected as
+        // unknown.
         if ![name, charset].iter().all(|n| n.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')) {
             return Ok(());
         }

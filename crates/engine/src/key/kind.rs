@@ -24,7 +24,7 @@ pub(crate) enum Kind {
     VarBinary,
     NoPad(Charset),
     Padded(Charset),
-    /// Text by the server's weights; with the weight of a space where spaces at the end do not count.
+    /// Text ordered by collation weights. `space` is the weight of a space for a PAD SPACE collation.
     Weighed {
         charset: Charset,
         collation: u16,
@@ -52,7 +52,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// The greatest number of a kind whose ranges must be sent as lists: an index does not serve `>` on ENUM and SET.
+    /// The highest value of an ENUM or SET. Their ranges are sent as lists, because `>` cannot use an index.
     pub(crate) fn greatest_listed(self) -> Option<u64> {
         match self {
             Self::Enum { labels } => Some(u64::from(labels)),
@@ -65,7 +65,7 @@ impl Kind {
 /// SETs with more labels would need lists of more values than a statement can carry.
 const SET_LABELS: usize = 12;
 
-/// Whether a column is of a type that a key can have; its collation is not looked at.
+/// Whether the column's type is supported in a key, regardless of its collation.
 pub(crate) fn can_be_key(column: &Column) -> bool {
     let text = matches!(column.ty, ColumnType::Char { .. } | ColumnType::VarChar { .. });
     text || kind(column, &Collations::default()).is_ok()

@@ -49,18 +49,18 @@ pub struct KeyCodec {
     way: Option<Way>,
 }
 
-/// The way to the key's columns in rows of one schema, where they come in the table's order, as in nearly all tables.
+/// A precomputed path to the key columns in a row image. It requires them to be in table order, as they usually are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Way {
     schema: Arc<TableSchema>,
-    /// All but the last one, which most keys have alone.
+    /// The steps for all key columns except the last. Empty for a single-column key.
     legs: Vec<Leg>,
     last: Leg,
-    /// Columns up to the last part's.
+    /// The number of columns up to and including the last key column.
     columns: usize,
 }
 
-/// From behind one part of the key to behind the next one.
+/// The step from the end of one key column to the end of the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Leg {
     before: Gap,
@@ -84,7 +84,7 @@ impl Way {
 }
 
 impl Leg {
-    /// Appends the part of the key that is ahead; gives what lies behind it in the row's image.
+    /// Encodes the next key column, and returns the rest of the row image.
     #[inline(always)]
     fn encode<'v, 'w>(
         &self,
@@ -324,7 +324,7 @@ impl KeyCodec {
         self.encode(|ordinal| row.value(ordinal), weight, out)
     }
 
-    /// The same where a [way](Way) leads to the key and nothing is wrong with it.
+    /// The fast path of [`KeyCodec::encode_row`], for a valid key with a precomputed path to its columns.
     #[inline]
     fn encode_packed<'v, 'w>(
         &self,

@@ -6,7 +6,7 @@ use crate::key::collation::SpaceWeight;
 use crate::key::kind::Kind;
 use crate::key::{KeyValue, text, uuid};
 
-/// The weight of a text, written as its part of the key.
+/// Appends a collation weight as a key part.
 pub(crate) fn encode_weight(weight: &[u8], space: Option<SpaceWeight>, out: &mut Vec<u8>) -> Result<(), &'static str> {
     match space {
         None => text::encode_raw(weight, out),
@@ -21,7 +21,7 @@ pub(crate) fn encode_weight(weight: &[u8], space: Option<SpaceWeight>, out: &mut
     Ok(())
 }
 
-/// What follows a weight that [`encode_weight`] wrote.
+/// Skips a weight that [`encode_weight`] wrote, and returns the remaining bytes.
 pub(crate) fn skip_weight(bytes: &[u8], space: Option<SpaceWeight>) -> Option<&[u8]> {
     match space {
         None => text::decode_raw(bytes).map(|(_, rest)| rest),
@@ -101,8 +101,9 @@ pub(crate) fn encode_part(kind: Kind, value: ColumnValue<'_>, out: &mut Vec<u8>)
     Ok(())
 }
 
-/// The part straight from the `value` that a row's image has for it, where that is less work than [`encode_part`]: whether it is.
-/// `onward` begins with the value too. `None` if it is out of range.
+/// Encodes a part directly from its binlog bytes, if that is cheaper than [`encode_part`].
+///
+/// `onward` is the row image from `value` on. Returns whether the part was encoded, or `None` if it is out of range.
 #[inline(always)]
 pub(crate) fn encode_image(kind: Kind, value: &[u8], onward: &[u8], out: &mut Vec<u8>) -> Option<bool> {
     match kind {
@@ -187,7 +188,7 @@ pub(crate) fn decode_part(kind: Kind, bytes: &[u8]) -> Option<(KeyValue, &[u8])>
             let (bytes, rest) = text::decode_raw(bytes)?;
             (KeyValue::Text { bytes, charset }, rest)
         }
-        // Decoded with the text beside the key.
+        // The caller decodes these from the text stored with the bound.
         Kind::Weighed { .. } => return None,
         Kind::Padded(charset) => {
             let (bytes, rest) = text::decode_padded(bytes, b" ")?;
@@ -196,7 +197,7 @@ pub(crate) fn decode_part(kind: Kind, bytes: &[u8]) -> Option<(KeyValue, &[u8])>
     })
 }
 
-/// A packed DECIMAL as it is, but for a negative zero, which becomes the zero that it equals.
+/// Copies a packed DECIMAL, normalizing negative zero.
 fn copy_decimal(packed: &[u8], precision: u8, scale: u8, out: &mut Vec<u8>) -> Option<()> {
     Decimal::new(packed, precision, scale)?;
     match packed.split_first() {
@@ -263,13 +264,13 @@ fn push_be(v: u64, bytes: u8, out: &mut Vec<u8>) {
 /// The highest `bytes` bytes of `v`, big endian.
 #[inline(always)]
 fn push_high(v: u64, bytes: u8, out: &mut Vec<u8>) {
-    // All eight are written, which is one store, and those that are too many taken back.
+    // Writing all eight bytes and truncating takes a single store.
     let end = out.len().saturating_add(usize::from(bytes));
     out.extend_from_slice(&v.to_be_bytes());
     out.truncate(end);
 }
 
-/// A signed integer of `bytes` bytes moved up by half its range; None if it does not fit.
+/// Biases a signed integer of `bytes` bytes by half its range; `None` if it does not fit.
 #[inline(always)]
 fn shift_signed(v: i64, bytes: u8) -> Option<u64> {
     let free = free_bits(bytes);
@@ -304,7 +305,7 @@ fn pack_datetime(v: DateTime) -> Option<u64> {
     ok.then(|| pack_moment(v))
 }
 
-/// The same of a row's, whose parts are in their ranges.
+/// Packs a date and time whose fields are known to be in range.
 fn pack_moment(v: DateTime) -> u64 {
     let time = (u64::from(v.hour) << 12) | (u64::from(v.minute) << 6) | u64::from(v.second);
     (u64::from(date_bits(v.date)) << 41) | (time << 24) | u64::from(v.micros)

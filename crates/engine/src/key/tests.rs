@@ -85,7 +85,7 @@ fn short_bytes() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn integers_order(a in any::<i64>(), b in any::<i64>(), c in any::<u64>(), d in any::<u64>()) {
+    fn integer_encoding_preserves_order(a in any::<i64>(), b in any::<i64>(), c in any::<u64>(), d in any::<u64>()) {
         for (bytes, make) in [
             (1, (|unsigned| ColumnType::TinyInt { unsigned }) as fn(bool) -> ColumnType),
             (2, |unsigned| ColumnType::SmallInt { unsigned }),
@@ -109,20 +109,20 @@ proptest! {
     }
 
     #[test]
-    fn decimals_order_and_both_sources_agree(a in decimals(), b in decimals()) {
+    fn decimal_encoding_preserves_order_for_binlog_and_select(a in decimals(), b in decimals()) {
         let codec = codec(vec![plain("k", ColumnType::Decimal { precision: 24, scale: 4 })]);
         let (ta, tb) = (decimal_text(a), decimal_text(b));
         let ea = encoded(&codec, &[ColumnValue::DecimalText(ta.as_bytes())]);
         let eb = encoded(&codec, &[ColumnValue::DecimalText(tb.as_bytes())]);
         prop_assert_eq!(ea.cmp(&eb), a.cmp(&b));
         prop_assert_eq!(codec.decode(&key(&ea)).unwrap(), vec![KeyValue::Decimal(ta)]);
-        // The packed form is the server's own, so what the log carries encodes to the same bytes.
+        // Keys use the server's packed form, so a binlog value encodes to the same bytes.
         let packed = ColumnValue::Decimal { bytes: &ea, precision: 24, scale: 4 };
         prop_assert_eq!(encoded(&codec, &[packed]), ea);
     }
 
     #[test]
-    fn times_order(a in datetimes(), b in datetimes(), s in 0..1_u64 << 40, t in 0..1_u64 << 40) {
+    fn temporal_encoding_preserves_order(a in datetimes(), b in datetimes(), s in 0..1_u64 << 40, t in 0..1_u64 << 40) {
         let date = codec(vec![plain("k", ColumnType::Date)]);
         let (x, y) = (encoded(&date, &[ColumnValue::Date(a.date)]), encoded(&date, &[ColumnValue::Date(b.date)]));
         prop_assert_eq!(x.cmp(&y), a.date.cmp(&b.date));
@@ -140,7 +140,7 @@ proptest! {
     }
 
     #[test]
-    fn small_numbers_and_clocks_order(
+    fn small_number_and_time_encodings_preserve_order(
         a in any::<u16>(), b in any::<u16>(), c in any::<u64>(), d in any::<u64>(), t in times(), u in times(),
     ) {
         let labels: Arc<[String]> = vec![String::new(); 4096].into();
@@ -187,7 +187,7 @@ proptest! {
     }
 
     #[test]
-    fn odd_bytes_are_an_error_or_a_key(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
+    fn arbitrary_bytes_decode_to_a_key_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
         for ty in [
             ColumnType::Date,
             ColumnType::DateTime { fsp: 0 },
@@ -212,7 +212,7 @@ proptest! {
 #[test]
 fn binary_is_padded_to_its_length_from_either_source() {
     let codec = codec(vec![plain("k", ColumnType::Binary { bytes: 4 })]);
-    // The log strips trailing zeros, a result row does not.
+    // The binlog strips trailing zeros, but a result row does not.
     assert_eq!(encoded(&codec, &[ColumnValue::Bytes(&[7])]), [7, 0, 0, 0]);
     assert_eq!(encoded(&codec, &[ColumnValue::Bytes(&[7, 0, 0, 0])]), [7, 0, 0, 0]);
     assert_eq!(codec.literals(&key(&[7, 0, 0, 0])).unwrap(), ["X'07000000'"]);
@@ -329,7 +329,7 @@ fn weighed_text_orders_by_its_weights_and_keeps_its_spelling() {
         let want = [KeyValue::Text { bytes: b"a'".to_vec(), charset }, KeyValue::UInt(7)];
         assert_eq!(codec.decode(&bound).unwrap(), want);
         assert_eq!(codec.literals(&bound).unwrap(), [format!("_{charset} X'6127'"), "7".to_owned()]);
-        // Without its text a bound cannot be named.
+        // A bound cannot be decoded without its text.
         assert!(codec.decode(&key(&bound)).is_err());
         let unweighed =
             codec.encode_parts([ColumnValue::Text { bytes: b"a", charset }, ColumnValue::UInt(1)], &mut Vec::new());
@@ -339,7 +339,7 @@ fn weighed_text_orders_by_its_weights_and_keeps_its_spelling() {
     assert_eq!(Collation::new("odd", Some(b"")), None);
 }
 
-/// A column of a type that keys are copied from, or of one they are not, with a value as a row's image has it.
+/// A column type, with or without a fast path, and a value in its binlog encoding.
 fn image() -> impl Strategy<Value = (ColumnType, Vec<u8>)> {
     let int = |bytes: usize, ty: fn(bool) -> ColumnType| {
         (any::<bool>(), any::<[u8; 8]>()).prop_map(move |(unsigned, raw)| (ty(unsigned), raw[..bytes].to_vec()))
@@ -368,7 +368,7 @@ fn image() -> impl Strategy<Value = (ColumnType, Vec<u8>)> {
 
 proptest! {
     #[test]
-    fn a_row_has_one_key_whichever_way_leads_to_it(
+    fn fast_and_general_paths_encode_the_same_key(
         columns in prop::collection::vec((image(), 0..8), 1..12),
         first in any::<prop::sample::Index>(),
         more in any::<u16>(),
@@ -381,7 +381,7 @@ proptest! {
         let mut nulls = vec![0; columns.len().div_ceil(8)];
         let mut values = Vec::new();
         for (i, ((_, value), is_null)) in columns.iter().enumerate() {
-            // One in eight.
+            // One value in eight is NULL.
             if *is_null == 0 { nulls[i / 8] |= 1 << (i % 8) } else { values.extend_from_slice(value) }
         }
         let image = [nulls, values].concat();

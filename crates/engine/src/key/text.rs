@@ -13,7 +13,7 @@ pub(crate) fn encode_raw(bytes: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(&[0, 0]);
 }
 
-/// Whether a byte is zero: nearly never. Eight at a time, as most texts are short.
+/// Whether any byte is zero, which is rare. Checks eight bytes at a time, since most texts are short.
 #[inline]
 fn has_zero(bytes: &[u8]) -> bool {
     const LOWEST: u64 = u64::from_le_bytes([1; 8]);
@@ -44,23 +44,23 @@ pub(crate) fn decode_raw(mut bytes: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     }
 }
 
-/// What follows this segment sorts below an endless run of spaces, is one, or sorts above it.
+/// Markers for whether the rest of the string sorts below, equal to or above infinite space padding.
 const BELOW: u8 = 1;
 const END: u8 = 2;
 const ABOVE: u8 = 3;
 
-/// Bytes of a segment: whole spaces, about 8.
+/// The segment size: 8 bytes, rounded up to a multiple of the space's width.
 fn segment(space: &[u8]) -> usize {
     let whole = 8_usize.div_ceil(space.len().max(1));
     space.len().max(1).saturating_mul(whole)
 }
 
-/// How `bytes` compare to endless spaces; `None` if they are the beginning of such a run.
+/// Compares `bytes` with infinite space padding; `None` if they are a prefix of it.
 fn against_spaces(bytes: &[u8], space: &[u8]) -> Option<core::cmp::Ordering> {
     bytes.iter().zip(space.iter().cycle()).map(|(b, s)| b.cmp(s)).find(|order| order.is_ne())
 }
 
-/// `bytes` without the whole spaces at their end.
+/// Strips trailing spaces.
 fn trimmed<'b>(mut bytes: &'b [u8], space: &[u8]) -> &'b [u8] {
     while let Some(head) = bytes.strip_suffix(space).filter(|_| !space.is_empty()) {
         bytes = head;
@@ -68,9 +68,10 @@ fn trimmed<'b>(mut bytes: &'b [u8], space: &[u8]) -> &'b [u8] {
     bytes
 }
 
-/// PAD SPACE strings, or their weights: as if padded with endless spaces (or the weight of a space). Segments of about 8
-/// bytes, the last one filled with spaces, each followed by a byte that says how the rest compares to spaces alone. Spaces at
-/// the end do not count. `bytes` must be whole characters (or weights) of the space's width, or the space be one byte.
+/// Encodes a PAD SPACE string, or its weights, so that it sorts as if padded with spaces.
+///
+/// The output has segments of about 8 bytes, the last one padded. A marker after each says how the rest compares to
+/// spaces. The length of `bytes` must be a multiple of the width of `space`.
 pub(crate) fn encode_padded(bytes: &[u8], space: &[u8], out: &mut Vec<u8>) {
     let width = segment(space);
     let mut rest = trimmed(bytes, space);
@@ -146,12 +147,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn padded_orders_as_the_server(a in strings(), b in strings()) {
+        fn padded_encoding_sorts_like_pad_space(a in strings(), b in strings()) {
             prop_assert_eq!(padded(&a).cmp(&padded(&b)), pad_space(&a, &b));
         }
 
         #[test]
-        fn padded_comes_back_without_trailing_spaces(a in strings(), tail in strings()) {
+        fn padded_encoding_round_trips_without_trailing_spaces(a in strings(), tail in strings()) {
             let mut bytes = padded(&a);
             bytes.extend_from_slice(&tail);
             let (value, rest) = decode_padded(&bytes, b" ").unwrap();
@@ -160,7 +161,7 @@ mod tests {
         }
 
         #[test]
-        fn raw_orders_and_comes_back(a in strings(), b in strings(), tail in strings()) {
+        fn raw_encoding_preserves_order_and_round_trips(a in strings(), b in strings(), tail in strings()) {
             prop_assert_eq!(raw(&a).cmp(&raw(&b)), a.cmp(&b));
             let mut bytes = raw(&a);
             bytes.extend_from_slice(&tail);
@@ -172,7 +173,7 @@ mod tests {
         fn weights_of_any_width_order_as_if_padded(
             a in prop::collection::vec(0..4_u8, 0..12), b in prop::collection::vec(0..4_u8, 0..12), width in 1..5_usize,
         ) {
-            // Weights of `width` bytes, the second least of them a space's.
+            // Weights have `width` bytes, and the second lowest is that of a space.
             let weights = |s: &[u8]| s.iter().flat_map(|n| (1..width).map(|_| 9).chain([*n])).collect::<Vec<u8>>();
             let space = weights(&[1]);
             let (wa, wb) = (weights(&a), weights(&b));

@@ -3,13 +3,14 @@
 //! by byte. Servers before 10.10.6, 10.11.5 and 11.0.3 compare all versions from the last group, and the chunk reader
 //! fails if keys arrive in an unexpected order.
 
-/// The bytes whose order is the server's.
+/// Converts a UUID to bytes that sort in the server's order.
 pub(crate) fn order(uuid: [u8; 16]) -> [u8; 16] {
     if is_swapped(uuid) { swapped(uuid) } else { uuid }
 }
 
-/// The UUID of such bytes; `None` if there is none. (Where the bytes would do for two, the server takes only one of them: it
-/// refuses what has version 8 or later and not the usual variant.)
+/// The inverse of [`order`]; `None` if no UUID has these bytes.
+///
+/// If two UUIDs do, the server accepts only one: it rejects version 8 or later with a nonstandard variant.
 pub(crate) fn value(order: [u8; 16]) -> Option<[u8; 16]> {
     let other = unswapped(order);
     if is_swapped(other) { Some(other) } else { (!is_swapped(order)).then_some(order) }
@@ -37,7 +38,7 @@ mod tests {
 
     /// By the rule that `ORDER BY` follows on 10.11.18 and 11.8.9 for UUIDs of every version and variant.
     #[test]
-    fn the_order_is_the_servers() {
+    fn uuid_order_matches_the_server() {
         let ascending: [u128; 7] = [
             0x00000000_0000_0000_0000_000000000000,
             0x00000000_2ea2_00af_ad3a_d7a6c2107257,

@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 
 use crate::key::WeighedPart;
 
-/// Bytes that an entry takes beside its text and weight.
+/// The memory overhead of an entry, in addition to its text and weight.
 const ENTRY_OVERHEAD: usize = 96;
 
 /// A text whose weight is wanted.
@@ -20,15 +20,16 @@ pub(crate) struct Question {
 
 type Generation = FxHashMap<u16, FxHashMap<Box<[u8]>, Box<[u8]>>>;
 
-/// What was answered lately, in two generations: when the newer one has used its half of the memory, the older one is
-/// forgotten. That happens only between events, so that what an event waits for is never forgotten before it is used.
+/// A weight cache with two generations. The older is dropped when the newer has used half of the memory.
+///
+/// This happens only between events, so a weight is never evicted before the waiting event uses it.
 #[derive(Debug)]
 pub(crate) struct Weights {
     newer: Generation,
     newer_bytes: usize,
     older: Generation,
     half: usize,
-    /// Questions of the event that waits, and of what comes behind it; empty when nothing waits.
+    /// The missing weights of the waiting event and of later events. Empty if no event is waiting.
     wanted: Vec<Question>,
 }
 
@@ -48,7 +49,7 @@ impl Weights {
         self.newer.get(&part.collation)?.get(text).map(|weight| &**weight)
     }
 
-    /// Before the keys of an event are looked up.
+    /// Rotates the generations if necessary. Call this before looking up the keys of an event.
     pub(crate) fn begin(&mut self) {
         if self.newer_bytes > self.half {
             self.older = core::mem::take(&mut self.newer);
@@ -56,7 +57,7 @@ impl Weights {
         }
     }
 
-    /// Makes sure that [`Weights::get`] will know this text, now or after an answer. Whether it is known now.
+    /// Returns whether [`Weights::get`] has the weight of `text`. If not, queues it to be fetched.
     pub(crate) fn want(&mut self, part: WeighedPart, text: &[u8]) -> bool {
         if self.get(part, text).is_some() {
             return true;
@@ -75,23 +76,23 @@ impl Weights {
         self.newer.entry(collation).or_default().insert(text, weight);
     }
 
-    /// Whether an event waits for answers.
+    /// Whether an event is waiting for weights.
     pub(crate) const fn is_waiting(&self) -> bool {
         !self.wanted.is_empty()
     }
 
-    /// What is wanted, each once.
+    /// The texts to fetch, without duplicates.
     pub(crate) fn questions(&self) -> Vec<Question> {
         let mut seen = rustc_hash::FxHashSet::default();
         self.wanted.iter().filter(|q| seen.insert((q.part.collation, &q.text))).cloned().collect()
     }
 
-    /// How many are wanted.
+    /// The number of queued texts.
     pub(crate) const fn wanted(&self) -> usize {
         self.wanted.len()
     }
 
-    /// The answers to [`Weights::questions`]: nothing waits any more.
+    /// Stores the results for [`Weights::questions`], and clears the queue.
     pub(crate) fn answered(&mut self, answers: Vec<(Question, Box<[u8]>)>) {
         self.wanted.clear();
         for (question, weight) in answers {
@@ -99,7 +100,7 @@ impl Weights {
         }
     }
 
-    /// Nothing waits any more: the connection was lost, and what waited comes again.
+    /// Clears the queue after a lost connection. The waiting events will be read again.
     pub(crate) fn forget_wanted(&mut self) {
         self.wanted.clear();
     }
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn each_text_is_asked_once_and_by_its_collation() {
+    fn each_text_is_fetched_once_per_collation() {
         let mut weights = Weights::new(10_000);
         let other = WeighedPart { collation: 8, ..PART };
         assert!(!weights.want(PART, b"a") && !weights.want(PART, b"a") && !weights.want(other, b"a"));
@@ -134,11 +135,11 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_and_what_an_event_waits_for_stays() {
+    fn cache_is_bounded_and_keeps_weights_of_the_waiting_event() {
         let mut weights = Weights::new(4_000);
         for event in 0..200_u32 {
             weights.begin();
-            // An event with more keys than fit, and one that comes again and again.
+            // Each event has more keys than the cache holds, and one key recurs in all events.
             let texts: Vec<[u8; 4]> = (0..40).map(|n| (event * 40 + n).to_be_bytes()).collect();
             weights.want(PART, b"again");
             for text in &texts {
