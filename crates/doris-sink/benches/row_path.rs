@@ -29,7 +29,7 @@ struct Table {
     encoder: Option<RowEncoder>,
 }
 
-/// What lasts over passes: schemas are built once, as in a long stream.
+/// State kept between passes, so that schemas are built once, as in a long stream.
 struct State {
     decoder: EventDecoder,
     tables: HashMap<u64, Table>,

@@ -43,7 +43,7 @@ struct Line {
     page: u32,
     /// In [`Batch::shapes`], from 1; 0 is a whole row.
     shape: u32,
-    /// Of the key.
+    /// The hash of the key.
     hash: u32,
     live: bool,
     deleted: bool,
@@ -68,7 +68,7 @@ impl Slot {
     }
 }
 
-/// A hash for the table, which wants its upper and its lower bits.
+/// Widens a hash to 64 bits, because the hash table uses both the high and the low bits.
 fn spread(hash: u32) -> u64 {
     u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
@@ -111,7 +111,7 @@ pub struct Batch {
     mode: Mode,
     /// Each line lies in one of them, in order: what is written is never moved to make room.
     pages: Vec<Vec<u8>>,
-    /// Bytes in all pages, and the room that they take.
+    /// The total length of all pages.
     bytes: usize,
     room: usize,
     lines: LineList,
@@ -119,13 +119,13 @@ pub struct Batch {
     seqs: (i64, i64),
     /// Upsert: the live line of each key.
     by_key: HashTable<Slot>,
-    /// Upsert: sets of columns that rows have, where they do not have all.
+    /// Upsert: the column sets of partial rows.
     shapes: Vec<Box<[usize]>>,
-    /// Rows that were not there before may be among those pushed.
+    /// Whether the batch may create new rows.
     creates: bool,
     /// Set once a row with placeholders has come.
     to_json: Option<ToJson>,
-    /// Append: of the lines that came with their hashes.
+    /// Append: the checksums of the lines that were hashed during encoding.
     sums: LoadSums,
     dead: usize,
     dead_bytes: usize,
@@ -167,7 +167,7 @@ fn sent(mut lines: Vec<u8>, to_json: Option<&ToJson>) -> Bytes {
     if let Some(to_json) = to_json {
         to_json.convert(&core::mem::take(&mut lines), &mut lines);
     }
-    // The room that is spare would be held until the load is through.
+    // Spare capacity would stay allocated until the load finishes.
     if lines.capacity().saturating_sub(lines.len()) > ROOM {
         lines.shrink_to_fit();
     }
@@ -241,7 +241,7 @@ impl Batch {
             .ok_or_else(|| encoder.deleted(values.iter().copied()))
     }
 
-    /// Makes a row of the line that was written last. `None`: it changes a row that is deleted, and is taken back.
+    /// Registers the last written line. If it updates a deleted row, removes it and returns `None`.
     #[inline]
     fn enter(
         &mut self,
@@ -375,7 +375,7 @@ impl Batch {
             self.lines.extend(lines);
             return;
         }
-        // The table is larger than the processor's caches. In a loop that does nothing else it fetches several places at once.
+        // The hash table exceeds the CPU caches. A tight lookup loop lets the cache misses overlap.
         let known = |line: &&Line| self.by_key.find(spread(line.hash), |slot| slot.hash == line.hash).is_some();
         let new = lines.len().saturating_sub(lines.iter().filter(known).count());
         self.by_key.reserve(new, Slot::spread);

@@ -252,10 +252,10 @@ impl DorisClient {
         loop {
             let before = self.newest_job(database, table).await?;
             if let Some(job) = before.as_ref().filter(|job| job.runs()) {
-                // One that an earlier try began, or somebody else's: only one can be.
+                // Only one job can run per table. Wait for that of an earlier attempt or another client.
                 match self.job_ends(&what, (database, table), job, deadline).await {
                     Err(error) if error.is_retryable() || error.fatal_cause().is_none() => return Err(error),
-                    // Finished or cancelled: whether there is something left to do, the table tells.
+                    // The job finished or was cancelled. The table's definition shows whether work remains.
                     _ => how = Altered::ByJob,
                 }
                 continue;
@@ -297,7 +297,7 @@ impl DorisClient {
                 (Some(job), answer) => {
                     // Light changes are listed too, as done.
                     let at_once = answer.is_ok() && !job.runs();
-                    // The job may be of somebody who came first.
+                    // The job may belong to another client.
                     sent = answer.is_ok();
                     self.job_ends(&what, (database, table), &job, deadline).await?;
                     if at_once { Altered::AtOnce } else { Altered::ByJob }
@@ -343,7 +343,7 @@ impl DorisClient {
         let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
         let mut rng = self.rng();
         loop {
-            // A later job means that this one has ended; whether well, the table tells.
+            // A newer job means that this one has ended. The table's definition shows whether it succeeded.
             let now = self.newest_job(database, table).await?.filter(|now| now.id == job.id);
             match now {
                 Some(now) if now.runs() => {

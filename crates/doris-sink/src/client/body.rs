@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
 
-/// What is read at a time of bytes that are not in memory.
+/// The read size for a body that is not in memory.
 const PART: usize = 256 * 1024;
 /// Chunks in memory below this size are joined, because hyper sends at most 16 chunks with one system call.
 /// For larger ones, copying costs as much as it saves.
@@ -75,7 +75,7 @@ impl Stored for Renamed {
     }
 
     fn read_at(&self, at: u64, part: &mut [u8]) -> io::Result<()> {
-        // What the part has of a key is seen together with the rest of it.
+        // Read a margin too, to find JSON keys that cross a chunk boundary.
         let margin = self.1.iter().map(|(was, _)| was.len()).max().unwrap_or(0);
         let before = margin.min(usize::try_from(at).unwrap_or(usize::MAX));
         let from = at.saturating_sub(u64::try_from(before).map_err(io::Error::other)?);
@@ -186,7 +186,7 @@ impl hyper::body::Body for Parts {
     type Error = io::Error;
 
     fn poll_frame(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
-        // A part is small, and was written not long ago: it is nearly always still in the system's memory.
+        // Blocking is acceptable: the chunk is small and recent, so it is usually in the page cache.
         Poll::Ready(self.get_mut().next().map(|part| part.map(Frame::data)))
     }
 

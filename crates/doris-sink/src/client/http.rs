@@ -116,7 +116,7 @@ pub(crate) struct Connected {
     pub(super) account: Option<Arc<Account>>,
 }
 
-/// A PEM file of authorities, up to a limit: the path may name a device without an end.
+/// Reads a PEM file of CA certificates. The size is limited, because the path may be an endless device.
 pub(crate) fn read_authorities(path: &std::path::Path) -> std::io::Result<Vec<u8>> {
     let mut pem = Vec::new();
     std::fs::File::open(path)?.take(16 << 20).read_to_end(&mut pem)?;
@@ -124,7 +124,7 @@ pub(crate) fn read_authorities(path: &std::path::Path) -> std::io::Result<Vec<u8
 }
 
 impl Transport {
-    /// Believes the public CAs, or only those of `ca_pem`.
+    /// Trusts the public CAs, or only those in `ca_pem`.
     pub(crate) fn new(
         dialer: Dialer,
         connect_timeout: Duration,
@@ -155,7 +155,7 @@ impl Transport {
         Ok(Self { dialer, pool: Pool::default(), connect_timeout, tls: Arc::new(config), secrets, account: None })
     }
 
-    /// Shows a certificate to servers that ask for one.
+    /// Sets the TLS client certificate.
     pub(crate) fn show(&mut self, certificate: ClientCertificate) {
         Arc::make_mut(&mut self.tls).client_auth_cert_resolver = Arc::new(certificate);
     }

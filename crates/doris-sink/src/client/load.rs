@@ -172,7 +172,7 @@ impl DorisClient {
         if load.body.size() == 0 || load.rows == 0 {
             return Err(SinkError::config(format!("{} is empty", what())));
         }
-        // Some columns of rows that a release before this one wrote ahead.
+        // A partial update may come from a write-ahead load of an earlier release.
         let renamed = renamed(load.columns).filter(|_| load.partial);
         let load = &Load {
             columns: renamed.as_deref().unwrap_or(load.columns),
@@ -321,7 +321,7 @@ impl DorisClient {
             if !reply.is_redirect() {
                 let mut parsed = parse_load(reply.status.as_u16(), &reply.body);
                 if let (Ok(parsed), true) = (&mut parsed, style.group_commit != GroupCommit::Off) {
-                    // As asked.
+                    // Group commit was requested, so it is not an error.
                     parsed.group_commit = false;
                     group.clone_from(&parsed.label);
                 }
@@ -411,7 +411,7 @@ impl DorisClient {
         Ok((to, target))
     }
 
-    /// What Doris says of a missing right, with the statement that gives it.
+    /// Adds the required GRANT statement to an error about a missing privilege.
     fn with_grant(&self, cause: FatalCause, text: String, database: &str) -> String {
         let grant = rights::grant(&text, self.credentials.user(), Some(database)).filter(|_| cause == FatalCause::Auth);
         grant.map_or_else(|| text.clone(), |grant| format!("{text}; {grant}"))
@@ -482,7 +482,7 @@ impl DorisClient {
         Err(refused("too many redirects".to_owned()))
     }
 
-    /// Tries `operation` until `decide` takes its reply or the time is up. `decide` gives back why it does not.
+    /// Retries `operation` until `decide` accepts the reply or the timeout expires.
     async fn operate<T>(
         &self,
         database: &str,

@@ -209,7 +209,7 @@ impl DorisClient {
                     }
                     match some {
                         [_] => tracing::debug!(reason = %error, "skipping a table that cannot be read"),
-                        // One of them keeps the others from being read.
+                        // One table fails the whole query, so query each separately.
                         some => left.extend(some.chunks(1)),
                     }
                     continue;

@@ -12,7 +12,7 @@ use super::http::{Reply, SendError};
 use super::{DorisClient, SQL_PORT};
 use crate::error::SinkError;
 
-/// A server that has been silent for so long is asked in another way, too.
+/// After this long without a reply, the server is probed with other protocols.
 const SUSPICIOUS: Duration = Duration::from_millis(700);
 /// How long the answer to that may take.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -126,7 +126,7 @@ fn tls_error(error: &SinkError) -> Option<&rustls::Error> {
     causes.find_map(|cause| cause.downcast_ref::<std::io::Error>()?.get_ref()?.downcast_ref())
 }
 
-/// A failure of TLS as a wrong setting, with the way out; any other error as it is.
+/// Turns a TLS failure into a configuration error with a suggested fix. Other errors are unchanged.
 pub(super) fn of_tls(error: SinkError) -> SinkError {
     let Some(tls) = tls_error(&error) else { return error };
     let way_out = match tls {

@@ -95,7 +95,7 @@ impl DorisClient {
         Ok(Probe { backends: listed, version, warnings })
     }
 
-    /// The BEs that the first FE lists which answers.
+    /// The BEs listed by the first FE that responds.
     async fn probe_frontends(&self, warnings: &mut Vec<String>) -> Result<Vec<Backend>, SinkError> {
         let (mut listed, mut errors) = (None, Vec::new());
         for frontend in &self.frontends {

@@ -22,7 +22,7 @@ pub enum Right {
 }
 
 impl Right {
-    /// As GRANT has it.
+    /// The privilege's name in a GRANT statement.
     const fn name(self) -> &'static str {
         match self {
             Self::Select => "SELECT_PRIV",

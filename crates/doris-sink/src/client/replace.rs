@@ -183,7 +183,7 @@ impl DorisClient {
     /// Puts `empty` in the place of `table`, behind everything that earlier tries may still do.
     pub(super) async fn swap_in(&self, database: &str, table: &str, mark: &str, empty: &str) -> Result<(), SinkError> {
         for left in self.drop_leftovers(database, mark, empty).await? {
-            // Without the right to drop it, it is used up.
+            // Without the DROP privilege, remove the leftover table by using it as a replacement.
             self.replace(database, table, &left, Scope::SingleUse).await?;
         }
         self.replace(database, table, empty, Scope::SingleUse).await
