@@ -117,6 +117,8 @@ fn test(p: &mut Parser, left: &Expr) -> Result<Option<Expr>, String> {
         let high = level(p, 3)?;
         let at_least = Expr::Binary(">=", of(), Box::new(low));
         Expr::Binary("AND", Box::new(at_least), Box::new(Expr::Binary("<=", of(), Box::new(high))))
+    } else if p.word("REGEXP") {
+        Expr::Call("regexp".into(), vec![*of(), level(p, 3)?])
     } else if p.word("LIKE") {
         Expr::Like(of(), Box::new(level(p, 3)?))
     } else {

@@ -23,6 +23,7 @@ pub(super) enum Function {
     Upper,
     /// Removes trailing spaces, but no other white space.
     Rtrim,
+    Regexp,
     Murmur32,
     Crc32,
     /// One of `+ - * %` over whole numbers.
@@ -60,6 +61,7 @@ pub(super) fn function(name: &str, arguments: &[Bound]) -> Option<(Function, Col
         ("upper" | "ucase", [_]) => (Function::Upper, TEXT),
         ("murmur_hash3_32", [_, ..]) => (Function::Murmur32, ColType::Int),
         ("rtrim", [_]) => (Function::Rtrim, TEXT),
+        ("regexp", [_, _]) => (Function::Regexp, ColType::Boolean),
         ("crc32", [_]) => (Function::Crc32, ColType::BigInt),
         ("negative", [of]) if whole(of.ty) || of.ty.is_floating() => (Function::Negative, of.ty),
         ("+" | "-" | "*" | "%", [a, b]) if whole(a.ty) && whole(b.ty) => {
@@ -109,6 +111,10 @@ impl Function {
             Self::Lower => text(&of[0])?.to_lowercase().into(),
             Self::Upper => text(&of[0])?.to_uppercase().into(),
             Self::Rtrim => text(&of[0])?.trim_end_matches(' ').into(),
+            Self::Regexp => {
+                let pattern = regex_lite::Regex::new(&text(&of[1])?).ok()?;
+                u8::from(pattern.is_match(&text(&of[0])?)).to_string().into()
+            }
             Self::Substr => substr(&text(&of[0])?, number(&of[1])?, of.get(2).map(number))?.into(),
             Self::Conv => conv(&text(&of[0])?, number(&of[1])?, number(&of[2])?)?.into(),
             Self::Murmur32 => of
