@@ -1,4 +1,4 @@
-//! Minimal reproductions of bugs in other clients. The numbers refer to `docs/internals/bugs.md`.
+//! Minimal reproductions of bugs in other clients. The numbers refer to `tests/bugs.md`.
 
 use millstream_binlog::event::{EventBody, RowsEvent};
 use millstream_binlog::{ColumnValue, DecoderOptions, Error, EventDecoder, RowChange, TableSchema};

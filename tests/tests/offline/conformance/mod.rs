@@ -1,4 +1,4 @@
-//! Generates conformance.md, doris-conformance.md and bugs.md in docs/internals from the marks on tests, and checks
+//! Generates conformance.md, doris-conformance.md and bugs.md in tests from the marks on tests, and checks
 //! that the pages are up to date. `MILLSTREAM_BLESS=1` rewrites them.
 //!
 //! Every requirement (`lines.rs`, `doris.rs`) and every bug (`bugs.rs`) needs a test that names it, or a reason.
@@ -156,14 +156,14 @@ fn doris_page(marks: &[Mark], missing: &mut Vec<String>) -> String {
 }
 
 fn same_as_file(name: &str, page: &str) -> Result<(), String> {
-    let path = root().join("docs/internals").join(name);
+    let path = root().join("tests").join(name);
     if std::env::var_os("MILLSTREAM_BLESS").is_some() {
         return fs::write(&path, page).map_err(|error| error.to_string());
     }
     match fs::read_to_string(&path) {
         Ok(text) if text == page => Ok(()),
         _ => Err(format!(
-            "docs/internals/{name} is out of date; run: MILLSTREAM_BLESS=1 cargo test -p millstream-tests --test offline conformance"
+            "tests/{name} is out of date; run: MILLSTREAM_BLESS=1 cargo test -p millstream-tests --test offline conformance"
         )),
     }
 }

@@ -207,7 +207,7 @@ fn every_mutant_is_detected() {
 
 #[test]
 fn every_mutant_is_explained_and_every_explained_mutant_exists() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/internals/exactly-once.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/offline/model/mutants.md");
     let page = std::fs::read_to_string(path).unwrap();
     let mut explained: Vec<&str> =
         page.lines().filter_map(|line| line.strip_prefix("| `")?.split_once('`')).map(|(name, _)| name).collect();

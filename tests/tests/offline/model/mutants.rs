@@ -1,4 +1,4 @@
-//! Deliberately broken rules. The model must detect each one; `docs/internals/exactly-once.md` explains why.
+//! Deliberately broken rules. The model must detect each one; `mutants.md` explains why.
 //!
 //! The rules that the first model of the algorithm found necessary, and the mutants that test them:
 //!

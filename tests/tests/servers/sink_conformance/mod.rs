@@ -1,5 +1,5 @@
 //! The thirty conformance checks of the Stream Load client (`t01_…` to `t30_…`), listed in
-//! docs/internals/doris-conformance.md.
+//! tests/doris-conformance.md.
 //!
 //! They run against the simulator, or against the real cluster in `MILLSTREAM_DORIS_FE`. On a real cluster, checks that
 //! need the simulator's faults, clock or request log are skipped.

@@ -1,6 +1,6 @@
 //! Stores the state as one object in an object store (`state.url`), using only conditional writes. The last writer owns
 //! the pipeline, so one request takes the lock, fences the previous owner and saves the state. See
-//! docs/internals/standby.md for the rules.
+//! docs/internals/ownership.md for the rules.
 
 mod bucket;
 #[cfg(feature = "remote-state")]

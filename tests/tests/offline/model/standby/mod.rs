@@ -49,7 +49,8 @@ fn every_row_arrives_exactly_once_without_mutants() {
 
 #[test]
 fn every_mutant_is_detected_and_documented() {
-    let page = std::fs::read_to_string(millstream_tests::paths::repo_root().join("docs/internals/standby.md")).unwrap();
+    let page =
+        std::fs::read_to_string(millstream_tests::paths::repo_root().join("docs/internals/ownership.md")).unwrap();
     let missed = MUTANTS.into_iter().filter(|&(broken, case)| {
         let first = (0..100_000).find(|seed| history(Case { broken, ..case }, *seed).is_err());
         println!("{broken}: {first:?}");

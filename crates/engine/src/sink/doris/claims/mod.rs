@@ -1,4 +1,4 @@
-//! Claims keep two pipelines from writing to the same rows. See docs/internals/claims.md.
+//! Claims keep two pipelines from writing to the same rows. See docs/internals/ownership.md.
 //!
 //! [`rules`] decides, and the [`Ledger`] reads and writes the table `ms_claims` of each target database.
 

@@ -351,7 +351,7 @@ fn with_every_rule_rows_have_one_owner() {
 
 #[test]
 fn each_broken_rule_is_noticed_and_explained() {
-    let page = include_str!("../../../../../../docs/internals/claims.md");
+    let page = include_str!("../../../../../../docs/internals/ownership.md");
     let is_missed = |broken: &&'static str| {
         (0..100_000).all(|seed| history(broken, seed).is_ok()) || !page.contains(&format!("`{broken}`"))
     };
