@@ -39,7 +39,7 @@ pub(super) struct WaitArgs {
 
 pub(super) fn wait(pipeline: Locator, args: &WaitArgs) -> Result<(), Failure> {
     Goal::parse(&args.until).map_err(|why| Failure::refused(format!("--until: {why}")))?;
-    let command = Command::Wait(Wait { until: args.until.clone(), began: Time::now(), tables: args.tables.clone() });
+    let command = Command::Wait(Wait { until: args.until.clone(), began: Time::now().0, tables: args.tables.clone() });
     let ((sender, answers), began) = (mpsc::channel(), Instant::now());
     // On a thread, because a starting pipeline can take longer to answer than the timeout allows.
     std::thread::spawn(move || {

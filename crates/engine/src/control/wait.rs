@@ -13,8 +13,9 @@ use crate::status::watermark::{Clock, Probe, Watermark};
 pub(crate) struct Wait {
     /// The text of `--until`.
     pub(crate) until: String,
-    /// When the command began. Any later probe covers `current`, also after a restart or a failover.
-    pub(crate) began: Time,
+    /// When the command began, in Unix seconds (`Time` is serialized without its fraction).
+    /// Any later probe covers `current`, also after a restart or a failover.
+    pub(crate) began: f64,
     pub(crate) tables: Vec<String>,
 }
 

@@ -1,7 +1,9 @@
 //! Carries out the planner's decisions about Doris tables, at a start and for a table that is added later.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::collections::hash_map::{Entry, HashMap};
+use std::sync::Arc;
 
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::DorisClient;
@@ -13,9 +15,11 @@ use crate::config::Config;
 use crate::delivery::{TableMode, TargetNo, sink_mode};
 use crate::error::RunError;
 use crate::planner::{Decision, Rows, TableKey, TableSpec, Target, by_name};
+use crate::reason::StopReason;
 use crate::schema::annotations::Annotations;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::empty::empty_for_snapshot;
+use crate::sink::doris::freshness::FreshnessTable;
 use crate::sink::doris::observed::Observed;
 use crate::sink::sequence::era_above;
 use crate::verify::kept;
@@ -146,8 +150,21 @@ pub(crate) async fn prepare_targets(
     if !logs_each && created > 0 {
         tracing::info!(tables = created, "created target tables");
     }
+    let merged = shards.iter().filter_map(|shard| Some(&targets.get(shard.index)?.sink));
+    for (database, table) in BTreeSet::from_iter(merged) {
+        reset_freshness(config, &format!("{database}.{table}")).await?;
+    }
     let shard_floor = shards::prepare((config, client), &shards, all_notes, &mut unfit).await?;
     Ok((floor.max(shard_floor), unfit))
+}
+
+/// Withdraws the published watermark of a table that is about to lack rows.
+async fn reset_freshness(config: &Config, table: &str) -> Result<(), RunError> {
+    let Some(database) = config.recovery().freshness_database.clone() else { return Ok(()) };
+    let Some(client) = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))? else {
+        return Ok(());
+    };
+    FreshnessTable::new(Arc::new(client), database, config.name.clone()).reset(table).await.map_err(RunError::away)
 }
 
 /// Why a stored target cannot continue to load into `table`, if so.
@@ -173,6 +190,7 @@ async fn use_table(
     match rows {
         Rows::None => {}
         Rows::Truncate => {
+            reset_freshness(config, &name).await?;
             empty_for_snapshot(client, database, table, shards::permit_to_truncate()?).await.map_err(failed)?
         }
         Rows::Keep => {

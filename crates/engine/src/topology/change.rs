@@ -268,6 +268,7 @@ impl Topology {
             notes.kept_columns.retain(|kept| is_among(kept, extra));
         } else if is_last {
             notes.history_lacks_rows = false;
+            notes.gaps.clear();
         }
         self.note_removal(no, Some(&Step::Replace), old)?;
         self.advance(no, true)

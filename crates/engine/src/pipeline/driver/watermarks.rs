@@ -18,6 +18,7 @@ use crate::sink::Sink;
 use crate::sink::doris::freshness::{ALL_TABLES, Completeness};
 use crate::source::probe::Prober;
 use crate::status::Freshness;
+use crate::status::Time;
 use crate::status::watermark::{Clock, Watermark, Watermarks};
 use crate::topology::{Destination, SourceTable};
 
@@ -88,7 +89,7 @@ impl View<'_> {
                 ("it is being compared with the source", false)
             }
             _ if destination.mode == TableMode::Append && (notes.history_lacks_rows || !notes.gaps.is_empty()) => {
-                ("its history has a gap", false)
+                ("its history has a gap, until `resync --rebuild` starts a new history", false)
             }
             _ => return None,
         };
@@ -242,7 +243,8 @@ impl WatermarkTracker {
             return invalid(why.to_owned());
         }
         let is_replica = self.marks.last().is_some_and(|probe| !matches!(probe.clock, Clock::Own(_)));
-        let is_reached = |mark: Option<&Arc<Watermark>>| mark.is_some_and(|mark| goal.is_reached(mark, wait.began));
+        let is_reached =
+            |mark: Option<&Arc<Watermark>>| mark.is_some_and(|mark| goal.is_reached(mark, Time(wait.began)));
         let is_read = is_reached(self.marks.newest(judged, None));
         if !is_read {
             self.prober.request();
