@@ -45,6 +45,18 @@ impl Work {
         let (old, new) = (self.columns_of(table.1).await?, self.columns_of(into).await?);
         let Some(copied) = self.change.carried else { return self.create_rewritten(&old, into, change).await };
         let is_shared = self.claims.as_ref().is_some_and(|claims| claims.is_shared(&self.destination.name));
+        // Only a swap that keeps the old table leaves its name unused for a moment.
+        if old.is_empty() && self.change.keep_as.is_none() {
+            return Ok(Outcome::Refused("the table was dropped in Doris while it was being copied".to_owned()));
+        }
+        // The copy was either swapped in or dropped.
+        if new.is_empty()
+            && change == Some(&Step::Layout)
+            && matches!(self.compare_layout().await?, Outcome::NeedsRewrite)
+        {
+            let why = "the copy was dropped in Doris";
+            return Ok(if attempt < ATTEMPTS { Outcome::NeedsRewrite } else { Outcome::Refused(why.to_owned()) });
+        }
         // Otherwise the swap has begun.
         if !old.is_empty() && !new.is_empty() {
             let pairs = pairs([&old, &new], change);
