@@ -241,7 +241,6 @@ impl Source {
                 return Ok((rows, Some(self.high(connection).await?)));
             }
             drop(to.send(Ok((rows, None))).await);
-            self.setup.throttle.wait().await;
         }
     }
 }

@@ -250,7 +250,6 @@ impl<B: Backend> Driver<'_, B> {
                 && reading.asked.is_none()
                 && has_room
                 && !self.reporter.paused().is_any()
-                && self.throttle.allows_read()
                 && let Some(rows) = self.session.rate.take(Reads::Pieces, ROWS, self.session.clock(now))
             {
                 let asked = reading.reader.ask(Quota { rows, bytes: self.limits.chunk_bytes });
