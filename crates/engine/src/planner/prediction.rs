@@ -171,6 +171,8 @@ pub(crate) struct Resumed<'r> {
     pub(crate) in_snapshot: HashSet<TargetNo>,
     /// The stream skips to the current binlog position.
     pub(crate) rebuilds_all: bool,
+    /// That is because of `source.on_purged`, so it makes no decision that needs the user.
+    pub(crate) is_automatic: bool,
 }
 
 impl Resumed<'_> {
@@ -187,12 +189,26 @@ impl Resumed<'_> {
         if request.truncate {
             return fate(Action::ReadAgain, "is emptied and read again, as `resync --truncate` has asked");
         }
+        if self.is_automatic && !request.is_any() {
+            return match self.reshaped.get(&no).and_then(|target| target.plan.as_ref()) {
+                _ if !is_upsert => fate(Action::Rejected, "stops until you resync it: the binlog was purged"),
+                Some(Err(why)) => fate(Action::Rejected, format!("stops until you resync it: {why}")),
+                _ => fate(Action::ReadAgain, "is read again, because the binlog was purged"),
+            };
+        }
         if self.rebuilds_all || request.rebuild || destination.is_quarantined() && request.is_any() {
             return fate(Action::ReadAgain, "is read again, as `resync` has asked");
         }
         if let Some(why) = destination.quarantine() {
             let has_retry = may_retry && source.notes.retries.iter().any(|retry| retry.target == no);
-            let until = if has_retry && !self.reshaped.contains_key(&no) { "it is rebuilt" } else { "you resync it" };
+            let resumes = source.notes.stops.iter().any(|stop| stop.target == no && stop.obstacle.is_none());
+            let until = if may_retry && resumes && !self.reshaped.contains_key(&no) {
+                "it resumes from the binlog, which the next start tries"
+            } else if has_retry && !self.reshaped.contains_key(&no) {
+                "it is rebuilt"
+            } else {
+                "you resync it"
+            };
             return fate(Action::Rejected, format!("is quarantined until {until}: {}", why.reason));
         }
         let reshaped = self.reshaped.get(&no).and_then(|target| target.plan.as_ref());

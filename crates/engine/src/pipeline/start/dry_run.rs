@@ -109,6 +109,7 @@ async fn predict(
 
         in_snapshot: state.targets.iter().filter(|t| t.state.done != [KeyRange::default()]).map(|t| t.target).collect(),
         rebuilds_all: rebuild == Some(RebuildWhen::Always),
+        is_automatic: false,
     };
     for (no, why) in resumed.reshaped.values().filter_map(|t| Some((t.no, t.plan.as_ref()?.as_ref().err()?))) {
         if !executor.topology().may_quarantine(&[no], Cause::Decision) {
@@ -125,7 +126,7 @@ async fn predict(
                 if (rebuild.is_some() || config.recovery().rebuilds_if_purged)
                     && e.reason() == Some(StopReason::LogPurged) =>
             {
-                resumed.rebuilds_all = true;
+                (resumed.rebuilds_all, resumed.is_automatic) = (true, rebuild.is_none());
             }
             Err(Unfit::Behind(e) | Unfit::Other(e)) => return Err(e),
             Ok(_) => {}
