@@ -92,7 +92,7 @@ impl<B: Backend> Store<B> {
             encode(state::XA, &record.xa.next)?,
         ]);
         batch.extend(remarks);
-        batch.extend(repeats.values()?);
+        batch.extend(self.keeping_format(repeats.values()?)?);
         batch.extend(self.changed_targets(&record.targets, &repeats, brought)?);
         self.stage(&batch, &remove)?;
         self.bases = bases;

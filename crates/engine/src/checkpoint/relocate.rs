@@ -55,6 +55,17 @@ impl<B: Backend> Store<B> {
         Ok(self.target(target)?.1)
     }
 
+    /// Removes the format number from `values` during a replay, whose format is the highest.
+    pub(super) fn keeping_format(
+        &self,
+        mut values: Vec<(String, String)>,
+    ) -> Result<Vec<(String, String)>, StoreError> {
+        if values.iter().any(|(key, _)| key == FORMAT) && self.backend.value(Remark::ReplayHead.key())?.is_some() {
+            values.retain(|(key, _)| key != FORMAT);
+        }
+        Ok(values)
+    }
+
     /// Ends a replay, once no target needs the binlog before the replay head.
     pub(crate) fn end_replay(&mut self, era: u32) -> Result<(), StoreError> {
         self.own(era)?;

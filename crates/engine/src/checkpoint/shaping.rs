@@ -51,7 +51,7 @@ impl<B: Backend> Store<B> {
         let (stored, mut values) = (self.decoded::<StoredShaping>(SHAPING)?.unwrap_or_default(), Vec::new());
         if stored.settings != *settings {
             let new = StoredShaping { version: stored.version.saturating_add(1), settings: settings.clone() };
-            values.extend([encode(SHAPING, &new)?, encode(FORMAT, &WITH_SHAPES)?]);
+            values = self.keeping_format(vec![encode(SHAPING, &new)?, encode(FORMAT, &WITH_SHAPES)?])?;
         }
         if self.backend.value(WITH_EXCLUDES)?.is_none() {
             values.push(encode(WITH_EXCLUDES, &true)?);

@@ -25,6 +25,7 @@ pub(crate) fn accept<B: Backend>(store: &mut Store<B>, gtids: &str) -> Result<St
 
 /// Asks the next start to continue from the current binlog position, and returns the answer for the user.
 pub(crate) fn request_rebuild<B: Backend>(store: &mut Store<B>) -> Result<String, String> {
+    store.clear_remark(Remark::RebuildIsAutomatic).map_err(|e| e.to_string())?;
     store.set_remark(Remark::Rebuild, &RebuildWhen::Always).and_then(|()| store.flush()).map_err(|e| e.to_string())?;
     Ok("the next start continues from the current binlog position. Upsert targets are rebuilt, and show their old \
         rows until that is complete. Append targets keep their rows and get a new snapshot; `millstream status` \

@@ -43,6 +43,8 @@ impl Topology {
         let (name, destination, point) =
             (self.source_of(no)?.clone(), self.destination(no)?, (context.resume_point)(no));
         let source = self.source(&name)?;
+        // A pending comparison will run without this target.
+        let missed_cascades = source.notes.unchecked.is_some();
         let is_scanned = matches!(source.state, CaptureState::Captured { whole: true, .. });
         let obstacle = match (&point, failure.why) {
             (_, StopReason::TargetChanged) => Some("its table or one of its columns was changed or dropped"),
@@ -72,7 +74,7 @@ impl Topology {
             obstacle: obstacle.map(str::to_owned),
             last_sequence,
             failures: repeated.filter(|_| slice.is_none()).map_or(0, |stop| stop.failures.saturating_add(1)),
-            missed_cascades: false,
+            missed_cascades,
             slice,
         });
         Ok(())

@@ -37,7 +37,15 @@ impl<B: Backend> Driver<'_, B> {
                 return Ok(());
             }
             Asked::Retry(retry, reply) => {
-                reply.send(retry.store(self.store, self.dispatcher.topology(), self.preparer.case, "now")).ok();
+                let mut answer = retry.store(self.store, self.dispatcher.topology(), self.preparer.case, "now");
+                if let (Ok(text), Some(max_delay)) = (&mut answer, retry.max_delay)
+                    && super::replay::Replay::extend(self, max_delay)?
+                {
+                    *text =
+                        "A replay is running, and continues with this --max-delay. Other requested targets follow it."
+                            .to_owned();
+                }
+                reply.send(answer).ok();
                 self.replay.requested =
                     self.store.remark::<ResumeRequest>(Remark::Resume)?.map(|request| request.not_before);
                 return Ok(());

@@ -78,6 +78,10 @@ impl Replay {
         if driver.replay.requested.is_some_and(|due| now < due) || driver.reporter.paused().stream {
             return Ok(false);
         }
+        // A start waits until every committed load is visible, which would stop all tables.
+        if !driver.sink.unpublished().is_empty() {
+            return Ok(false);
+        }
         let is_current = driver.read_as_of().is_some_and(|as_of| Time::now().since(as_of) < CURRENT);
         let mut request = ResumeRequest::default();
         for stop in topology.due_replays(if is_current { now } else { now.saturating_sub(MAX_WAIT) }) {
@@ -86,6 +90,18 @@ impl Replay {
             request.max_delay = request.max_delay.max(stop.slice);
         }
         Ok(add_request(driver.store, request)? || driver.replay.requested.is_some())
+    }
+
+    /// Lengthens the running slice. Returns `false` if there is none.
+    pub(super) fn extend<B: Backend>(driver: &mut Driver<'_, B>, max_delay: Duration) -> Result<bool, RunError> {
+        let Some(mut head) = driver.dispatcher.replay_head().filter(|_| driver.dispatcher.is_replaying()).cloned()
+        else {
+            return Ok(false);
+        };
+        head.max_delay = head.max_delay.max(max_delay);
+        driver.store.set_remark(Remark::ReplayHead, &head)?;
+        driver.dispatcher.set_replay_head(Some(head));
+        Ok(true)
     }
 
     /// The resumed targets that are still replaying.
