@@ -26,5 +26,8 @@ impl PasswordSource for Account {
 
 /// Whether the body of an HTTP reply denies the login, and not just a privilege.
 pub(super) fn denies_login(body: &[u8]) -> bool {
-    str::from_utf8(body).is_ok_and(|text| text.contains("Access denied for ") && !text.contains(" to database "))
+    // A rejected row may quote anything, in the reply to its load and in the error log.
+    const OTHER: [&str; 5] = [" to database ", "ErrorURL", "FirstErrorMsg", "DATA_QUALITY_ERROR", "src line ["];
+    str::from_utf8(body)
+        .is_ok_and(|text| text.contains("Access denied for ") && !OTHER.iter().any(|word| text.contains(word)))
 }

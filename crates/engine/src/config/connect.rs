@@ -66,6 +66,15 @@ impl Config {
         }
     }
 
+    /// Fails if a `password_command` does not give a password.
+    pub(crate) async fn fetch_passwords(&self) -> std::io::Result<()> {
+        self.source.password.source().password().await?;
+        if let Sink::Doris(doris) = &self.sink {
+            doris.password.source().password().await?;
+        }
+        Ok(())
+    }
+
     /// Creates a client for the Doris cluster. Returns `None` if the sink is not Doris.
     ///
     /// # Errors

@@ -67,7 +67,11 @@ impl PasswordSource for Current {
                 Origin::File(path) => {
                     // A pipe can be read only once, and a file may be missing for a moment while it is replaced.
                     let read = std::path::Path::new(&path).is_file().then(|| text_file::secret(&path).ok()).flatten();
-                    Ok(read.unwrap_or_else(|| self.initial.to_string()))
+                    let mut last = self.shared.last.lock().unwrap_or_else(PoisonError::into_inner);
+                    if let Some(read) = read {
+                        *last = Some((Instant::now(), Ok(Zeroizing::new(read))));
+                    }
+                    Ok(last.as_ref().and_then(|(_, read)| read.as_ref().ok()).unwrap_or(&self.initial).to_string())
                 }
                 Origin::Command(key, command) => {
                     let shared = Arc::clone(&self.shared);

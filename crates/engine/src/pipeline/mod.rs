@@ -131,7 +131,7 @@ pub(crate) async fn check_and_run(
     let (signals, dir) = (Signals::listen()?, &config.state_dir);
     let (had_dir, had_file) = (dir.exists(), FileBackend::exists(dir));
     let mut store = Store::new(open_state(config).await?);
-    let mut session = RunContext::open(config);
+    let mut session = RunContext::open(config).await?;
     let limit = options.connect_limit(config);
     let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
     show_stored(&store, &session.board);
@@ -178,7 +178,7 @@ async fn watched<B: Backend>(
     signals: Signals,
     terminal: bool,
 ) -> Result<Report, RunError> {
-    let mut session = RunContext::open(config);
+    let mut session = RunContext::open(config).await?;
     let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
     beside(
         config,
@@ -277,6 +277,8 @@ async fn attempts<B: Backend>(
         };
         if core::mem::take(&mut session.is_planned_restart) {
             session.board.interrupted((&carried.total).into());
+            // Keeps a start that cannot begin its replay from spinning.
+            tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         }
         if *stop.borrow() {

@@ -1,6 +1,7 @@
 //! The state that all attempts of a run share: the status data, the services that read it, and speed settings from the
 //! control socket.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use millstream_wire::ConnectOptions;
@@ -10,7 +11,10 @@ use tokio::time::Instant;
 
 use crate::config::Config;
 use crate::control::Control;
+use crate::delivery::TargetNo;
 use crate::delivery::TxnId;
+use crate::error::RunError;
+use crate::reason::StopReason;
 use crate::sink::doris::error_log;
 use crate::snapshot::rate_limit::RowRate;
 use crate::status::Board;
@@ -29,6 +33,8 @@ pub(crate) struct RunContext {
     pub(crate) bad_values: error_log::Counts,
     /// This process has retried its quarantined targets.
     pub(crate) has_retried: bool,
+    /// The lanes whose bulk loads Doris has rejected as too large, where they could not be made smaller.
+    pub(crate) without_bulk: BTreeSet<TargetNo>,
     /// The last attempt ended on purpose, so the next one starts at once.
     pub(crate) is_planned_restart: bool,
     /// The counters of cascade rounds.
@@ -41,7 +47,8 @@ pub(crate) struct RunContext {
 
 impl RunContext {
     /// The caller holds the state's lock.
-    pub(crate) fn open(config: &Config) -> Self {
+    pub(crate) async fn open(config: &Config) -> Result<Self, RunError> {
+        config.fetch_passwords().await.map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
         config.retry_denied_logins(false);
         let board = Board::new(config);
         let (control, wishes) = Control::open(&config.state_dir, board.clone());
@@ -52,12 +59,13 @@ impl RunContext {
             services.spawn(http::serve(address, control.observer().clone()));
         }
         let (rate, workers) = (RowRate::new(config.snapshot.rows_per_second, Duration::ZERO), config.snapshot.workers);
-        Self {
+        Ok(Self {
             control,
             rate,
             workers,
             barrier: None,
             has_retried: false,
+            without_bulk: BTreeSet::new(),
             is_planned_restart: false,
             bad_values: error_log::Counts::default(),
             board,
@@ -65,7 +73,7 @@ impl RunContext {
             source,
             _services: services,
             began: Instant::now(),
-        }
+        })
     }
 
     /// Records a successful start and the source host that it uses.

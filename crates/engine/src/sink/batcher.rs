@@ -447,7 +447,11 @@ impl Batcher {
             Ok(Pushed::Whole) if !t.partial_updates => Ok(()),
             Ok(Pushed::Alone) if t.staging.is_some() => Err(t.not_whole()),
             Ok(Pushed::Onto) if t.staging.is_some() => Ok(()),
-            Ok(how) if how == Pushed::Alone && t.created || how != Pushed::Whole && !t.spilled.is_empty() => {
+            Ok(how)
+                if how == Pushed::Alone && t.created
+                    || how != Pushed::Whole
+                        && (!t.spilled.is_empty() || !t.partial_updates && self.bulk.has(t.lane())) =>
+            {
                 let why = t.unfindable();
                 t.partial_updates = true;
                 self.fail(target, Failure { why: StopReason::PartialRows, text: why?, cause: Cause::Source }, None);

@@ -157,7 +157,13 @@ impl<B: Backend> Driver<'_, B> {
                 Some(bytes) => {
                     return Err(RunError::away(format!("{text}; retrying with loads of at most {bytes} bytes")));
                 }
-                None => text,
+                None => {
+                    if let Some(lane) = self.dispatcher.target(index).map(|target| target.lane()) {
+                        self.session.without_bulk.insert(lane);
+                        self.dispatcher.outputs_mut().bulk.exclude(lane);
+                    }
+                    text
+                }
             },
             Failed::OfTable(text) | Failed::OfRows(text) => text,
         };

@@ -263,6 +263,7 @@ impl<'r, B: Backend> Driver<'r, B> {
             "running"
         );
         self.preparer.config.retry_denied_logins(true);
+        self.session.without_bulk.iter().for_each(|lane| self.dispatcher.outputs_mut().bulk.exclude(*lane));
         self.session.began_to_run(&self.plan.connect);
         let result = self.turn().await;
         self.cascades.warn(true);
