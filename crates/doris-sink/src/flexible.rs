@@ -6,12 +6,12 @@ use bytes::Bytes;
 
 use crate::batch::Body;
 use crate::cluster::Cluster;
+use crate::request::FLEXIBLE_MARKER;
 use crate::table::{APPEND_SEQ, Mode, SEQUENCE_COL, TargetTable, quote_name};
 use crate::types::DorisType;
 
 /// The table property that flexible updates need.
 pub(crate) const PROPERTY: &str = "enable_unique_key_skip_bitmap_column";
-const MARKER: &str = ",`__DORIS_SKIP_BITMAP_COL__`";
 
 /// Whether the cluster can apply flexible updates to such a table, once it has the property.
 pub fn is_supported(table: &TargetTable, cluster: Cluster) -> bool {
@@ -30,12 +30,12 @@ pub fn enable_sql(table: &TargetTable) -> String {
 
 /// The `columns` of a flexible load.
 pub fn columns_header(table: &TargetTable) -> String {
-    table.columns_header() + MARKER
+    table.columns_header() + FLEXIBLE_MARKER
 }
 
 /// Whether these are the `columns` of a flexible load.
 pub fn is_flexible(columns: &str) -> bool {
-    columns.ends_with(MARKER)
+    columns.ends_with(FLEXIBLE_MARKER)
 }
 
 /// Joins the partial bodies of one batch into one flexible body.

@@ -17,6 +17,9 @@ use crate::columns::sequence_field;
 use crate::encode::Format;
 use crate::label::Label;
 
+/// Ends the `columns` of a flexible update.
+pub(crate) const FLEXIBLE_MARKER: &str = ",`__DORIS_SKIP_BITMAP_COL__`";
+
 /// Everything but unreserved characters.
 const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
@@ -145,7 +148,7 @@ impl LoadRequest<'_> {
             headers
                 .insert(HeaderName::from_static("partial_update_new_key_behavior"), HeaderValue::from_static("ERROR"));
         }
-        if self.partial && crate::flexible::is_flexible(self.columns) {
+        if self.partial && self.columns.ends_with(FLEXIBLE_MARKER) {
             for name in ["columns", "partial_columns", "function_column.sequence_col"] {
                 headers.remove(name);
             }

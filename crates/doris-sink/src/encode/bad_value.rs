@@ -6,11 +6,9 @@ use std::sync::Arc;
 use millstream_binlog::ColumnValue;
 
 use super::RowMeta;
-use super::error::Fault;
-use super::value::ValuePlan;
 
 /// A NaN that no server produces.
-const FAILED_BITS: u64 = 0x7ff8_0000_0bad_0bad;
+pub(super) const FAILED_BITS: u64 = 0x7ff8_0000_0bad_0bad;
 /// Stands for the result of an expression that failed. No column can store it.
 pub const FAILED_EXPRESSION: ColumnValue<'static> = ColumnValue::Double(f64::from_bits(FAILED_BITS));
 
@@ -39,19 +37,3 @@ pub trait Recorder: fmt::Debug + Send + Sync + core::panic::RefUnwindSafe {
 
 /// Shared by all encoders of one target.
 pub type SharedRecorder = Arc<dyn Recorder>;
-
-/// Why a value is replaced. `None` for a good value, and for faults that point to a wrong schema or setting.
-pub(super) fn reason(plan: &ValuePlan, value: ColumnValue<'_>) -> Option<&'static str> {
-    if matches!(value, ColumnValue::Double(number) if number.to_bits() == FAILED_BITS) {
-        return Some("expression");
-    }
-    Some(match plan.pieces(value, &mut |_| Ok(())).err()? {
-        Fault::TooLong { .. } => "too_long",
-        Fault::InvalidDate => "invalid_date",
-        Fault::BadText | Fault::NotUtf8 => "invalid_text",
-        Fault::OutOfRange { .. } => "out_of_range",
-        Fault::NotANumber => "not_a_number",
-        Fault::JsonLimit | Fault::VariantNumber | Fault::VariantPath => "json_limit",
-        _ => return None,
-    })
-}

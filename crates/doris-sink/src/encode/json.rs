@@ -7,7 +7,8 @@ use millstream_binlog::value::{push_signed, push_unsigned};
 use millstream_binlog::{ColumnValue, TableSchema};
 
 use super::auto::{ABSENT, ToJson, put_placeholders};
-use super::bad_value::{self, BadValue};
+use super::bad_value::BadValue;
+use super::bad_value_reason;
 use super::csv;
 use super::label::Label;
 use super::temporal::push_valid_datetime;
@@ -434,7 +435,7 @@ impl RowPlan {
     }
 
     fn bad_value(&self, ordinal: usize, value: ColumnValue<'_>) -> Option<&'static str> {
-        bad_value::reason(&self.columns.get(ordinal).filter(|column| column.replaces_bad_values)?.value, value)
+        bad_value_reason::reason(&self.columns.get(ordinal).filter(|column| column.replaces_bad_values)?.value, value)
     }
 
     /// The row with NULL for each bad value, which is recorded. `None` if it has none.

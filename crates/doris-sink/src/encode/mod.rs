@@ -6,6 +6,7 @@
 pub(crate) mod auto;
 #[doc(hidden)]
 pub mod bad_value;
+mod bad_value_reason;
 mod csv;
 mod error;
 mod escape;
