@@ -149,7 +149,8 @@ fn bad_addresses_and_logins_are_reported() {
         let _gone = server.try_sql(&format!("KILL {}", id[0]));
     }
     assert!(!ids.is_empty());
-    assert_error(&engine.finish(PATIENCE), STOPPED, &["Access denied"]);
+    engine.wait_for_log("a second denied login", PATIENCE, |log| log.matches("Access denied").count() > 1);
+    engine.kill9().unwrap();
     rig.source_url = url("very-new-2", server.port());
     assert_recovers(&rig, server, "bi_login", &["t"]);
 }

@@ -102,10 +102,15 @@ fn an_error_of_the_whole_cluster_is_waited_out_and_shows_no_password() {
 #[test]
 fn quarantine_is_retried_automatically_only_for_upsert_targets() {
     let Some((server, mut rig)) = two_tables("de_retry", "retry_quarantined = \"1h\"") else { return };
-    rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table("de_retry.a"));
+    // Without this column, neither target can resume from the binlog.
+    for database in ["up_de_retry", "log_de_retry"] {
+        rig.sim().sql(&format!("ALTER TABLE {database}.a DROP COLUMN v")).unwrap();
+    }
     server.sql("INSERT INTO de_retry.a VALUES (2, 2), (3, 3); DELETE FROM de_retry.a WHERE id = 1");
     let mut engine = rig.spawn();
-    engine.wait_for_log("both quarantines", PATIENCE, |log| log.matches("quarantined:").count() == 2);
+    engine.wait_for_log("both quarantines", PATIENCE, |log| {
+        log.contains("begins_at") && status(&rig).matches("cannot resume").count() == 2
+    });
     assert_eq!(status(&rig).matches("rebuilds this target automatically").count(), 1, "{}", status(&rig));
     engine.kill9().unwrap();
 
@@ -115,7 +120,6 @@ fn quarantine_is_retried_automatically_only_for_upsert_targets() {
 
     // The first attempt fails too, and the second one comes without a restart.
     rig.sink = "retry_quarantined = \"1s\"".to_owned();
-    rig.sim().clear_knobs();
     rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table("up_de_retry.ms_new_"));
     let mut engine = rig.spawn();
     engine.wait_for_log("a failed attempt", PATIENCE, |log| log.contains("(attempt 2)"));

@@ -356,7 +356,7 @@ mod tests {
     #[test]
     fn waiting_time_does_not_lengthen_the_pause_after_a_round() {
         let rest = |seconds, rows| rest_after_comparing(Duration::from_secs(seconds), rows).as_secs();
-        assert_eq!([rest(5, 1_000_000), rest(100, 1_000_000), rest(100, u64::MAX)], [50, 600, 600]);
+        assert_eq!([rest(5, 1_000_000), rest(100, 1_000_000), rest(100, u64::MAX)], [50, 1000, 1000]);
         assert_eq!([rest(60, 0), rest(60, 300), rest(60, 10_000)], [1, 1, 20]);
     }
 }

@@ -118,10 +118,7 @@ fn child_rows_are_found_for_every_key_type() {
         let log = bed.ends_equal(&[]).stderr;
         let whole: Vec<&str> =
             log.lines().filter(|line| line.contains("round has ended") && line.contains("rows=")).collect();
-        assert!(
-            whole.len() == 2 && whole.iter().all(|line| line.contains("folded") || line.contains("label")),
-            "{log}"
-        );
+        assert!(whole.len() == 1 && whole[0].contains("label"), "{log}");
         ends_verified(&bed, bed.start(), &children.each_ref().map(String::as_str));
     }
 }

@@ -159,7 +159,7 @@ impl<'s> Bed<'s> {
         self.rig.home.finish(Some(&self.rig.config()), &["status"], PATIENCE).stdout
     }
 
-    /// Runs the command that `status` recommends for each quarantined target of a table. Returns the commands.
+    /// Runs the `resync` that `status` recommends for each quarantined target of a table. Returns the commands.
     #[track_caller]
     pub(crate) fn follow_advice(&self, table: &str) -> Vec<String> {
         let status: serde_json::Value = serde_json::from_str(&self.command(&["status", "--json"])).unwrap();
@@ -168,7 +168,12 @@ impl<'s> Bed<'s> {
         let advice = table["quarantine"].as_array().unwrap_or_else(|| panic!("{table}")).iter();
         let mut commands: Vec<String> = advice
             .map(|q| {
-                q["way_out"].as_str().unwrap().split('`').nth(1).unwrap().replace("millstream resync -c FILE", "resync")
+                let resync = q["way_out"]
+                    .as_str()
+                    .unwrap()
+                    .split('`')
+                    .find_map(|it| it.strip_prefix("millstream resync -c FILE"));
+                format!("resync{}", resync.unwrap())
             })
             .collect();
         commands.dedup();

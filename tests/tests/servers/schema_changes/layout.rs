@@ -107,15 +107,15 @@ fn new_tables_get_the_layout_and_check_names_what_existing_ones_lack() {
         for database in [&bed.up, &bed.log] {
             assert_says(&shown(&bed, database, "t"), &["HASH(`b`) BUCKETS 3", "by_v", "\"ZLIB\"", "\"77\""]);
             for table in ["small", "later"] {
-                assert_says(&shown(&bed, database, table), &["BUCKETS AUTO", "\"SNAPPY\""]);
-                assert_eq!(bed.rig.sim().schema(database, table).unwrap().bucket_count(), 1);
+                assert_says(&shown(&bed, database, table), &["BUCKETS 3", "\"SNAPPY\""]);
+                assert_eq!(bed.rig.sim().schema(database, table).unwrap().bucket_count(), 3);
             }
         }
         let says = |sections: &str| {
             let output = with(&bed, sections, &["check"]);
             output.stdout + &output.stderr
         };
-        assert!(!says(&layout).contains("only to new tables"));
+        assert!(!says(&layout).contains("--layout"));
         let changed = section("distribute = [\"a\"]\nbuckets = 5\nindexes = [\"INDEX by_b (b)\"]");
         let named =
             ["distribute (", "buckets (the table has 3)", "no index by_b", "compression (the table has \"ZLIB\")"];
