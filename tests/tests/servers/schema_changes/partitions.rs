@@ -165,7 +165,7 @@ fn null_a_zero_date_and_too_many_partitions_are_reported_and_other_tables_contin
 }
 
 #[test]
-fn another_partition_setting_rebuilds_an_upsert_target_and_survives_a_kill() {
+fn another_partition_setting_copies_an_upsert_target_and_survives_a_kill() {
     for mut bed in beds("part_change", TABLE) {
         bed.rig.run_well();
         let history = shown(&bed, &bed.log, "t");
@@ -177,7 +177,7 @@ fn another_partition_setting_rebuilds_an_upsert_target_and_survives_a_kill() {
             partition(&mut bed, "t", settings);
             assert_says(
                 &bed.command(&["check"]),
-                &["up_part_change.t is read again into a new table", "the partitions"],
+                &["up_part_change.t keeps its rows, which are copied inside Doris", "the partitions"],
             );
             let mut engine = bed.start();
             bed.sql("UPDATE t SET created = created + INTERVAL 7 MONTH WHERE id % 2 = 0");
