@@ -12,9 +12,9 @@ use crate::schema::ident::QualifiedName;
 pub(crate) type Value = Vec<String>;
 
 /// With more suspects than this, a table is compared as a whole.
-const MOST_VALUES: usize = 10_000;
+const MAX_VALUES: usize = 10_000;
 /// The limit on the total size of all tables' suspects, which are saved in the state.
-const MOST_BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 /// InnoDB rejects a statement that cascades through more levels than this.
 const LEVELS: usize = 16;
 
@@ -78,7 +78,7 @@ impl Work {
         if values.insert(value) {
             self.bytes = self.bytes.saturating_add(bytes);
         }
-        if values.len() > MOST_VALUES {
+        if values.len() > MAX_VALUES {
             self.make_whole();
         }
     }
@@ -171,10 +171,10 @@ impl Suspects {
             None => work.make_whole(),
         }
         self.bytes = self.bytes.saturating_add(work.bytes).saturating_sub(before);
-        if self.bytes > MOST_BYTES {
+        if self.bytes > MAX_BYTES {
             self.bytes = self.pending.values().map(|work| work.bytes).fold(0, usize::saturating_add);
             let largest = self.pending.values_mut().max_by_key(|work| work.bytes);
-            largest.into_iter().filter(|_| self.bytes > MOST_BYTES).for_each(Work::make_whole);
+            largest.into_iter().filter(|_| self.bytes > MAX_BYTES).for_each(Work::make_whole);
         }
     }
 

@@ -7,9 +7,9 @@ use millstream_doris_sink::client::SchemaStep;
 use millstream_doris_sink::types::DorisType;
 use serde::{Deserialize, Serialize};
 
-use super::remark::Remark;
+use super::metadata::MetadataKey;
 use crate::checkpoint::notes::TableNotes;
-use crate::checkpoint::renewal::{Renewal, Request};
+use crate::checkpoint::renewal::{DetachedTable, Request};
 use crate::checkpoint::{
     Backend, NotFollowed, ResyncRequest, Store, StoreError, StoredState, StoredTable, StoredTarget, decode, encode,
     schema, state,
@@ -204,7 +204,7 @@ pub(crate) struct PendingChanges {
     pub(crate) altering: BTreeMap<TargetNo, Altering>,
     /// For each target that is being rebuilt, the table that it will replace.
     pub(crate) beside: BTreeMap<TargetNo, String>,
-    pub(crate) renewals: Vec<Renewal>,
+    pub(crate) renewals: Vec<DetachedTable>,
     pub(crate) notes: BTreeMap<(String, String), TableNotes>,
     pub(crate) migrations: Migrations,
     pub(crate) lineage: Lineage,
@@ -314,11 +314,11 @@ impl<B: Backend> Store<B> {
     }
 
     pub(crate) fn set_lineage(&mut self, era: u32, lineage: &Lineage) -> Result<(), StoreError> {
-        if self.remark::<Lineage>(Remark::Lineage)?.unwrap_or_default() == *lineage {
+        if self.metadata::<Lineage>(MetadataKey::Lineage)?.unwrap_or_default() == *lineage {
             return Ok(());
         }
         self.own(era)?;
-        self.apply(&[encode(Remark::Lineage.key(), lineage)?], &[])
+        self.apply(&[encode(MetadataKey::Lineage.key(), lineage)?], &[])
     }
 
     /// Stores the online schema migrations in progress.
@@ -340,7 +340,7 @@ impl<B: Backend> Store<B> {
     }
 
     /// What is known of a table that is not captured any more.
-    pub(crate) fn renewal(&self, database: &str, table: &str) -> Result<Option<Renewal>, StoreError> {
+    pub(crate) fn renewal(&self, database: &str, table: &str) -> Result<Option<DetachedTable>, StoreError> {
         self.decoded(&named(RENEWAL, database, table))
     }
 
@@ -399,9 +399,9 @@ impl<B: Backend> Store<B> {
                 found.requests.entry(table).or_default().join(Request::recover(decode(&key, &text)?));
             } else if let Some(table) = name(&key, LEFTOVER) {
                 found.leftovers.insert(table);
-            } else if key == Remark::Lineage.key() {
+            } else if key == MetadataKey::Lineage.key() {
                 found.lineage = decode(&key, &text)?;
-            } else if key == Remark::Rebuild.key() {
+            } else if key == MetadataKey::Rebuild.key() {
                 found.may_skip_binlog = true;
             } else if key == MIGRATIONS {
                 found.migrations = decode(&key, &text)?;

@@ -7,7 +7,7 @@ use crate::checkpoint::{Backend, Store, StoreError, encode};
 
 /// The key of a metadata value.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Remark {
+pub(crate) enum MetadataKey {
     /// Why the last run ended, if not by request.
     LastStop,
     /// The number of rows read so far for each unfinished snapshot.
@@ -52,7 +52,7 @@ pub(crate) enum RebuildWhen {
     Purged,
 }
 
-impl Remark {
+impl MetadataKey {
     /// Whether it only informs users or avoids repeated work, so that losing it is harmless.
     const fn is_expendable(self) -> bool {
         match self {
@@ -95,15 +95,15 @@ impl Remark {
 
 impl<B: Backend> Store<B> {
     /// An unreadable value is an error, unless it is expendable.
-    pub(crate) fn remark<T: DeserializeOwned>(&self, remark: Remark) -> Result<Option<T>, StoreError> {
-        match self.decoded(remark.key()) {
-            Err(_) if remark.is_expendable() => Ok(None),
+    pub(crate) fn metadata<T: DeserializeOwned>(&self, metadata: MetadataKey) -> Result<Option<T>, StoreError> {
+        match self.decoded(metadata.key()) {
+            Err(_) if metadata.is_expendable() => Ok(None),
             read => read,
         }
     }
 
-    pub(crate) fn set_remark<T: Serialize>(&mut self, remark: Remark, value: &T) -> Result<(), StoreError> {
-        self.stage(&[encode(remark.key(), value)?], &[])
+    pub(crate) fn set_metadata<T: Serialize>(&mut self, metadata: MetadataKey, value: &T) -> Result<(), StoreError> {
+        self.stage(&[encode(metadata.key(), value)?], &[])
     }
 
     /// Waits until everything that was set is durable.
@@ -111,11 +111,11 @@ impl<B: Backend> Store<B> {
         if self.lease().is_some() { self.backend.write(&[]) } else { Ok(()) }
     }
 
-    pub(crate) fn clear_remark(&mut self, remark: Remark) -> Result<(), StoreError> {
-        if self.backend.value(remark.key())?.is_none() {
+    pub(crate) fn clear_metadata(&mut self, metadata: MetadataKey) -> Result<(), StoreError> {
+        if self.backend.value(metadata.key())?.is_none() {
             return Ok(());
         }
-        self.backend.apply(&[], &[remark.key().to_owned()])
+        self.backend.apply(&[], &[metadata.key().to_owned()])
     }
 }
 
@@ -124,19 +124,25 @@ mod tests {
     use super::*;
     use crate::checkpoint::MemoryBackend;
 
-    fn read_damaged(remark: Remark) -> Result<Option<serde_json::Value>, StoreError> {
+    fn read_damaged(metadata: MetadataKey) -> Result<Option<serde_json::Value>, StoreError> {
         let mut backend = MemoryBackend::default();
-        backend.write(&[(remark.key().to_owned(), "{".to_owned())]).unwrap();
-        Store::new(backend).remark(remark)
+        backend.write(&[(metadata.key().to_owned(), "{".to_owned())]).unwrap();
+        Store::new(backend).metadata(metadata)
     }
 
     #[test]
     fn only_expendable_values_may_be_damaged() {
-        for remark in [Remark::History, Remark::Accepted, Remark::LeastEra, Remark::ClaimDatabases, Remark::Rebuild] {
-            assert!(matches!(read_damaged(remark), Err(StoreError::Corrupt { key, .. }) if key == remark.key()));
+        for metadata in [
+            MetadataKey::History,
+            MetadataKey::Accepted,
+            MetadataKey::LeastEra,
+            MetadataKey::ClaimDatabases,
+            MetadataKey::Rebuild,
+        ] {
+            assert!(matches!(read_damaged(metadata), Err(StoreError::Corrupt { key, .. }) if key == metadata.key()));
         }
-        for remark in [Remark::LastStop, Remark::SnapshotRows, Remark::CheckedTargets] {
-            assert!(matches!(read_damaged(remark), Ok(None)), "{remark:?}");
+        for metadata in [MetadataKey::LastStop, MetadataKey::SnapshotRows, MetadataKey::CheckedTargets] {
+            assert!(matches!(read_damaged(metadata), Ok(None)), "{metadata:?}");
         }
     }
 }

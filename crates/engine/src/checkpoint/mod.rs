@@ -5,18 +5,18 @@
 
 mod cascades;
 mod change;
-mod claim;
 mod comments;
 pub(crate) mod exposure;
+mod fencing;
 mod file;
 mod format;
 mod gtid_base;
 mod memory;
+mod metadata;
 pub(crate) mod moving;
 mod notes;
 mod record;
 mod relocate;
-mod remark;
 #[doc(hidden)]
 pub mod remote;
 mod renewal;
@@ -31,14 +31,14 @@ mod table_write;
 use std::collections::BTreeMap;
 
 pub(crate) use change::{Altering, Marker, PendingChanges, Rebuild, Rewind, Step, Sweep};
-pub use claim::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};
 pub(crate) use comments::CopiedComments;
+pub use fencing::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};
 pub use file::FileBackend;
 pub use memory::MemoryBackend;
+pub(crate) use metadata::{MetadataKey, RebuildWhen};
 pub(crate) use notes::{Alias, LogPlace, Retry, RetryPhase, TableNotes};
 pub(crate) use relocate::Relocation;
-pub(crate) use remark::{RebuildWhen, Remark};
-pub(crate) use renewal::{DetachedTarget, Renewal, Request, Unfinished};
+pub(crate) use renewal::{DetachedTable, DetachedTarget, Request, Unfinished};
 pub use resync::{Again, restarted, with_interrupted};
 pub use schema::StoredTable;
 pub use state::{Quarantine, ResyncRequest, SourceState, StoredState, StoredTarget};
@@ -274,7 +274,7 @@ impl<B: Backend> Store<B> {
         if let Some(to) = values.get(MOVED) {
             return Err(StoreError::Moved { to: to.clone() });
         }
-        if values.keys().all(|key| key == EMPTIED || key == Remark::Worker.key()) {
+        if values.keys().all(|key| key == EMPTIED || key == MetadataKey::Worker.key()) {
             return Ok(None);
         }
         let mut state = state::read(&values)?;
@@ -352,7 +352,7 @@ impl<B: Backend> Store<B> {
     pub fn renew(&mut self, pipeline: u64) -> Result<(), StoreError> {
         self.backend.apply(
             &[state::pipeline(pipeline)?, encode(ERA, &0)?],
-            &[CLAIMS, Remark::LeastEra.key()].map(str::to_owned),
+            &[CLAIMS, MetadataKey::LeastEra.key()].map(str::to_owned),
         )
     }
 

@@ -9,7 +9,7 @@ use crate::checkpoint::{Backend, MOVED, StoreError, state};
 /// The key for the id of the last move, in both backends.
 const MOVE: &str = "move";
 /// A format number that makes releases without `state move` reject the old location.
-const LEFT_BEHIND: &str = "1000";
+const MOVED_FORMAT: &str = "1000";
 
 /// Why a state cannot be moved.
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +49,7 @@ pub(crate) fn carry(
         return Err(MoveError::Taken);
     }
     values.remove(FORMAT);
-    Ok(from.apply(&[pair(FORMAT, LEFT_BEHIND)], &Vec::from_iter(values.into_keys()))?)
+    Ok(from.apply(&[pair(FORMAT, MOVED_FORMAT)], &Vec::from_iter(values.into_keys()))?)
 }
 
 #[cfg(test)]
@@ -60,9 +60,9 @@ mod tests {
     use crate::checkpoint::{MemoryBackend, Store, StoredState};
 
     /// A backend that fails after a given number of writes.
-    struct Mortal<'a>(&'a mut MemoryBackend, &'a AtomicI32);
+    struct FailingBackend<'a>(&'a mut MemoryBackend, &'a AtomicI32);
 
-    impl Backend for Mortal<'_> {
+    impl Backend for FailingBackend<'_> {
         fn read(&self) -> Result<BTreeMap<String, String>, StoreError> {
             self.0.read()
         }
@@ -88,7 +88,15 @@ mod tests {
         a.write(&state::write(&state).unwrap()).unwrap();
         assert!(matches!(carry(&mut a.clone(), (&mut a, "a"), "0", || Ok(())), Err(MoveError::Taken)));
         for writes in (0..3).map(AtomicI32::new) {
-            assert!(carry(&mut Mortal(&mut a, &writes), (&mut Mortal(&mut b, &writes), "b"), "1", || Ok(())).is_err());
+            assert!(
+                carry(
+                    &mut FailingBackend(&mut a, &writes),
+                    (&mut FailingBackend(&mut b, &writes), "b"),
+                    "1",
+                    || Ok(())
+                )
+                .is_err()
+            );
             assert!(opens(&a).is_none() || opens(&b).is_none());
             carry(&mut a, (&mut b, "b"), "2", || Ok(())).unwrap();
             assert_eq!((opens(&a), opens(&b)), (None, Some(state.clone())));

@@ -4,7 +4,8 @@ use rustc_hash::FxHashMap;
 
 use super::shards::Repeats;
 use super::{
-    Backend, RECORD, Recording, Remark, Store, StoreError, StoredTarget, decode, encode, gtid_base, kept, remote, state,
+    Backend, MetadataKey, RECORD, Recording, Store, StoreError, StoredTarget, decode, encode, gtid_base, kept, remote,
+    state,
 };
 use crate::delivery::{CommitPermit, EpochRecord, TargetChange, TargetNo, TargetState};
 use crate::offset::TargetOffset;
@@ -64,7 +65,7 @@ impl<B: Backend> Store<B> {
         self.stage_record(
             era,
             record,
-            vec![encode(Remark::History.key(), history)?, encode(Remark::Unpublished.key(), &unpublished)?],
+            vec![encode(MetadataKey::History.key(), history)?, encode(MetadataKey::Unpublished.key(), &unpublished)?],
         )?;
         let lease = self.lease().filter(|_| !record.loads.is_empty());
         let (written, epoch) = (lease.map(remote::Lease::renew), record.epoch);

@@ -7,7 +7,7 @@ use super::format::{FORMAT, REPLAYING, WITH_SHAPES};
 use super::resume::ReplayHead;
 use super::table_write::TableWrite;
 use crate::checkpoint::change::{BEFORE, MIGRATIONS, NOTES, named};
-use crate::checkpoint::{Backend, RECORD, Remark, SourceState, Store, StoreError, TableNotes, encode, state};
+use crate::checkpoint::{Backend, MetadataKey, RECORD, SourceState, Store, StoreError, TableNotes, encode, state};
 use crate::delivery::{EpochRecord, TargetNo, TargetOffset, TargetState, XaChange};
 use crate::offset::XaCheckpoint;
 use crate::offset::history::History;
@@ -24,7 +24,7 @@ pub(crate) struct Relocation {
     /// Whether transactions keep their IDs, so that those of online migrations in progress stay valid.
     pub(crate) keeps_ids: bool,
     /// The request that this write completes.
-    pub(crate) completes: Option<Remark>,
+    pub(crate) completes: Option<MetadataKey>,
 }
 
 /// The values to write, and the keys to remove.
@@ -46,7 +46,7 @@ impl<B: Backend> Store<B> {
         writes: &[TableWrite],
     ) -> Result<(), StoreError> {
         let (mut batch, _) = self.relocation(to)?;
-        batch.extend([encode(Remark::ReplayHead.key(), head)?, encode(FORMAT, &REPLAYING)?]);
+        batch.extend([encode(MetadataKey::ReplayHead.key(), head)?, encode(FORMAT, &REPLAYING)?]);
         self.write_tables(era, writes, batch)
     }
 
@@ -60,7 +60,7 @@ impl<B: Backend> Store<B> {
         &self,
         mut values: Vec<(String, String)>,
     ) -> Result<Vec<(String, String)>, StoreError> {
-        if values.iter().any(|(key, _)| key == FORMAT) && self.backend.value(Remark::ReplayHead.key())?.is_some() {
+        if values.iter().any(|(key, _)| key == FORMAT) && self.backend.value(MetadataKey::ReplayHead.key())?.is_some() {
             values.retain(|(key, _)| key != FORMAT);
         }
         Ok(values)
@@ -69,7 +69,7 @@ impl<B: Backend> Store<B> {
     /// Ends a replay, once no target needs the binlog before the replay head.
     pub(crate) fn end_replay(&mut self, era: u32) -> Result<(), StoreError> {
         self.own(era)?;
-        self.apply(&[encode(FORMAT, &WITH_SHAPES)?], &[Remark::ReplayHead.key().to_owned()])
+        self.apply(&[encode(FORMAT, &WITH_SHAPES)?], &[MetadataKey::ReplayHead.key().to_owned()])
     }
 
     fn relocation(&self, to: &Relocation) -> Result<Write, StoreError> {
@@ -77,7 +77,7 @@ impl<B: Backend> Store<B> {
             encode(state::SOURCE, &to.source)?,
             encode(state::STREAM, &to.stream)?,
             encode(state::XA, &to.xa)?,
-            encode(Remark::History.key(), &to.history)?,
+            encode(MetadataKey::History.key(), &to.history)?,
         ];
         if let Some(record) = self.decoded::<EpochRecord>(RECORD)? {
             let (previous, next) = (to.stream.clone(), to.stream.clone());
@@ -87,7 +87,7 @@ impl<B: Backend> Store<B> {
         for (target, state) in &to.targets {
             batch.push(self.target_with(*target, state, None)?);
         }
-        let mut removed = Vec::from_iter(to.completes.map(|remark| remark.key().to_owned()));
+        let mut removed = Vec::from_iter(to.completes.map(|metadata| metadata.key().to_owned()));
         removed.extend((!to.keeps_ids).then(|| MIGRATIONS.to_owned()));
         for ((database, table), notes) in &to.notes {
             batch.push(encode(&named(NOTES, database, table), notes)?);

@@ -89,7 +89,7 @@ pub(crate) struct DetachedTarget {
 
 /// A table that is detached until its schema can be reloaded from the catalog. Its targets then get a new snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Renewal {
+pub(crate) struct DetachedTable {
     pub(crate) database: String,
     pub(crate) table: String,
     /// The statement that caused the table to be detached.
@@ -118,7 +118,7 @@ pub(crate) struct Renewal {
     pub(crate) has_gap: bool,
 }
 
-impl Renewal {
+impl DetachedTable {
     /// Creates the entry, without targets, for a table that `statement` has detached.
     pub(crate) fn new(name: &QualifiedName, columns: Vec<String>, notes: TableNotes, statement: &str) -> Self {
         let (database, table) = name.pair();

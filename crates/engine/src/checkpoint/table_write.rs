@@ -8,7 +8,7 @@ use crate::checkpoint::change::{
     Rebuild, SWEEP, SWEEP_REQUEST, Sweep, keys_of, keys_of_table, named, numbered, written,
 };
 use crate::checkpoint::notes::TableNotes;
-use crate::checkpoint::renewal::{DetachedTarget, Renewal, Request};
+use crate::checkpoint::renewal::{DetachedTable, DetachedTarget, Request};
 use crate::checkpoint::{
     Backend, NOT_FOLLOWED, NotFollowed, Quarantine, ResyncRequest, Store, StoreError, StoredState, StoredTable,
     StoredTarget, encode, kept, state,
@@ -23,7 +23,7 @@ pub(crate) enum TableWrite {
     Updates(Vec<TableUpdate>),
     /// A table is no longer captured, and its targets move into `renewal`. Its pending requests are kept.
     Released {
-        renewal: Box<Renewal>,
+        renewal: Box<DetachedTable>,
         leftovers: Vec<QualifiedName>,
     },
     /// The source has dropped a table that is not captured.
@@ -171,7 +171,7 @@ impl<B: Backend> Store<B> {
             }
             TableWrite::Gone(name) => {
                 if let Some(renewal) = self.renewal(&name.database, &name.table)?.filter(|renewal| !renewal.gone) {
-                    batch.set(key(RENEWAL, name), Some(&Renewal { gone: true, ..renewal }))?;
+                    batch.set(key(RENEWAL, name), Some(&DetachedTable { gone: true, ..renewal }))?;
                 }
             }
             TableWrite::Requests(requests) => {
@@ -241,7 +241,7 @@ impl<B: Backend> Store<B> {
         Ok(())
     }
 
-    fn release_table(&self, mut renewal: Renewal, batch: &mut Batch) -> Result<(), StoreError> {
+    fn release_table(&self, mut renewal: DetachedTable, batch: &mut Batch) -> Result<(), StoreError> {
         for target in &mut renewal.detached {
             if self.backend.value(&state::target_key(target.no))?.is_some() {
                 target.last = self.target(target.no)?.1;
@@ -279,7 +279,10 @@ impl<B: Backend> Store<B> {
         for target in state.targets.iter().filter(|t| !tables.contains(&(&t.source.0, &t.source.1))) {
             let Some(why) = &target.quarantine else { continue };
             let name = QualifiedName::from(&target.source);
-            let new = || Renewal { gone: true, ..Renewal::new(&name, Vec::new(), TableNotes::default(), "DROP TABLE") };
+            let new = || DetachedTable {
+                gone: true,
+                ..DetachedTable::new(&name, Vec::new(), TableNotes::default(), "DROP TABLE")
+            };
             let mut renewal = self.renewal(&name.database, &name.table)?.unwrap_or_else(new);
             let visible: Option<String> = self.decoded(&numbered(BESIDE, target.target))?;
             let leftovers = Vec::from_iter(visible.as_ref().map(|_| QualifiedName::from(&target.sink)));

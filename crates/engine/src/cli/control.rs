@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::checkpoint::remote::Head;
-use crate::checkpoint::{Backend, FileBackend, MemoryBackend, Remark, Store, StoreError, StoredState};
+use crate::checkpoint::{Backend, FileBackend, MemoryBackend, MetadataKey, Store, StoreError, StoredState};
 use crate::config::state_dir::SEAT;
 use crate::config::{Config, Locator};
 use crate::control::command::Answer;
@@ -14,7 +14,7 @@ pub(super) use crate::control::command::Command;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status};
 use crate::control::resync::Asking;
 use crate::control::resync::Options;
-use crate::control::{exchange, store_request, stored_tables, whole_status};
+use crate::control::{exchange, full_status, store_request, stored_tables};
 use crate::standby;
 use crate::status::{Overview, Ownership, Phase, Role, Time, View};
 use crate::text::rounded;
@@ -155,9 +155,9 @@ fn table_states(pipeline: &Locator) -> Result<Status, String> {
         Holder::Engine(other) => Err(unexpected(other)),
         Holder::Remote(head) => {
             let (store, _) = copy(&head)?;
-            whole_status(&store, &stored(pipeline, &store)?).map_err(|e| e.to_string())
+            full_status(&store, &stored(pipeline, &store)?).map_err(|e| e.to_string())
         }
-        Holder::Nobody(store) => whole_status(&store, &stored(pipeline, &store)?).map_err(|e| e.to_string()),
+        Holder::Nobody(store) => full_status(&store, &stored(pipeline, &store)?).map_err(|e| e.to_string()),
     }
 }
 
@@ -186,7 +186,7 @@ fn stored_overview(pipeline: &Locator, store: &Store<impl Backend>) -> Result<Ov
     let detail = stored_tables(store, &stored(pipeline, store)?).map_err(|e| e.to_string())?;
     Ok(Overview {
         pipeline: pipeline.name.clone(),
-        stop: store.remark(Remark::LastStop).unwrap_or_default(),
+        stop: store.metadata(MetadataKey::LastStop).unwrap_or_default(),
         detail,
         ..Overview::default()
     })

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 
 use crate::checkpoint::moving::{MoveError, carry};
 use crate::checkpoint::remote::Head;
-use crate::checkpoint::{FileBackend, Remark, Store, StoreError};
+use crate::checkpoint::{FileBackend, MetadataKey, Store, StoreError};
 use crate::cli::file::DEFAULT;
 use crate::config::Locator;
 use crate::sink::doris::load_log::LoadLog;
@@ -75,7 +75,7 @@ pub(super) fn move_state(pipeline: &Locator, back: bool) -> Result<String, Strin
             loads.download_all()
         };
         carry(&mut object, (&mut file, to), &me.id, beside).map_err(told)?;
-        Store::new(file).clear_remark(Remark::Worker).map_err(|e| e.to_string())
+        Store::new(file).clear_metadata(MetadataKey::Worker).map_err(|e| e.to_string())
     })?;
     let next = if back {
         "Remove state.url and its related keys from the configuration, then start millstream."

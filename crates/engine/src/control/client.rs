@@ -9,7 +9,7 @@ use crate::control::protocol::{REPLY_LIMIT, Reply, Request};
 use crate::control::{SOCKET, address};
 
 /// Longer than the server side's timeout, so that its error reply arrives first.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Sends a request to the process that uses the state directory `dir`. Returns `None` if no process listens there.
 ///
@@ -31,8 +31,8 @@ pub(crate) fn exchange<R: serde::de::DeserializeOwned>(
         Err(e) if matches!(e.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused) => return Ok(None),
         Err(e) => return Err(failed(e)),
     };
-    stream.set_read_timeout(Some(PATIENCE)).map_err(failed)?;
-    stream.set_write_timeout(Some(PATIENCE)).map_err(failed)?;
+    stream.set_read_timeout(Some(TIMEOUT)).map_err(failed)?;
+    stream.set_write_timeout(Some(TIMEOUT)).map_err(failed)?;
     let mut line = serde_json::to_vec(request).map_err(|e| e.to_string())?;
     line.push(b'\n');
     stream.write_all(&line).map_err(failed)?;

@@ -28,8 +28,8 @@ use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 
 pub use client::ask;
 pub(crate) use client::exchange;
-pub(crate) use observer::{Observer, ProbeWishes};
-pub(crate) use offline::{left_out, store_request, store_retry, stored_tables, uncaptured, whole_status};
+pub(crate) use observer::{Observer, ProbeRequests};
+pub(crate) use offline::{full_status, left_out, store_request, store_retry, stored_tables, uncaptured};
 pub use offline::{request_when_stopped, stored_status};
 
 use crate::status::Board;
@@ -45,7 +45,7 @@ const PATH_LIMIT: usize = 100;
 /// The maximum number of connections. The oldest is closed for a new one, so that idle clients cannot block others.
 const CONNECTIONS: usize = 64;
 /// The timeout for receiving a request, and for the main loop's reply.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request to the main loop, with its reply channel.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ impl Drop for Control {
 
 impl Control {
     /// Creates the socket in `dir`, which the caller must have locked. If that fails, the pipeline runs without it.
-    pub(crate) fn open(dir: &Path, board: Board) -> (Self, ProbeWishes) {
+    pub(crate) fn open(dir: &Path, board: Board) -> (Self, ProbeRequests) {
         let (sender, requests) = mpsc::channel(CONNECTIONS);
         let (probes, wishes) = mpsc::channel(CONNECTIONS);
         let observer = Observer { board, requests: sender, probes };
@@ -174,7 +174,7 @@ async fn converse(mut stream: UnixStream, observer: Observer) -> io::Result<()> 
     let limit = u64::try_from(REQUEST_LIMIT).unwrap_or(u64::MAX).saturating_add(1);
     let mut line = Vec::new();
     let mut reader = BufReader::new(reader).take(limit);
-    let reply = match tokio::time::timeout(PATIENCE, reader.read_until(b'\n', &mut line)).await {
+    let reply = match tokio::time::timeout(TIMEOUT, reader.read_until(b'\n', &mut line)).await {
         Ok(read) => {
             read?;
             match (serde_json::from_slice(&line), Request::parse(&line)) {
@@ -188,7 +188,7 @@ async fn converse(mut stream: UnixStream, observer: Observer) -> io::Result<()> 
         }
         Err(_) => Reply::Error("timed out while waiting for a request".to_owned()).line(),
     };
-    tokio::time::timeout(PATIENCE, writer.write_all(&reply)).await?
+    tokio::time::timeout(TIMEOUT, writer.write_all(&reply)).await?
 }
 
 async fn carry_out(command: Command, observer: &Observer) -> Answer {
@@ -244,7 +244,7 @@ async fn ask_loop<T>(observer: &Observer, request: impl FnOnce(oneshot::Sender<T
         observer.requests.send(request(reply)).await.ok()?;
         answered.await.ok()
     };
-    let answer = tokio::time::timeout(PATIENCE, asked).await.ok().flatten();
+    let answer = tokio::time::timeout(TIMEOUT, asked).await.ok().flatten();
     answer.ok_or_else(|| {
         format!("millstream did not answer in time (state: {}); try again later", observer.board.summary().headline())
     })

@@ -10,11 +10,11 @@ use crate::control::Asked;
 use crate::status::{Board, Overview, Paused, Phase};
 
 /// Timeouts for the main loop and the source. After a timeout, the previous values are shown.
-const LOOP_PATIENCE: Duration = Duration::from_secs(3);
-const SOURCE_PATIENCE: Duration = Duration::from_secs(1);
+const LOOP_TIMEOUT: Duration = Duration::from_secs(3);
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Requests to refresh the source's binlog status. Each sender is notified once the board is updated.
-pub(crate) type ProbeWishes = mpsc::Receiver<oneshot::Sender<()>>;
+pub(crate) type ProbeRequests = mpsc::Receiver<oneshot::Sender<()>>;
 
 /// A handle for reading the status of a run, and for pausing it.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ impl Observer {
     }
 
     pub(crate) async fn overview(&self) -> Overview {
-        timeout(SOURCE_PATIENCE, self.probe()).await.ok();
+        timeout(SOURCE_TIMEOUT, self.probe()).await.ok();
         self.refresh().await;
         self.board.overview()
     }
@@ -48,7 +48,7 @@ impl Observer {
         if matches!(self.board.phase(), Phase::Running | Phase::Stopping)
             && self.requests.try_send(Asked::Refresh(done)).is_ok()
         {
-            timeout(LOOP_PATIENCE, refreshed).await.ok();
+            timeout(LOOP_TIMEOUT, refreshed).await.ok();
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use crate::checkpoint::{Backend, PendingChanges, ResyncRequest, Store, StoreError, StoredState, TableWrite};
-use crate::checkpoint::{RebuildWhen, Remark};
+use crate::checkpoint::{MetadataKey, RebuildWhen};
 use crate::config::{Config, NameCase, Sink};
 use crate::control::protocol::{Resync, Status, TableState, TableStatus};
 use crate::control::resync::{self, Asking};
@@ -78,7 +78,7 @@ fn stored_topology(state: &StoredState, pending: &PendingChanges) -> Topology {
 }
 
 /// Like [`stored_status`], including the data that is stored outside `StoredState`.
-pub(crate) fn whole_status<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<Status, StoreError> {
+pub(crate) fn full_status<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<Status, StoreError> {
     Ok(status_and_topology(store, state)?.0)
 }
 
@@ -114,7 +114,7 @@ pub(crate) fn stored_tables<B: Backend>(store: &Store<B>, state: &StoredState) -
     let (status, topology) = status_and_topology(store, state)?;
     let mut tables = Tables::from(status);
     tables.note_shards(&topology);
-    tables.note_clear_text(&store.remark::<Vec<_>>(Remark::Exposures)?.unwrap_or_default());
+    tables.note_clear_text(&store.metadata::<Vec<_>>(MetadataKey::Exposures)?.unwrap_or_default());
     topology.quarantined().into_iter().for_each(|target| tables.quarantine(target));
     Ok(tables)
 }
@@ -197,7 +197,7 @@ pub(crate) fn store_request<B: Backend>(
         ResyncRequest { database, table, truncate: true }
     };
     if asking.options.sweep && asking.resync.all {
-        store.set_remark(Remark::Rebuild, &RebuildWhen::Purged).map_err(|e| e.to_string())?;
+        store.set_metadata(MetadataKey::Rebuild, &RebuildWhen::Purged).map_err(|e| e.to_string())?;
     }
     if is_doris {
         store.write_table(state.era, &TableWrite::Requests(requests))

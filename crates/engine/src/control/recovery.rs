@@ -2,7 +2,7 @@
 
 use millstream_binlog::{GtidSet, MariaGtidList};
 
-use crate::checkpoint::{Backend, RebuildWhen, Remark, Store};
+use crate::checkpoint::{Backend, MetadataKey, RebuildWhen, Store};
 
 /// Declares transactions harmless, and returns the answer for the user.
 pub(crate) fn accept<B: Backend>(store: &mut Store<B>, gtids: &str) -> Result<String, String> {
@@ -13,10 +13,11 @@ pub(crate) fn accept<B: Backend>(store: &mut Store<B>, gtids: &str) -> Result<St
             "{gtids:?} is not a GTID set. Copy the whole `millstream accept` command from the message that names it"
         )
     })?;
-    let mut accepted: Vec<String> = store.remark(Remark::Accepted).map_err(|e| e.to_string())?.unwrap_or_default();
+    let mut accepted: Vec<String> =
+        store.metadata(MetadataKey::Accepted).map_err(|e| e.to_string())?.unwrap_or_default();
     accepted.retain(|other| *other != gtids);
     accepted.push(gtids.clone());
-    store.set_remark(Remark::Accepted, &accepted).and_then(|()| store.flush()).map_err(|e| e.to_string())?;
+    store.set_metadata(MetadataKey::Accepted, &accepted).and_then(|()| store.flush()).map_err(|e| e.to_string())?;
     Ok(format!(
         "accepted {gtids}: the pipeline continues even if the source lacks these transactions or has purged them. \
          If they changed a captured table after all, `millstream verify -c FILE` finds the differences"
@@ -25,8 +26,11 @@ pub(crate) fn accept<B: Backend>(store: &mut Store<B>, gtids: &str) -> Result<St
 
 /// Asks the next start to continue from the current binlog position, and returns the answer for the user.
 pub(crate) fn request_rebuild<B: Backend>(store: &mut Store<B>) -> Result<String, String> {
-    store.clear_remark(Remark::RebuildIsAutomatic).map_err(|e| e.to_string())?;
-    store.set_remark(Remark::Rebuild, &RebuildWhen::Always).and_then(|()| store.flush()).map_err(|e| e.to_string())?;
+    store.clear_metadata(MetadataKey::RebuildIsAutomatic).map_err(|e| e.to_string())?;
+    store
+        .set_metadata(MetadataKey::Rebuild, &RebuildWhen::Always)
+        .and_then(|()| store.flush())
+        .map_err(|e| e.to_string())?;
     Ok("the next start continues from the current binlog position. Upsert targets are rebuilt, and show their old \
         rows until that is complete. Append targets keep their rows and get a new snapshot; `millstream status` \
         shows their gap"

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::checkpoint::{Renewal, Request};
+use crate::checkpoint::{DetachedTable, Request};
 use crate::config::NameCase;
 use crate::config::selection::{Selected, select};
 use crate::control::protocol::Resync;
@@ -73,7 +73,7 @@ impl Known {
 
 /// The tables that can be resynced. This includes dropped tables, which may have been recreated while the pipeline was
 /// stopped.
-pub(crate) fn known(topology: &Topology, renewals: &[Renewal]) -> Vec<Known> {
+pub(crate) fn known(topology: &Topology, renewals: &[DetachedTable]) -> Vec<Known> {
     let gone =
         renewals.iter().map(|r| QualifiedName::new(&r.database, &r.table)).filter(|name| topology.find(name).is_none());
     let gone = gone.map(|name| Known { waits: true, gone: true, ..Known::new(name) });

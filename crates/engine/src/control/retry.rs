@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::checkpoint::Remark;
+use crate::checkpoint::MetadataKey;
 use crate::checkpoint::resume::ResumeRequest;
 use crate::checkpoint::{Backend, Store, StoreError};
 use crate::config::NameCase;
@@ -23,11 +23,11 @@ pub(crate) fn add_request<B: Backend>(store: &mut Store<B>, mut request: ResumeR
     if request.targets.is_empty() {
         return Ok(false);
     }
-    let stored: ResumeRequest = store.remark(Remark::Resume)?.unwrap_or_default();
+    let stored: ResumeRequest = store.metadata(MetadataKey::Resume)?.unwrap_or_default();
     request.targets.extend(stored.targets);
     (request.max_delay, request.is_manual) =
         (request.max_delay.max(stored.max_delay), request.is_manual || stored.is_manual);
-    store.set_remark(Remark::Resume, &request).and_then(|()| store.flush()).map(|()| true)
+    store.set_metadata(MetadataKey::Resume, &request).and_then(|()| store.flush()).map(|()| true)
 }
 
 impl Retry {

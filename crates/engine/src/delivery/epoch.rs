@@ -285,8 +285,9 @@ impl Delivery {
         let change =
             placed(closed.targets.iter().find(|change| change.target == target)?, &closed.previous, &closed.next);
         let is_recorded = matches!(closed.phase, Phase::Committing(_) | Phase::Marking);
-        let is_through = self.of_closed(closed.epoch).all(|(id, load)| id.target != target || load.committed);
-        Some(if is_recorded && is_through { change.next } else { change.previous })
+        let is_fully_precommitted =
+            self.of_closed(closed.epoch).all(|(id, load)| id.target != target || load.committed);
+        Some(if is_recorded && is_fully_precommitted { change.next } else { change.previous })
     }
 
     /// Records that a load was PRECOMMITTED as transaction `txn`. `now` comes from any monotonic clock.

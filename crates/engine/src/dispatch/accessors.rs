@@ -217,7 +217,7 @@ impl Dispatcher {
     }
 
     /// Prepared XA transactions.
-    pub(crate) const fn xa_book(&self) -> &XaTracker {
+    pub(crate) const fn xa_tracker(&self) -> &XaTracker {
         &self.xa.book
     }
 

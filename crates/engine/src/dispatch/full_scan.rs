@@ -13,7 +13,7 @@ use crate::merge::GroupId;
 
 impl Dispatcher {
     /// Emits rows of the scan taken at `hw`, between transactions. A scan may span any number of epochs.
-    pub(crate) fn enter_whole(&mut self, id: GroupId, rows: &[Row], hw: &Position) -> Result<(), RunError> {
+    pub(crate) fn emit_scan_rows(&mut self, id: GroupId, rows: &[Row], hw: &Position) -> Result<(), RunError> {
         self.drain_encoders()?;
         self.note_progress(id);
         let targets = self.targets_of(id);

@@ -118,7 +118,7 @@ impl Dispatcher {
             self.statements.forget(target.source);
             for mapped in self.maps.values_mut() {
                 if matches!(mapped, super::Mapped::Captured { table, .. } if *table == target.source) {
-                    *mapped = super::Mapped::Asleep;
+                    *mapped = super::Mapped::Inactive;
                 }
             }
         }
@@ -142,7 +142,7 @@ impl Dispatcher {
     }
 
     /// Discards the range splits of an unread table whose key order has changed. Returns the groups that no longer exist.
-    pub(crate) fn forget_cuts(&mut self, table: usize) -> Vec<GroupId> {
+    pub(crate) fn forget_splits(&mut self, table: usize) -> Vec<GroupId> {
         let is_unread = |index: &usize| self.target(*index).is_some_and(|t| !self.merge.is_live(t.group));
         let unread: Vec<usize> = self.of_table(table).into_iter().filter(is_unread).collect();
         self.regroup(table, &unread)

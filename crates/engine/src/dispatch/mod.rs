@@ -1,6 +1,7 @@
 //! Processes binlog events one at a time: tracks transactions, decides whether to emit, hold or drop each change, and
 //! passes rows to the targets. It uses no sockets and no clock.
 
+mod accessors;
 mod activity;
 mod bulk;
 mod cascades;
@@ -19,7 +20,6 @@ mod tables;
 #[cfg(test)]
 mod tests;
 mod transaction;
-mod verbs;
 pub(crate) mod verify;
 mod xa;
 pub(crate) mod xa_buffer;
@@ -33,13 +33,13 @@ use millstream_binlog::{EventDecoder, Position, PositionTracker, SharedRow, Tabl
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
+pub(crate) use accessors::{Carried, ReadChunk};
 use activity::Activity;
 pub(crate) use groups::{Detached, LOGGED_TABLES};
 pub(crate) use history::HistoryTracker;
 use statements::Statements;
 pub(crate) use statements::{ChangedTable, Held};
 use transaction::{GtidText, Names};
-pub(crate) use verbs::{Carried, ReadChunk};
 pub(crate) use xa::Xa;
 
 use crate::checkpoint::resume::ReplayHead;
@@ -130,7 +130,7 @@ enum Mapped {
     /// Matches the configuration but is not captured: it appeared later.
     Late,
     /// All of its targets are quarantined.
-    Asleep,
+    Inactive,
     /// The table does not match the configuration.
     Other { definition: Box<[u8]> },
 }

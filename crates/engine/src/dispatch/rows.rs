@@ -61,7 +61,7 @@ impl Dispatcher {
         let name = (database.to_owned(), table.to_owned());
         if let Some(&index) = self.names.tables.get(&name) {
             if self.is_before_schema(index) {
-                self.maps.insert(id, Mapped::Asleep);
+                self.maps.insert(id, Mapped::Inactive);
                 return Ok(());
             }
             let Some(captured) = self.tables.get(index) else { return Ok(()) };
@@ -84,9 +84,9 @@ impl Dispatcher {
                     // Rows from before an applied schema change are already in the targets.
                     if !self.has_passed(index) {
                         let what = format!("the binlog rows of {database}.{table} do not match its known schema ({e})");
-                        self.leave_out_changed(index, &what)?;
+                        self.handle_schema_mismatch(index, &what)?;
                     }
-                    self.maps.insert(id, Mapped::Asleep);
+                    self.maps.insert(id, Mapped::Inactive);
                     return Ok(());
                 }
             };
@@ -97,7 +97,7 @@ impl Dispatcher {
             return Ok(());
         }
         if self.stop_members((database, table)) {
-            self.maps.insert(id, Mapped::Asleep);
+            self.maps.insert(id, Mapped::Inactive);
             return Ok(());
         }
         let known = self
@@ -106,7 +106,7 @@ impl Dispatcher {
             .then(|| self.topology.find(&QualifiedName::new(database, table)))
             .flatten();
         let mapped = match known.map(|name| self.topology.source(name)).transpose()? {
-            Some(source) if source.is_captured() => Mapped::Asleep,
+            Some(source) if source.is_captured() => Mapped::Inactive,
             Some(_) => Mapped::Late,
             // It may have been dropped since.
             None if self.is_replayed() => Mapped::Late,
@@ -123,7 +123,7 @@ impl Dispatcher {
     /// Whether rows with this table ID are skipped. If so, counts the skip.
     pub(crate) fn is_ignored(&mut self, table_id: u64) -> bool {
         match self.maps.get(&table_id) {
-            Some(Mapped::Asleep) => self.report.skip("quarantined"),
+            Some(Mapped::Inactive) => self.report.skip("quarantined"),
             Some(Mapped::Late) => self.report.skip("table_appeared_later"),
             Some(Mapped::Other { .. }) => self.report.filtered_events = self.report.filtered_events.saturating_add(1),
             Some(Mapped::Captured { .. }) | None => return false,
@@ -144,7 +144,7 @@ impl Dispatcher {
         for group in self.tables.get_mut(table).into_iter().flat_map(|captured| &mut captured.groups) {
             group.plain = self.merge.is_plain(group.id);
         }
-        if !self.plain_doubles && !self.xa.may_be_overtaken() && self.may_encode_apart(table, rows) {
+        if !self.plain_doubles && !self.xa.may_be_overtaken() && self.may_use_encoder_pool(table, rows) {
             // The usual case does not touch the schema: among many tables, that would be a cache miss.
             self.activity.touch(table, &self.ordinals);
             return self.encode(rows, raw);
@@ -164,7 +164,7 @@ impl Dispatcher {
         let images = images.map_err(|e| self.broken(e))?.map(Bytes::from);
         let marked = images.as_ref().map(|images| (rows.with_data(images), images));
         let (rows, raw) = marked.as_ref().map_or((rows, raw), |(rows, images)| (rows, *images));
-        if self.may_encode_apart(table, rows) {
+        if self.may_use_encoder_pool(table, rows) {
             return self.encode(rows, raw);
         }
         // Earlier rows must enter the batches first.
@@ -180,13 +180,13 @@ impl Dispatcher {
                 RowChange::Insert(row) => self.change(table, &schema, Op::Create, None, Some(row))?,
                 RowChange::Delete(row) => self.change(table, &schema, Op::Delete, Some(row), None)?,
                 RowChange::Update { before, after } => {
-                    let Some(after) = self.whole_documents((table, &schema), &before, after, &mut completed) else {
+                    let Some(after) = self.apply_json_diffs((table, &schema), &before, after, &mut completed) else {
                         continue;
                     };
                     if same_key(&schema, &before, &after) {
                         self.change(table, &schema, Op::Update, Some(before), Some(after))?;
                     } else {
-                        self.judge_change(table, &schema, (Op::Delete, true), Some(before), None)?;
+                        self.dispatch_change(table, &schema, (Op::Delete, true), Some(before), None)?;
                         self.change(table, &schema, Op::Create, None, Some(after))?;
                     }
                 }
@@ -196,7 +196,7 @@ impl Dispatcher {
     }
 
     /// Whether the rows can go to the encoder pool: their table is live, and no load will be sealed between them.
-    fn may_encode_apart(&self, table: usize, rows: &RowsEvent<'_>) -> bool {
+    fn may_use_encoder_pool(&self, table: usize, rows: &RowsEvent<'_>) -> bool {
         let small = rows.data().len() <= LARGE_EVENT && rows.is_full_image() && !rows.is_partial();
         let takes = |group: &Group| group.plain && group.targets.iter().all(|t| self.outputs.takes_lines(*t));
         small && self.again.is_none() && self.tables.get(table).is_some_and(|t| t.groups.iter().all(takes))
@@ -257,7 +257,7 @@ impl Dispatcher {
     }
 
     /// Completes the after image by applying its JSON diffs to the before image. If that is impossible, the table fails.
-    pub(crate) fn whole_documents<'a, 't>(
+    pub(crate) fn apply_json_diffs<'a, 't>(
         &mut self,
         (table, schema): (usize, &TableSchema),
         before: &Row<'_, '_>,
@@ -326,11 +326,11 @@ impl Dispatcher {
         before: Option<I>,
         after: Option<I>,
     ) -> Result<(), RunError> {
-        self.judge_change(table, schema, (op, false), before, after)
+        self.dispatch_change(table, schema, (op, false), before, after)
     }
 
     /// `moved`: the change is the delete with which a key change begins.
-    pub(crate) fn judge_change<I: RowImage>(
+    pub(crate) fn dispatch_change<I: RowImage>(
         &mut self,
         table: usize,
         schema: &Arc<TableSchema>,

@@ -176,7 +176,7 @@ impl Dispatcher {
             Some(Proposal::NeedsPause(left) | Proposal::Made(left)) => return self.hold_for(vec![left], events),
             None => {}
         }
-        if let Some(rule) = self.is_passed_over(statement, query, sql, &database) {
+        if let Some(rule) = self.skip_rule(statement, query, sql, &database) {
             self.report.skip(rule);
             return self.statement_done();
         }
@@ -260,10 +260,10 @@ impl Dispatcher {
     }
 
     fn report_effect(&mut self, effect: &Effect, text: &str) {
-        if effect.harms.is_empty() && effect.defaults.is_none() {
+        if effect.impacts.is_empty() && effect.defaults.is_none() {
             self.report.skip(effect.rule.name());
         }
-        if effect.rule == SkipRule::NotUnderstood && effect.harms.is_empty() {
+        if effect.rule == SkipRule::NotUnderstood && effect.impacts.is_empty() {
             tracing::warn!(statement = text, "skipped an unrecognized statement; it names no captured table");
         }
         if let Some(unseen) = &effect.unseen {
@@ -280,7 +280,7 @@ impl Dispatcher {
     }
 
     /// Returns the name of the rule by which a statement is skipped, if any.
-    fn is_passed_over(
+    fn skip_rule(
         &mut self,
         statement: &Statement,
         query: &Query<'_>,
@@ -345,7 +345,7 @@ impl Dispatcher {
     /// Returns the tables that a statement changed without row events. Fails if the run cannot continue past the statement.
     fn changed_tables(&self, effect: Effect, text: &str, is_change: bool) -> Result<Vec<ChangedTable>, RunError> {
         let mut tables = Vec::from_iter(effect.defaults.and_then(|evolution| self.with_defaults(evolution, text)));
-        for harm in effect.harms {
+        for harm in effect.impacts {
             let (database, name) = &harm.table;
             // A restart may read a statement again that was already applied to the table.
             let Some(table) = self.names.find(database, name).filter(|table| !self.has_passed(*table)) else {
@@ -373,7 +373,7 @@ impl Dispatcher {
         }
         let lost = tables.iter().filter(|t| t.follow == Follow::LeaveOut).filter_map(|t| self.served(&t.name));
         let lost: Vec<usize> = lost.collect();
-        if !self.may_go_without(&lost) {
+        if !self.may_continue_without(&lost) {
             let what = listed(tables.into_iter().map(|table| table.what));
             return Err(self.stop_for(
                 StopReason::Statement,
@@ -419,7 +419,7 @@ impl Dispatcher {
                 Some(table) if changed.follow == Follow::LeaveOut => {
                     self.fail_table(table, StopReason::Statement, &changed.reason)
                 }
-                Some(table) => self.leave_out_changed(table, &changed.statement)?,
+                Some(table) => self.handle_schema_mismatch(table, &changed.statement)?,
                 None if changed.gone => self.events.push_back(TableEvent::Vanished(changed.name)),
                 None => {}
             }
@@ -473,19 +473,19 @@ impl Dispatcher {
     }
 
     /// Whether the run can continue without these tables.
-    fn may_go_without(&self, tables: &[usize]) -> bool {
+    fn may_continue_without(&self, tables: &[usize]) -> bool {
         let targets: Vec<_> = tables.iter().flat_map(|table| self.numbers_of(*table)).collect();
         targets.is_empty() || self.topology.may_quarantine(&targets, Cause::Source)
     }
 
     /// Handles a table whose rows can no longer be decoded: describes it again, quarantines it, or stops the run.
-    pub(crate) fn leave_out_changed(&mut self, table: usize, what: &str) -> Result<(), RunError> {
+    pub(crate) fn handle_schema_mismatch(&mut self, table: usize, what: &str) -> Result<(), RunError> {
         let indexes = self.of_table(table);
         let targets = || indexes.iter().filter_map(|index| self.target(*index));
         let can_rebuild = targets().all(|t| t.staging.is_none()) && targets().any(|t| t.mode == TableMode::Upsert);
         if self.follows_changes(table) && can_rebuild {
             self.events.push_back(TableEvent::RowsDoNotMatch { table: self.qualified(table)?, what: what.to_owned() });
-        } else if self.may_go_without(&[table]) {
+        } else if self.may_continue_without(&[table]) {
             self.fail_table(table, StopReason::Statement, what);
         } else {
             return Err(self.stop_for(StopReason::Statement, format_args!("{what}. To recover, {REBUILD_HINT}")));

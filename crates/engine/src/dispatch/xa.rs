@@ -62,7 +62,7 @@ struct Named {
 }
 
 /// Hashes a row's identity: its key, or all of its values if it has none.
-fn known_by(table: usize, schema: &TableSchema, row: &Row<'_, '_>) -> u64 {
+fn row_identity(table: usize, schema: &TableSchema, row: &Row<'_, '_>) -> u64 {
     let mut hasher = DefaultHasher::new();
     table.hash(&mut hasher);
     if schema.key.is_empty() {
@@ -75,7 +75,7 @@ fn known_by(table: usize, schema: &TableSchema, row: &Row<'_, '_>) -> u64 {
 }
 
 /// Hashes the identity of every before and after image in an event.
-fn all_known_by(
+fn row_identities(
     table: usize,
     schema: &TableSchema,
     rows: &RowsEvent<'_>,
@@ -83,9 +83,9 @@ fn all_known_by(
     let mut all = Vec::new();
     for change in rows.rows(schema) {
         match change? {
-            RowChange::Insert(row) | RowChange::Delete(row) => all.push(known_by(table, schema, &row)),
+            RowChange::Insert(row) | RowChange::Delete(row) => all.push(row_identity(table, schema, &row)),
             RowChange::Update { before, after } => {
-                all.extend([known_by(table, schema, &before), known_by(table, schema, &after)]);
+                all.extend([row_identity(table, schema, &before), row_identity(table, schema, &after)]);
             }
         }
     }
@@ -263,7 +263,7 @@ impl Dispatcher {
                 if let (true, Some(Mapped::Captured { table, schema, .. })) =
                     (self.xa.logged_late, self.maps.get(&rows.table_id))
                 {
-                    let changed = all_known_by(*table, schema, rows).map_err(|e| self.broken(e))?;
+                    let changed = row_identities(*table, schema, rows).map_err(|e| self.broken(e))?;
                     self.xa.open.iter_mut().for_each(|open| open.changed.extend(&changed));
                 }
                 self.keep_rows(rows.table_id, raw, inner)
@@ -302,7 +302,7 @@ impl Dispatcher {
         if others.peek().is_none() {
             return Ok(());
         }
-        match all_known_by(table, schema, rows) {
+        match row_identities(table, schema, rows) {
             Ok(all) => {
                 for (_, kept) in others.filter(|(_, kept)| all.iter().any(|row| kept.changed.contains(row))) {
                     kept.overtaken.insert(table);
@@ -314,7 +314,7 @@ impl Dispatcher {
     }
 
     /// Quarantines the tables in which later changes to this transaction's rows were logged before its XA COMMIT.
-    fn leave_out_overtaken(&mut self, xid: &Xid) -> Result<(), RunError> {
+    fn quarantine_overtaken(&mut self, xid: &Xid) -> Result<(), RunError> {
         let overtaken = self.xa.kept.get_mut(xid).map(|kept| core::mem::take(&mut kept.overtaken)).unwrap_or_default();
         for table in overtaken {
             let groups = self.tables.get(table).map_or(&[][..], |t| &t.groups);
@@ -326,7 +326,7 @@ impl Dispatcher {
                  change. MySQL 5.7 can do this when one session prepares a transaction and another commits it",
                 self.table_name(table)
             );
-            self.leave_out_changed(table, &what)?;
+            self.handle_schema_mismatch(table, &what)?;
         }
         Ok(())
     }
@@ -394,7 +394,7 @@ impl Dispatcher {
         match self.xa.book.commit(xid, self.at.position(), known, self.merge.started()) {
             XaCommit::Judge => {
                 self.report.skip("xa_commit");
-                self.leave_out_overtaken(xid)?;
+                self.quarantine_overtaken(xid)?;
                 self.merge.decides(xid.clone());
                 self.xa.replay = Some(Replay { xid: Some(xid.clone()), cursor: Cursor::default() });
                 return Ok(());

@@ -46,36 +46,36 @@ pub(crate) use uuid::{order as uuid_order, value as uuid_of_order};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyCodec {
     parts: Vec<Part>,
-    way: Option<Way>,
+    way: Option<KeyPath>,
 }
 
 /// A precomputed path to the key columns in a row image. It requires them to be in table order, as they usually are.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Way {
+struct KeyPath {
     schema: Arc<TableSchema>,
     /// The steps for all key columns except the last. Empty for a single-column key.
-    legs: Vec<Leg>,
-    last: Leg,
+    legs: Vec<KeyStep>,
+    last: KeyStep,
     /// The number of columns up to and including the last key column.
     columns: usize,
 }
 
 /// The step from the end of one key column to the end of the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Leg {
+struct KeyStep {
     before: Gap,
     over: Step,
     part: Part,
 }
 
-impl Way {
+impl KeyPath {
     fn new(schema: &Arc<TableSchema>, parts: &[Part]) -> Option<Self> {
         let mut columns = 0;
         let mut legs = Vec::with_capacity(parts.len());
         for part in parts {
             let before = Gap::over(schema.columns.get(columns..part.ordinal)?)?;
             let over = Step::over(&schema.columns.get(part.ordinal)?.ty)?;
-            legs.push(Leg { before, over, part: part.clone() });
+            legs.push(KeyStep { before, over, part: part.clone() });
             columns = part.ordinal.saturating_add(1);
         }
         let last = legs.pop()?;
@@ -83,7 +83,7 @@ impl Way {
     }
 }
 
-impl Leg {
+impl KeyStep {
     /// Encodes the next key column, and returns the rest of the row image.
     #[inline(always)]
     fn encode<'v, 'w>(
@@ -241,7 +241,7 @@ impl KeyCodec {
     /// As [`KeyCodec::new`].
     pub fn of_rows(table: &Arc<TableSchema>, collations: &Collations) -> Result<Self, UnsupportedKey> {
         let mut codec = Self::new(table, collations)?;
-        codec.way = Way::new(table, &codec.parts);
+        codec.way = KeyPath::new(table, &codec.parts);
         Ok(codec)
     }
 

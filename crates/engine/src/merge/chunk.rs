@@ -60,7 +60,7 @@ pub(crate) struct Chunk<R> {
 
 /// The transaction of a change, and how LW applies to it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Of<'a> {
+pub(crate) struct ChangeOrigin<'a> {
     pub(crate) txn: &'a TxnId,
     /// Whether LW can show that the SELECT saw this transaction.
     pub(crate) by_lw: bool,
@@ -95,8 +95,13 @@ impl<R> Chunk<R> {
     }
 
     /// Holds a change in this chunk's range, unless LW covers it.
-    pub(crate) fn judge(&mut self, key: &[u8], of: Of<'_>, row: impl FnOnce() -> Option<(R, usize)>) -> Judged {
-        let Of { txn, by_lw, forget_older } = of;
+    pub(crate) fn judge(
+        &mut self,
+        key: &[u8],
+        of: ChangeOrigin<'_>,
+        row: impl FnOnce() -> Option<(R, usize)>,
+    ) -> Judged {
+        let ChangeOrigin { txn, by_lw, forget_older } = of;
         if by_lw && self.lw().is_some_and(|lw| lw.contains(txn)) {
             if forget_older {
                 self.forget(key);
@@ -116,12 +121,12 @@ impl<R> Chunk<R> {
     pub(crate) fn judge_patch(
         &mut self,
         key: &[u8],
-        of: Of<'_>,
+        of: ChangeOrigin<'_>,
         based: bool,
         row: impl FnOnce() -> (R, usize),
         onto: Onto<R>,
     ) -> Judged {
-        let Of { txn, by_lw, forget_older } = of;
+        let ChangeOrigin { txn, by_lw, forget_older } = of;
         if by_lw && self.lw().is_some_and(|lw| lw.contains(txn)) {
             if forget_older {
                 self.forget(key);

@@ -33,7 +33,7 @@ use millstream_binlog::Position;
 pub use crate::key::{Key, KeyRange};
 pub use crate::mutants::{Broken, Rules};
 pub use chunk::{ChangeKind, Onto};
-use chunk::{Chunk, Judged, Of};
+use chunk::{ChangeOrigin, Chunk, Judged};
 pub use full_scan::DeferPolicy;
 pub use ranges::{RangeSet, RangeState, Watermark};
 use tables::Tables;
@@ -517,12 +517,12 @@ impl<R> Merge<R> {
                 _ => {}
             }
         }
-        self.change_by_all(table, key, ordinal, kind, row)
+        self.change_slow_path(table, key, ordinal, kind, row)
     }
 
     /// The slow path of [`Merge::change`], which handles all cases.
     #[inline(never)]
-    fn change_by_all(
+    fn change_slow_path(
         &mut self,
         table: GroupId,
         key: &[u8],
@@ -530,7 +530,7 @@ impl<R> Merge<R> {
         kind: ChangeKind,
         row: impl FnOnce() -> (R, usize),
     ) -> Verdict {
-        let by_lw = self.is_told_by_lw();
+        let by_lw = self.lw_applies();
         let (Some(t), Some(txn)) = (self.tables.get_mut(table), self.current.as_ref()) else {
             return Verdict::Drop(DropRule::Unread);
         };
@@ -570,14 +570,14 @@ impl<R> Merge<R> {
                     return Verdict::Drop(DropRule::Unread);
                 }
                 let row = || (kind == ChangeKind::Put).then(row);
-                let of = Of { txn, by_lw, forget_older: self.rules.hold(Broken::ForgetOlder) };
+                let of = ChangeOrigin { txn, by_lw, forget_older: self.rules.hold(Broken::ForgetOlder) };
                 verdict(c.judge(key, of, row))
             }
         }
     }
 
     /// Whether LW can show that a SELECT saw the current transaction.
-    fn is_told_by_lw(&self) -> bool {
+    fn lw_applies(&self) -> bool {
         self.lw_covers_xa || !self.decides_xa || !self.rules.hold(Broken::XaNotInLw)
     }
 
@@ -603,9 +603,9 @@ impl<R> Merge<R> {
             return if keep_emitting && !done { Verdict::Drop(DropRule::Unread) } else { verdict };
         };
         let forget_older = self.rules.hold(Broken::ForgetOlder);
-        let by_lw = self.is_told_by_lw();
+        let by_lw = self.lw_applies();
         let Some(c) = self.chunks.get_mut(&chunk) else { return Verdict::Drop(DropRule::Unread) };
-        match c.judge_patch(key, Of { txn: gtid, by_lw, forget_older }, based, row, onto) {
+        match c.judge_patch(key, ChangeOrigin { txn: gtid, by_lw, forget_older }, based, row, onto) {
             Judged::InLowWatermark => Verdict::Drop(DropRule::InLowWatermark),
             Judged::Held => Verdict::Drop(DropRule::Held),
             Judged::Unknown => {

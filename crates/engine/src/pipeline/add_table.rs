@@ -16,7 +16,7 @@ use crate::schema::lineage::Ancestry;
 use crate::source::ScanError;
 use crate::source::lookahead::altered_after_rows;
 
-use crate::checkpoint::{Renewal, TableNotes};
+use crate::checkpoint::{DetachedTable, TableNotes};
 use crate::config::{Config, NameCase, TablePatterns};
 use crate::delivery::TableMode;
 use crate::error::{RunError, RunErrorKind};
@@ -87,7 +87,7 @@ impl TablePreparer {
     pub(crate) async fn describe(
         &self,
         name: &QualifiedName,
-        renewal: Option<&Renewal>,
+        renewal: Option<&DetachedTable>,
         request: Request,
         (siblings, ancestry): (&Siblings, &Ancestry),
     ) -> Result<(Description, Collations), PrepareError> {
@@ -126,7 +126,7 @@ impl TablePreparer {
                        loaded in clear text. Restore the setting, or confirm its removal with a resync";
             return Err(PrepareError::Refused(why.to_owned()));
         }
-        let mut notes = renewal.map(Renewal::next_notes).unwrap_or_default();
+        let mut notes = renewal.map(DetachedTable::next_notes).unwrap_or_default();
         let (before, has_gap) = renewal.map_or((&[][..], false), |renewal| (&*renewal.columns, renewal.has_gap));
         protection::reload((&self.config, self.case), (before, &table.schema), (ancestry, has_gap), &mut notes);
         if renewal.is_none() {
@@ -187,7 +187,7 @@ impl TablePreparer {
         &self,
         table: &TableSpec,
         routes: &[(QualifiedName, TableMode)],
-        renewal: Option<&Renewal>,
+        renewal: Option<&DetachedTable>,
         mut notes: TableNotes,
     ) -> Result<TableNotes, PrepareError> {
         let Some(client) = &self.client else { return Ok(notes) };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millstream_doris_sink::DorisClient;
 use millstream_wire::ConnectOptions;
 
-use crate::checkpoint::{Backend, Remark, Store};
+use crate::checkpoint::{Backend, MetadataKey, Store};
 use crate::config::{Config, TableMode};
 use crate::delivery::TargetNo;
 use crate::error::{RunError, RunErrorKind};
@@ -29,11 +29,11 @@ pub(super) fn routes(
 
 /// Stores the databases of claims before these are written, so that a later start finds those that it must release.
 pub(super) fn remember<B: Backend>(store: &mut Store<B>, wanted: &[Wanted]) -> Result<BTreeSet<String>, RunError> {
-    let mut databases: BTreeSet<String> = store.remark(Remark::ClaimDatabases)?.unwrap_or_default();
+    let mut databases: BTreeSet<String> = store.metadata(MetadataKey::ClaimDatabases)?.unwrap_or_default();
     let before = databases.len();
     databases.extend(wanted.iter().map(|wanted| wanted.sink.database.to_string()));
     if databases.len() > before {
-        store.set_remark(Remark::ClaimDatabases, &databases)?;
+        store.set_metadata(MetadataKey::ClaimDatabases, &databases)?;
         store.flush()?;
     }
     Ok(databases)

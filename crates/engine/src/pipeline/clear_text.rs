@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::checkpoint::exposure::Exposure;
-use crate::checkpoint::{Backend, Remark, Store, StoreError};
+use crate::checkpoint::{Backend, MetadataKey, Store, StoreError};
 use crate::delivery::TableMode;
 use crate::error::chain;
 use crate::topology::{Topology, dated_prefix};
@@ -91,11 +91,11 @@ impl ClearTextSearch {
         store: &mut Store<B>,
     ) -> Result<(), StoreError> {
         if self.exposures.is_none() {
-            self.exposures = Some(store.remark(Remark::Exposures)?.unwrap_or_default());
+            self.exposures = Some(store.metadata(MetadataKey::Exposures)?.unwrap_or_default());
         }
         if let Some(Ok(left)) = self.running.try_join_next() {
             if left != self.exposures() {
-                store.set_remark(Remark::Exposures, &left)?;
+                store.set_metadata(MetadataKey::Exposures, &left)?;
             }
             (self.exposures, self.ended) = (Some(left), Some(Instant::now()));
         }

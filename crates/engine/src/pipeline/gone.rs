@@ -8,7 +8,7 @@ use millstream_doris_sink::table::ExistingColumn;
 use millstream_doris_sink::table::SEQUENCE_COL;
 use millstream_doris_sink::{DorisClient, Label, Mode, SinkError};
 
-use crate::checkpoint::{Backend, Renewal, Store, TableNotes};
+use crate::checkpoint::{Backend, DetachedTable, Store, TableNotes};
 use crate::config::{Config, Drops, NameCase};
 use crate::delivery::TableMode;
 use crate::delivery::TargetNo;
@@ -104,7 +104,7 @@ impl<'a> Removal<'a> {
         statement: &str,
     ) -> Result<Option<TableEvent>, RunError> {
         let Some(heir) = self.heir.filter(|_| !self.is_empty()) else { return Ok(None) };
-        let new = || Renewal::new(heir, Vec::new(), TableNotes::default(), statement);
+        let new = || DetachedTable::new(heir, Vec::new(), TableNotes::default(), statement);
         let mut renewal = store.renewal(&heir.database, &heir.table)?.unwrap_or_else(new);
         // The rows or deletes of an earlier shard of that name could win against the moved ones.
         if renewal.gone || !renewal.columns.is_empty() || renewal.statement != statement {

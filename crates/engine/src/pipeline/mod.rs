@@ -43,7 +43,7 @@ use session::RunContext;
 use signals::Signals;
 pub use start::dry_run::check;
 
-use crate::checkpoint::{Backend, FileBackend, Remark, Store, StoreError};
+use crate::checkpoint::{Backend, FileBackend, MetadataKey, Store, StoreError};
 use crate::config::{Config, Locator, SnapshotMode, Until};
 use crate::delivery::TxnId;
 use crate::merge::Rules;
@@ -158,7 +158,7 @@ pub(crate) async fn check_and_run(
 /// Stores why a run ended, for `status`. If that write fails, only the returned error reports it.
 fn remember_stop<B: Backend>(store: &mut Store<B>, e: &RunError) {
     if e.reason() != Some(StopReason::OtherPipeline) && matches!(store.read(), Ok(Some(_))) {
-        store.set_remark(Remark::LastStop, &Problem::stop(e.reason(), e.to_string())).ok();
+        store.set_metadata(MetadataKey::LastStop, &Problem::stop(e.reason(), e.to_string())).ok();
     }
 }
 

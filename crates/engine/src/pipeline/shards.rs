@@ -25,7 +25,7 @@ use crate::topology::impossible;
 use crate::verify::kept;
 
 /// How long one attempt waits for a schema change job. The next one finds the job again.
-const JOB_PATIENCE: Duration = Duration::from_secs(10);
+const JOB_WAIT: Duration = Duration::from_secs(10);
 
 /// A shard whose table is to be prepared.
 pub(super) struct PlannedShard<'t> {
@@ -113,7 +113,7 @@ async fn describe(client: &DorisClient, plan: &TargetTable) -> Result<FoundTable
 async fn grow(client: &DorisClient, plan: &TargetTable, found: &mut FoundTable) -> Result<Option<String>, RunError> {
     let differences = match plan.growth(found) {
         Ok(steps) if steps.is_empty() => return Ok(None),
-        Ok(_) => match client.grow_table(plan, JOB_PATIENCE).await {
+        Ok(_) => match client.grow_table(plan, JOB_WAIT).await {
             Ok(differences) => differences,
             Err(e) if e.is_retryable() || e.is_auth() => return Err(failed(e)),
             Err(e) => vec![chain(&e)],

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::checkpoint::remote::{Head, Lease};
-use crate::checkpoint::{FileBackend, Remark, Store, StoreError};
+use crate::checkpoint::{FileBackend, MetadataKey, Store, StoreError};
 use crate::config::Config;
 use crate::config::remote::RemoteState;
 use crate::error::RunError;
@@ -15,11 +15,11 @@ use crate::pipeline::session::RunContext;
 use crate::pipeline::signals::Signals;
 use crate::pipeline::{RunOptions, attempts, beside, ready, remember_stop};
 use crate::reason::StopReason;
-use crate::standby::{Member, Seat, blocking};
+use crate::standby::{DirectoryLock, Member, blocking};
 use crate::status::Side;
 
 /// How long a stop that is overdue waits for the store, to spare a standby the rest of the lease.
-const RELEASE_PATIENCE: Duration = Duration::from_millis(700);
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// Points `config.state_dir` to the directory that this process has locked.
 pub(super) async fn run(
@@ -29,7 +29,7 @@ pub(super) async fn run(
     terminal: bool,
 ) -> Result<Report, RunError> {
     let (signals, head) = (Signals::listen()?, Head::open(remote)?);
-    let seat = Seat::take(&config.state_dir).map_err(RunError::before_any_change)?;
+    let seat = DirectoryLock::take(&config.state_dir).map_err(RunError::before_any_change)?;
     let (given, dir) = (config.clone(), seat.dir.clone());
     config.state_dir = dir;
     let session = RunContext::open(config).await?;
@@ -39,7 +39,7 @@ pub(super) async fn run(
     let mut run = Run { config, options, session, member, stop, lease: None };
     let ended = beside(config, Box::pin(run.terms()), observer, (signals, sender), terminal).await;
     if let Some(lease) = run.lease {
-        tokio::time::timeout(RELEASE_PATIENCE, blocking(move || lease.release())).await.ok();
+        tokio::time::timeout(RELEASE_TIMEOUT, blocking(move || lease.release())).await.ok();
     }
     ended
 }
@@ -100,12 +100,13 @@ impl Run<'_> {
 }
 
 /// Drops the files of `verify` unless the pipeline ran in this directory last.
-fn move_in(seat: &Seat, store: &mut Store<Lease>) -> Result<(), RunError> {
-    let was_here =
-        store.remark::<String>(Remark::Worker)?.map_or_else(|| FileBackend::exists(&seat.dir), |id| seat.was_of(&id));
+fn move_in(seat: &DirectoryLock, store: &mut Store<Lease>) -> Result<(), RunError> {
+    let was_here = store
+        .metadata::<String>(MetadataKey::Worker)?
+        .map_or_else(|| FileBackend::exists(&seat.dir), |id| seat.was_of(&id));
     if !was_here {
         let failed = |e| StopReason::StateDirectory.stopped(format!("cannot clean up {}: {e}", seat.dir.display()));
         crate::verify::files::forget(&seat.dir).map_err(failed)?;
     }
-    Ok(store.set_remark(Remark::Worker, &seat.engine.id)?)
+    Ok(store.set_metadata(MetadataKey::Worker, &seat.engine.id)?)
 }

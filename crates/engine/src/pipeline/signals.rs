@@ -11,7 +11,7 @@ use crate::reason::StopReason;
 use crate::status::{Board, Phase};
 
 /// How long a start may continue after a signal. It has nothing to finish, and ends more cleanly from its loop.
-const START_PATIENCE: Duration = Duration::from_secs(5);
+const START_GRACE: Duration = Duration::from_secs(5);
 
 fn listen(kind: SignalKind) -> Result<Signal, RunError> {
     signal(kind).map_err(|e| StopReason::Fault.refused(format!("cannot install signal handlers: {e}")))
@@ -54,9 +54,9 @@ impl Signals {
         self.next().await;
         stop.send_replace(true);
         let timeout = timeout.saturating_sub(timeout.div_f32(5.0).min(Duration::from_secs(1)));
-        sleep(timeout.min(START_PATIENCE)).await;
+        sleep(timeout.min(START_GRACE)).await;
         if matches!(board.phase(), Phase::Running | Phase::Stopping) {
-            sleep(timeout.saturating_sub(START_PATIENCE)).await;
+            sleep(timeout.saturating_sub(START_GRACE)).await;
         }
         let doing = board.summary().doing.unwrap_or_else(|| "waiting for the source or the sink".to_owned());
         StopReason::StoppedInside

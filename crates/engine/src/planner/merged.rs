@@ -72,13 +72,13 @@ fn definition(shards: &[&TargetTable]) -> Option<(usize, TargetTable)> {
     for column in table.columns.iter_mut().skip(common.key_columns) {
         let others = distinct.iter().flat_map(|(_, shard, _)| &shard.columns);
         let others = others.filter(|other| other.name.eq_ignore_ascii_case(&column.name));
-        column.doris_type = others.fold(column.doris_type, |ty, other| with_room_for(ty, other.doris_type));
+        column.doris_type = others.fold(column.doris_type, |ty, other| widened_decimal(ty, other.doris_type));
     }
     Some((*index, table))
 }
 
 /// A decimal type wide enough for both types, if both are decimals and one exists. Otherwise `ty`.
-fn with_room_for(ty: DorisType, other: DorisType) -> DorisType {
+fn widened_decimal(ty: DorisType, other: DorisType) -> DorisType {
     let (DorisType::Decimal { precision: p, scale: s }, DorisType::Decimal { precision: q, scale: t }) = (ty, other)
     else {
         return ty;
@@ -102,7 +102,7 @@ mod tests {
             ("INT", "DECIMAL(12,4)", "INT"),
         ] {
             let [ours, theirs] = [ours, theirs].map(|text| DorisType::parse(text).unwrap());
-            assert_eq!(with_room_for(ours, theirs).to_string(), both);
+            assert_eq!(widened_decimal(ours, theirs).to_string(), both);
         }
     }
 }

@@ -76,7 +76,7 @@ pub(crate) fn reload(
     for name in &named {
         let successors = ancestry.successors(name, now);
         notes.shaped.adopt((name, is_among(name, &replaced)), &successors, now);
-        let suspects = in_its_place((notes.shaped.present(name), &named), before, &columns).into_iter().flatten();
+        let suspects = rename_candidates((notes.shaped.present(name), &named), before, &columns).into_iter().flatten();
         let suspects = suspects.filter(|at| has_gap && !now.key.contains(at)).filter_map(|at| columns.get(at).cloned());
         let suspects = Vec::from_iter(suspects.chain(successors));
         if is_among(name, &replaced) {
@@ -92,7 +92,7 @@ pub(crate) fn reload(
 
 /// The columns that may have been renamed from `name`, although another column now has that name: new columns at its
 /// old position, or a column that was swapped with it. The other `named` columns may have moved in the same way.
-fn in_its_place((name, named): (&str, &[String]), before: &[String], now: &[String]) -> Option<Vec<usize>> {
+fn rename_candidates((name, named): (&str, &[String]), before: &[String], now: &[String]) -> Option<Vec<usize>> {
     let (old, new) = (position(name, before)?, position(name, now)?);
     if old != new && now.get(old).is_some_and(|other| position(other, before) == Some(new)) {
         return Some(vec![old]);
@@ -110,7 +110,7 @@ fn in_its_place((name, named): (&str, &[String]), before: &[String], now: &[Stri
 }
 
 /// The protection that a renamed or copied table inherits from `table`.
-pub(crate) fn passed_on(
+pub(crate) fn inherited_protection(
     (config, case): Settings<'_>,
     lineage: &Lineage,
     table: (&str, &str),
@@ -152,7 +152,7 @@ pub(super) fn guess_origins(config: &Config, (state, catalog): (&StoredState, &C
         for (old, before) in alike.into_iter().filter(|((_, old), _)| Some(prefix(old)) >= longest) {
             let renewal = pending.renewals.iter().find(|renewal| (&*renewal.database, &*renewal.table) == *old);
             let notes = renewal.map_or_else(|| pending.notes(old.0, old.1), |renewal| renewal.notes.clone());
-            let mut ancestry = passed_on((config, catalog.case), &pending.lineage, *old, Some(&notes));
+            let mut ancestry = inherited_protection((config, catalog.case), &pending.lineage, *old, Some(&notes));
             if !config.protection(*old, &ancestry.origins, catalog.case).hidden().is_empty() {
                 ancestry.before_gap.clone_from(before);
             }

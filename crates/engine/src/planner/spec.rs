@@ -237,7 +237,7 @@ impl TableSpec {
         }
         let shown = RowMapping::new(&self.schema, &self.excluded);
         let may_have_row_id = self.index.is_some() || self.whole;
-        Ok(if self.unseen().are_behind() || may_have_row_id { shown.bounded(&self.schema) } else { shown })
+        Ok(if self.unseen().has_trailing_columns() || may_have_row_id { shown.bounded(&self.schema) } else { shown })
     }
 
     /// Builds what the snapshot needs to read the table.

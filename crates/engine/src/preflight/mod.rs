@@ -41,7 +41,7 @@ use millstream_binlog::TableSchema;
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, Connection, DumpStart, Error, Flavor};
 
-use crate::checkpoint::{Backend, MemoryBackend, PendingChanges, Remark, Store, StoredState, TableNotes};
+use crate::checkpoint::{Backend, MemoryBackend, MetadataKey, PendingChanges, Store, StoredState, TableNotes};
 use crate::config::{Address, Config, Sink, SnapshotMode, TableMode, Target};
 use crate::connect::is_permanent;
 use crate::connect::prepare;
@@ -261,7 +261,7 @@ impl Findings {
             followed.map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect()
         });
         let ignores_cascades = known.is_some() && matches!(store.follows_cascades(), Ok(false));
-        let mut seen: Vec<String> = store.remark(Remark::ProtectedTables).ok().flatten().unwrap_or_default();
+        let mut seen: Vec<String> = store.metadata(MetadataKey::ProtectedTables).ok().flatten().unwrap_or_default();
         seen.extend(columns.keys().map(|(database, table)| format!("{database}.{table}")));
         seen.extend(pending.renewals.iter().map(|renewal| format!("{}.{}", renewal.database, renewal.table)));
         let nulls_zero_dates = fresh || store.nulls_zero_dates().unwrap_or_default();

@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout};
 
 use super::oldest_binlog::OldestBinlog;
 use crate::connect::connect;
-use crate::control::ProbeWishes;
+use crate::control::ProbeRequests;
 use crate::error::chain;
 use crate::preflight::retention;
 use crate::status::{Board, Side, Time};
@@ -22,7 +22,7 @@ const CONNECT_PATIENCE: Duration = Duration::from_secs(4);
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Answers wishes from the host that `source` names, on the board.
-pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOptions>>, mut wishes: ProbeWishes) {
+pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOptions>>, mut wishes: ProbeRequests) {
     let (mut asked, mut settings_asked) = (None, None);
     let mut oldest = OldestBinlog::default();
     let is_old = |at: Option<Instant>, holds| at.is_none_or(|at| at.elapsed() >= holds);

@@ -226,7 +226,7 @@ impl Unseen {
     }
 
     /// Whether rows may have values after the last known column.
-    pub(crate) const fn are_behind(&self) -> bool {
+    pub(crate) const fn has_trailing_columns(&self) -> bool {
         self.more
     }
 

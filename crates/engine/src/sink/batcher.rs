@@ -331,7 +331,7 @@ impl Batcher {
             sent: core::mem::take(&mut self.rows_sent),
             collapsed: core::mem::take(&mut self.rows_collapsed),
             filtered: core::mem::take(&mut self.rows_filtered),
-            beside: self.encoding.take_beside(),
+            beside: self.encoding.take_helper_count(),
         }
     }
 
@@ -445,7 +445,7 @@ impl Batcher {
         let Some(t) = self.targets.get_mut(target) else { return Ok(()) };
         match pushed {
             Ok(Pushed::Whole) if !t.partial_updates => Ok(()),
-            Ok(Pushed::Alone) if t.staging.is_some() => Err(t.not_whole()),
+            Ok(Pushed::Alone) if t.staging.is_some() => Err(t.partial_row_error()),
             Ok(Pushed::Onto) if t.staging.is_some() => Ok(()),
             Ok(how)
                 if how == Pushed::Alone && t.created
@@ -641,11 +641,11 @@ impl Batcher {
     /// Bytes that wait for a target's next load.
     pub(crate) fn batch_bytes(&self, target: usize) -> usize {
         let spilled = self.targets.get(target).map_or(0, |t| t.spilled.bytes().saturating_add(t.long.len()));
-        self.bytes_here(target).saturating_add(spilled)
+        self.bytes_in_memory(target).saturating_add(spilled)
     }
 
     /// The bytes of a target's next load that are in memory.
-    fn bytes_here(&self, target: usize) -> usize {
+    fn bytes_in_memory(&self, target: usize) -> usize {
         match self.targets.get(target).map(|t| &t.writer) {
             Some(Writer::Doris { batch, .. }) => batch.bytes(),
             _ => 0,

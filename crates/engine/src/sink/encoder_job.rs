@@ -200,7 +200,7 @@ pub(crate) fn same_key(schema: &TableSchema, before: &Row<'_, '_>, after: &Row<'
 }
 
 /// Where `part` begins in `buffer`.
-fn place_in(buffer: &[u8], part: &[u8]) -> Option<usize> {
+fn offset_within(buffer: &[u8], part: &[u8]) -> Option<usize> {
     let start = part.as_ptr().addr().checked_sub(buffer.as_ptr().addr())?;
     (start.checked_add(part.len())? <= buffer.len()).then_some(start)
 }
@@ -306,8 +306,8 @@ impl Job {
     /// Ensures that the job's last buffer contains `data`, and returns its offset there.
     #[inline]
     fn hold(&mut self, buffer: &Bytes, data: &[u8]) -> usize {
-        self.buffers.last().and_then(|last| place_in(last, data)).unwrap_or_else(|| {
-            let start = place_in(buffer, data);
+        self.buffers.last().and_then(|last| offset_within(last, data)).unwrap_or_else(|| {
+            let start = offset_within(buffer, data);
             let buffer = if start.is_some() { buffer.clone() } else { Bytes::copy_from_slice(data) };
             // The slice keeps the stream's whole read buffer alive. Count that buffer, unless the previous slice ends shortly before this
             // one.

@@ -25,7 +25,7 @@ const JOB_HELD: usize = 1 << 20;
 /// Larger events are encoded on the dispatching thread, so that loads can be sealed between their rows.
 pub(crate) const LARGE_EVENT: usize = 256 * 1024;
 /// The most uncollected jobs. Results are collected in order, so one slow thread delays all later jobs.
-const MOST_AHEAD: usize = 16;
+const MAX_PENDING_JOBS: usize = 16;
 /// The dispatching thread cannot keep more helpers busy, and each takes a few MiB.
 const MOST_HELPERS: usize = 8;
 /// The number of copy buffers kept for reuse. No more maximum-size jobs exist at a time.
@@ -307,11 +307,12 @@ impl Encoding {
 
     /// Whether the encoder backlog is so large that the stream must wait.
     pub(crate) const fn is_far_ahead(&self) -> bool {
-        self.number.saturating_sub(self.taken) > MOST_AHEAD || self.pending > MOST_AHEAD * (JOB_BYTES + LARGE_EVENT)
+        self.number.saturating_sub(self.taken) > MAX_PENDING_JOBS
+            || self.pending > MAX_PENDING_JOBS * (JOB_BYTES + LARGE_EVENT)
     }
 
     /// How many row changes other threads have encoded since the last call.
-    pub(crate) const fn take_beside(&mut self) -> u64 {
+    pub(crate) const fn take_helper_count(&mut self) -> u64 {
         core::mem::replace(&mut self.beside, 0)
     }
 
@@ -590,7 +591,7 @@ mod tests {
         }
         drop(queue);
         let written = encoding.take_done();
-        assert_eq!((written.len(), encoding.take_beside()), (history.len(), u64::try_from(pushed).unwrap()));
+        assert_eq!((written.len(), encoding.take_helper_count()), (history.len(), u64::try_from(pushed).unwrap()));
         assert!(!encoding.is_busy());
     }
 

@@ -6,7 +6,7 @@ use millstream_doris_sink::classify::FatalCause;
 use crate::delivery::LoadId;
 use crate::error::RunError;
 use crate::sink::doris::atomic::{Group, Moved};
-use crate::sink::doris::look::Changed;
+use crate::sink::doris::schema_check::Changed;
 use crate::sink::doris::txn::failed;
 
 /// A completed sink operation.
@@ -19,7 +19,7 @@ pub(crate) enum SinkEvent {
     /// Moving the staged rows of an atomic database succeeded or failed.
     Moved { group: Box<Group>, result: Result<Moved, RunError> },
     /// The column check before a checkpoint finished. Lists the tables whose columns changed.
-    Looked(Result<Vec<Changed>, RunError>),
+    ColumnsChecked(Result<Vec<Changed>, RunError>),
     /// A transaction was aborted.
     Aborted,
     /// The cleanup of earlier runs' transactions finished.

@@ -34,7 +34,7 @@ use tokio::time::Instant;
 pub(crate) use doris::finish::finish;
 pub(crate) use doris::flight::Stuck;
 pub(crate) use doris::load::Ahead;
-pub(crate) use doris::look::{Changed, Matter, Watched};
+pub(crate) use doris::schema_check::{Changed, TableRole, Watched};
 pub(crate) use doris::txn::{Labels, fact, sweep, unanswered, wait_published};
 pub(crate) use doris::{CommitStrategy, DorisSink};
 pub(crate) use event::{Failed, SinkEvent};
@@ -150,13 +150,13 @@ impl Sink {
         if let Self::Doris(doris) = self { doris.publishing().slow() } else { FxHashMap::default() }
     }
 
-    /// See [`DorisSink::move_out`].
-    pub(crate) fn move_out(
+    /// See [`DorisSink::spill_late_loads`].
+    pub(crate) fn spill_late_loads(
         &mut self,
         target: &OpenLoad,
         park: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
     ) -> Result<usize, RunError> {
-        if let Self::Doris(doris) = self { doris.move_out(target, park) } else { Ok(0) }
+        if let Self::Doris(doris) = self { doris.spill_late_loads(target, park) } else { Ok(0) }
     }
 
     /// Commits one load. The permit proves that its epoch's checkpoint is durable.
@@ -191,7 +191,7 @@ impl Sink {
     }
 
     /// The expected checksum of a table's column names, if it differs from the planned definition.
-    pub(crate) fn expected(&self, matter: Matter) -> Option<NameSum> {
+    pub(crate) fn expected(&self, matter: TableRole) -> Option<NameSum> {
         if let Self::Doris(doris) = self { doris.expected(matter) } else { None }
     }
 
@@ -203,8 +203,8 @@ impl Sink {
     }
 
     /// Whether rows can be seen before an epoch's checkpoint is written.
-    pub(crate) fn shows_at_once(&self) -> bool {
-        matches!(self, Self::Doris(doris) if doris.shows_at_once())
+    pub(crate) fn is_visible_before_checkpoint(&self) -> bool {
+        matches!(self, Self::Doris(doris) if doris.is_visible_before_checkpoint())
     }
 
     /// Removes loads from the load log once their epoch is marked as committed.

@@ -191,7 +191,7 @@ impl OpenLoad {
 
     /// The error for a partial update in an atomic database, which needs full rows.
     #[cold]
-    pub(crate) fn not_whole(&self) -> RunError {
+    pub(crate) fn partial_row_error(&self) -> RunError {
         StopReason::PartialRows.stopped(format!(
             "{}.{}: the binlog contains a partial row (binlog_row_image is not FULL), but the atomic database {} \
              requires full rows. Set binlog_row_image = FULL for every session, then {REBUILD_HINT}",

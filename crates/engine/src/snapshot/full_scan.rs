@@ -22,11 +22,11 @@ use crate::snapshot::{ReadError, reader, table_lock};
 use std::path::PathBuf;
 
 /// How long the lock is held while waiting for the driver's acknowledgement.
-const NOTE_PATIENCE: Duration = Duration::from_secs(1);
+const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An event from a full table scan.
 #[derive(Debug)]
-pub(crate) enum WholeEvent {
+pub(crate) enum FullScanEvent {
     /// The table is locked against writes, its snapshot has begun, and the binlog ends at `hw`.
     ///
     /// A successful send on `noted` proves that the lock was still held, and releases it. The driver must then
@@ -58,19 +58,19 @@ pub(crate) struct Quota {
 }
 
 /// A handle to the scan task. Dropping it ends the task.
-pub(crate) struct WholeReader {
-    events: mpsc::Receiver<WholeEvent>,
+pub(crate) struct FullScanReader {
+    events: mpsc::Receiver<FullScanEvent>,
     quotas: mpsc::Sender<Quota>,
     task: JoinHandle<()>,
 }
 
-impl Drop for WholeReader {
+impl Drop for FullScanReader {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl WholeReader {
+impl FullScanReader {
     /// `spool_dir` is set if the table may stay locked while it is read.
     pub(crate) fn start(
         connect: ConnectOptions,
@@ -85,7 +85,7 @@ impl WholeReader {
         let task = tokio::spawn(async move {
             if let Err(failure) = Box::pin(reading.read()).await {
                 // The receiver may have been dropped.
-                drop(sender.send(WholeEvent::Failed(failure)).await);
+                drop(sender.send(FullScanEvent::Failed(failure)).await);
             }
         });
         Self { events, quotas, task }
@@ -97,7 +97,7 @@ impl WholeReader {
     }
 
     /// Polls for the next event. Stays pending after the scan has ended.
-    pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<WholeEvent> {
+    pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<FullScanEvent> {
         match self.events.poll_recv(context) {
             Poll::Ready(Some(event)) => Poll::Ready(event),
             Poll::Ready(None) | Poll::Pending => Poll::Pending,
@@ -111,7 +111,7 @@ struct Reading {
     access: Arc<TableReader>,
     spool_dir: Option<PathBuf>,
     hooks: Hooks,
-    events: mpsc::Sender<WholeEvent>,
+    events: mpsc::Sender<FullScanEvent>,
     quotas: mpsc::Receiver<Quota>,
 }
 
@@ -169,7 +169,7 @@ impl Reading {
     /// Returns whether more rows are to be sent.
     async fn send(&self, (rows, bytes, last): (Vec<Row>, usize, bool)) -> Result<bool, Failure> {
         self.at(Point::AfterSelect, rows.len(), bytes).await?;
-        Ok(self.events.send(WholeEvent::Rows(Piece { rows, last })).await.is_ok() && !last)
+        Ok(self.events.send(FullScanEvent::Rows(Piece { rows, last })).await.is_ok() && !last)
     }
 
     /// Takes the lock, fixes the snapshot's position under it, and waits until the driver knows that. Returns where to spool the
@@ -201,9 +201,9 @@ impl Reading {
         let hw = hw.map_err(Failure::Read)?;
         self.at(Point::AfterLowWatermark, 0, 0).await?;
         let (noted, mut note) = oneshot::channel();
-        self.events.send(WholeEvent::Locked { hw, seen, noted }).await.map_err(|_| Failure::Busy)?;
+        self.events.send(FullScanEvent::Locked { hw, seen, noted }).await.map_err(|_| Failure::Busy)?;
         // A busy driver must not block writers. No acknowledgement can arrive after `close`.
-        let mut is_noted = tokio::time::timeout(NOTE_PATIENCE, &mut note).await.is_ok_and(|note| note.is_ok());
+        let mut is_noted = tokio::time::timeout(ACK_TIMEOUT, &mut note).await.is_ok_and(|note| note.is_ok());
         if !is_noted {
             note.close();
             is_noted = note.try_recv().is_ok();

@@ -24,7 +24,7 @@ use crate::snapshot::watermark::WatermarkReader;
 /// The number of attempts to read a chunk whose rows are locked.
 const LOCKED_TRIES: u32 = 3;
 /// How long a reader that holds locks waits for memory for a large row.
-const LOCKED_PATIENCE: Duration = Duration::from_secs(2);
+const LOCKED_MEMORY_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const MAX_WORKERS: usize = 64;
 
 /// The schema, key codec and SQL statements for reading a table.
@@ -216,7 +216,7 @@ impl Workers {
             } else if slot.jobs.is_none() && !slot.busy {
                 let (job_sender, job_receiver) = mpsc::channel(1);
                 let large = self.large.clone();
-                let large = if self.fence.dialect.locks() { large.patience(LOCKED_PATIENCE) } else { large };
+                let large = if self.fence.dialect.locks() { large.patience(LOCKED_MEMORY_TIMEOUT) } else { large };
                 let reader = Reader {
                     connect: self.connect.clone().large_packets(large),
                     server_uuid: self.server_uuid.clone(),

@@ -300,9 +300,9 @@ pub(crate) enum Unfit {
 }
 
 /// Checks that the source has all processed transactions, and has purged no unprocessed ones.
-pub(crate) fn descends(at: &Relocation, facts: &SourceFacts) -> Result<(), Unfit> {
+pub(crate) fn check_history(at: &Relocation, facts: &SourceFacts) -> Result<(), Unfit> {
     if facts.kind == SourceKind::Position {
-        return is_the_same_log(at, facts).map_err(Unfit::Other);
+        return check_same_binlog(at, facts).map_err(Unfit::Other);
     }
     let ahead = lacking(at, facts);
     if !ahead.is_empty() {
@@ -329,7 +329,7 @@ pub(crate) fn descends(at: &Relocation, facts: &SourceFacts) -> Result<(), Unfit
 }
 
 /// Checks that the server and its binlog are unchanged. Without GTIDs, positions are meaningless otherwise.
-fn is_the_same_log(at: &Relocation, facts: &SourceFacts) -> Result<(), RunError> {
+fn check_same_binlog(at: &Relocation, facts: &SourceFacts) -> Result<(), RunError> {
     let before = &at.source.server_uuid;
     if *before != facts.server_uuid {
         return Err(StopReason::OtherSource.stopped(format!(

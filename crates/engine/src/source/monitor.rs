@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// Failed checks in a row, about a minute. The stream reports shorter outages.
 const FAILURES_BEFORE_WARNING: u32 = 12;
 /// The timeout for polling one host.
-const PATIENCE: Duration = Duration::from_secs(4);
+const POLL_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// What the main loop has to act on.
 #[derive(Debug)]
@@ -76,7 +76,7 @@ pub(crate) async fn look(host: &ConnectOptions) -> Option<(String, Upstream)> {
         connection.close().await;
         Some(seen)
     };
-    timeout(PATIENCE, Box::pin(ask)).await.ok()?
+    timeout(POLL_TIMEOUT, Box::pin(ask)).await.ok()?
 }
 
 async fn watch(watched: Watched, server: String, mut delay: Delay, board: Board, findings: mpsc::Sender<Finding>) {

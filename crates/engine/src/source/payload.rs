@@ -85,7 +85,7 @@ impl PayloadDecompressor {
     /// Inserts the inner events after each compressed transaction. `bytes` is their declared total size.
     ///
     /// `self` must have the state from before the first event, because the checksum setting may change within `events`.
-    pub(crate) fn open_all(mut self, events: Events, bytes: usize) -> Events {
+    pub(crate) fn decompress_all(mut self, events: Events, bytes: usize) -> Events {
         let (mut reader, mut buffer) = (self.reader(), Vec::with_capacity(bytes));
         let mut opened = events.expanded(|raw, out| {
             let ty = raw.get(TYPE_AT).map(|ty| EventType(*ty));
@@ -108,7 +108,7 @@ impl PayloadDecompressor {
     /// `None` at the end.
     ///
     /// A large event that `is_unwanted` is cut to its first bytes; the events before it are in an earlier part.
-    pub(crate) fn open_part(
+    pub(crate) fn decompress_part(
         &self,
         reader: &mut PayloadReader,
         raw: &[u8],
@@ -208,10 +208,13 @@ pub(super) mod tests {
         let inner = [event(2, b"BEGIN"), event(19, &[0; 40]), event(16, &[0; 8])].concat();
         let size = u32::try_from(inner.len()).unwrap();
         let whole = payload(&inner, size);
-        let mut opener = PayloadDecompressor::new();
-        assert_eq!((opener.packed(&whole), opener.packed(&logged(33, &[0; 25]))), (Some(size.into()), None));
-        let events =
-            opener.open_all(of(&[logged(33, &[0; 25]), whole.clone(), logged(33, &[0; 25]), whole.clone()]), 0);
+        let mut decompressor = PayloadDecompressor::new();
+        assert_eq!(
+            (decompressor.packed(&whole), decompressor.packed(&logged(33, &[0; 25]))),
+            (Some(size.into()), None)
+        );
+        let events = decompressor
+            .decompress_all(of(&[logged(33, &[0; 25]), whole.clone(), logged(33, &[0; 25]), whole.clone()]), 0);
         assert_eq!(shown(events), "L33 L40 I2 I19 I16 L33 L40 I2 I19 I16 ");
 
         assert_eq!(parts(&whole, 30).into_iter().map(shown).collect::<Vec<_>>(), ["I2 I19 ", "I16 "]);
@@ -219,11 +222,11 @@ pub(super) mod tests {
 
     /// Decompresses `raw` in parts, treating delete events as unwanted.
     fn parts(raw: &[u8], limit: usize) -> Vec<Events> {
-        let opener = PayloadDecompressor::new();
-        let (mut reader, mut place, mut parts) = (opener.reader(), None, Vec::new());
+        let decompressor = PayloadDecompressor::new();
+        let (mut reader, mut place, mut parts) = (decompressor.reader(), None, Vec::new());
         loop {
             let mut part = Events::default();
-            place = opener.open_part(&mut reader, raw, place, limit, |head| head[TYPE_AT] == 32, &mut part);
+            place = decompressor.decompress_part(&mut reader, raw, place, limit, |head| head[TYPE_AT] == 32, &mut part);
             parts.push(part);
             if place.is_none() {
                 return parts;
@@ -251,7 +254,7 @@ pub(super) mod tests {
         let sound = payload(&event(16, &[0; 8]), 27);
         let mut damaged = sound.to_vec();
         damaged[sound.len() - 5] ^= 1;
-        let events = PayloadDecompressor::new().open_all(of(&[sound, damaged.into(), logged(33, &[0; 25])]), 0);
+        let events = PayloadDecompressor::new().decompress_all(of(&[sound, damaged.into(), logged(33, &[0; 25])]), 0);
         let found: Vec<_> = events.iter().map(|event| (event.bytes[TYPE_AT], event.checked)).collect();
         assert_eq!(found, [(40, true), (16, false), (40, false), (33, false)]);
     }
@@ -260,14 +263,14 @@ pub(super) mod tests {
     fn decompression_errors_are_reported_in_stream_order() {
         let inner = [event(2, b"BEGIN"), event(16, &[0; 8])].concat();
         let size = u32::try_from(inner.len()).unwrap();
-        let opener = PayloadDecompressor::new();
+        let decompressor = PayloadDecompressor::new();
         for (events, said, want) in [
             (&inner[..inner.len() - 1], size, "L40 I2 broken L33 "),
             (&inner[..], size + 1, "L40 I2 I16 broken L33 "),
             (&inner[..], size - 9, "L40 I2 I16 broken L33 "),
             (&inner[..5], size, "L40 broken L33 "),
         ] {
-            let events = opener.clone().open_all(of(&[payload(events, said), logged(33, &[0; 25])]), 0);
+            let events = decompressor.clone().decompress_all(of(&[payload(events, said), logged(33, &[0; 25])]), 0);
             assert_eq!(shown(events), want);
         }
     }

@@ -27,7 +27,7 @@ const UNIT: usize = 1024;
 const BATCH_BYTES: usize = 256 * 1024;
 /// The size limit of a batch with compressed transactions, including decompressed bytes. Such a batch takes four times
 /// as long per binlog byte, so with a larger one the other threads would run out of work.
-const PACKED_BATCH_BYTES: usize = 640 * 1024;
+const COMPRESSED_BATCH_BYTES: usize = 640 * 1024;
 /// The maximum number of events in a batch.
 const BATCH_EVENTS: usize = 4096;
 /// Queued batches per decompression thread. With many more, they would be evicted from the CPU cache before they are
@@ -182,7 +182,7 @@ struct BatchSender {
 }
 
 /// The receiver was dropped.
-struct Gone;
+struct ReceiverDropped;
 
 impl BatchSender {
     async fn read(
@@ -213,18 +213,18 @@ impl BatchSender {
         // Positions that MariaDB omits are computed from event lengths, so every event must be sent.
         dump.annotate_rows = true;
         let mut stream = connection.dump(dump).await.map_err(StreamEnd::Wire)?;
-        let mut opener = PayloadDecompressor::new();
+        let mut decompressor = PayloadDecompressor::new();
         // The number of events in the previous batch, as a capacity hint.
         let mut expected = 0;
         let mut pacer = Pacer::new(Instant::now());
         loop {
             let next = stream.next_skipping(|head| unwanted.as_ref().is_some_and(|unwanted| unwanted.is(head)));
             let Some(first) = next.await.map_err(StreamEnd::Wire)? else { return Ok(()) };
-            let mut gathered = Gathered { events: Events::with_capacity(expected), ..Gathered::default() };
-            let before = opener.clone();
-            gathered.push(first, &mut opener);
+            let mut gathered = PendingBatch { events: Events::with_capacity(expected), ..PendingBatch::default() };
+            let before = decompressor.clone();
+            gathered.push(first, &mut decompressor);
             // Deliver the events before an error first, since they may explain it.
-            let end = gathered.fill(&mut stream, &mut opener).map_err(StreamEnd::Wire);
+            let end = gathered.fill(&mut stream, &mut decompressor).map_err(StreamEnd::Wire);
             expected = gathered.events.len();
             pacer.received(gathered.bytes);
             // After a heartbeat, silence must mean that the source is idle: the reported lag relies on that.
@@ -232,7 +232,7 @@ impl BatchSender {
             if let Some(unwanted) = &mut unwanted {
                 unwanted.follow(&gathered.events);
             }
-            if self.pass_on(gathered, before, &opener, &mut unwanted).await.is_err() {
+            if self.pass_on(gathered, before, &decompressor, &mut unwanted).await.is_err() {
                 return Ok(());
             }
             end?;
@@ -247,57 +247,57 @@ impl BatchSender {
     /// Queues a batch. The two decompressors have the state at its first and at its last event.
     async fn pass_on(
         &self,
-        gathered: Gathered,
+        gathered: PendingBatch,
         before: PayloadDecompressor,
-        opener: &PayloadDecompressor,
+        decompressor: &PayloadDecompressor,
         unwanted: &mut Option<Unwanted>,
-    ) -> Result<(), Gone> {
-        let Gathered { events, bytes, opened, large } = gathered;
+    ) -> Result<(), ReceiverDropped> {
+        let PendingBatch { events, bytes, opened, large } = gathered;
         if let Some(opened) = opened {
             let memory = self.memory(bytes).await?;
-            let opening = tokio::spawn(async move { (before.open_all(events, opened), memory) });
+            let opening = tokio::spawn(async move { (before.decompress_all(events, opened), memory) });
             self.send(Ahead::Opening(opening)).await?;
         } else if !events.is_empty() {
             self.ready(events).await?;
         }
         let Some(raw) = large else { return Ok(()) };
         // Decompress the large transaction part by part, on demand.
-        let (mut reader, mut place) = (opener.reader(), None);
+        let (mut reader, mut place) = (decompressor.reader(), None);
         let mut part = Events::default();
         part.push(raw.clone());
         loop {
             let is_unwanted = |head: &[u8]| unwanted.as_ref().is_some_and(|unwanted| unwanted.is(head));
-            place = opener.open_part(&mut reader, &raw, place, BATCH_BYTES, is_unwanted, &mut part);
+            place = decompressor.decompress_part(&mut reader, &raw, place, BATCH_BYTES, is_unwanted, &mut part);
             if let Some(unwanted) = unwanted {
                 unwanted.follow(&part);
             }
             self.ready(core::mem::take(&mut part)).await?;
             if place.is_none() {
-                opener.give_back(reader);
+                decompressor.give_back(reader);
                 return Ok(());
             }
         }
     }
 
-    async fn ready(&self, events: Events) -> Result<(), Gone> {
+    async fn ready(&self, events: Events) -> Result<(), ReceiverDropped> {
         let memory = self.memory(events.bytes()).await?;
         self.send(Ahead::Ready((events, memory))).await
     }
 
     /// Reserves memory. Reservations are made in stream order, so later batches cannot starve the next one.
-    async fn memory(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Gone> {
+    async fn memory(&self, bytes: usize) -> Result<OwnedSemaphorePermit, ReceiverDropped> {
         let need = u32::try_from(bytes.div_ceil(UNIT).min(self.units)).unwrap_or(u32::MAX);
-        Arc::clone(&self.budget).acquire_many_owned(need).await.map_err(|_| Gone)
+        Arc::clone(&self.budget).acquire_many_owned(need).await.map_err(|_| ReceiverDropped)
     }
 
-    async fn send(&self, ahead: Ahead) -> Result<(), Gone> {
-        self.sender.send(ahead).await.map_err(|_| Gone)
+    async fn send(&self, ahead: Ahead) -> Result<(), ReceiverDropped> {
+        self.sender.send(ahead).await.map_err(|_| ReceiverDropped)
     }
 }
 
 /// A batch that is being collected.
 #[derive(Default)]
-struct Gathered {
+struct PendingBatch {
     events: Events,
     /// The size of the batch after decompression.
     bytes: usize,
@@ -307,12 +307,12 @@ struct Gathered {
     large: Option<Bytes>,
 }
 
-impl Gathered {
+impl PendingBatch {
     /// Adds events until the batch is full or the stream would block.
-    fn fill(&mut self, stream: &mut BinlogStream, opener: &mut PayloadDecompressor) -> Result<(), Error> {
+    fn fill(&mut self, stream: &mut BinlogStream, decompressor: &mut PayloadDecompressor) -> Result<(), Error> {
         loop {
             let buffer = stream.try_many(|at, event| {
-                let taken = !self.is_full() && self.count(event, opener);
+                let taken = !self.is_full() && self.count(event, decompressor);
                 if taken {
                     self.events.announce(at..at.wrapping_add(event.len()), false);
                 }
@@ -323,18 +323,18 @@ impl Gathered {
                 return Ok(());
             }
             let Some(event) = stream.try_next()? else { return Ok(()) };
-            self.push(event, opener);
+            self.push(event, decompressor);
         }
     }
 
-    fn push(&mut self, event: Bytes, opener: &mut PayloadDecompressor) {
-        if self.count(&event, opener) { self.events.push(event) } else { self.large = Some(event) }
+    fn push(&mut self, event: Bytes, decompressor: &mut PayloadDecompressor) {
+        if self.count(&event, decompressor) { self.events.push(event) } else { self.large = Some(event) }
     }
 
     /// Adds an event's size to the batch. Returns `false`, without adding it, for a large compressed transaction.
     #[inline]
-    fn count(&mut self, event: &[u8], opener: &mut PayloadDecompressor) -> bool {
-        if let Some(size) = opener.packed(event) {
+    fn count(&mut self, event: &[u8], decompressor: &mut PayloadDecompressor) -> bool {
+        if let Some(size) = decompressor.packed(event) {
             let Some(size) = usize::try_from(size).ok().filter(|_| size <= LARGE) else { return false };
             self.opened = Some(self.opened.unwrap_or(0).saturating_add(size));
             self.bytes = self.bytes.saturating_add(size);
@@ -350,7 +350,7 @@ impl Gathered {
     }
 
     fn is_full(&self) -> bool {
-        let limit = if self.opened.is_some() { PACKED_BATCH_BYTES } else { BATCH_BYTES };
+        let limit = if self.opened.is_some() { COMPRESSED_BATCH_BYTES } else { BATCH_BYTES };
         self.large.is_some() || self.bytes >= limit || self.events.len() >= BATCH_EVENTS
     }
 }
@@ -362,17 +362,17 @@ mod tests {
 
     #[test]
     fn batch_counts_uncompressed_sizes_and_ends_at_a_large_payload() {
-        let mut opener = PayloadDecompressor::new();
-        let mut gathered = Gathered::default();
-        gathered.push(logged(33, &[0; 25]), &mut opener);
+        let mut decompressor = PayloadDecompressor::new();
+        let mut gathered = PendingBatch::default();
+        gathered.push(logged(33, &[0; 25]), &mut decompressor);
         assert!(gathered.opened.is_none() && !gathered.is_full());
-        gathered.push(payload(&[0; 100], 200_000), &mut opener);
+        gathered.push(payload(&[0; 100], 200_000), &mut decompressor);
         assert!(gathered.opened == Some(200_000) && !gathered.is_full() && gathered.bytes > 200_000);
-        gathered.push(payload(&[0; 100], 500_000), &mut opener);
+        gathered.push(payload(&[0; 100], 500_000), &mut decompressor);
         assert!(gathered.is_full() && gathered.large.is_none());
 
-        let mut gathered = Gathered::default();
-        gathered.push(payload(&[0; 100], 2_000_000), &mut opener);
+        let mut gathered = PendingBatch::default();
+        gathered.push(payload(&[0; 100], 2_000_000), &mut decompressor);
         assert!(gathered.is_full() && gathered.large.is_some() && gathered.events.is_empty());
     }
 }

@@ -23,7 +23,7 @@ pub(crate) fn new_engine() -> Result<Engine, RunError> {
 }
 
 /// A local directory that this process has locked.
-pub(crate) struct Seat {
+pub(crate) struct DirectoryLock {
     pub(crate) dir: PathBuf,
     pub(crate) engine: Engine,
     /// The id of the previous lock holder, which must have exited.
@@ -31,7 +31,7 @@ pub(crate) struct Seat {
     _lock: File,
 }
 
-impl Seat {
+impl DirectoryLock {
     /// Locks the first free directory.
     pub(crate) fn take(state_dir: &Path) -> Result<Self, RunError> {
         let engine = new_engine()?;

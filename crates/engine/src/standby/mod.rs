@@ -4,11 +4,11 @@
 //! Exactly-once delivery does not depend on this module. The conditional writes in `checkpoint::remote` guarantee it,
 //! whichever process starts and whenever it starts.
 
+mod directory_lock;
 mod offline;
 mod owning;
 mod reach;
 mod roster;
-mod seat;
 mod waiting;
 
 use std::sync::Arc;
@@ -18,8 +18,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+pub(crate) use directory_lock::{DirectoryLock, new_engine, seats};
 pub(crate) use offline::{borrow, check, fits};
-pub(crate) use seat::{Seat, new_engine, seats};
 
 use crate::checkpoint::remote::{Engine, Head};
 use crate::config::Config;
@@ -33,7 +33,7 @@ use roster::{Offer, Roster};
 pub(crate) struct Member {
     config: Config,
     head: Head,
-    seat: Seat,
+    seat: DirectoryLock,
     board: Board,
     reach: watch::Receiver<Reach>,
     /// The offer that this process publishes as a standby. `standbys` has the offers of the others.
@@ -47,12 +47,12 @@ pub(crate) struct Member {
     first_shaping: Option<u64>,
     /// No handover is requested before this time. Set after handing over because of a server that still accepts
     /// connections, since the problem may affect every machine.
-    rests_until: Option<Instant>,
+    cooldown_until: Option<Instant>,
     _services: JoinSet<()>,
 }
 
 impl Member {
-    pub(crate) fn new(config: &Config, head: Head, seat: Seat, board: Board) -> Self {
+    pub(crate) fn new(config: &Config, head: Head, seat: DirectoryLock, board: Board) -> Self {
         let ((reached, reach), (offer, offered), (listed, standbys)) =
             (watch::channel(Reach::default()), watch::channel(None), watch::channel(Vec::new()));
         let (probes, mut services) = (Arc::new(AtomicBool::new(true)), JoinSet::new());
@@ -69,12 +69,12 @@ impl Member {
             probes,
             has_seen: false,
             first_shaping: None,
-            rests_until: None,
+            cooldown_until: None,
             _services: services,
         }
     }
 
-    pub(crate) const fn seat(&self) -> &Seat {
+    pub(crate) const fn seat(&self) -> &DirectoryLock {
         &self.seat
     }
 

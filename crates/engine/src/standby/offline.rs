@@ -5,7 +5,7 @@ use std::time::Instant;
 use crate::checkpoint::remote::{Head, Lease, Seen};
 use crate::checkpoint::{FileBackend, MemoryBackend, Store, StoreError, StoredState};
 use crate::config::Config;
-use crate::standby::seat::new_engine;
+use crate::standby::directory_lock::new_engine;
 
 /// Checks that the state object is compatible with the configuration. Returns an in-memory copy and its state.
 pub(crate) fn fits(

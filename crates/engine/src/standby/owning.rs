@@ -16,7 +16,7 @@ const TICK: Duration = Duration::from_millis(100);
 const OUTAGE_LEASES: u32 = 2;
 /// How long a process refrains from requesting the pipeline back if its problem may affect every machine, in lease
 /// periods.
-const REST_LEASES: u32 = 40;
+const COOLDOWN_LEASES: u32 = 40;
 
 impl Member {
     /// Runs concurrently with the pipeline, until the lease is lost or should be released to a standby.
@@ -35,8 +35,8 @@ impl Member {
                 tracing::warn!(
                     "handing over to a standby: {server} is unreachable from this process, but a standby can reach it"
                 );
-                let rest = self.head.lease.saturating_mul(REST_LEASES);
-                self.rests_until = Instant::now().checked_add(rest).filter(|_| self.reach.borrow().is_fit());
+                let rest = self.head.lease.saturating_mul(COOLDOWN_LEASES);
+                self.cooldown_until = Instant::now().checked_add(rest).filter(|_| self.reach.borrow().is_fit());
                 return;
             }
             if timeout(TICK, lease.ended()).await.is_ok() {

@@ -15,7 +15,7 @@ use crate::error::chain;
 use crate::status::Side;
 
 /// Long enough to time out on one FE and one BE and try the next.
-const PATIENCE: Duration = Duration::from_secs(25);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The result of the last connectivity probe.
 #[derive(Clone, Debug, Default)]
@@ -40,8 +40,10 @@ pub(super) async fn serve(config: Config, pause: Duration, wanted: Arc<AtomicBoo
     loop {
         if wanted.load(Ordering::Relaxed) {
             let began = Instant::now();
-            let answers =
-                tokio::join!(timeout(PATIENCE, Box::pin(source(&config))), timeout(PATIENCE, Box::pin(doris(&config))));
+            let answers = tokio::join!(
+                timeout(PROBE_TIMEOUT, Box::pin(source(&config))),
+                timeout(PROBE_TIMEOUT, Box::pin(doris(&config)))
+            );
             let trouble = |(side, answer): (Side, Result<_, _>)| {
                 Some((side, answer.map_or_else(|_| Some("connection timed out".to_owned()), Result::err)?))
             };

@@ -26,7 +26,7 @@ struct Entry {
 }
 
 /// An entry as it was last read.
-struct Heard {
+struct ObservedEntry {
     entry: Entry,
     changed: Instant,
     /// The entry has not changed since the first read, so its process may be long dead.
@@ -38,7 +38,7 @@ pub(super) struct Roster {
     head: Head,
     me: String,
     beat: u64,
-    heard: BTreeMap<String, Heard>,
+    heard: BTreeMap<String, ObservedEntry>,
 }
 
 impl Roster {
@@ -74,7 +74,7 @@ impl Roster {
             let same = before.remove(&id).filter(|heard| heard.entry.beat == entry.beat);
             self.heard.insert(
                 id,
-                same.unwrap_or_else(|| Heard { entry, changed: Instant::now(), is_doubtful: self.beat == 0 }),
+                same.unwrap_or_else(|| ObservedEntry { entry, changed: Instant::now(), is_doubtful: self.beat == 0 }),
             );
         }
         self.beat = self.beat.saturating_add(1);

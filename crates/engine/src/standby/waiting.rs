@@ -155,7 +155,7 @@ impl Member {
             }
         }
         // After an outage that affected all processes, the owner gets one lease period to recover.
-        let relieves = reach.lasted() >= self.head.lease && self.rests_until.is_none_or(|end| Instant::now() >= end);
+        let relieves = reach.lasted() >= self.head.lease && self.cooldown_until.is_none_or(|end| Instant::now() >= end);
         let offer = (reach.is_fit() && watch.answers).then(|| Offer { name: self.seat.engine.name.clone(), relieves });
         let standbys = Some(offer.iter().map(|own| own.name.clone()).chain(self.standby_names()).collect());
         self.offer.send_if_modified(|told| core::mem::replace(told, offer) != *told);

@@ -10,7 +10,7 @@ use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{Topology, impossible};
 use crate::checkpoint::Altering;
 use crate::checkpoint::Marker;
-use crate::checkpoint::{NotFollowed, Renewal, Step, TableUpdate, TableWrite};
+use crate::checkpoint::{DetachedTable, NotFollowed, Step, TableUpdate, TableWrite};
 use crate::config::{Drops, Reread};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
@@ -99,7 +99,7 @@ impl Topology {
         &mut self,
         name: &QualifiedName,
         ticket: u64,
-        renewal: Option<Box<Renewal>>,
+        renewal: Option<Box<DetachedTable>>,
         found: Described,
     ) -> Result<(), RunError> {
         if !self.awaits(name, ticket) {

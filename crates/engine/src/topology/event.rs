@@ -8,7 +8,7 @@ use millstream_binlog::{Position, TableSchema};
 
 use crate::checkpoint::Sweep;
 use crate::checkpoint::resume::ResumePoint;
-use crate::checkpoint::{Renewal, Request, Rewind, Step, StoredTable, TableNotes, TableWrite};
+use crate::checkpoint::{DetachedTable, Request, Rewind, Step, StoredTable, TableNotes, TableWrite};
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::reason::StopReason;
@@ -228,7 +228,7 @@ pub(crate) enum TableEvent {
     /// At a start: the planner has new targets, notes or a completed schema for a table.
     Planned(Box<Planned>),
     /// At a start: changed settings affect the targets of a table that is not captured.
-    RenewalChanged(Box<Renewal>),
+    RenewalChanged(Box<DetachedTable>),
     /// At a start: a full resync is durable, so the requests for these tables are carried out.
     ResyncBegun(Vec<QualifiedName>),
     /// The last checkpoint is recovered, and targets are at `states`. The `new` ones were created by this start.
@@ -244,12 +244,12 @@ pub(crate) enum TableEvent {
     /// A table that gets no rows has lost a partition.
     PartitionDropped(QualifiedName),
     /// A table that is not captured gets the kept rows of a renamed shard, in these merged tables.
-    Inherits(Box<Renewal>, Vec<QualifiedName>),
+    Inherits(Box<DetachedTable>, Vec<QualifiedName>),
     /// `renewal` is what the state has of an earlier table of this name.
     Described {
         table: QualifiedName,
         ticket: u64,
-        renewal: Option<Box<Renewal>>,
+        renewal: Option<Box<DetachedTable>>,
         found: Described,
     },
     /// The stream has reached this position.

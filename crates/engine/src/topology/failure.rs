@@ -5,7 +5,7 @@ use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{QuarantinedTarget, Topology, impossible};
 use crate::checkpoint::Altering;
 use crate::checkpoint::Request;
-use crate::checkpoint::{DetachedTarget, Quarantine, Renewal, TableUpdate, TableWrite, Unfinished};
+use crate::checkpoint::{DetachedTable, DetachedTarget, Quarantine, TableUpdate, TableWrite, Unfinished};
 use crate::delivery::{TableMode, TargetNo, TargetOffset};
 use crate::error::RunError;
 use crate::metrics::Quarantined;
@@ -280,7 +280,7 @@ impl Topology {
         name: &QualifiedName,
         statement: &str,
         context: &Context<'_>,
-        adjust: impl FnOnce(&mut Renewal),
+        adjust: impl FnOnce(&mut DetachedTable),
     ) -> Result<(), RunError> {
         let source = self.source_mut(name)?;
         let CaptureState::Captured { schema, .. } = &source.state else {
@@ -288,7 +288,7 @@ impl Topology {
         };
         let columns = schema.columns.iter().map(|column| column.name.clone()).collect();
         source.notes.forbid_resuming("its source table was renamed, replaced or reloaded");
-        let mut renewal = Renewal::new(name, columns, core::mem::take(&mut source.notes), statement);
+        let mut renewal = DetachedTable::new(name, columns, core::mem::take(&mut source.notes), statement);
         let (mut leftovers, mut detach) = (Vec::new(), Vec::new());
         let targets = core::mem::take(&mut source.targets);
         let was_attached = self.withdraw(name, &targets);

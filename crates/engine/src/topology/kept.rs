@@ -1,7 +1,7 @@
 //! Transitions that record which tables have rows that only Doris has.
 
 use super::{Context, Destination, Topology};
-use crate::checkpoint::{DetachedTarget, Renewal, Step};
+use crate::checkpoint::{DetachedTable, DetachedTarget, Step};
 use crate::config::Drops;
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
@@ -25,7 +25,11 @@ impl Topology {
         Ok(())
     }
 
-    pub(super) fn inherits(&mut self, mut renewal: Box<Renewal>, tables: Vec<QualifiedName>) -> Result<(), RunError> {
+    pub(super) fn inherits(
+        &mut self,
+        mut renewal: Box<DetachedTable>,
+        tables: Vec<QualifiedName>,
+    ) -> Result<(), RunError> {
         for table in tables {
             if !renewal.owns(&table) {
                 self.last_target = self.last_target.saturating_add(1);

@@ -3,7 +3,7 @@
 use super::Topology;
 use super::change::MUST_ASK;
 use super::event::Description;
-use crate::checkpoint::{Quarantine, Renewal, Request, Unfinished};
+use crate::checkpoint::{DetachedTable, Quarantine, Request, Unfinished};
 use crate::delivery::TableMode;
 use crate::schema::ident::QualifiedName;
 use crate::text::advice::argument;
@@ -20,7 +20,7 @@ pub(super) enum Resumption<'r> {
 }
 
 impl<'r> Resumption<'r> {
-    pub(super) fn of(renewal: &'r Renewal, (route, mode): (&QualifiedName, TableMode), request: Request) -> Self {
+    pub(super) fn of(renewal: &'r DetachedTable, (route, mode): (&QualifiedName, TableMode), request: Request) -> Self {
         let (quarantine, unfinished) =
             renewal.detached(route).map_or((None, None), |target| (target.quarantine.as_ref(), target.unfinished));
         let requested = request.is_any() || unfinished.is_some();
@@ -41,7 +41,7 @@ impl<'r> Resumption<'r> {
 impl Topology {
     /// Why none of a table's old destinations may get its rows without a request.
     pub(super) fn needs_decision(
-        renewal: &Renewal,
+        renewal: &DetachedTable,
         description: &Description,
         request: Request,
         must_ask: bool,

@@ -6,7 +6,7 @@ use super::event::{NewTarget, Origin, Planned};
 use super::state::{CaptureState, Destination, SourceTable};
 use super::{Topology, impossible};
 use crate::checkpoint::Altering;
-use crate::checkpoint::{Renewal, Rewind, Step, StoredTable, TableUpdate, TableWrite};
+use crate::checkpoint::{DetachedTable, Rewind, Step, StoredTable, TableUpdate, TableWrite};
 use crate::delivery::{TargetNo, TargetOffset};
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
@@ -123,7 +123,7 @@ impl Topology {
         Ok(())
     }
 
-    pub(super) fn renewal_changed(&mut self, renewal: Box<Renewal>) {
+    pub(super) fn renewal_changed(&mut self, renewal: Box<DetachedTable>) {
         let name = QualifiedName::new(&renewal.database, &renewal.table);
         if let Some(source) = self.sources.get_mut(&name).filter(|source| source.renewal.is_some()) {
             source.renewal = Some(renewal.clone());

@@ -7,7 +7,7 @@ use millstream_binlog::{Position, TableSchema};
 use super::Policy;
 use super::event::Description;
 use crate::checkpoint::Sweep;
-use crate::checkpoint::{Altering, Quarantine, Rebuild, Renewal, Step, TableNotes, TargetUpdate};
+use crate::checkpoint::{Altering, DetachedTable, Quarantine, Rebuild, Step, TableNotes, TargetUpdate};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::mutants::Broken;
 use crate::schema::ident::QualifiedName;
@@ -21,7 +21,7 @@ pub(crate) struct SourceTable {
     /// The table's notes while it is captured.
     pub(crate) notes: TableNotes,
     /// Its former targets and notes, while it is not captured.
-    pub(crate) renewal: Option<Box<Renewal>>,
+    pub(crate) renewal: Option<Box<DetachedTable>>,
     /// Why it could not be captured the last time. It stays while the table is described again.
     pub(crate) refusal: Option<String>,
 }

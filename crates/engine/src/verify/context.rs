@@ -26,7 +26,7 @@ pub(crate) struct Context {
     /// The number of keys that a cascade round has looked up in the source.
     pub(crate) looked_up: u64,
     /// When the rate limit allows the next read.
-    paid_at: Instant,
+    next_read_at: Instant,
 }
 
 /// A target and its table definition in Doris.
@@ -41,7 +41,7 @@ pub(crate) struct Described {
 impl Context {
     pub(crate) fn new(link: Link, progress: Progress, options: Options) -> Self {
         let (source, doris) = (Source::new(Arc::clone(&link.setup)), Session::new(Arc::clone(&link.setup.client)));
-        Self { link, progress, options, source, doris, omits_rows: true, looked_up: 0, paid_at: Instant::now() }
+        Self { link, progress, options, source, doris, omits_rows: true, looked_up: 0, next_read_at: Instant::now() }
     }
 
     /// Reads the target's definition from Doris, and resets the sweep's progress if the fingerprint has changed.
@@ -79,7 +79,7 @@ impl Context {
     pub(crate) async fn throttle(&mut self, rows: u64) {
         let Some(micros) = rows.saturating_mul(1_000_000).checked_div(self.options.rows_per_second) else { return };
         let now = Instant::now();
-        self.paid_at = self.paid_at.checked_add(Duration::from_micros(micros)).unwrap_or(now).max(now);
-        tokio::time::sleep_until(self.paid_at).await;
+        self.next_read_at = self.next_read_at.checked_add(Duration::from_micros(micros)).unwrap_or(now).max(now);
+        tokio::time::sleep_until(self.next_read_at).await;
     }
 }

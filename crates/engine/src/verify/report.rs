@@ -9,7 +9,7 @@ use crate::status::{Time, Verified};
 use crate::verify::proof::Tally;
 
 /// A target's sweep stops after this many differences. This also limits its repairs.
-pub(crate) const MOST_FINDINGS: usize = 10_000;
+pub(crate) const MAX_FINDINGS: usize = 10_000;
 
 /// Seconds since 1970.
 pub(crate) fn now() -> u64 {

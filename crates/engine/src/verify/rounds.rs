@@ -31,7 +31,7 @@ use crate::verify::{Verifier, subject, upsert};
 const REST_FACTOR: u32 = 10;
 /// The maximum time per row that counts as work. Any further time was spent waiting for an outage, a pause or a slow
 /// load.
-const MOST_PER_ROW: Duration = Duration::from_micros(200);
+const MAX_TIME_PER_ROW: Duration = Duration::from_micros(200);
 
 const LEAST_REST: Duration = Duration::from_secs(1);
 const MOST_REST: Duration = Duration::from_secs(10);
@@ -39,9 +39,9 @@ const MOST_REST: Duration = Duration::from_secs(10);
 /// per-row limit.
 const MANY_ROWS: u64 = 100_000;
 /// A table is quarantined after a server has rejected its rounds for this long.
-const PATIENCE: Duration = Duration::from_secs(600);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
 /// The shorter timeout for a run that is only waiting for rounds before it exits.
-const PATIENCE_AT_THE_END: Duration = Duration::from_secs(30);
+const SHUTDOWN_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Failures in a row before a warning. Single ones are normal while a table is altered.
 const WARN_AFTER: u32 = 5;
 
@@ -55,7 +55,7 @@ type Ended = Result<Option<u64>, Halt>;
 
 /// The pause after a round that compared a whole table.
 fn rest_after_comparing(duration: Duration, rows: u64) -> Duration {
-    let work = duration.min(MOST_PER_ROW.saturating_mul(u32::try_from(rows).unwrap_or(u32::MAX)));
+    let work = duration.min(MAX_TIME_PER_ROW.saturating_mul(u32::try_from(rows).unwrap_or(u32::MAX)));
     if rows >= MANY_ROWS { duration } else { work }.saturating_mul(REST_FACTOR).max(LEAST_REST)
 }
 
@@ -130,7 +130,7 @@ impl Rounds {
         let slot = lane.of(&mut self.running);
         if let Some(stuck) = slot.take_if(|round| now.duration_since(round.active) > STUCK) {
             dispatcher.cascades_mut().abort(&stuck.table);
-            self.paces.entry(stuck.table.clone()).or_default().retry = now.checked_add(PATIENCE_AT_THE_END);
+            self.paces.entry(stuck.table.clone()).or_default().retry = now.checked_add(SHUTDOWN_RETRY_TIMEOUT);
         }
         slot.is_none().then_some(lane)
     }
@@ -286,7 +286,7 @@ impl Verifier {
                     &round,
                     ended,
                     stream.dispatcher,
-                    if is_ending { PATIENCE_AT_THE_END } else { PATIENCE },
+                    if is_ending { SHUTDOWN_RETRY_TIMEOUT } else { RETRY_TIMEOUT },
                 );
                 check_traces(stream.dispatcher, &setup);
                 has_ended = true;

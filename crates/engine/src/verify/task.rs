@@ -16,7 +16,7 @@ use crate::verify::state::{Progress, Shared, Slot, Sweep};
 use crate::verify::{schema, subject, upsert};
 
 /// How long a target is retried without finishing a cell.
-const PATIENCE: Duration = Duration::from_secs(600);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
 /// The maximum number of retries after a server rejects a query.
 const REFUSALS: u32 = 5;
 
@@ -59,7 +59,7 @@ async fn sweep(link: &Link, progress: &Progress) {
     while let Some((_, report)) = current() {
         let mut stage = report.outcome.stage.clone();
         if stage == Stage::Open {
-            stage = Box::pin(persist(&mut context, &mut journal, &report)).await;
+            stage = Box::pin(sweep_with_retries(&mut context, &mut journal, &report)).await;
             log(progress, &report.target, &stage);
         }
         count_other_rows(link, progress).await;
@@ -120,7 +120,7 @@ fn log(progress: &Progress, table: &str, stage: &Stage) {
 }
 
 /// Sweeps one target, with retries.
-async fn persist(context: &mut Context, journal: &mut JournalReader, report: &TargetReport) -> Stage {
+async fn sweep_with_retries(context: &mut Context, journal: &mut JournalReader, report: &TargetReport) -> Stage {
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
     let (mut stuck, mut refusals) = (None, 0_u32);
     loop {
@@ -153,7 +153,7 @@ async fn persist(context: &mut Context, journal: &mut JournalReader, report: &Ta
         | Halt::Failed(reason)
         | Halt::Final(reason)
         | Halt::Schema(reason)) = halt;
-        if refusals > REFUSALS || since.elapsed() > PATIENCE {
+        if refusals > REFUSALS || since.elapsed() > RETRY_TIMEOUT {
             return Stage::Unfinished(reason);
         }
         context.progress.waits(Some(&reason));

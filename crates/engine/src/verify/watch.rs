@@ -22,7 +22,7 @@ use crate::verify::subject::Subject;
 
 /// How many loads committed before the start of a watch are checked for visibility.
 const EARLIER_LOADS: usize = 32;
-const PUBLISH_PATIENCE: Duration = Duration::from_secs(600);
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(600);
 pub(crate) const BEHIND: &str = "replication is lagging or paused";
 const POLL: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
 
@@ -189,7 +189,7 @@ impl Watch {
             while let Some(label) = labels.last() {
                 let status = self.link.setup.client.label_status(&self.subject.plan.database, *label).await?;
                 if !matches!(status, TxnStatus::Visible | TxnStatus::Unknown) {
-                    if self.unpublished.get_or_insert_with(Instant::now).elapsed() > PUBLISH_PATIENCE {
+                    if self.unpublished.get_or_insert_with(Instant::now).elapsed() > PUBLISH_TIMEOUT {
                         return Err(Halt::Final(format!(
                             "load {label} did not become visible in Doris within 10 minutes"
                         )));

@@ -61,17 +61,20 @@ pub(super) fn close(dir: &Path) -> io::Result<()> {
              named millstream-state"
         );
     }
-    fs::read_dir(dir)?.flatten().filter(|entry| is_engines(&entry.file_name())).try_for_each(|entry| close_all(&entry))
+    fs::read_dir(dir)?
+        .flatten()
+        .filter(|entry| is_engines(&entry.file_name()))
+        .try_for_each(|entry| restrict_recursively(&entry))
 }
 
 /// Restricts permissions recursively, without following symbolic links.
-fn close_all(entry: &fs::DirEntry) -> io::Result<()> {
+fn restrict_recursively(entry: &fs::DirEntry) -> io::Result<()> {
     let (path, kind) = (entry.path(), entry.file_type()?);
     if kind.is_file() {
         fs::set_permissions(&path, Permissions::from_mode(0o600))?;
     } else if kind.is_dir() {
         fs::set_permissions(&path, Permissions::from_mode(0o700))?;
-        fs::read_dir(&path)?.try_for_each(|inner| close_all(&inner?))?;
+        fs::read_dir(&path)?.try_for_each(|inner| restrict_recursively(&inner?))?;
     }
     Ok(())
 }

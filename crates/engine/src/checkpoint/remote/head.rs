@@ -146,11 +146,11 @@ impl Head {
                 (_, None, _) => Err(Failure::Denied("the state object no longer exists".to_owned())),
             }
         };
-        self.patiently(once).map_err(Miss::Store)?
+        self.with_retries(once).map_err(Miss::Store)?
     }
 
     /// Retries a request after transient errors, for up to the lease duration minus one heartbeat.
-    pub(super) fn patiently<T>(&self, request: impl Fn() -> Result<T, Failure>) -> Result<T, Failure> {
+    pub(super) fn with_retries<T>(&self, request: impl Fn() -> Result<T, Failure>) -> Result<T, Failure> {
         let (began, mut backoff) = (Instant::now(), Backoff::new(Duration::from_millis(20), Duration::from_secs(1)));
         loop {
             match request() {

@@ -18,12 +18,12 @@ impl Lease {
             }
             put => put.map(drop),
         };
-        head.patiently(put).map_err(|failure| head.failed(failure))
+        head.with_retries(put).map_err(|failure| head.failed(failure))
     }
 
     pub(crate) fn load(&self, label: &str) -> Result<Option<Bytes>, StoreError> {
         let head = self.head();
-        let found = head.patiently(|| head.bucket.get(&format!("{LOADS}/{label}"), None));
+        let found = head.with_retries(|| head.bucket.get(&format!("{LOADS}/{label}"), None));
         found.map(|found| found.map(|(body, _)| body)).map_err(|failure| head.failed(failure))
     }
 

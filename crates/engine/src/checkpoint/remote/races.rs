@@ -65,13 +65,13 @@ impl Head {
     }
 
     fn test_object(&self, name: &str) -> Result<Version, Failure> {
-        let first = self.patiently(|| self.race(name, None))?;
-        let second = self.patiently(|| self.race(name, Some(&first)))?;
+        let first = self.with_retries(|| self.race(name, None))?;
+        let second = self.with_retries(|| self.race(name, Some(&first)))?;
         for (stale, how) in [
             (None, "a create-only write replaced an existing object"),
             (Some(&first), "a write conditional on an old version succeeded"),
         ] {
-            match self.patiently(|| self.bucket.put(name, stale, unique())) {
+            match self.with_retries(|| self.bucket.put(name, stale, unique())) {
                 Ok(_) => return Err(broken(how)),
                 Err(Failure::Condition) => {}
                 Err(failure) => return Err(failure),
@@ -91,7 +91,7 @@ impl Head {
             [Err(denied @ Failure::Denied(_)), _] => return Err(denied.clone()),
             _ => answers.iter().flatten().next(),
         };
-        match (self.patiently(|| self.bucket.get(name, None))?, winner) {
+        match (self.with_retries(|| self.bucket.get(name, None))?, winner) {
             (Some((body, version)), _) if Some(&version) != seen && winner.is_none_or(|winner| *winner == body) => {
                 Ok(version)
             }

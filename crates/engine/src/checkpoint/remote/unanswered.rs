@@ -30,12 +30,12 @@ impl Unanswered {
     /// # Errors
     /// Describes the earlier statement that this one must wait for.
     pub fn admit(&mut self, new: &TableStatement, now: Duration) -> Result<(), String> {
-        let is_in_the_way = |old: &&Statement| match &new.scope {
+        let conflicts = |old: &&Statement| match &new.scope {
             Scope::SingleUse => false,
             Scope::NewColumns => true,
             Scope::Columns(columns) => old.sql != new.sql && columns.iter().any(|column| old.columns.contains(column)),
         };
-        if let Some(old) = self.0.iter().filter(|old| old.table == new.table).find(is_in_the_way) {
+        if let Some(old) = self.0.iter().filter(|old| old.table == new.table).find(conflicts) {
             return Err(format!(
                 "an earlier ALTER of {} got no answer, and Doris may still execute it",
                 old.columns.join(" and ")

@@ -10,7 +10,7 @@ use crate::text::some_of;
 use crate::text::{count, one_line, plural, width};
 use crate::verify::files;
 use crate::verify::report::OtherRows;
-use crate::verify::report::{self, Finding, Kind, MOST_FINDINGS, Outcome, Stage, TargetReport};
+use crate::verify::report::{self, Finding, Kind, MAX_FINDINGS, Outcome, Stage, TargetReport};
 use crate::verify::state::Sweep;
 
 /// Differences of one target that are printed.
@@ -199,7 +199,7 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
         _ if left == 0 => return lines,
         Some(reason) => Some(reason.as_str()),
         _ if *mode == TableMode::Append => Some("an append target cannot be rewritten"),
-        _ if outcome.findings.len() > MOST_FINDINGS => Some("too many keys differ"),
+        _ if outcome.findings.len() > MAX_FINDINGS => Some("too many keys differ"),
         _ if outcome.findings.iter().all(|found| found.repaired || found.foreign) => {
             Some("the rows in Doris have higher sequence numbers than a repair would have")
         }

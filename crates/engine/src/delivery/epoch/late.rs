@@ -78,7 +78,8 @@ impl Delivery {
     #[must_use]
     pub fn wants_record(&self) -> bool {
         let committing = self.committing_lanes();
-        let is_ready = |late: &Late| !committing.contains(&self.lane(late.change.target)) && self.is_through(late);
+        let is_ready =
+            |late: &Late| !committing.contains(&self.lane(late.change.target)) && self.is_fully_precommitted(late);
         self.late.values().filter_map(VecDeque::front).any(is_ready)
     }
 
@@ -89,7 +90,7 @@ impl Delivery {
     }
 
     /// Whether all loads are PRECOMMITTED.
-    fn is_through(&self, late: &Late) -> bool {
+    fn is_fully_precommitted(&self, late: &Late) -> bool {
         late.loads.iter().all(|id| self.loads.get(id).is_none_or(|load| load.precommitted.is_some()))
             && !self.waits_for_lane(late.change.target)
     }
@@ -100,7 +101,7 @@ impl Delivery {
         let mut late = core::mem::take(&mut self.late);
         for (target, late) in &mut late {
             let takes_more = !committing.contains(&self.lane(*target));
-            while late.front().is_some_and(|first| first.recorded || takes_more && self.is_through(first)) {
+            while late.front().is_some_and(|first| first.recorded || takes_more && self.is_fully_precommitted(first)) {
                 let Some(first) = late.pop_front() else { break };
                 let forgotten = first.recorded && !self.rules.hold(Broken::LateStaysRecorded);
                 for id in first.loads.iter().filter(|_| !forgotten) {

@@ -3,7 +3,7 @@
 use crate::checkpoint::PendingChanges;
 use crate::config::Config;
 use crate::dispatch::Dispatcher;
-use crate::planner::protection::passed_on;
+use crate::planner::protection::inherited_protection;
 use crate::schema::ddl::Statement;
 use crate::schema::ident::QualifiedName;
 use crate::schema::lineage::{Ancestry, Lineage};
@@ -35,7 +35,7 @@ impl Dispatcher {
         let inheritance = |lineage: &Lineage, name: &(String, String)| {
             let source = self.topology.find(&name.into()).and_then(|name| self.topology.source(name).ok());
             let notes = source.map(|source| source.renewal.as_ref().map_or(&source.notes, |renewal| &renewal.notes));
-            passed_on(settings, lineage, (&name.0, &name.1), notes)
+            inherited_protection(settings, lineage, (&name.0, &name.1), notes)
         };
         if let Statement::Alter(alter) = statement
             && let renames @ [_, ..] = &*alter.column_renames()

@@ -21,7 +21,7 @@ use crate::status::delay::Retrying;
 use crate::topology::{Cause, Failure, TableEvent};
 
 /// How long the stream waits at a DDL statement for a table whose loads Doris rejects.
-const STATEMENT_PATIENCE: Duration = Duration::from_secs(10);
+const STATEMENT_WAIT: Duration = Duration::from_secs(10);
 
 /// The most tables to log at a time. If more are stuck, the cause is not specific to them.
 const NAMED: usize = 8;
@@ -49,7 +49,7 @@ impl CommitState {
 
 impl<B: Backend> Driver<'_, B> {
     /// Handles loads and commits that Doris does not accept.
-    pub(crate) fn look_after(&mut self, now: Instant) -> Result<(), RunError> {
+    pub(crate) fn handle_stuck_loads(&mut self, now: Instant) -> Result<(), RunError> {
         let (stuck, orphans): (Vec<Stuck>, Vec<Stuck>) =
             self.sink.stuck(now).into_iter().partition(|s| self.dispatcher.delivery().has(s.load));
         for orphan in orphans {
@@ -80,7 +80,7 @@ impl<B: Backend> Driver<'_, B> {
                 self.go_on_without(no)?;
             }
         }
-        self.is_waited_for(&stuck, now)
+        self.handle_blocked_statement(&stuck, now)
     }
 
     /// Logs a table's rejected loads at first and then at growing intervals, and notes them for `status`.
@@ -104,13 +104,13 @@ impl<B: Backend> Driver<'_, B> {
     /// Handles stuck loads that block a DDL statement, which pauses the stream until everything before it is committed. A statement that
     /// needs manual action anyway does not wait for a table whose loads are rejected while others commit. A schema change waits as long as
     /// the loads are retried.
-    fn is_waited_for(&mut self, stuck: &[Stuck], now: Instant) -> Result<(), RunError> {
+    fn handle_blocked_statement(&mut self, stuck: &[Stuck], now: Instant) -> Result<(), RunError> {
         if !self.dispatcher.held_tables().iter().any(|table| table.follow == Follow::LeaveOut) {
             self.commits.held_since = None;
             return Ok(());
         }
         let since = *self.commits.held_since.get_or_insert(now);
-        if now.saturating_duration_since(since) < STATEMENT_PATIENCE {
+        if now.saturating_duration_since(since) < STATEMENT_WAIT {
             return Ok(());
         }
         let late = self.dispatcher.delivery().late_lanes();
@@ -192,7 +192,7 @@ impl<B: Backend> Driver<'_, B> {
             table = target.name(),
             "closing the epoch without this table; its rows are delayed until Doris accepts them"
         );
-        let freed = self.sink.move_out(target, |body| overflow.spill(body).map_err(lost))?;
+        let freed = self.sink.spill_late_loads(target, |body| overflow.spill(body).map_err(lost))?;
         self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_sub(freed);
         Ok(())
     }

@@ -28,7 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const MORE_READERS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
 
 /// The state of a reader pool that is reduced by the source's connection limit.
-pub(crate) struct Fewer {
+pub(crate) struct ReducedReaders {
     wanted: usize,
     /// When to try adding a reader.
     again_at: Instant,
@@ -57,7 +57,7 @@ pub(super) struct ChunkScheduler {
     pub(super) in_one_piece: FullScans,
     pub(super) backoff: Backoff,
     /// Set once the source's connection limit has reduced the number of readers.
-    pub(super) fewer: Option<Fewer>,
+    pub(super) fewer: Option<ReducedReaders>,
     pub(super) snapshot_began: Option<Instant>,
     /// The rows that each chunk in flight has reserved from the rate limiter.
     pub(super) paid: BTreeMap<ChunkId, u64>,
@@ -208,7 +208,7 @@ impl<B: Backend> Driver<'_, B> {
                 "the table was altered or dropped during its snapshot; waiting for the statement in the binlog"
             );
         } else if waited > PATIENCE {
-            self.dispatcher.leave_out_changed(table, &format!("{name} cannot be read: {error}"))?;
+            self.dispatcher.handle_schema_mismatch(table, &format!("{name} cannot be read: {error}"))?;
             self.lifecycle().apply_found()?;
         }
         Ok(())
@@ -225,7 +225,7 @@ impl<B: Backend> Driver<'_, B> {
             self.session.workers = before.saturating_sub(1);
             self.workers.resize(self.session.workers);
             let is_news = self.chunks.fewer.is_none();
-            let fewer = self.chunks.fewer.get_or_insert_with(|| Fewer {
+            let fewer = self.chunks.fewer.get_or_insert_with(|| ReducedReaders {
                 wanted: before,
                 again_at: now,
                 backoff: Backoff::new(MORE_READERS.0, MORE_READERS.1),
@@ -341,7 +341,7 @@ impl<B: Backend> Driver<'_, B> {
             if self.chunks.cutting.contains(&id)
                 || self.chunks.altered.get(&id).is_some_and(|(_, until, _)| now < *until)
                 || self.dispatcher.waits_for_bulk_loads(id, |no| self.commits.stuck.contains_key(&no))
-                || self.xa.unlogged.keeps_out(id, &self.dispatcher)
+                || self.xa.unlogged.blocks_snapshot(id, &self.dispatcher)
             {
                 continue;
             }

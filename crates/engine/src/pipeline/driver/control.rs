@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use crate::checkpoint::Backend;
-use crate::checkpoint::Remark;
+use crate::checkpoint::MetadataKey;
 use crate::checkpoint::resume::ResumeRequest;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status, TableState, TableStatus};
 use crate::control::resync::Options;
@@ -47,7 +47,7 @@ impl<B: Backend> Driver<'_, B> {
                 }
                 reply.send(answer).ok();
                 self.replay.requested =
-                    self.store.remark::<ResumeRequest>(Remark::Resume)?.map(|request| request.not_before);
+                    self.store.metadata::<ResumeRequest>(MetadataKey::Resume)?.map(|request| request.not_before);
                 return Ok(());
             }
             Asked::Wait(wait, reply) => {

@@ -26,7 +26,7 @@ use crate::status::delay::Retrying;
 use crate::verify::Verifier;
 
 /// How long a stop waits for loads that Doris does not accept, when everything else is done.
-const LATE_PATIENCE: Duration = Duration::from_secs(5);
+const LATE_LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Loads and commits in flight.
 pub(super) struct CommitState {
@@ -167,7 +167,7 @@ impl<B: Backend> Driver<'_, B> {
     /// Seals or spills batches when they use too much memory.
     pub(crate) fn make_room(&mut self) -> Result<(), RunError> {
         while self.dispatcher.outputs().memory() > self.limits.output / 2 && self.dispatcher.make_room()? {
-            if self.sink.shows_at_once() {
+            if self.sink.is_visible_before_checkpoint() {
                 self.save_suspects(true)?;
             }
             self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
@@ -309,7 +309,7 @@ impl<B: Backend> Driver<'_, B> {
                     )));
                 }
             },
-            SinkEvent::Looked(result) => self.looked(result?)?,
+            SinkEvent::ColumnsChecked(result) => self.looked(result?)?,
             SinkEvent::Swept | SinkEvent::Aborted => {}
         }
         Ok(())
@@ -402,7 +402,7 @@ impl<B: Backend> Driver<'_, B> {
             && (self.stop_seen.is_some() || !self.dispatcher.topology().is_altering())
             && !self.sink.is_aborting()
             && self.commits.uploading_bytes == 0;
-        let patience = LATE_PATIENCE.min(self.preparer.config.operation().shutdown_timeout.div_f32(4.0));
+        let patience = LATE_LOAD_TIMEOUT.min(self.preparer.config.operation().shutdown_timeout.div_f32(4.0));
         if idle && self.stop_seen.is_none() && self.replay.restarting.is_none() {
             self.sink.wait_visible().await?;
         } else if idle {

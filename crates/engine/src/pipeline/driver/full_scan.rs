@@ -18,7 +18,7 @@ use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::spill::lost;
-use crate::snapshot::full_scan::{Piece, Quota, WholeEvent, WholeReader};
+use crate::snapshot::full_scan::{FullScanEvent, FullScanReader, Piece, Quota};
 use crate::snapshot::pool::Failure;
 use crate::snapshot::rate_limit::Reads;
 
@@ -41,7 +41,7 @@ struct Reading {
     id: GroupId,
     /// `db.table`.
     name: String,
-    reader: WholeReader,
+    reader: FullScanReader,
     /// The binlog position of its snapshot, once the scan has begun.
     hw: Option<Position>,
     /// Rows reserved from the rate limiter and not yet received.
@@ -51,7 +51,7 @@ struct Reading {
 
 impl FullScans {
     /// Waits for the next event of any scan. Never completes if none is running. Cancel-safe.
-    pub(crate) async fn next(&mut self) -> (GroupId, WholeEvent) {
+    pub(crate) async fn next(&mut self) -> (GroupId, FullScanEvent) {
         core::future::poll_fn(|context| {
             let next = self.reading.iter_mut().find_map(|reading| match reading.reader.poll_next(context) {
                 Poll::Ready(event) => Some((reading.id, event)),
@@ -94,7 +94,7 @@ impl FullScans {
 
 impl<B: Backend> Driver<'_, B> {
     /// Starts full scans of tables without a usable key.
-    pub(crate) fn begin_whole(&mut self, now: Instant) {
+    pub(crate) fn start_full_scans(&mut self, now: Instant) {
         if self.stream.source.is_none() {
             return;
         }
@@ -120,7 +120,7 @@ impl<B: Backend> Driver<'_, B> {
             state.in_one_piece.reading.push(Reading {
                 id,
                 name: format!("{}.{}", table.schema.database, table.schema.table),
-                reader: WholeReader::start(connect, uuid, Arc::clone(&table.access), spool_dir, self.hooks.clone()),
+                reader: FullScanReader::start(connect, uuid, Arc::clone(&table.access), spool_dir, self.hooks.clone()),
                 hw: None,
                 asked: None,
                 piece: None,
@@ -130,13 +130,13 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     /// Handles a scan event immediately, even inside a transaction, because a table lock may be held until then.
-    pub(crate) fn on_scan_event(&mut self, id: GroupId, event: WholeEvent) -> Result<(), RunError> {
+    pub(crate) fn on_scan_event(&mut self, id: GroupId, event: FullScanEvent) -> Result<(), RunError> {
         let now = Instant::now();
         let state = &mut self.chunks.in_one_piece;
         let Some(at) = state.reading.iter().position(|reading| reading.id == id) else { return Ok(()) };
         let Some(reading) = state.reading.get_mut(at) else { return Ok(()) };
         match event {
-            WholeEvent::Locked { hw, seen, noted } => {
+            FullScanEvent::Locked { hw, seen, noted } => {
                 if noted.send(()).is_err() {
                     // The lock was already released, which the scan reports itself.
                     return Ok(());
@@ -154,13 +154,13 @@ impl<B: Backend> Driver<'_, B> {
                     state.reading.remove(at);
                 }
             }
-            WholeEvent::Rows(piece) => {
+            FullScanEvent::Rows(piece) => {
                 let paid = reading.asked.take().unwrap_or_default();
                 let rows = u64::try_from(piece.rows.len()).unwrap_or(u64::MAX);
                 reading.piece = Some(piece);
                 self.session.rate.give_back(paid.saturating_sub(rows));
             }
-            WholeEvent::Failed(failure) => {
+            FullScanEvent::Failed(failure) => {
                 let Reading { name, hw, .. } = state.reading.remove(at);
                 return self.whole_failed((id, &name), hw.is_some(), failure, now);
             }
@@ -229,7 +229,7 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     /// Emits the received scan rows and requests more. Call it between transactions. Returns whether a table became live.
-    pub(crate) fn whole_rows(&mut self, now: Instant) -> Result<bool, RunError> {
+    pub(crate) fn advance_full_scans(&mut self, now: Instant) -> Result<bool, RunError> {
         let mut at = 0;
         while at < self.chunks.in_one_piece.count() {
             let has_room = self.output_bytes() < self.limits.output / 2;
@@ -241,7 +241,7 @@ impl<B: Backend> Driver<'_, B> {
             // False if its targets were quarantined, or the scan must restart.
             let mut goes_on = self.dispatcher.merge().reads_whole(reading.id);
             if goes_on && let Some(piece) = reading.piece.take() {
-                self.dispatcher.enter_whole(reading.id, &piece.rows, hw)?;
+                self.dispatcher.emit_scan_rows(reading.id, &piece.rows, hw)?;
                 if piece.last {
                     self.dispatcher.full_scan_read(reading.id);
                     goes_on = false;

@@ -9,10 +9,10 @@ mod deliver;
 mod full_scan;
 mod idle;
 mod lifecycle;
-mod look;
 mod questions;
 mod replay;
 mod report;
+mod schema_check;
 mod source;
 mod stop;
 mod verify;
@@ -58,7 +58,7 @@ use questions::Questions;
 use report::Reporter;
 use source::StreamState;
 
-use crate::checkpoint::{Backend, Remark, Store};
+use crate::checkpoint::{Backend, MetadataKey, Store};
 use crate::delivery::{SourceOffset, TargetNo};
 use crate::source::events::Events;
 use crate::source::monitor::Monitor;
@@ -288,7 +288,7 @@ pub(crate) fn stream_decoder() -> EventDecoder {
 impl<B: Backend> Driver<'_, B> {
     /// Runs until the goal, a stop, or an error.
     async fn turn(&mut self) -> Result<(), RunError> {
-        self.store.clear_remark(Remark::LastStop)?;
+        self.store.clear_metadata(MetadataKey::LastStop)?;
         self.report_tables(Instant::now())?;
         self.session.board.enter(Phase::Running, None);
         Replay::start(self)?;
@@ -305,7 +305,7 @@ impl<B: Backend> Driver<'_, B> {
                 self.boundary(now).await?;
             }
             self.make_room()?;
-            if self.sink.shows_at_once() && self.dispatcher.outputs().has_uploads() {
+            if self.sink.is_visible_before_checkpoint() && self.dispatcher.outputs().has_uploads() {
                 self.save_suspects(true)?;
             }
             self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
@@ -313,7 +313,7 @@ impl<B: Backend> Driver<'_, B> {
             self.report_commits();
             self.make_changes().await?;
             if self.is_finished().await? {
-                self.look_before_stop().await;
+                self.check_before_stop().await;
                 self.report_snapshots(now, true)?;
                 Replay::restart(self)?;
                 if self.stop_seen.is_none() {
@@ -500,7 +500,7 @@ impl<B: Backend> Driver<'_, B> {
         if self.stream.reconnect_at.is_some_and(|at| now >= at) && (!self.ending || self.dispatcher.is_inside()) {
             self.stream.reconnect_at = None;
             let judged =
-                (self.dispatcher.xa_book().read_from(self.dispatcher.merge().judged()), self.dispatcher.history());
+                (self.dispatcher.xa_tracker().read_from(self.dispatcher.merge().judged()), self.dispatcher.history());
 
             let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case)
                 .with_parents(self.dispatcher.cascades().other_parents());
@@ -517,9 +517,9 @@ impl<B: Backend> Driver<'_, B> {
         {
             return Err(RunError::away("the source is unreachable; trying the next host").source_lost());
         }
-        self.heed_monitor()?;
-        self.heed_stop(now)?;
-        self.look_after(now)?;
+        self.check_monitor()?;
+        self.handle_stop(now)?;
+        self.handle_stuck_loads(now)?;
         self.advance_changes(now)?;
         Replay::tick(self, now)?;
         let (watermarks, view) = watermarks_of(self);
@@ -540,7 +540,7 @@ impl<B: Backend> Driver<'_, B> {
             self.on_chunk(outcome, now)?;
             self.at(Point::Read).await?;
         }
-        self.let_chunks_in(now);
+        self.release_xa_chunks(now);
         self.consider_pause()?;
         let pausing = self.pausing;
         if !pausing && self.dispatcher.merge().entry_due().is_some() {
@@ -550,7 +550,7 @@ impl<B: Backend> Driver<'_, B> {
         let room = self.limits.output.saturating_sub(self.commits.uploading_bytes);
         let pausing = pausing || self.sink.errors().is_some_and(ErrorLog::is_full);
         let entered = if pausing { 0 } else { self.dispatcher.emit_ready_chunks(room)? };
-        let finished = if pausing { false } else { self.whole_rows(now)? };
+        let finished = if pausing { false } else { self.advance_full_scans(now)? };
         self.write_pieces().await?;
         let open = self.dispatcher.merge();
         // A resync drops chunks without an event; forget them here.
@@ -580,7 +580,7 @@ impl<B: Backend> Driver<'_, B> {
                 self.ask_for_xa(now);
                 if self.dispatcher.is_live() || self.throttle.allows_read() {
                     self.assign(now);
-                    self.begin_whole(now);
+                    self.start_full_scans(now);
                 }
             }
         }

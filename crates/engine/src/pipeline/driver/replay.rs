@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::{Driver, StopCondition};
 use crate::checkpoint::Backend;
-use crate::checkpoint::Remark;
+use crate::checkpoint::MetadataKey;
 use crate::checkpoint::resume::ResumeRequest;
 use crate::control::retry::add_request;
 use crate::delivery::TargetNo;
@@ -44,7 +44,7 @@ impl Replay {
             add_request(driver.store, ResumeRequest { targets, ..ResumeRequest::default() })?;
         }
         driver.replay.requested =
-            driver.store.remark::<ResumeRequest>(Remark::Resume)?.map(|request| request.not_before);
+            driver.store.metadata::<ResumeRequest>(MetadataKey::Resume)?.map(|request| request.not_before);
         Self::tick(driver, Instant::now())
     }
 
@@ -99,7 +99,7 @@ impl Replay {
             return Ok(false);
         };
         head.max_delay = head.max_delay.max(max_delay);
-        driver.store.set_remark(Remark::ReplayHead, &head)?;
+        driver.store.set_metadata(MetadataKey::ReplayHead, &head)?;
         driver.dispatcher.set_replay_head(Some(head));
         Ok(true)
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::checkpoint::{Backend, Remark};
+use crate::checkpoint::{Backend, MetadataKey};
 use crate::delivery::{SourceOffset, TargetNo};
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
@@ -224,7 +224,7 @@ impl<B: Backend> Driver<'_, B> {
         }
         let is_first = reporter.counted.replace(now).is_none();
         let earlier: Option<Vec<(TableKey, u64)>> =
-            if is_first { store.remark(Remark::SnapshotRows).unwrap_or_default() } else { None };
+            if is_first { store.metadata(MetadataKey::SnapshotRows).unwrap_or_default() } else { None };
         let earlier: BTreeMap<TableKey, u64> = earlier.into_iter().flatten().collect();
         let progressed = dispatcher.take_progressed();
         session.board.snapshots(|snapshots| {
@@ -256,7 +256,7 @@ impl<B: Backend> Driver<'_, B> {
         });
         if !reporter.begun.is_empty() && (now.saturating_duration_since(reporter.kept) >= KEEP || self.ending) {
             reporter.kept = now;
-            store.set_remark(Remark::SnapshotRows, &reporter.begun.values().collect::<Vec<_>>())?;
+            store.set_metadata(MetadataKey::SnapshotRows, &reporter.begun.values().collect::<Vec<_>>())?;
         }
         Ok(())
     }

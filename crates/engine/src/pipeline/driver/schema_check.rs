@@ -10,7 +10,7 @@ use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
 use crate::sink::open_load::{OpenLoad, Writer};
-use crate::sink::{Changed, Matter, Watched};
+use crate::sink::{Changed, TableRole, Watched};
 use std::collections::BTreeSet;
 
 impl<B: Backend> Driver<'_, B> {
@@ -20,7 +20,7 @@ impl<B: Backend> Driver<'_, B> {
         let tables = targets.iter().filter_map(|no| self.dispatcher.numbered(*no)).filter(|t| lanes.insert(t.lane()));
         let watched = tables.filter_map(|t| {
             let Writer::Doris { plan, .. } = &t.writer else { return None };
-            let matter = Matter::Target(t.lane());
+            let matter = TableRole::Target(t.lane());
             // No shard knows all columns of its table, so that is described the first time.
             let columns = if t.shared_lane.is_some() { &[] } else { plan.columns.as_slice() };
             let made_with = || NameSum::of(columns.iter().map(|column| column.name.as_str()));
@@ -37,8 +37,8 @@ impl<B: Backend> Driver<'_, B> {
         self.commits.looking = false;
         for changed in changed {
             match changed.matter {
-                Matter::Mark => self.sink.is_owned(&changed)?,
-                Matter::Target(lane) => self.looked_at(lane, &changed)?,
+                TableRole::Mark => self.sink.is_owned(&changed)?,
+                TableRole::Target(lane) => self.looked_at(lane, &changed)?,
             }
         }
         Ok(())
@@ -58,7 +58,10 @@ impl<B: Backend> Driver<'_, B> {
             return Err(RunError::away(format!("{}: a column name was changed in Doris", target.name())));
         }
         let failed = |t: &&OpenLoad| {
-            Some((t.no, wrong(t, changed.now.as_ref(), self.sink.shows_at_once() || t.shared_lane.is_some())?))
+            Some((
+                t.no,
+                wrong(t, changed.now.as_ref(), self.sink.is_visible_before_checkpoint() || t.shared_lane.is_some())?,
+            ))
         };
         let failed: Vec<_> = targets.iter().filter_map(failed).collect();
         if failed.len() < targets.len() {

@@ -6,7 +6,7 @@ use millstream_doris_sink::retry::Backoff;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use crate::checkpoint::{Backend, Remark};
+use crate::checkpoint::{Backend, MetadataKey};
 use crate::connect::{is_permanent, way_on};
 use crate::error::{KEEP_LONGER, REBUILD_HINT, RunError, accept_hint, chain};
 use crate::pipeline::driver::{Driver, StopCondition, stream_decoder};
@@ -97,7 +97,7 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     /// Restarts the attempt if the source's host should no longer be used. The start then checks the host that it reaches.
-    pub(super) fn heed_monitor(&mut self) -> Result<(), RunError> {
+    pub(super) fn check_monitor(&mut self) -> Result<(), RunError> {
         match self.monitor.take().filter(|_| !self.ending) {
             None => Ok(()),
             Some(Finding::Moved(server)) => Err(RunError::away(format!(
@@ -136,7 +136,7 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     /// Checks for unlogged transactions when the user stops the run, which must not wait long for it.
-    pub(super) async fn look_before_stop(&mut self) {
+    pub(super) async fn check_before_stop(&mut self) {
         if self.stop_seen.is_some() && self.dispatcher.merge().judged().gtids().is_some() {
             let seen = tokio::time::timeout(Duration::from_millis(500), look(&self.plan.connect)).await.ok().flatten();
             if let Some((_, upstream)) = seen.filter(|(server, _)| *server == self.plan.server_uuid) {
@@ -158,14 +158,14 @@ impl<B: Backend> Driver<'_, B> {
             if self.limits.failover_after.is_some()
                 || self.dispatcher.is_replaying()
                 || self.preparer.config.recovery().rebuilds_if_purged
-                || self.store.remark::<Vec<String>>(Remark::Accepted)?.is_some()
+                || self.store.metadata::<Vec<String>>(MetadataKey::Accepted)?.is_some()
             {
                 return Err(RunError::away(format!(
                     "the source has purged binlogs that this pipeline still needs: {e}"
                 ))
                 .source_lost());
             }
-            let from = self.dispatcher.xa_book().read_from(self.dispatcher.merge().judged());
+            let from = self.dispatcher.xa_tracker().read_from(self.dispatcher.merge().judged());
             let missing = crate::source::identity::missing_set(&self.plan, &from).await;
             return Err(StopReason::LogPurged
                 .stopped(format!(

@@ -11,11 +11,11 @@ use crate::reason::StopReason;
 use crate::status::{Phase, Wait};
 
 /// How long a stop waits for a sink that rejects everything.
-const REFUSED_PATIENCE: Duration = Duration::from_secs(10);
+const REJECTED_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl<B: Backend> Driver<'_, B> {
     /// Starts a requested shutdown, logs what it is waiting for, and gives up when waiting cannot help.
-    pub(super) fn heed_stop(&mut self, now: Instant) -> Result<(), RunError> {
+    pub(super) fn handle_stop(&mut self, now: Instant) -> Result<(), RunError> {
         let timeout = self.preparer.config.operation().shutdown_timeout;
         if *self.stop.borrow() && self.stop_seen.is_none() {
             tracing::info!(within = %humantime::format_duration(timeout), "stopping: committing the last epoch");
@@ -42,7 +42,7 @@ impl<B: Backend> Driver<'_, B> {
             tracing::warn!("stopping after an error; no longer waiting for {awaited}");
             return Err(error);
         }
-        if self.sink.is_refused() && self.stop_seen.is_some_and(|seen| now.duration_since(seen) > REFUSED_PATIENCE) {
+        if self.sink.is_refused() && self.stop_seen.is_some_and(|seen| now.duration_since(seen) > REJECTED_TIMEOUT) {
             return Err(StopReason::StoppedInside
                 .stopped(format!("stopped while waiting for {awaited}; the next start resends all uncommitted rows")));
         }
@@ -68,7 +68,7 @@ impl<B: Backend> Driver<'_, B> {
             Wait::Short("the last epoch of the run")
         } else if !paused.stream && !self.may_read() {
             Wait::Short("pending rows to be loaded, before more of the binlog is read")
-        } else if reads && dispatcher.xa_book().undecided().next().is_some() {
+        } else if reads && dispatcher.xa_tracker().undecided().next().is_some() {
             Wait::Long("a prepared XA transaction, before a table is read")
         } else if reads && (self.chunks.in_one_piece.waits_for_lock() || self.chunks.pause_until.is_some()) {
             Wait::Long("the source to allow a snapshot query")

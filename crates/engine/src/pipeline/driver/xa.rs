@@ -25,7 +25,7 @@ const LOOK_FOR_OLD_EVERY: Duration = Duration::from_secs(1);
 
 /// How long a chunk waits for XA transactions that it may have seen. One that is in the middle of its XA COMMIT is in the binlog by then;
 /// others stay prepared.
-const UNLOGGED_PATIENCE: Duration = Duration::from_secs(2);
+const UNLOGGED_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Chunks whose SELECT may have seen XA transactions whose commit was not in the binlog yet
 /// ([`WatermarkReader::unlogged`](crate::snapshot::watermark::WatermarkReader::unlogged)).
@@ -49,7 +49,7 @@ impl Unlogged {
     }
 
     /// Whether a transaction that stays prepared keeps the table from being read.
-    pub(crate) fn keeps_out(&self, table: GroupId, dispatcher: &Dispatcher) -> bool {
+    pub(crate) fn blocks_snapshot(&self, table: GroupId, dispatcher: &Dispatcher) -> bool {
         self.tables.get(&table).is_some_and(|xids| dispatcher.prepared_for(table, xids.iter()).is_some())
     }
 }
@@ -73,7 +73,7 @@ impl XaTimers {
 impl<B: Backend> Driver<'_, B> {
     /// Between transactions: releases chunks once the binlog has every commit that they may have seen. What is still prepared when the
     /// stream has passed HW was prepared below it, so its table is known.
-    pub(crate) fn let_chunks_in(&mut self, now: Instant) {
+    pub(crate) fn release_xa_chunks(&mut self, now: Instant) {
         let mut given_up = Vec::new();
         let Self { dispatcher, chunks: scheduler, xa, .. } = self;
         let of_table = &scheduler.tables;
@@ -89,7 +89,7 @@ impl<B: Backend> Driver<'_, B> {
                 dispatcher.hold_chunk(*chunk, false);
                 return false;
             };
-            if now.duration_since(*waiting.since.get_or_insert(now)) < UNLOGGED_PATIENCE {
+            if now.duration_since(*waiting.since.get_or_insert(now)) < UNLOGGED_TIMEOUT {
                 return true;
             }
             if !tables.contains_key(&table) {
@@ -112,7 +112,7 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Requests the list of prepared transactions while a table needs it, once the stream has passed the start fence (P0).
     pub(crate) fn ask_for_xa(&mut self, now: Instant) {
-        if now < self.xa.list_at || !self.dispatcher.xa_book().wants_list() {
+        if now < self.xa.list_at || !self.dispatcher.xa_tracker().wants_list() {
             return;
         }
         let mut groups = self.dispatcher.tables().flat_map(|(_, t)| &t.groups);
@@ -127,7 +127,7 @@ impl<B: Backend> Driver<'_, B> {
             Answer::Listed(xids, end) => {
                 let prepared = xids.len();
                 self.dispatcher.xa_listed(xids, end);
-                if self.dispatcher.xa_book().wants_list() && !self.xa.told {
+                if self.dispatcher.xa_tracker().wants_list() && !self.xa.told {
                     self.xa.told = true;
                     tracing::warn!(
                         prepared,
@@ -154,7 +154,7 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Looks for transactions that stay prepared.
     pub(crate) fn report_xa(&mut self, now: Instant) {
-        if now < self.xa.old_at || self.dispatcher.xa_book().undecided().next().is_none() {
+        if now < self.xa.old_at || self.dispatcher.xa_tracker().undecided().next().is_none() {
             return;
         }
         self.xa.old_at = now.checked_add(LOOK_FOR_OLD_EVERY).unwrap_or(now);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millstream_wire::LargePackets;
 use tokio::sync::watch;
 
-use crate::checkpoint::Remark;
+use crate::checkpoint::MetadataKey;
 use crate::pipeline::start::bounds::check_bounds;
 use crate::pipeline::start::identify::Known;
 use crate::pipeline::start::layout::Layout;
@@ -81,19 +81,19 @@ pub(crate) async fn build<'r, B: Backend>(
     let (dialect, rules, hooks) = (fencing.dialect, options.rules(), &options.hooks);
     let stream = Stream { offset, era, dialect, rules, limits: &limits };
     let mut dispatcher = Box::pin(stream.dispatcher(&mut known, topology, session, &mut carried.total)).await?;
-    dispatcher.set_replay_head(store.remark(Remark::ReplayHead)?);
+    dispatcher.set_replay_head(store.metadata(MetadataKey::ReplayHead)?);
     dispatcher.remember(&pending.migrations);
     dispatcher.trace_lineage(&known.config, &pending);
     *dispatcher.cascades_mut() = cascades;
 
-    let Known { control, connect, facts, upstream, parts_are_logged, state, doris: client, config, .. } = known;
+    let Known { control, connect, facts, upstream, partial_row_images, state, doris: client, config, .. } = known;
     control.close().await;
     let mut sink = sink(
         &config,
         CommitStrategy::of(&config, store.lease()),
         hooks,
         marks,
-        (&state, store.remark(Remark::Unpublished)?.unwrap_or_default()),
+        (&state, store.metadata(MetadataKey::Unpublished)?.unwrap_or_default()),
         &targets,
         era,
     )
@@ -131,7 +131,7 @@ pub(crate) async fn build<'r, B: Backend>(
         preparer: Arc::new(TablePreparer { config, client, claims, connect, server_uuid, case, dialect }),
         inherited: Inherited {
             paces: core::mem::take(&mut carried.paces),
-            parts_are_logged,
+            partial_row_images,
             partial_updates: carried.partial_updates.clone(),
         },
         hooks: hooks.clone(),
@@ -303,7 +303,7 @@ async fn sink(
                         path.display()
                     )));
                 }
-                let anew = lines::began_anew(path, keep, era);
+                let anew = lines::is_from_later_era(path, keep, era);
                 if anew
                     .map_err(|e| StopReason::OutputFile.refused(format!("{} cannot be read: {e}", path.display())))?
                 {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use millstream_binlog::{Gtid, GtidSet};
 use millstream_wire::{ConnectOptions, Connection};
 
-use crate::checkpoint::{Backend, Relocation, Remark, SourceState, Store, StoredState};
+use crate::checkpoint::{Backend, MetadataKey, Relocation, SourceState, Store, StoredState};
 use crate::config::Config;
 use crate::connect::is_permanent;
 use crate::delivery::{SourceKind, SourceOffset, TargetNo, TargetOffset, TargetState};
@@ -45,7 +45,7 @@ impl Stored {
         begin: &SourceOffset,
         targets: &BTreeMap<TargetNo, TargetState>,
     ) -> Result<Self, RunError> {
-        let mut history: History = store.remark(Remark::History)?.unwrap_or_default();
+        let mut history: History = store.metadata(MetadataKey::History)?.unwrap_or_default();
         if let (None, Some(place)) = (&history.read, begin.place()) {
             let position = place.position.clone();
             history.read = place.created.map(|created| ReadPosition { position, created, last_offset: None });
@@ -60,7 +60,7 @@ impl Stored {
             keeps_ids: true,
             completes: None,
         };
-        Ok(Self { positions, accepted: store.remark(Remark::Accepted)?.unwrap_or_default() })
+        Ok(Self { positions, accepted: store.metadata(MetadataKey::Accepted)?.unwrap_or_default() })
     }
 }
 
@@ -116,7 +116,7 @@ async fn by_gtids(
         return Ok(Ok(Continuation::Relocated(Box::new(to))));
     }
     if let Err(unfit) =
-        identity::descends(at, facts).and_then(|()| identity::retains(&at.xa, facts).map_err(Unfit::Other))
+        identity::check_history(at, facts).and_then(|()| identity::retains(&at.xa, facts).map_err(Unfit::Other))
     {
         return Ok(Err(unfit));
     }
@@ -162,7 +162,7 @@ fn with_accepted(stored: &Stored, facts: &SourceFacts) -> Option<Relocation> {
         return None;
     }
     tracing::warn!(not_on_this_server = %lacking, not_in_its_binlog = %purged, "ignoring the accepted transactions");
-    let mut to = Relocation { completes: Some(Remark::Accepted), ..stored.positions.clone() };
+    let mut to = Relocation { completes: Some(MetadataKey::Accepted), ..stored.positions.clone() };
     for offset in translate::offsets(&mut to) {
         if let SourceOffset::Gtids(set) = offset {
             set.subtract(&lacking);
@@ -201,7 +201,7 @@ async fn by_position(
         let to = Box::pin(translate::to_mariadb((control, connect), (facts, config), at, &stored.accepted)).await;
         return Ok(to.map_err(unscanned)?.map(|to| Continuation::Relocated(Box::new(to))));
     }
-    if let Err(unfit) = identity::descends(at, server.facts) {
+    if let Err(unfit) = identity::check_history(at, server.facts) {
         return Ok(Err(unfit));
     }
     Ok(match (binlog, identity::retains(&at.xa, server.facts)) {

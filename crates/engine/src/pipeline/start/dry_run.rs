@@ -6,7 +6,7 @@ use super::continuity::{self, Candidate, Stored};
 use super::executor::Executor;
 use super::survey::Survey;
 use super::swaps;
-use crate::checkpoint::{MemoryBackend, RebuildWhen, Remark, Store, StoredState};
+use crate::checkpoint::{MemoryBackend, MetadataKey, RebuildWhen, Store, StoredState};
 use crate::config::{Config, Shaping, SnapshotMode};
 use crate::control::command::{Answer, Command};
 use crate::control::exchange;
@@ -60,7 +60,7 @@ async fn dry_run(config: &Config, store: &mut Store<MemoryBackend>, checked: &mu
     let (mut control, connect) = hosts.connect().await?;
     let stored = store.read()?;
     let past = |case| StartMode::of(config, stored.as_ref(), case);
-    let rebuild = store.remark::<RebuildWhen>(Remark::Rebuild)?;
+    let rebuild = store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?;
     let is_continued = |case| past(case) == StartMode::Kept && rebuild != Some(RebuildWhen::Always);
     let kind = |case| stored.as_ref().filter(|_| is_continued(case)).map(|state| state.stream.passed.kind());
     let mut facts = identity::source_facts(&mut control, kind).await?;
@@ -101,7 +101,7 @@ async fn predict(
     }
     executor.persist(store)?;
     let reshaped = survey.reshaped(config, store)?.into_iter().flat_map(|(_, targets)| targets);
-    let rebuild = store.remark::<RebuildWhen>(Remark::Rebuild)?;
+    let rebuild = store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?;
     let mut resumed = Resumed {
         plan: &survey.plan,
         pending: &survey.pending,

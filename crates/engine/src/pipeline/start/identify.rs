@@ -10,7 +10,7 @@ use millstream_wire::{ConnectOptions, Connection};
 
 use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::remote::Lease;
-use crate::checkpoint::{Backend, Remark, Store, StoredState};
+use crate::checkpoint::{Backend, MetadataKey, Store, StoredState};
 use crate::config::{self, Config};
 use crate::error::RunError;
 use crate::planner::StartMode;
@@ -34,7 +34,7 @@ pub(crate) struct Known {
     /// The end of the binlog when the start connected.
     pub(crate) fence: Position,
     /// The source may log partial row images.
-    pub(crate) parts_are_logged: bool,
+    pub(crate) partial_row_images: bool,
     pub(crate) past: StartMode,
     pub(crate) state: StoredState,
     pub(crate) doris: Option<Arc<DorisClient>>,
@@ -51,7 +51,7 @@ pub(crate) async fn identify<B: Backend>(
     reader::session_setup(&mut control, ChunkReadMode::ExecutedSet).await.map_err(unread)?;
     let stored = store.read()?;
     let past = |case| StartMode::of(config, stored.as_ref(), case);
-    let is_rebuilt = store.remark(Remark::Rebuild)? == Some(RebuildWhen::Always);
+    let is_rebuilt = store.metadata(MetadataKey::Rebuild)? == Some(RebuildWhen::Always);
     let known =
         |case| stored.as_ref().filter(|_| past(case) == StartMode::Kept && !is_rebuilt).map(|s| s.stream.passed.kind());
     let facts = source_facts(&mut control, known).await?;
@@ -98,13 +98,13 @@ pub(crate) async fn identify<B: Backend>(
         return Err(hosts.refuse(StopReason::Preflight.stopped(problem)));
     }
     let doris = doris_client(config, store.lease())?;
-    let config = as_the_cluster_is(config, doris.as_deref()).await?.with_default_format(store.has_auto_format()?);
+    let config = with_cluster_defaults(config, doris.as_deref()).await?.with_default_format(store.has_auto_format()?);
     let config =
         config.with_default_for_zero_dates(store.nulls_zero_dates()?).with_default_hash_version(store.semantics()?.1);
     let row_image = control.query_all("SELECT @@GLOBAL.binlog_row_image").await.map_err(unavailable)?;
-    let parts_are_logged = row_image.scalar().is_some_and(|image| !image.eq_ignore_ascii_case("FULL"));
-    doris.iter().for_each(|client| client.expect_partial_rows(parts_are_logged));
-    Ok(Known { control, connect, facts, upstream, fence, parts_are_logged, past, state, doris, config })
+    let partial_row_images = row_image.scalar().is_some_and(|image| !image.eq_ignore_ascii_case("FULL"));
+    doris.iter().for_each(|client| client.expect_partial_rows(partial_row_images));
+    Ok(Known { control, connect, facts, upstream, fence, partial_row_images, past, state, doris, config })
 }
 
 fn doris_client(config: &Config, lease: Option<&Lease>) -> Result<Option<Arc<DorisClient>>, RunError> {
@@ -117,7 +117,7 @@ fn doris_client(config: &Config, lease: Option<&Lease>) -> Result<Option<Arc<Dor
 }
 
 /// Fills in the defaults that depend on the Doris version.
-async fn as_the_cluster_is(config: &Config, client: Option<&DorisClient>) -> Result<Config, RunError> {
+async fn with_cluster_defaults(config: &Config, client: Option<&DorisClient>) -> Result<Config, RunError> {
     let mut config = config.clone();
     if let (config::Sink::Doris(doris), Some(client)) = (&mut config.sink, client) {
         doris.string_limit = doris.string_limit_on(client.cluster().await.map_err(sink::unanswered)?);

@@ -15,7 +15,7 @@ use super::recover::recover;
 use super::survey::Survey;
 use super::swaps;
 use super::unchanged::Unchanged;
-use crate::checkpoint::{Backend, Remark, Store, StoredTarget, TableWrite, restarted};
+use crate::checkpoint::{Backend, MetadataKey, Store, StoredTarget, TableWrite, restarted};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::pipeline::RunOptions;
@@ -59,7 +59,8 @@ pub(crate) async fn lay_out<B: Backend>(
     let (era, marks, found) = match doris {
         Some(client) => {
             let targets = (&*survey.plan.tables, &*survey.plan.routing.targets, *past);
-            own(config, store, client, (state, &survey.pending), targets, (facts, known.parts_are_logged), hold).await?
+            own(config, store, client, (state, &survey.pending), targets, (facts, known.partial_row_images), hold)
+                .await?
         }
         None => {
             if *past == StartMode::Dropped && store.is_worn_out()? {
@@ -147,7 +148,7 @@ impl Layout {
     /// Finishes the last epoch, and finds each stored target's position.
     async fn recover<B: Backend>(
         &mut self,
-        Known { state, config, past, parts_are_logged, .. }: &mut Known,
+        Known { state, config, past, partial_row_images, .. }: &mut Known,
         (client, options): (&DorisClient, &RunOptions),
         store: &Store<B>,
         found: &Found,
@@ -167,7 +168,7 @@ impl Layout {
             state.may_hold_more |= more;
             // Replayed partial updates may refer to rows that are deleted by now. Only a new snapshot has their missing columns.
             let lacks =
-                more && *parts_are_logged && !plan.tables.iter().any(|t| t.is_whole() && t.is_source_of(target));
+                more && *partial_row_images && !plan.tables.iter().any(|t| t.is_whole() && t.is_source_of(target));
             if lacks || found.emptied.contains(&target.target) {
                 *state = restarted(target.mode, state, false);
             }
@@ -196,7 +197,7 @@ impl Layout {
     ) -> Result<u32, RunError> {
         let Self { survey, executor, .. } = self;
         swaps::forget_dropped(client, &mut survey.pending).await?;
-        let (routing, checked) = (&survey.plan.routing, store.remark(Remark::CheckedTargets)?);
+        let (routing, checked) = (&survey.plan.routing, store.metadata(MetadataKey::CheckedTargets)?);
         let unchanged = Unchanged::find(client, checked, &survey.plan.tables, &routing.targets).await;
         survey.stop_changed((config, client), (state, &|no| unchanged.has(no)), executor).await?;
         let is_left = |t: &&StoredTarget| match survey.continued.contains(&t.target) {
@@ -217,7 +218,7 @@ impl Layout {
         self.unfit = unfit.into_iter().filter_map(|(index, why)| Some((new.get(index)?.target, why))).collect();
         left.extend(self.unfit.iter().map(|(no, _)| *no));
         unchanged.keep(client, store, |no| former.is_none() && !left.contains(&no)).await?;
-        Ok(least_era.max(store.remark(Remark::LeastEra)?.unwrap_or(0)))
+        Ok(least_era.max(store.metadata(MetadataKey::LeastEra)?.unwrap_or(0)))
     }
 
     /// Chooses the era in which this run loads, and marks the Doris databases with it.
@@ -233,7 +234,7 @@ impl Layout {
             self.era = marks.free(least_era);
         }
         let databases = owner::databases((config, facts.case), &self.survey.plan.routing.targets, &self.survey.pending);
-        let unmarked = marks.go_on(store, self.era, &databases).await?;
+        let unmarked = marks.continue_in_era(store, self.era, &databases).await?;
         if !unmarked.is_empty() && !core::mem::replace(told, true) {
             tracing::warn!(
                 databases = unmarked.iter().cloned().collect::<Vec<_>>().join(", "),

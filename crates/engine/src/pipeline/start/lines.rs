@@ -10,7 +10,7 @@ use crate::checkpoint::era_of;
 const TAIL: u64 = 1 << 16;
 
 /// Whether the last line within the first `keep` bytes was written in `era`, which is just starting, or in a later one.
-pub(crate) fn began_anew(path: &Path, keep: u64, era: u32) -> io::Result<bool> {
+pub(crate) fn is_from_later_era(path: &Path, keep: u64, era: u32) -> io::Result<bool> {
     if keep == 0 {
         return Ok(false);
     }
@@ -46,7 +46,7 @@ mod tests {
             (length(&line(3)) - 1, 9, true),
             (0, 1, false),
         ] {
-            assert_eq!(began_anew(&path, keep, era).unwrap(), anew, "{keep} {era}");
+            assert_eq!(is_from_later_era(&path, keep, era).unwrap(), anew, "{keep} {era}");
         }
     }
 }

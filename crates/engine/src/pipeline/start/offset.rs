@@ -14,7 +14,7 @@ use crate::source::identity::{Unfit, first_position, unavailable};
 use crate::source::mariadb;
 
 use crate::checkpoint::RebuildWhen;
-use crate::checkpoint::{Backend, Remark, SourceState, Store};
+use crate::checkpoint::{Backend, MetadataKey, SourceState, Store};
 use crate::config::{self, Config, SnapshotMode};
 use crate::delivery::{BinlogOffset, SourceOffset, resume};
 use crate::error::RunError;
@@ -40,7 +40,7 @@ pub(crate) async fn find_offset<B: Backend>(
     store: &mut Store<B>,
     hosts: &mut Hosts,
 ) -> Result<Option<Offset>, RunError> {
-    if known.past == StartMode::Kept && store.remark(Remark::Rebuild)? == Some(RebuildWhen::Always) {
+    if known.past == StartMode::Kept && store.metadata(MetadataKey::Rebuild)? == Some(RebuildWhen::Always) {
         return rebuild_all(known, layout, store).await.map(|()| None);
     }
     let Known { connect, facts, fence, state, config, .. } = known;
@@ -60,7 +60,7 @@ pub(crate) async fn find_offset<B: Backend>(
         if replay::end(known, layout, store, &begin)? {
             return Ok(None);
         }
-        if store.remark::<ResumeRequest>(Remark::Resume)?.is_some() {
+        if store.metadata::<ResumeRequest>(MetadataKey::Resume)?.is_some() {
             let mut stored = Stored::read(store, &known.state, &begin, &layout.recovered)?;
             let Known { control, connect, facts, config, .. } = known;
             if let Ok(Continuation::Same(history)) =
@@ -73,7 +73,7 @@ pub(crate) async fn find_offset<B: Backend>(
             }
         }
         replay::forget_outdated_points(layout, store)?;
-    } else if store.remark::<ReplayHead>(Remark::ReplayHead)?.is_some() {
+    } else if store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?.is_some() {
         store.end_replay(era)?;
     }
     let Known { state, config, .. } = known;
@@ -107,9 +107,9 @@ pub(crate) async fn find_offset<B: Backend>(
             }
             Err(Unfit::Other(e))
                 if e.reason() == Some(StopReason::LogPurged)
-                    && store.remark::<RebuildWhen>(Remark::Rebuild)?.is_some() =>
+                    && store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?.is_some() =>
             {
-                store.set_remark(Remark::Rebuild, &RebuildWhen::Always)?;
+                store.set_metadata(MetadataKey::Rebuild, &RebuildWhen::Always)?;
                 return Ok(None);
             }
             Err(Unfit::Behind(e)) => return Err(hosts.wait_for(e)),
@@ -122,8 +122,8 @@ pub(crate) async fn find_offset<B: Backend>(
                 tracing::error!(
                     "the source has purged binlogs that this pipeline still needs; rebuilding the upsert targets (source.on_purged)"
                 );
-                store.set_remark(Remark::RebuildIsAutomatic, &true)?;
-                store.set_remark(Remark::Rebuild, &RebuildWhen::Always)?;
+                store.set_metadata(MetadataKey::RebuildIsAutomatic, &true)?;
+                store.set_metadata(MetadataKey::Rebuild, &RebuildWhen::Always)?;
                 return Ok(None);
             }
         }

@@ -18,14 +18,14 @@ use crate::sink;
 use crate::sink::doris::takeover::{Found, Hold, Marks, Search};
 use crate::source::identity::SourceFacts;
 
-/// Takes the pipeline over, for this process or for another attempt of it. `parts_are_logged`: the source may log partial row images.
+/// Takes the pipeline over, for this process or for another attempt of it. `partial_row_images`: the source may log partial row images.
 pub(crate) async fn own<B: Backend>(
     config: &Config,
     store: &mut Store<B>,
     client: &Arc<DorisClient>,
     (state, pending): (&StoredState, &PendingChanges),
     (tables, targets, past): (&[TableSpec], &[StoredTarget], StartMode),
-    (facts, parts_are_logged): (&SourceFacts, bool),
+    (facts, partial_row_images): (&SourceFacts, bool),
     hold: &mut Hold,
 ) -> Result<(u32, Option<Marks>, Found), RunError> {
     let config::Sink::Doris(doris) = &config.sink else { return Err(StopReason::Fault.stopped("no Doris to ask")) };
@@ -42,7 +42,7 @@ pub(crate) async fn own<B: Backend>(
     let search = Search {
         targets: if past == StartMode::Kept { kept((state, pending), targets, tables) } else { Vec::new() },
         pending,
-        live_too: parts_are_logged,
+        live_too: partial_row_images,
         early: doris.delivery == Delivery::AtLeastOnce,
         ahead: doris.delivery == Delivery::Label,
         servers: facts.servers(),

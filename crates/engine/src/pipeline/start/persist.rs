@@ -12,7 +12,7 @@ use super::survey::Survey;
 use super::{missing, reshape};
 use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::first_number;
-use crate::checkpoint::{Backend, Remark, Store, StoredTarget};
+use crate::checkpoint::{Backend, MetadataKey, Store, StoredTarget};
 use crate::config::{self, Config, SnapshotMode};
 use crate::delivery::{TargetNo, TargetOffset};
 use crate::error::RunError;
@@ -54,12 +54,12 @@ pub(crate) async fn persist<B: Backend>(
             .with_source(e)
     })?;
     // First, so that no history of another binlog is stored with this source.
-    if store.remark(Remark::History)?.as_ref() != Some(&offset.history) {
-        store.set_remark(Remark::History, &offset.history)?;
+    if store.metadata(MetadataKey::History)?.as_ref() != Some(&offset.history) {
+        store.set_metadata(MetadataKey::History, &offset.history)?;
     }
     store.set_source(era, &offset.source, &stream)?;
-    store.clear_remark(Remark::Rebuild)?;
-    store.clear_remark(Remark::RebuildIsAutomatic)?;
+    store.clear_metadata(MetadataKey::Rebuild)?;
+    store.clear_metadata(MetadataKey::RebuildIsAutomatic)?;
     if store.begins_to_follow(era)? && past == StartMode::Kept {
         tracing::info!(
             "schema changes are now applied to the targets. To stop at a schema change as before, set schema.changes \
@@ -76,8 +76,8 @@ pub(crate) async fn persist<B: Backend>(
     }
     log_removal(&layout.survey);
     let protected = known.config.table_rules.protected_tables();
-    if store.remark::<Vec<String>>(Remark::ProtectedTables)?.unwrap_or_default() != protected {
-        store.set_remark(Remark::ProtectedTables, &protected)?;
+    if store.metadata::<Vec<String>>(MetadataKey::ProtectedTables)?.unwrap_or_default() != protected {
+        store.set_metadata(MetadataKey::ProtectedTables, &protected)?;
     }
     layout.executor.persist(store)?;
     Ok(new)
@@ -132,8 +132,8 @@ fn store_tables<B: Backend>(
         let mut exposures =
             exposure::all(([former, config], plan.case), (&plan.routing.targets, pending), changed, up_to);
         if !exposures.is_empty() && matches!(config.sink, config::Sink::Doris(_)) {
-            exposures.extend(store.remark::<Vec<Exposure>>(Remark::Exposures)?.unwrap_or_default());
-            store.set_remark(Remark::Exposures, &exposures)?;
+            exposures.extend(store.metadata::<Vec<Exposure>>(MetadataKey::Exposures)?.unwrap_or_default());
+            store.set_metadata(MetadataKey::Exposures, &exposures)?;
             let why = "which may contain the clear text of a column that is now hidden";
             match std::fs::remove_file(config.state_dir.join(REPAIRS)) {
                 Ok(()) => tracing::warn!("deleted {REPAIRS}, {why}"),

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::checkpoint::resume::ReplayHead;
-use crate::checkpoint::{Backend, Relocation, Remark, SourceState, Store};
+use crate::checkpoint::{Backend, MetadataKey, Relocation, SourceState, Store};
 use crate::delivery::{TargetOffset, resume};
 use crate::error::RunError;
 use crate::offset::XaCheckpoint;
@@ -22,10 +22,10 @@ pub(super) async fn rebuild_all<B: Backend>(
     layout: &mut Layout,
     store: &mut Store<B>,
 ) -> Result<(), RunError> {
-    if store.remark::<ReplayHead>(Remark::ReplayHead)?.is_some() {
+    if store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?.is_some() {
         store.end_replay(layout.era)?;
     }
-    let is_automatic = store.remark(Remark::RebuildIsAutomatic)?.unwrap_or(false);
+    let is_automatic = store.metadata(MetadataKey::RebuildIsAutomatic)?.unwrap_or(false);
     store.set_lineage(layout.era, &layout.survey.pending.lineage)?;
     let (Known { facts, state, .. }, Layout { era, executor, removal, recovered, .. }) = (&*known, &mut *layout);
     let (era, from, now) = (*era, resume(&state.stream, recovered), facts.now());
@@ -52,7 +52,7 @@ pub(super) async fn rebuild_all<B: Backend>(
             notes: BTreeMap::new(),
             history: History::default(),
             keeps_ids: false,
-            completes: Some(Remark::Rebuild),
+            completes: Some(MetadataKey::Rebuild),
         },
     )?;
     tracing::warn!(

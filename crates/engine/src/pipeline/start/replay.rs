@@ -8,8 +8,8 @@ use super::continuity::{Candidate, Continuation, Stored, check};
 use super::identify::Known;
 use super::layout::Layout;
 use super::uncertain::{Verdict, settle};
+use crate::checkpoint::MetadataKey;
 use crate::checkpoint::Relocation;
-use crate::checkpoint::Remark;
 use crate::checkpoint::resume::{ReplayHead, ResumeRequest, Stop};
 use crate::checkpoint::{Backend, Store};
 use crate::delivery::{TargetNo, TargetState, resume};
@@ -69,12 +69,12 @@ pub(super) async fn begin<B: Backend>(
     store: &mut Store<B>,
     stored: &Stored,
 ) -> Result<bool, RunError> {
-    let Some(mut request) = store.remark::<ResumeRequest>(Remark::Resume)? else { return Ok(false) };
+    let Some(mut request) = store.metadata::<ResumeRequest>(MetadataKey::Resume)? else { return Ok(false) };
     // A changed configuration is applied first, since it may make points unusable. The loop then restarts.
     let survey = &layout.survey;
     let is_reconfigured =
         survey.former.is_some() || survey.new_targets().next().is_some() || !survey.plan.routing.released.is_empty();
-    if is_reconfigured || store.remark::<ReplayHead>(Remark::ReplayHead)?.is_some() {
+    if is_reconfigured || store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?.is_some() {
         return Ok(false);
     }
     let (mut positions, mut resumed) = (stored.positions.clone(), BTreeMap::new());
@@ -125,10 +125,12 @@ pub(super) async fn begin<B: Backend>(
         store.begin_replay(layout.era, &positions, &head, &layout.executor.take_writes())?;
     }
     if request.targets.is_empty() {
-        store.clear_remark(Remark::Resume)?;
+        store.clear_metadata(MetadataKey::Resume)?;
     } else {
-        store
-            .set_remark(Remark::Resume, &ResumeRequest { not_before: unix_seconds().saturating_add(60), ..request })?;
+        store.set_metadata(
+            MetadataKey::Resume,
+            &ResumeRequest { not_before: unix_seconds().saturating_add(60), ..request },
+        )?;
     }
     Ok(!head.targets.is_empty())
 }
@@ -140,7 +142,7 @@ pub(super) fn end<B: Backend>(
     store: &mut Store<B>,
     begin: &SourceOffset,
 ) -> Result<bool, RunError> {
-    let Some(head) = store.remark::<ReplayHead>(Remark::ReplayHead)? else { return Ok(false) };
+    let Some(head) = store.metadata::<ReplayHead>(MetadataKey::ReplayHead)? else { return Ok(false) };
     if behind(layout, begin, &head).next().is_some() {
         return Ok(false);
     }
@@ -172,7 +174,7 @@ pub(super) fn abandon<B: Backend>(
     store: &mut Store<B>,
     begin: &SourceOffset,
 ) -> Result<bool, RunError> {
-    let Some(head) = store.remark::<ReplayHead>(Remark::ReplayHead)? else { return Ok(false) };
+    let Some(head) = store.metadata::<ReplayHead>(MetadataKey::ReplayHead)? else { return Ok(false) };
     for no in Vec::from_iter(behind(layout, begin, &head)) {
         layout.executor.fail(
             no,

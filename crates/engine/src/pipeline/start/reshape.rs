@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::executor::Executor;
-use crate::checkpoint::{Quarantine, Renewal, Sweep, TableNotes, first_number};
+use crate::checkpoint::{DetachedTable, Quarantine, Sweep, TableNotes, first_number};
 use crate::config::{Config, NameCase};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
@@ -78,7 +78,11 @@ fn place(
 
 /// The history of a table that is not captured at present would continue when the table returns. Without a schema its
 /// shapes cannot be compared, so any change of its settings stops it.
-pub(super) fn end_histories([old, new]: [&Config; 2], case: NameCase, renewal: &Renewal) -> Option<Renewal> {
+pub(super) fn end_histories(
+    [old, new]: [&Config; 2],
+    case: NameCase,
+    renewal: &DetachedTable,
+) -> Option<DetachedTable> {
     if !settings_differ([old, new], case, (&renewal.database, &renewal.table)) {
         return None;
     }

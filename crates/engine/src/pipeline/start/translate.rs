@@ -6,7 +6,7 @@ use std::time::Duration;
 use millstream_binlog::{MariaGtid, MariaGtidList, Position};
 use millstream_wire::{ConnectOptions, Connection};
 
-use crate::checkpoint::{Relocation, Remark, SourceState};
+use crate::checkpoint::{MetadataKey, Relocation, SourceState};
 use crate::config::Config;
 use crate::delivery::{SourceOffset, TxnId};
 use crate::error::{REBUILD_HINT, accept_hint};
@@ -56,7 +56,7 @@ pub(super) async fn to_mariadb(
     stored: &Relocation,
     accepted: &[String],
 ) -> Result<Result<Relocation, Unfit>, ScanError> {
-    let mut to = Relocation { keeps_ids: false, completes: Some(Remark::Accepted), ..stored.clone() };
+    let mut to = Relocation { keeps_ids: false, completes: Some(MetadataKey::Accepted), ..stored.clone() };
 
     to.notes.values_mut().for_each(|notes| drop(notes.since.take_if(|since| stored.stream.passed.is_superset(since))));
     let known: BTreeMap<&Position, &GtidsAt> = stored.history.gtids.iter().map(|at| (&at.position, at)).collect();

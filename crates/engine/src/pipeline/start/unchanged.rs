@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::client::DorisClient;
 
-use crate::checkpoint::{Backend, Remark, Store, StoredTarget};
+use crate::checkpoint::{Backend, MetadataKey, Store, StoredTarget};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::targets::planned;
@@ -58,6 +58,6 @@ impl Unchanged {
             return Ok(());
         }
         self.same.extend(digests(client, &self.others).await);
-        Ok(store.set_remark(Remark::CheckedTargets, &self.same)?)
+        Ok(store.set_metadata(MetadataKey::CheckedTargets, &self.same)?)
     }
 }

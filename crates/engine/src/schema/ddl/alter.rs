@@ -3,7 +3,7 @@
 use crate::schema::ddl::TableName;
 use crate::schema::ddl::column::{Collating, Definition, definition};
 use crate::schema::ddl::cursor::is_primary;
-use crate::schema::ddl::cursor::{Cursor, is_over, skip, word_or_text};
+use crate::schema::ddl::cursor::{Cursor, at_clause_end, skip, word_or_text};
 use crate::schema::ddl::literal::{Literal, literal};
 use crate::schema::ddl::token::Token;
 
@@ -25,13 +25,13 @@ pub(crate) enum Clause {
     /// Adds a foreign key.
     ForeignKey,
     /// Adds an index.
-    MakesIndex { unique: bool },
+    AddsIndex { unique: bool },
     /// An index is dropped, renamed or hidden.
-    LosesIndex(String),
+    DropsIndex(String),
     /// Adds columns. With `if_missing` (IF NOT EXISTS), existing ones are skipped.
     Adds { columns: Vec<Definition>, if_missing: bool },
     /// Drops the primary key.
-    LosesKey,
+    DropsPrimaryKey,
     /// Adds a primary key on these columns.
     AddsKey(Vec<String>),
     /// CONVERT TO CHARACTER SET.
@@ -39,11 +39,11 @@ pub(crate) enum Clause {
     /// The table gets another default character set or collation. Existing columns keep theirs.
     Collates(Collating),
     /// Drops or truncates partitions.
-    LosesRows,
+    DropsPartitionRows,
     /// MODIFY or CHANGE COLUMN. With `if_exists`, a missing column is skipped.
     Defines { column: String, if_exists: bool, definition: Box<Definition> },
     /// Drops a column.
-    Loses { column: String, if_exists: bool },
+    DropsColumn { column: String, if_exists: bool },
     /// Renames a column.
     Names { column: String, to: String, if_exists: bool },
     /// Changes a column's default without changing rows.
@@ -59,7 +59,7 @@ pub(crate) enum Clause {
 impl AlterTable {
     /// Whether it drops, truncates or exchanges a partition.
     pub(crate) fn loses_partition(&self) -> bool {
-        matches!(self.clauses.last(), Some(Clause::LosesRows | Clause::Exchanges(_)))
+        matches!(self.clauses.last(), Some(Clause::DropsPartitionRows | Clause::Exchanges(_)))
     }
 
     /// The old and the new name of each column that it renames.
@@ -98,7 +98,7 @@ impl AlterTable {
     pub(crate) fn checks_rows(&self) -> bool {
         self.clauses.iter().any(|clause| match clause {
             Clause::Same { checks } => *checks,
-            Clause::MakesIndex { unique } => *unique,
+            Clause::AddsIndex { unique } => *unique,
             Clause::ForeignKey | Clause::AddsKey(_) => true,
             Clause::Adds { columns, .. } => columns.iter().any(|column| column.unique || column.primary),
             Clause::Defines { definition, .. } => definition.unique || definition.primary,
@@ -112,8 +112,8 @@ impl AlterTable {
         self.clauses.iter().all(|clause| match clause {
             Clause::Same { checks } => !(ignore && *checks),
             Clause::ForeignKey => !ignore,
-            Clause::MakesIndex { unique } => !(ignore && *unique),
-            Clause::LosesIndex(_) | Clause::Collates(_) => true,
+            Clause::AddsIndex { unique } => !(ignore && *unique),
+            Clause::DropsIndex(_) | Clause::Collates(_) => true,
             _ => false,
         })
     }
@@ -200,7 +200,7 @@ fn partitions(c: &mut Cursor<'_>) -> Option<Option<Clause>> {
     } else if c.take_all(&["CONVERT", "TABLE"]) {
         Clause::Exchanges(c.table()?)
     } else if c.take_all(&["DROP", "PARTITION"]) || c.take_all(&["TRUNCATE", "PARTITION"]) {
-        Clause::LosesRows
+        Clause::DropsPartitionRows
     } else if c.take_any(&["DISCARD", "IMPORT"]) {
         Clause::Changes
     } else {
@@ -238,7 +238,7 @@ fn add(c: &mut Cursor<'_>) -> Option<Clause> {
         return Some(found);
     }
     if c.take_any(&["INDEX", "KEY", "FULLTEXT", "SPATIAL"]) {
-        return Some(Clause::MakesIndex { unique: false });
+        return Some(Clause::AddsIndex { unique: false });
     }
     // `SYSTEM VERSIONING`, `PERIOD FOR SYSTEM_TIME (…)`
     if c.clone().take_all(&["SYSTEM", "VERSIONING"]) || c.clone().take_all(&["PERIOD", "FOR"]) {
@@ -280,7 +280,7 @@ fn converts(c: &mut Cursor<'_>) -> Option<Clause> {
 
 fn constraint(c: &mut Cursor<'_>) -> Option<Clause> {
     if c.take("UNIQUE") {
-        Some(Clause::MakesIndex { unique: true })
+        Some(Clause::AddsIndex { unique: true })
     } else if c.take("FOREIGN") {
         Some(Clause::ForeignKey)
     } else if c.take("CHECK") {
@@ -311,7 +311,7 @@ fn drop_part(c: &mut Cursor<'_>) -> Option<Clause> {
         return Some(SAME);
     }
     if c.take_all(&["PRIMARY", "KEY"]) {
-        return Some(Clause::LosesKey);
+        return Some(Clause::DropsPrimaryKey);
     }
     if c.take_all(&["SYSTEM", "VERSIONING"]) || c.take_all(&["PERIOD", "FOR"]) {
         return Some(Clause::Changes);
@@ -322,11 +322,11 @@ fn drop_part(c: &mut Cursor<'_>) -> Option<Clause> {
     }
     c.take("COLUMN");
     let if_exists = c.if_exists()?;
-    Some(Clause::Loses { column: c.name()?, if_exists })
+    Some(Clause::DropsColumn { column: c.name()?, if_exists })
 }
 
 fn lost(index: String) -> Clause {
-    if is_primary(&index) { Clause::LosesKey } else { Clause::LosesIndex(index) }
+    if is_primary(&index) { Clause::DropsPrimaryKey } else { Clause::DropsIndex(index) }
 }
 
 fn alter_part(c: &mut Cursor<'_>) -> Option<Clause> {
@@ -342,7 +342,7 @@ fn alter_part(c: &mut Cursor<'_>) -> Option<Clause> {
     c.if_exists()?;
     let column = c.name()?;
     Some(if c.take_all(&["SET", "DEFAULT"]) {
-        Clause::Default { column, default: literal(c).filter(|_| is_over(c)).unwrap_or(Literal::Other) }
+        Clause::Default { column, default: literal(c).filter(|_| at_clause_end(c)).unwrap_or(Literal::Other) }
     } else if c.take_all(&["DROP", "DEFAULT"]) {
         Clause::Default { column, default: Literal::Missing }
     } else if c.take("SET") && c.take_any(&["VISIBLE", "INVISIBLE"]) {
@@ -415,7 +415,7 @@ fn options(c: &mut Cursor<'_>) -> Option<Clause> {
         "TRANSACTIONAL",
     ];
     let (mut found, mut collating) = (SAME, Collating::default());
-    while !is_over(c) {
+    while !at_clause_end(c) {
         c.take("DEFAULT");
         if collating.take(c)? {
             continue;

@@ -10,7 +10,7 @@ use crate::schema::ddl::facts::{Facts, Name, Question, Routine, View};
 use crate::schema::ddl::token::Tokens;
 
 /// The maximum number of objects inspected per statement. Servers do not nest deeper either.
-const MOST: usize = 1000;
+const MAX_OBJECTS: usize = 1000;
 
 /// The direct and indirect effects of a write.
 #[derive(Debug, Default)]
@@ -107,7 +107,7 @@ pub(crate) fn follow<'s>(
         } else {
             return found;
         }
-        if tables.len().max(calls.len()) > MOST {
+        if tables.len().max(calls.len()) > MAX_OBJECTS {
             return found;
         }
     }

@@ -1,6 +1,6 @@
 //! Parses a column definition.
 
-use crate::schema::ddl::cursor::{Cursor, is_over, word_or_text};
+use crate::schema::ddl::cursor::{Cursor, at_clause_end, word_or_text};
 use crate::schema::ddl::literal::{Literal, literal};
 use crate::schema::ddl::token::Token;
 
@@ -63,7 +63,7 @@ pub(crate) enum Place {
 
 /// Parses what follows a column's name. `inside`: the definition is part of a list in brackets.
 pub(crate) fn definition(c: &mut Cursor<'_>, name: String, inside: bool) -> Option<Definition> {
-    let is_over = |c: &Cursor<'_>| is_over(c) || inside && c.is_symbol(b')');
+    let at_clause_end = |c: &Cursor<'_>| at_clause_end(c) || inside && c.is_symbol(b')');
     let mut d = Definition { name, ..Definition::default() };
     type_name(c, &mut d)?;
     let has_labels = ["enum", "set"].contains(&d.ty.as_str());
@@ -82,10 +82,10 @@ pub(crate) fn definition(c: &mut Cursor<'_>, name: String, inside: bool) -> Opti
             }
         }
     }
-    while !is_over(c) {
+    while !at_clause_end(c) {
         if !(attribute(c, &mut d)? || constraint(c, &mut d)? || string_attribute(c, &mut d.collating)?) {
             d.other = true;
-            while !is_over(c) {
+            while !at_clause_end(c) {
                 c.step()?;
             }
         }

@@ -174,14 +174,14 @@ pub(crate) const fn is_primary(index: &str) -> bool {
 
 /// Skips the rest of a clause.
 pub(crate) fn skip(c: &mut Cursor<'_>) -> Option<()> {
-    while !is_over(c) {
+    while !at_clause_end(c) {
         c.step()?;
     }
     Some(())
 }
 
 /// Whether the cursor is at the end of a clause.
-pub(crate) fn is_over(c: &Cursor<'_>) -> bool {
+pub(crate) fn at_clause_end(c: &Cursor<'_>) -> bool {
     matches!(c.peek(), None | Some(Token::Symbol(b',' | b';'))) || is_partitioning(c)
 }
 

@@ -87,7 +87,7 @@ impl Evolution {
 
     /// An evolution to the catalog's definition `now`. Columns are matched by name, after the renames in `clauses`.
     pub(crate) fn seen(known: &Known<'_>, now: &Seen, clauses: &[Clause], rows: Rows) -> Self {
-        let names: Vec<Option<&str>> = known.schema.columns.iter().map(|c| name_behind(&c.name, clauses)).collect();
+        let names: Vec<Option<&str>> = known.schema.columns.iter().map(|c| name_after(&c.name, clauses)).collect();
         let was = |now: &Column| names.iter().position(|name| name.is_some_and(|name| same(name, &now.name)));
         let catalog = FromCatalog { index: now.index.clone(), whole: now.whole, log_end: now.log_end.clone() };
         let mut evolution = Self {
@@ -139,9 +139,9 @@ impl Evolution {
 }
 
 /// A column's name after these clauses; `None` if it is dropped.
-fn name_behind<'a>(name: &'a str, clauses: &'a [Clause]) -> Option<&'a str> {
+fn name_after<'a>(name: &'a str, clauses: &'a [Clause]) -> Option<&'a str> {
     let of_clause = |clause: &'a Clause| match clause {
-        Clause::Loses { column, .. } if same(column, name) => Some(None),
+        Clause::DropsColumn { column, .. } if same(column, name) => Some(None),
         Clause::Names { column, to, .. } if same(column, name) => Some(Some(to.as_str())),
         Clause::Defines { column, definition, .. } if same(column, name) => Some(Some(definition.name.as_str())),
         _ => None,
@@ -205,7 +205,7 @@ pub(crate) fn evolve(known: &Known<'_>, alter: &AlterTable, resolver: Resolver<'
     let mut table = Table { known, resolver, items: Vec::new(), rows: Rows::Same };
     // Like the server, first handle the columns that keep their position, then the added and moved ones.
     for (ordinal, column) in known.schema.columns.iter().enumerate() {
-        if name_behind(&column.name, &alter.clauses).is_some() {
+        if name_after(&column.name, &alter.clauses).is_some() {
             table.carry_over(ordinal, column, alter)?;
         }
     }
@@ -285,7 +285,7 @@ impl Table<'_> {
                 self.items.remove(added(column)?);
                 self.add(definition, false)
             }
-            Clause::Loses { column, if_exists }
+            Clause::DropsColumn { column, if_exists }
             | Clause::Names { column, if_exists, .. }
             | Clause::Defines { column, if_exists, .. }
                 if before(column).is_none() =>
@@ -308,7 +308,7 @@ impl Table<'_> {
             }
             Clause::Adds { columns, if_missing } => columns.iter().try_for_each(|column| self.add(column, *if_missing)),
             Clause::Default { column, default } => self.set_default(column, default),
-            Clause::Renames(_) | Clause::Exchanges(_) | Clause::LosesRows | Clause::Changes => None,
+            Clause::Renames(_) | Clause::Exchanges(_) | Clause::DropsPartitionRows | Clause::Changes => None,
             _ => Some(()),
         }
     }
@@ -377,7 +377,7 @@ impl Table<'_> {
         }
         let kept = known.schema.key.iter().map(|i| self.items.iter().position(|item| item.was == Some(*i)));
         let kept: Option<Vec<usize>> = kept.collect();
-        let loses = known.index.is_none() && alter.clauses.contains(&Clause::LosesKey);
+        let loses = known.index.is_none() && alter.clauses.contains(&Clause::DropsPrimaryKey);
         let key = match key {
             // Only the catalog can show whether the new primary key should replace the current key.
             Some(_) if known.index.is_some() || known.schema.key.is_empty() => return None,

@@ -30,10 +30,10 @@ pub(super) fn check_statement(sql: &[u8], session: Session<'_>) -> bool {
     assert!(keys.iter().all(|key| !key.columns.is_empty() && key.columns.len() == key.referenced.len()), "{text}");
     let Ok(effect) = judge(&statement, &context, &shop) else { return false };
     if statement == Statement::Unknown && text.starts_with("ALTER TABLE orders A") {
-        assert!(!effect.harms.is_empty(), "skipped: {text}");
+        assert!(!effect.impacts.is_empty(), "skipped: {text}");
     }
     let mut predicted = false;
-    for harm in effect.harms {
+    for harm in effect.impacts {
         let Follow::Evolve(evolution) = harm.follow else { continue };
         assert!(is_sound(&evolution, &shop), "{text}: {evolution:?}");
         predicted = true;

@@ -65,7 +65,7 @@ pub(crate) struct Effect {
     /// The rule under which the statement is counted if it affects no captured table.
     pub(crate) rule: SkipRule,
     /// The tables whose targets no longer match the source.
-    pub(crate) harms: Vec<Harm>,
+    pub(crate) impacts: Vec<TableImpact>,
     /// A table of which only defaults change.
     pub(crate) defaults: Option<Box<Evolution>>,
     /// Possible writes by triggers or routines that cannot be inspected.
@@ -76,7 +76,7 @@ pub(crate) struct Effect {
 
 /// A change to a captured table that row events do not show.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Harm {
+pub(crate) struct TableImpact {
     pub(crate) table: Name,
     pub(crate) what: String,
     /// The table no longer exists in the source. Its targets are still valid, but get no more changes.
@@ -116,7 +116,7 @@ pub(crate) struct Unseen {
 
 impl Effect {
     const fn none(rule: SkipRule) -> Self {
-        Self { rule, harms: Vec::new(), defaults: None, unseen: None, written: Vec::new() }
+        Self { rule, impacts: Vec::new(), defaults: None, unseen: None, written: Vec::new() }
     }
 }
 
@@ -156,8 +156,8 @@ impl<'a> Judge<'a> {
 
     fn harm(&mut self, known: Known<'_>, what: String, follow: Follow) {
         let table = known.name();
-        if !self.effect.harms.iter().any(|h| h.table == table) {
-            self.effect.harms.push(Harm { table, what, gone: false, follow });
+        if !self.effect.impacts.iter().any(|h| h.table == table) {
+            self.effect.impacts.push(TableImpact { table, what, gone: false, follow });
         }
     }
 
@@ -167,8 +167,8 @@ impl<'a> Judge<'a> {
         match self.c.facts.tables.get(&table) {
             Some(exists) => {
                 let gone = !exists;
-                if !self.effect.harms.iter().any(|h| h.table == table) {
-                    self.effect.harms.push(Harm { table, what, gone, follow });
+                if !self.effect.impacts.iter().any(|h| h.table == table) {
+                    self.effect.impacts.push(TableImpact { table, what, gone, follow });
                 }
             }
             None => {
@@ -306,7 +306,7 @@ impl<'a> Judge<'a> {
         let (mut keeps, mut key) = (true, None);
         for clause in &alter.clauses {
             keeps &= self.keeps(known, (clause, alter.ignore), &resolver, &mut defaults);
-            if let Clause::LosesIndex(lost) = clause {
+            if let Clause::DropsIndex(lost) = clause {
                 key = key.or_else(|| lost_key(known, lost));
             }
         }
@@ -329,7 +329,7 @@ impl<'a> Judge<'a> {
     fn follow(&mut self, known: Known<'_>, alter: &AlterTable, resolver: Resolver<'_>) -> Follow {
         // Only options such as ALGORITHM can precede a partition operation.
         match alter.clauses.last() {
-            Some(Clause::LosesRows) => return Follow::rows(known, Rows::Dropped),
+            Some(Clause::DropsPartitionRows) => return Follow::rows(known, Rows::Dropped),
             Some(Clause::Exchanges(_)) => return Follow::rows(known, Rows::Exchanged),
             _ => {}
         }
@@ -402,9 +402,9 @@ impl<'a> Judge<'a> {
         match clause {
             Clause::Same { checks } => !(ignore && *checks),
             Clause::ForeignKey => !ignore,
-            Clause::MakesIndex { unique } => !(ignore && *unique),
+            Clause::AddsIndex { unique } => !(ignore && *unique),
             Clause::Adds { columns, if_missing } => *if_missing && columns.iter().all(|c| find(&c.name).is_some()),
-            Clause::Loses { column, if_exists } | Clause::Names { column, if_exists, .. } => {
+            Clause::DropsColumn { column, if_exists } | Clause::Names { column, if_exists, .. } => {
                 *if_exists && find(column).is_none()
             }
             Clause::Default { column, default } => find(column)
@@ -414,11 +414,11 @@ impl<'a> Judge<'a> {
                 let same = same_column(known, ordinal, definition, resolver).filter(|_| is_current);
                 same.is_some_and(|default| !(ignore && definition.unique) && set_default(ordinal, default))
             }
-            Clause::LosesIndex(_) | Clause::Collates(_) => true,
-            Clause::LosesKey
+            Clause::DropsIndex(_) | Clause::Collates(_) => true,
+            Clause::DropsPrimaryKey
             | Clause::AddsKey(_)
             | Clause::Converts(_)
-            | Clause::LosesRows
+            | Clause::DropsPartitionRows
             | Clause::Renames(_)
             | Clause::Exchanges(_)
             | Clause::Changes => false,
@@ -466,7 +466,7 @@ impl<'a> Judge<'a> {
             .all()
             .filter(|k| {
                 let database = k.schema.database.as_str();
-                let is_known = self.effect.harms.iter().any(|h| case.same(&h.table.0, database));
+                let is_known = self.effect.impacts.iter().any(|h| case.same(&h.table.0, database));
                 !is_known && reached(database) && (unnamed(database) || of_view(database) || found.any_view)
             })
             .collect();
@@ -474,7 +474,7 @@ impl<'a> Judge<'a> {
             let what = what("may have changed, through a trigger, view or function,", known);
             self.harm(known, what, Follow::LeaveOut);
         }
-        if let (Some(of), true) = (found.unseen, self.effect.harms.is_empty()) {
+        if let (Some(of), true) = (found.unseen, self.effect.impacts.is_empty()) {
             let may = tables.all().filter(|k| reached(&k.schema.database)).map(|k| k.name()).collect();
             self.effect.unseen = Some(Unseen { of, may });
         }

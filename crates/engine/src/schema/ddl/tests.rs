@@ -273,8 +273,8 @@ fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, f
         Err(Question { tables, written, routines, definitions, .. }) => {
             format!("ask {}", names(&mut tables.iter().chain(&written).chain(&routines).chain(&definitions)))
         }
-        Ok(Effect { harms, defaults, unseen, .. }) => {
-            let mut said: Vec<String> = harms
+        Ok(Effect { impacts, defaults, unseen, .. }) => {
+            let mut said: Vec<String> = impacts
                 .iter()
                 .map(|h| format!("{}{}", h.table.1, if h.gone { " gone" } else { "" }))
                 .chain(defaults.iter().flat_map(|e| {
@@ -548,7 +548,7 @@ fn evolved(clauses: &str, mode: u64) -> String {
         migrations: &Migrations::default(),
     };
     let effect = judge(&read(sql.as_bytes(), mode, false), &context, &Shop::new()).unwrap();
-    let Some(harm) = effect.harms.first() else { return "-".to_owned() };
+    let Some(harm) = effect.impacts.first() else { return "-".to_owned() };
     let Follow::Evolve(e) = &harm.follow else { return format!("{:?}", harm.follow) };
     let columns = e.schema.columns.iter().zip(&e.was).zip(&e.defaults);
     let columns = columns.filter(|((c, was), _)| {

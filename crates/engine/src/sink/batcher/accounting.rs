@@ -83,6 +83,6 @@ impl Batcher {
     /// Moves a target's batch to the spill file.
     pub(crate) fn force_spill(&mut self, target: usize) {
         self.join_encoders().unwrap();
-        assert!(self.put_away(target).unwrap());
+        assert!(self.spill_batch(target).unwrap());
     }
 }

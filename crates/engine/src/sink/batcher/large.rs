@@ -89,7 +89,7 @@ impl Batcher {
         }
         let Some((row, whole)) = row else { return Ok(true) };
         match (whole, meta.op) {
-            (true, _) if !partial_updates => self.put_behind(target, meta, &row)?,
+            (true, _) if !partial_updates => self.spill_full_row(target, meta, &row)?,
             // The delete does not contain the values that made the change huge.
             (false, Op::Delete) => return Ok(false),
             _ => self.put_with_references(target, meta, &row)?,
@@ -144,8 +144,8 @@ impl Batcher {
     }
 
     /// Spills a full row after the target's pending rows.
-    fn put_behind(&mut self, target: usize, meta: &RowMeta<'_>, row: &Values<'_>) -> Result<(), RunError> {
-        self.put_away(target)?;
+    fn spill_full_row(&mut self, target: usize, meta: &RowMeta<'_>, row: &Values<'_>) -> Result<(), RunError> {
+        self.spill_batch(target)?;
         let Some(OpenLoad { writer: Writer::Doris { encoder, .. }, spilled, created, .. }) =
             self.targets.get_mut(target)
         else {

@@ -33,14 +33,14 @@ impl Batcher {
     pub(crate) fn largest(&mut self) -> Option<usize> {
         // While its table is changed a target gets no load: rows that cannot be spilled stay in memory.
         let stays = |t: &OpenLoad| t.gate.holds_loads() && (t.partial_updates || t.has_scan_rows);
-        let movable = |this: &Self, i: usize| this.target(i).is_some_and(|t| !stays(t)) && this.bytes_here(i) > 0;
+        let movable = |this: &Self, i: usize| this.target(i).is_some_and(|t| !stays(t)) && this.bytes_in_memory(i) > 0;
         while let Some(next) = self.fullest.pop() {
             if movable(self, next) {
                 return Some(next);
             }
         }
         let mut all: Vec<usize> = self.active().map(|(i, _)| i).filter(|i| movable(self, *i)).collect();
-        all.sort_unstable_by_key(|i| self.bytes_here(*i));
+        all.sort_unstable_by_key(|i| self.bytes_in_memory(*i));
         self.fullest = all.split_off(all.len().saturating_sub(all.len().div_ceil(64)));
         self.fullest.pop()
     }
@@ -50,7 +50,7 @@ impl Batcher {
     pub(crate) fn spill(&mut self, target: usize) -> Result<bool, RunError> {
         self.join_encoders()?;
         if self.is_bulk(target) {
-            return self.put_away(target);
+            return self.spill_batch(target);
         }
         let limit = self.load_limit(target);
         // A load larger than the memory limit can only be collected in the spill file.
@@ -70,11 +70,11 @@ impl Batcher {
         if self.targets.get(target).filter(may).is_none() || few_loads && !behind {
             return Ok(false);
         }
-        self.put_away(target)
+        self.spill_batch(target)
     }
 
     /// Moves a target's batch to the file; `false` if it has none.
-    pub(super) fn put_away(&mut self, target: usize) -> Result<bool, RunError> {
+    pub(super) fn spill_batch(&mut self, target: usize) -> Result<bool, RunError> {
         let is_bulk = self.is_bulk(target);
         let Some(t) = self.targets.get_mut(target) else { return Ok(false) };
         t.spilled.keeps_duplicates |= is_bulk || t.spilled.rows() >= MOST_ROWS;
@@ -100,7 +100,7 @@ impl Batcher {
         self.join_encoders()?;
         let is_bulk = self.is_bulk(target);
         if is_bulk {
-            self.put_away(target)?;
+            self.spill_batch(target)?;
         } else {
             self.count_for_bulk(target, done != [KeyRange::default()]);
         }

@@ -2,7 +2,7 @@
 //! reloaded.
 
 use crate::delivery::LoadId;
-use crate::sink::doris::{CommitStrategy, DorisSink, Matter};
+use crate::sink::doris::{CommitStrategy, DorisSink, TableRole};
 use crate::sink::event::SinkEvent;
 use crate::sink::open_load::OpenLoad;
 
@@ -11,7 +11,7 @@ impl DorisSink {
     /// `is_wanted` by another shard.
     pub(crate) fn detach(&mut self, target: &OpenLoad, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
         self.staged.remove(&target.no);
-        self.names.remove(&Matter::Target(target.no));
+        self.names.remove(&TableRole::Target(target.no));
         if !self.publishing.is_unseen(target.no) {
             self.last.remove(&target.no);
         }

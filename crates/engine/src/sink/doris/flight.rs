@@ -9,7 +9,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use crate::delivery::LoadId;
-use crate::sink::doris::patience::Telling;
+use crate::sink::doris::retry::LogThrottle;
 use crate::sink::event::Failed;
 
 /// Epochs stop waiting for a load that has been rejected for this long.
@@ -60,7 +60,7 @@ struct Flight {
     refused: Option<(Instant, String)>,
     /// Its concurrency permit, which is released at the first rejection.
     turn: Option<OwnedSemaphorePermit>,
-    telling: Telling,
+    telling: LogThrottle,
 }
 
 /// All loads and commits in flight.
@@ -93,13 +93,13 @@ impl Flights {
     }
 
     /// Starts tracking a load or its commit.
-    pub(crate) fn begin(&self, load: LoadId, bytes: u64, turn: Option<OwnedSemaphorePermit>) -> OnWay {
+    pub(crate) fn begin(&self, load: LoadId, bytes: u64, turn: Option<OwnedSemaphorePermit>) -> InFlightGuard {
         let began = Instant::now();
         let allowed = SILENT.saturating_add(Duration::from_secs(bytes >> 20));
         let task = tokio::task::try_id();
-        let flight = Flight { began, task, allowed, refused: None, turn, telling: Telling::since(began) };
+        let flight = Flight { began, task, allowed, refused: None, turn, telling: LogThrottle::since(began) };
         self.with(|flights| flights.insert(load, flight));
-        OnWay { load, task, flights: self.clone() }
+        InFlightGuard { load, task, flights: self.clone() }
     }
 
     /// The loads and commits that epochs should no longer wait for.
@@ -149,13 +149,13 @@ impl Flights {
 
 /// A guard that tracks a request as in flight until it is dropped.
 #[derive(Debug)]
-pub(crate) struct OnWay {
+pub(crate) struct InFlightGuard {
     load: LoadId,
     task: Option<tokio::task::Id>,
     flights: Flights,
 }
 
-impl OnWay {
+impl InFlightGuard {
     /// Attributes a refusal that outlasted all retries to the load's table, if Doris accepted other tables meanwhile.
     pub(crate) fn attribute(&self, failed: Failed) -> Failed {
         let since = self.flights.with(|flights| Some(flights.get(&self.load)?.refused.as_ref()?.0));
@@ -190,7 +190,7 @@ impl OnWay {
     }
 }
 
-impl Drop for OnWay {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
         self.flights.with(|flights| {
             if flights.get(&self.load).is_some_and(|flight| flight.task == self.task) {

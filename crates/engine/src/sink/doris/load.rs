@@ -10,14 +10,14 @@ use millstream_doris_sink::retry::Backoff;
 use millstream_doris_sink::{Format, GroupCommit, Label, SinkError};
 use tokio::sync::Semaphore;
 
-use super::patience::Tell;
+use super::retry::OnRetry;
 use crate::delivery::{LoadId, LoadRecord};
 use crate::error::RunError;
 use crate::failpoint::{Point, Subject};
 use crate::reason::StopReason;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::doris::load_log::{Head, LoadLog};
-use crate::sink::doris::patience::spoken;
+use crate::sink::doris::retry::retry_logger;
 use crate::sink::doris::txn::visible;
 use crate::sink::doris::{CommitStrategy, DorisSink};
 use crate::sink::event::{Failed, SinkEvent, Uploaded};
@@ -110,7 +110,7 @@ impl DorisSink {
                 hooks.at(Point::BeforeLoad, here).await?;
                 let style = LoadStyle { format: format?, group_commit };
                 let loaded =
-                    patient_load(&client, &load, style, &|reason| way.refused(reason), &|| way.accepted()).await;
+                    load_with_retries(&client, &load, style, &|reason| way.refused(reason), &|| way.accepted()).await;
                 let loaded = loaded.map_err(|failed| way.attribute(failed))?;
                 hooks.at(Point::AfterLoad, here).await?;
                 let txn = loaded.txn_id.ok_or_else(|| {
@@ -128,7 +128,7 @@ impl DorisSink {
     }
 
     /// Spills the bodies of late loads with `park`, and resends them from there. Returns the memory freed.
-    pub(crate) fn move_out(
+    pub(crate) fn spill_late_loads(
         &mut self,
         target: &OpenLoad,
         mut park: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
@@ -180,7 +180,7 @@ impl DorisSink {
                 hooks.at(Point::BeforeLoad, here).await?;
                 let style = LoadStyle { format: format?, ..LoadStyle::default() };
                 staging.make(&client).await.map_err(|e| Failed::of(&format!("{database}.{table}"), e))?;
-                let loaded = patient_load(&client, &load, style, &|reason| way.refused(reason), &|| ()).await?;
+                let loaded = load_with_retries(&client, &load, style, &|reason| way.refused(reason), &|| ()).await?;
                 visible(&client, &database, upload.label).await?;
                 hooks.at(Point::AfterLoad, here).await?;
                 let txn = loaded.txn_id.unwrap_or(LoadRecord::AHEAD);
@@ -202,8 +202,9 @@ impl DorisSink {
             let here = Subject::Load { load: id, database: &ahead.database, table: &ahead.table };
             let result = async {
                 hooks.at(Point::BeforeCommit, here).await?;
-                owned.lately(&client, &ahead.database).await?;
-                let txn = ahead.send_telling(&client, &load_log, before.as_ref(), &|reason| way.refused(reason)).await;
+                owned.confirm_recent(&client, &ahead.database).await?;
+                let txn =
+                    ahead.send_reporting(&client, &load_log, before.as_ref(), &|reason| way.refused(reason)).await;
                 let txn = txn.map_err(|failed| way.attribute(failed))?;
                 hooks.at(Point::AfterCommit, here).await?;
                 Ok(txn)
@@ -244,16 +245,16 @@ impl Ahead {
         let what =
             format!("{}.{}: Doris has not accepted a load of the last epoch; retrying", self.database, self.table);
         load_log.download(&self.label).map_err(RunError::from)?;
-        self.send_telling(client, load_log, before, &spoken(what)).await
+        self.send_reporting(client, load_log, before, &retry_logger(what)).await
     }
 
     /// Like `send`, but calls `tell` with the reason for each retry.
-    async fn send_telling(
+    async fn send_reporting(
         &self,
         client: &DorisClient,
         load_log: &LoadLog,
         before: Option<&(String, Label)>,
-        tell: Tell<'_>,
+        tell: OnRetry<'_>,
     ) -> Result<Option<u64>, Failed> {
         let name = format!("{}.{}", self.database, self.table);
         let (head, body) = load_log.body(&self.label).map_err(|e| {
@@ -277,16 +278,16 @@ impl Ahead {
             two_phase: TwoPhase::No,
         };
         let style = LoadStyle { format, ..LoadStyle::default() };
-        patient_load(client, &load, style, tell, &|| ()).await.map(|loaded| loaded.txn_id)
+        load_with_retries(client, &load, style, tell, &|| ()).await.map(|loaded| loaded.txn_id)
     }
 }
 
 /// Loads a batch. Table errors are retried a few times, since a running schema change can cause them. A missing table is not retried.
-async fn patient_load(
+async fn load_with_retries(
     client: &DorisClient,
     load: &Load<'_>,
     style: LoadStyle,
-    tell: Tell<'_>,
+    tell: OnRetry<'_>,
     accepted: &(dyn Fn() + Send + Sync),
 ) -> Result<Loaded, Failed> {
     let name = format!("{}.{}", load.database, load.table);
@@ -296,7 +297,7 @@ async fn patient_load(
             Ok(loaded) => return Ok(loaded),
             // Doris creates no partition during a schema change job, which may take hours.
             Err(e) if e.waits_for_schema_change() => tell(&e.to_string()),
-            Err(e) if may_mend(&e) && backoff.tries().saturating_add(1) < TABLE_TRIES => {
+            Err(e) if may_be_transient(&e) && backoff.tries().saturating_add(1) < TABLE_TRIES => {
                 tracing::warn!(table = name, label = %load.label, reason = %e, "Doris rejected a load; retrying");
                 tell(&e.to_string());
                 tokio::time::sleep(backoff.next(&mut fastrand::Rng::new())).await;
@@ -307,6 +308,6 @@ async fn patient_load(
 }
 
 /// The FE creates partitions before it counts them, so a second try would get past its limit.
-fn may_mend(e: &SinkError) -> bool {
+fn may_be_transient(e: &SinkError) -> bool {
     e.is_of_table() && !matches!(e.fatal_cause(), Some(FatalCause::UnknownTable | FatalCause::TooManyPartitions))
 }

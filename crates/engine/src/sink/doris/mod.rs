@@ -12,10 +12,10 @@ pub(crate) mod flight;
 pub(crate) mod freshness;
 pub(crate) mod load;
 pub(crate) mod load_log;
-pub(crate) mod look;
 pub(crate) mod observed;
-pub(crate) mod patience;
 mod publishing;
+pub(crate) mod retry;
+pub(crate) mod schema_check;
 mod side_table;
 pub(crate) mod tablets;
 pub(crate) mod takeover;
@@ -42,8 +42,8 @@ use crate::sink::sequence::staged_range;
 use atomic::Group;
 use flight::{Flights, Stuck};
 use load_log::LoadLog;
-use look::{Changed, Matter, Watched};
 use publishing::Publishing;
+use schema_check::{Changed, TableRole, Watched};
 use tablets::TabletMonitor;
 use takeover::{Marks, Owned};
 use txn::{Labels, all_visible, is_committed, sweep};
@@ -118,7 +118,7 @@ pub(crate) struct DorisSink {
     /// Rows and epochs that went through each staging table since it was emptied.
     staged: BTreeMap<TargetNo, (u64, u32)>,
     /// The column name checksums of tables whose columns differ from their planned definition.
-    names: BTreeMap<Matter, NameSum>,
+    names: BTreeMap<TableRole, NameSum>,
     /// The ownership marks, which a takeover replaces.
     marks: Marks,
     owned: Arc<Owned>,
@@ -259,7 +259,7 @@ impl DorisSink {
         self.statement = Some(Instant::now());
         watched.extend(self.owned.watched(&watched));
         let client = Arc::clone(&self.client);
-        self.tasks.spawn(async move { SinkEvent::Looked(look::look(&client, &watched).await) });
+        self.tasks.spawn(async move { SinkEvent::ColumnsChecked(schema_check::look(&client, &watched).await) });
         true
     }
 
@@ -304,7 +304,7 @@ impl DorisSink {
 
     /// Drops a table's cached checksum, so that the next column check describes it.
     pub(crate) fn forget_names(&mut self, lane: TargetNo) {
-        self.names.remove(&Matter::Target(lane));
+        self.names.remove(&TableRole::Target(lane));
     }
 
     /// Whether transactions are being aborted.
@@ -333,7 +333,7 @@ impl DorisSink {
                                 self.flights.committed(self.last_commit);
                             }
                         }
-                        SinkEvent::Looked(_) | SinkEvent::Moved { .. } => self.statement = None,
+                        SinkEvent::ColumnsChecked(_) | SinkEvent::Moved { .. } => self.statement = None,
                         _ => {}
                     }
                     return event;
@@ -379,7 +379,7 @@ impl DorisSink {
     }
 
     /// The expected checksum of a table's column names, if it differs from the planned definition.
-    pub(crate) fn expected(&self, matter: Matter) -> Option<NameSum> {
+    pub(crate) fn expected(&self, matter: TableRole) -> Option<NameSum> {
         self.names.get(&matter).copied()
     }
 
@@ -391,7 +391,7 @@ impl DorisSink {
     }
 
     /// Whether rows can be seen before an epoch's checkpoint is written.
-    pub(crate) const fn shows_at_once(&self) -> bool {
+    pub(crate) const fn is_visible_before_checkpoint(&self) -> bool {
         matches!(self.strategy, CommitStrategy::AtLeastOnce(_))
     }
 
@@ -409,7 +409,7 @@ impl DorisSink {
         era: u32,
         databases: &BTreeSet<String>,
     ) -> Result<(), RunError> {
-        self.marks.go_on(store, era, databases).await?;
+        self.marks.continue_in_era(store, era, databases).await?;
         self.owned = Arc::new(self.marks.owned());
         Ok(())
     }

@@ -11,16 +11,16 @@ use tokio::time::Instant;
 const FIRST: Duration = Duration::from_secs(10);
 
 /// Receives Doris' reason before each retry.
-pub(crate) type Tell<'t> = &'t (dyn Fn(&str) + Send + Sync);
+pub(crate) type OnRetry<'t> = &'t (dyn Fn(&str) + Send + Sync);
 
 /// Limits how often a long wait is logged.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Telling {
+pub(crate) struct LogThrottle {
     since: Instant,
     next: Duration,
 }
 
-impl Telling {
+impl LogThrottle {
     /// Tracks a wait that began at `since`.
     pub(crate) const fn since(since: Instant) -> Self {
         Self { since, next: FIRST }
@@ -39,8 +39,8 @@ impl Telling {
 }
 
 /// Returns a callback that logs retry reasons at increasing intervals.
-pub(crate) fn spoken(what: String) -> impl Fn(&str) + Send + Sync {
-    let telling = Mutex::new(Telling::since(Instant::now()));
+pub(crate) fn retry_logger(what: String) -> impl Fn(&str) + Send + Sync {
+    let telling = Mutex::new(LogThrottle::since(Instant::now()));
     move |reason| {
         let due = telling.lock().unwrap_or_else(PoisonError::into_inner).due(Instant::now());
         if let Some(seconds) = due {
@@ -55,7 +55,7 @@ pub(crate) async fn tried<T, F: Future<Output = Result<T, SinkError>>>(
     mut call: impl FnMut() -> F,
 ) -> Result<T, SinkError> {
     let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(5));
-    let tell = spoken(format!("{what} failed; retrying"));
+    let tell = retry_logger(format!("{what} failed; retrying"));
     loop {
         match call().await {
             Err(e) if e.is_retryable() => {
@@ -74,11 +74,11 @@ mod tests {
     #[test]
     fn long_waits_are_logged_at_increasing_intervals() {
         let began = Instant::now();
-        let mut telling = Telling::since(began);
+        let mut telling = LogThrottle::since(began);
         let told: Vec<u64> = (0..1000).filter_map(|s| telling.due(began + Duration::from_secs(s))).collect();
         assert_eq!(told, [10, 30, 90, 270, 810]);
         // Several missed intervals produce only one message.
-        let mut telling = Telling::since(began);
+        let mut telling = LogThrottle::since(began);
         let late = began + Duration::from_secs(100);
         assert_eq!((telling.due(late), telling.due(late)), (Some(100), None));
     }

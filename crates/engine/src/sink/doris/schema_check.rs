@@ -7,12 +7,12 @@ use millstream_doris_sink::table::ExistingTable;
 
 use crate::delivery::TargetNo;
 use crate::error::RunError;
-use crate::sink::doris::patience::tried;
+use crate::sink::doris::retry::tried;
 use crate::sink::doris::txn::unanswered;
 
 /// The role of a checked table, which determines how a change to it is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Matter {
+pub(crate) enum TableRole {
     /// A target table.
     Target(TargetNo),
     /// The pipeline's ownership mark in a database. A different mark means that another process has taken over.
@@ -22,7 +22,7 @@ pub(crate) enum Matter {
 /// A table to check.
 #[derive(Clone, Debug)]
 pub(crate) struct Watched {
-    pub(crate) matter: Matter,
+    pub(crate) matter: TableRole,
     pub(crate) database: String,
     pub(crate) table: String,
     /// The expected checksum of its column names.
@@ -32,7 +32,7 @@ pub(crate) struct Watched {
 /// A table whose columns are not those that were expected.
 #[derive(Clone, Debug)]
 pub(crate) struct Changed {
-    pub(crate) matter: Matter,
+    pub(crate) matter: TableRole,
     /// Its current definition, or `None` if it was dropped.
     pub(crate) now: Option<ExistingTable>,
     /// The checksum of its column names, if Doris returned one.

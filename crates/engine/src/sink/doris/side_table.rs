@@ -9,7 +9,7 @@ use millstream_doris_sink::types::DorisType;
 use millstream_doris_sink::{DorisClient, Label, Load, Mode, SinkError, TargetTable, TwoPhase};
 use serde_json::{Map, Value};
 
-use super::patience::Tell;
+use super::retry::OnRetry;
 
 pub(crate) struct SideTable<const N: usize> {
     pub(crate) name: &'static str,
@@ -54,7 +54,7 @@ impl<const N: usize> SideTable<N> {
         client: &DorisClient,
         database: &str,
         lines: String,
-        tell: Tell<'_>,
+        tell: OnRetry<'_>,
     ) -> Result<Label, SinkError> {
         let plan = self.plan(database);
         if client.describe_table(database, self.name).await?.is_none() {

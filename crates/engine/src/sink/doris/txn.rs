@@ -21,7 +21,7 @@ pub(crate) const ALL_TARGETS: u32 = 0;
 /// The number of concurrent label lookups.
 pub(super) const AT_ONCE: usize = 8;
 /// How long the end of a run waits for its last transactions to become visible.
-const VISIBLE_PATIENCE: Duration = Duration::from_secs(120);
+const VISIBLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The budget of label lookups if transactions cannot be listed. Each target, epoch and earlier run needs one.
 const RUNS: usize = 2000;
 
@@ -80,7 +80,7 @@ pub(crate) async fn all_visible(
     loads: impl Iterator<Item = (String, Label)>,
 ) -> Result<(), RunError> {
     let wait = wait_published(client, loads);
-    match tokio::time::timeout(VISIBLE_PATIENCE, wait).await {
+    match tokio::time::timeout(VISIBLE_TIMEOUT, wait).await {
         Ok(result) => result,
         Err(_) => {
             tracing::warn!("the last transactions are committed but not visible yet");

@@ -127,7 +127,7 @@ pub(crate) fn changes(
     }
     // A partition column may have joined or left the key.
     all.needs_rebuild |= old.table.key_columns != new.table.key_columns;
-    all.steps.extend(in_turn(renames));
+    all.steps.extend(order_renames(renames));
     all.steps.extend(last);
     all
 }
@@ -168,7 +168,7 @@ impl ColumnChanges {
 }
 
 /// Orders renames so that none takes a name that is still in use. A cycle is broken with a temporary name.
-pub(super) fn in_turn(mut pairs: Vec<(String, String)>) -> Vec<Step> {
+pub(super) fn order_renames(mut pairs: Vec<(String, String)>) -> Vec<Step> {
     let mut steps = Vec::new();
     loop {
         let is_free = |to: &str| !pairs.iter().any(|(name, _)| name.to_lowercase() == to.to_lowercase());

@@ -147,7 +147,7 @@ impl Run {
         let mut effect = ddl::judge(&ddl::read(sql, sql_mode, true), &context, self)
             .map_err(|_| "a statement does not fit the schema")?;
         Ok(effect
-            .harms
+            .impacts
             .pop()
             .and_then(|harm| if let Follow::Evolve(evolution) = harm.follow { Some(*evolution) } else { None }))
     }

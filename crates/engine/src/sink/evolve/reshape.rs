@@ -15,7 +15,7 @@
 
 use millstream_doris_sink::{Conversion, DorisType};
 
-use super::columns::{in_turn, is_same_kind};
+use super::columns::{is_same_kind, order_renames};
 use super::plan::Read;
 use crate::checkpoint::Step;
 use crate::config::{Drops, Reread, SchemaPolicy};
@@ -192,7 +192,7 @@ impl Differences {
                 None => all.added(now),
             }
         }
-        all.steps = [drops, in_turn(all.renames.clone()), all.steps].concat();
+        all.steps = [drops, order_renames(all.renames.clone()), all.steps].concat();
         if old.filter != new.filter {
             all.filter = true;
             all.what.push("the filter".to_owned());

@@ -29,7 +29,7 @@ use crate::sink::shards::Members;
 use crate::topology::{Destination, Outcome};
 
 /// How long one attempt waits for a Doris job. The job keeps running, and the next attempt finds it.
-const JOB_PATIENCE: Duration = Duration::from_secs(10);
+const JOB_WAIT: Duration = Duration::from_secs(10);
 
 /// How often the last load of a merged table is asked about in one try, and at which interval.
 const POLLS: (u32, Duration) = (100, Duration::from_millis(100));
@@ -176,7 +176,7 @@ impl Work {
         };
         let comment = if let Step::Add { name, .. } = step { self.layout.comments.of_column(name) } else { None };
         let table = (&*self.plan.database, &*self.plan.table);
-        match self.client.alter_table_commented(table, &change, comment.unwrap_or_default(), JOB_PATIENCE).await {
+        match self.client.alter_table_commented(table, &change, comment.unwrap_or_default(), JOB_WAIT).await {
             Err(e) if !e.is_retryable() && rewrite::is_about_layout(&e) => Ok(Outcome::NeedsRewrite),
             result => result.map(|_| Outcome::Done),
         }
@@ -221,7 +221,7 @@ impl Work {
 
     /// Creates `plan` with the partitions and properties of the `visible` table, and with its `extra` columns. Drops what earlier
     /// rebuilds have left.
-    async fn create_beside(
+    async fn create_replacement(
         &self,
         visible: &ExistingTable,
         plan: &TargetTable,
@@ -264,7 +264,7 @@ impl Work {
                 source,
             }));
         }
-        self.create_beside(&visible, &plan, &extra).await.map(|()| Outcome::Done)
+        self.create_replacement(&visible, &plan, &extra).await.map(|()| Outcome::Done)
     }
 
     /// Whether an append target has changes of an earlier table that would count as later than the full scan of this one.

@@ -19,7 +19,7 @@ use crate::checkpoint::{era_of, first_number};
 use crate::verify::context::{Context, Described};
 use crate::verify::kept;
 use crate::verify::link::Halt;
-use crate::verify::report::{Finding, Kind, MOST_FINDINGS, Outcome};
+use crate::verify::report::{Finding, Kind, MAX_FINDINGS, Outcome};
 use crate::verify::watch::Watch;
 
 const CELL_ROWS: u64 = 100_000;
@@ -243,6 +243,6 @@ impl AppendSweep<'_> {
             self.context.progress.shared.save_if_cheap();
             self.context.throttle(rows).await;
         }
-        if findings > MOST_FINDINGS { Err(Halt::too_many()) } else { Ok(()) }
+        if findings > MAX_FINDINGS { Err(Halt::too_many()) } else { Ok(()) }
     }
 }

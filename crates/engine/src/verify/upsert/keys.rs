@@ -193,12 +193,12 @@ fn converts(text: &[u8], charset: Charset) -> bool {
 pub(super) fn tombstone<'v>(schema: &TableSchema, key: &'v [KeyValue]) -> Vec<(usize, ColumnValue<'v>)> {
     let value = |ordinal: usize, column| {
         let part = schema.key.iter().zip(key).find(|(at, _)| **at == ordinal);
-        part.map_or_else(|| anything(column), |(_, value)| value.as_value())
+        part.map_or_else(|| placeholder(column), |(_, value)| value.as_value())
     };
     schema.columns.iter().enumerate().map(|(ordinal, column)| (ordinal, value(ordinal, column))).collect()
 }
 
-fn anything(column: &Column) -> ColumnValue<'static> {
+fn placeholder(column: &Column) -> ColumnValue<'static> {
     use {ColumnType as T, ColumnValue as V};
     let second = millstream_binlog::Timestamp { seconds: 1, micros: 0 };
     match column.ty {

@@ -21,7 +21,7 @@ use crate::verify::link::Halt;
 use crate::verify::proof::{
     Change, Chunk, Difference, Ledger, LoadNo, Mark, Repair, Sides, SourceRow, Tally, Terms, subtract,
 };
-use crate::verify::report::{Finding, Kind, MOST_FINDINGS};
+use crate::verify::report::{Finding, Kind, MAX_FINDINGS};
 use crate::verify::subject::Subject;
 use crate::verify::upsert::count::RowCount;
 use crate::verify::upsert::order::SourceOrder;
@@ -35,7 +35,7 @@ use crate::verify::{files, kept};
 /// The estimated memory for one key and row hash in a ledger.
 const HASH_BYTES: usize = 256;
 /// The maximum number of keys per statement.
-const MOST_KEYS: usize = 200;
+const MAX_KEYS: usize = 200;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Counting {
@@ -204,7 +204,7 @@ impl Sides for Live<'_> {
             ordered: self.ordered,
             kept_up_to: self.kept_up_to,
             most_hashes: (room / HASH_BYTES).max(2),
-            most_rows: (room / 8).checked_div(widest).unwrap_or(MOST_KEYS).clamp(1, MOST_KEYS),
+            most_rows: (room / 8).checked_div(widest).unwrap_or(MAX_KEYS).clamp(1, MAX_KEYS),
         }
     }
 
@@ -332,7 +332,7 @@ impl Sides for Live<'_> {
             outcome.findings.extend(differences.iter().map(finding));
             outcome.findings.len()
         });
-        if found > MOST_FINDINGS { Err(Halt::too_many()) } else { Ok(()) }
+        if found > MAX_FINDINGS { Err(Halt::too_many()) } else { Ok(()) }
     }
 
     fn settle(&mut self, ranges: &[SinkRange], tally: Tally) {

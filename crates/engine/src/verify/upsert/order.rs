@@ -12,7 +12,7 @@ use crate::snapshot::weights::WeightFetcher;
 use crate::verify::link::{Halt, Setup};
 use crate::verify::upsert::rows::Rows;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct SourceOrder {
     weights: Weights,
@@ -23,7 +23,7 @@ pub(super) struct SourceOrder {
 impl SourceOrder {
     pub(super) fn new(setup: &Setup, collations: Collations) -> Self {
         let (connect, uuid) = (setup.connect.clone(), setup.server_uuid.clone());
-        let fetcher = WeightFetcher::start(connect, uuid, collations, Hooks::default(), Some(PATIENCE));
+        let fetcher = WeightFetcher::start(connect, uuid, collations, Hooks::default(), Some(RETRY_TIMEOUT));
         Self { weights: Weights::new(setup.room() / 8), fetcher, order: Vec::new() }
     }
 

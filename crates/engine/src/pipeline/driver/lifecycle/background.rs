@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Lifecycle;
-use crate::checkpoint::{Backend, Renewal};
+use crate::checkpoint::{Backend, DetachedTable};
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::key::Collations;
@@ -42,7 +42,7 @@ pub(crate) enum Finished {
 pub(crate) struct Answer {
     table: QualifiedName,
     ticket: u64,
-    renewal: Option<Box<Renewal>>,
+    renewal: Option<Box<DetachedTable>>,
     found: Result<(Description, Collations), PrepareError>,
 }
 

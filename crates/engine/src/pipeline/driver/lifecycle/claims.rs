@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Lifecycle;
-use crate::checkpoint::{Backend, Remark, Step};
+use crate::checkpoint::{Backend, MetadataKey, Step};
 use crate::config::{Config, TableMode};
 use crate::error::{RunError, RunErrorKind};
 use crate::pipeline::add_table::TablePreparer;
@@ -167,7 +167,7 @@ impl<B: Backend> Lifecycle<'_, B> {
 
     /// Ends the attempt, so that the next one has at least this era.
     pub(super) fn restart_in(&mut self, era: u32, why: &str) -> RunError {
-        match self.store.set_remark(Remark::LeastEra, &era) {
+        match self.store.set_metadata(MetadataKey::LeastEra, &era) {
             Ok(()) => RunError::away(format!("{why}; a restart is needed to continue with higher sequence numbers")),
             Err(e) => e.into(),
         }

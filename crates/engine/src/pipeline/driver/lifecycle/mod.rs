@@ -45,7 +45,7 @@ use crate::verify::Verifier;
 pub(crate) struct Inherited {
     pub(crate) paces: Throttles,
     /// The source logs partial row images by default, or has done so for these targets.
-    pub(crate) parts_are_logged: bool,
+    pub(crate) partial_row_images: bool,
     pub(crate) partial_updates: BTreeSet<TargetNo>,
 }
 
@@ -229,8 +229,8 @@ impl<B: Backend> Lifecycle<'_, B> {
         let mut outputs = Vec::new();
         for (no, state) in targets {
             let mut target = self.output(no, &table, state)?;
-            let Inherited { paces, parts_are_logged, partial_updates } = &mut *self.inherited;
-            let gets_parts = *parts_are_logged || partial_updates.contains(&no);
+            let Inherited { paces, partial_row_images, partial_updates } = &mut *self.inherited;
+            let gets_parts = *partial_row_images || partial_updates.contains(&no);
             target.partial_updates = gets_parts && target.mode == TableMode::Upsert && target.staging.is_none();
             target.throttle = paces.remove(&no).unwrap_or(target.throttle);
             if target.last.done.is_empty() {

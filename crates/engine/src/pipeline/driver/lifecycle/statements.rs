@@ -7,7 +7,7 @@
 
 use super::Lifecycle;
 use crate::checkpoint::Marker;
-use crate::checkpoint::Remark;
+use crate::checkpoint::MetadataKey;
 use crate::checkpoint::Step;
 use crate::checkpoint::{Backend, LogPlace, StoredTable, TableNotes};
 use crate::config::Drops;
@@ -44,7 +44,7 @@ impl<B: Backend> Lifecycle<'_, B> {
     pub(crate) async fn apply_statement(&mut self, held: &Held, proof: AllCommitted) -> Result<(), RunError> {
         let behind = self.dispatcher.behind(held);
         if let Some(history) = self.dispatcher.history_with(&behind) {
-            self.store.set_remark(Remark::History, &history)?;
+            self.store.set_metadata(MetadataKey::History, &history)?;
         }
         let marker = Marker {
             sequence: self.dispatcher.outputs_mut().next_seq()?,
@@ -318,7 +318,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         }
         self.dispatcher.evolve(index, version);
         if evolution.reordered {
-            let gone = self.dispatcher.forget_cuts(index);
+            let gone = self.dispatcher.forget_splits(index);
             self.forget_groups(gone);
         }
         self.dispatcher.note_origin(index, notes, &self.preparer.server_uuid);

@@ -8,7 +8,7 @@ use millstream_doris_sink::{DorisClient, Label};
 use tokio::time::{sleep, timeout};
 
 use crate::error::RunError;
-use crate::sink::doris::takeover::{JUST_SENT, mark_retired};
+use crate::sink::doris::takeover::{ARRIVAL_WAIT, mark_retired};
 use crate::sink::doris::txn::unanswered;
 
 /// How long its transactions may take to end, and the releases to become visible.
@@ -86,7 +86,7 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
             )
         }));
     }
-    sleep(JUST_SENT).await;
+    sleep(ARRIVAL_WAIT).await;
     let release = async {
         for database in &databases {
             if !end_transactions(client, database, pipeline).await? {

@@ -15,8 +15,8 @@
 //! automatically when the binlog is read again, because all new sequence numbers are higher than theirs. Ranges that
 //! are not read yet are marked as "may hold more".
 
-mod look;
 mod owned;
+mod unknown_rows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,8 +27,8 @@ use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::txn::TxnStatus;
 use tokio::time::Instant;
 
-pub(crate) use look::{Found, Search, nothing_is_lost};
 pub(crate) use owned::Owned;
+pub(crate) use unknown_rows::{Found, Search, nothing_is_lost};
 
 use crate::checkpoint::{
     Backend, Claims, MAX_ERA, Mark, Standing, Store, StoredState, StoredTarget, era_of, first_number,
@@ -41,11 +41,11 @@ use crate::sink::doris::txn::{Labels, sweep, unanswered, wait_published};
 const PREFIX: &str = "ms_mark_";
 
 /// The maximum age of the ownership check when a one-phase load is sent, since such a load cannot be aborted.
-const JUST_LOOKED: Duration = Duration::from_millis(200);
+const MAX_CHECK_AGE: Duration = Duration::from_millis(200);
 /// How long a successor waits for loads sent after such a check to reach Doris.
-pub(crate) const JUST_SENT: Duration = Duration::from_secs(1);
+pub(crate) const ARRIVAL_WAIT: Duration = Duration::from_secs(1);
 /// How long a successor waits for those loads to finish.
-const SENT_PATIENCE: Duration = Duration::from_secs(10);
+const SENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How far this process has got in taking ownership of the pipeline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -219,7 +219,7 @@ impl Marks {
         // Read now: until the era was claimed, a predecessor could still write its checkpoint.
         if let Some(state) = store.read()? {
             if search.ahead && ran_before {
-                self.others_end(&state, databases).await?;
+                self.await_other_loads(&state, databases).await?;
             }
             self.settle_others(&state, era, databases).await?;
         }
@@ -260,7 +260,7 @@ impl Marks {
     }
 
     /// Switches to `era` and marks these databases. Returns those where no mark can be written.
-    pub(crate) async fn go_on<B: Backend>(
+    pub(crate) async fn continue_in_era<B: Backend>(
         &mut self,
         store: &mut Store<B>,
         era: u32,
@@ -360,9 +360,9 @@ impl Marks {
     }
 
     /// Waits for one-phase loads that another process has sent before it could see the new mark.
-    async fn others_end(&self, state: &StoredState, databases: &BTreeSet<String>) -> Result<(), RunError> {
-        tokio::time::sleep(JUST_SENT).await;
-        let deadline = Instant::now().checked_add(SENT_PATIENCE);
+    async fn await_other_loads(&self, state: &StoredState, databases: &BTreeSet<String>) -> Result<(), RunError> {
+        tokio::time::sleep(ARRIVAL_WAIT).await;
+        let deadline = Instant::now().checked_add(SENT_TIMEOUT);
         for database in databases {
             while deadline.is_some_and(|deadline| Instant::now() < deadline)
                 && !self.listed(state, database, TxnStatus::Prepare).await?.is_empty()

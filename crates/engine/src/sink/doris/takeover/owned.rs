@@ -8,8 +8,8 @@ use millstream_doris_sink::table::ExistingTable;
 use tokio::time::Instant;
 
 use crate::error::RunError;
-use crate::sink::doris::look::{Matter, Watched};
-use crate::sink::doris::takeover::{JUST_LOOKED, superseded};
+use crate::sink::doris::schema_check::{TableRole, Watched};
+use crate::sink::doris::takeover::{MAX_CHECK_AGE, superseded};
 use crate::sink::doris::txn::unanswered;
 
 /// Checks before commits that no other process has taken over the pipeline.
@@ -30,7 +30,7 @@ impl Owned {
         let marked = databases.into_iter().filter(|database| self.databases.contains(*database));
         let names = NameSum::of(mark_columns(&self.mark));
         let of = |database: &String| Watched {
-            matter: Matter::Mark,
+            matter: TableRole::Mark,
             database: database.clone(),
             table: self.table.clone(),
             names,
@@ -47,10 +47,10 @@ impl Owned {
     }
 
     /// Confirms ownership, unless that was just done. Call it before sending loads that cannot be aborted.
-    pub(crate) async fn lately(&self, client: &DorisClient, database: &str) -> Result<(), RunError> {
+    pub(crate) async fn confirm_recent(&self, client: &DorisClient, database: &str) -> Result<(), RunError> {
         let now = Instant::now();
         let last = self.looked.lock().map_or(None, |at| *at);
-        if last.is_some_and(|at| now.duration_since(at) < JUST_LOOKED) {
+        if last.is_some_and(|at| now.duration_since(at) < MAX_CHECK_AGE) {
             return Ok(());
         }
         self.holds(client, database).await?;

@@ -119,7 +119,7 @@ impl Marks {
             match target.mode {
                 TableMode::Append
                     if search.pending.shard(target).is_none()
-                        && self.is_strange(&numbers(target, known(target), last), search).await? => {}
+                        && self.is_from_other_pipeline(&numbers(target, known(target), last), search).await? => {}
                 TableMode::Append => look.unknown.push(target),
                 TableMode::Upsert => drop(look.found.more.insert(target.target)),
             }
@@ -145,7 +145,7 @@ impl Marks {
 
     /// Whether the unknown rows come from another pipeline that writes to the same table from another source. Releases without ownership
     /// marks do not record their eras.
-    async fn is_strange(&self, range: &Numbers<'_>, search: &Search<'_>) -> Result<bool, RunError> {
+    async fn is_from_other_pipeline(&self, range: &Numbers<'_>, search: &Search<'_>) -> Result<bool, RunError> {
         if search.servers.is_empty() {
             return Ok(false);
         }

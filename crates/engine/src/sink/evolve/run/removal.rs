@@ -105,7 +105,7 @@ impl Work {
         let Some(full) = permit.full().filter(|_| !differences.is_empty()) else { return self.clear(permit).await };
         let replacement =
             TargetTable { table: rebuild_name(self.pipeline, table, &mut fastrand::Rng::new()), ..self.plan.clone() };
-        self.create_beside(&found.table, &replacement, &ExtraColumns { own, ..ExtraColumns::default() }).await?;
+        self.create_replacement(&found.table, &replacement, &ExtraColumns { own, ..ExtraColumns::default() }).await?;
         replace(client, (database, table), &replacement.table, OldTable::Dropped(full)).await?;
         tracing::info!(table = %self.destination.name, "emptied and recreated the table: {}", differences.join("; "));
         Ok(Outcome::Done)

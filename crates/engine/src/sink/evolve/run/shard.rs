@@ -3,7 +3,7 @@
 use millstream_doris_sink::SinkError;
 
 use super::rewrite::is_about_layout;
-use super::{JOB_PATIENCE, Work};
+use super::{JOB_WAIT, Work};
 use crate::checkpoint::Step;
 use crate::error::chain;
 
@@ -46,7 +46,7 @@ impl Work {
             self.create_plain(&self.plan).await?;
             tracing::info!(table = %self.destination.name, "created");
         }
-        let differences = match self.client.grow_table(&self.plan, JOB_PATIENCE).await {
+        let differences = match self.client.grow_table(&self.plan, JOB_WAIT).await {
             Ok(differences) if differences.is_empty() => return Ok(Outcome::Done),
             Err(e) if !e.is_retryable() && is_about_layout(&e) => vec![chain(&e)],
             other => other?,
@@ -65,7 +65,7 @@ impl Work {
         let mut found = self.client.column_default(place, name).await?;
         if found.is_none() {
             let comment = self.layout.comments.of_column(name).unwrap_or_default();
-            match self.client.alter_table_commented(place, &change, comment, JOB_PATIENCE).await {
+            match self.client.alter_table_commented(place, &change, comment, JOB_WAIT).await {
                 Err(e) if e.is_retryable() => return Err(e),
                 // Another shard may have been first. If not, the refill adds the column without a default.
                 _ => found = self.client.column_default(place, name).await?,

@@ -20,13 +20,13 @@ use crate::verify::upsert::live::Live;
 use crate::verify::upsert::rows::Omitted;
 
 /// The maximum number of suspect values per statement.
-const MOST_VALUES: usize = 500;
+const MAX_VALUES: usize = 500;
 /// The lower limit for a composite key, where each value may need its own OR term.
-const MOST_TUPLES: usize = 50;
+const MAX_TUPLES: usize = 50;
 /// Keys in the first statement to the source, before the size of the rows is known.
 const FIRST_KEYS: usize = 8;
 /// How often a difference must survive the cascade rounds before `verify` reports it.
-const LOOKS: usize = 3;
+const CONFIRMATIONS: usize = 3;
 
 impl Live<'_> {
     /// Waits until everything that the stream has carried so far is visible in the target.
@@ -42,7 +42,7 @@ impl Live<'_> {
         values: &BTreeSet<Value>,
     ) -> Result<Left, Halt> {
         let mut left = Left::Nothing;
-        for values in Vec::from_iter(values).chunks(if columns.len() == 1 { MOST_VALUES } else { MOST_TUPLES }) {
+        for values in Vec::from_iter(values).chunks(if columns.len() == 1 { MAX_VALUES } else { MAX_TUPLES }) {
             let Some((in_doris, in_source)) = self.conditions((columns, sets_null), values) else {
                 return Ok(Left::Anything);
             };
@@ -217,7 +217,7 @@ impl Live<'_> {
     pub(super) async fn confirm_after_rounds(&mut self, keys: &[SinkKey]) -> Result<(Tally, Vec<Difference>), Halt> {
         let (mut tally, mut differences) = confirm(self, keys).await?;
         let mut unchanged = 0_usize;
-        while !differences.is_empty() && unchanged < LOOKS && self.wait_for_rounds().await? {
+        while !differences.is_empty() && unchanged < CONFIRMATIONS && self.wait_for_rounds().await? {
             let keys: Vec<SinkKey> = differences.iter().map(|difference| difference.key.clone()).collect();
             let (cleared, left) = confirm(self, &keys).await?;
             tally.add(cleared);
