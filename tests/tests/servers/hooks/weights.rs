@@ -135,7 +135,7 @@ fn weights_from_another_server_are_not_used() {
 }
 
 #[test]
-fn rejected_weights_login_stops_the_run_and_loses_nothing() {
+fn rejected_weights_login_is_retried_and_loses_nothing() {
     let Some(mut weighed) = Fixture::new("weigh_lock") else { return };
     weighed.server.sql(
         "CREATE USER weigh_lock IDENTIFIED BY 'w'; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO weigh_lock",
@@ -143,12 +143,13 @@ fn rejected_weights_login_stops_the_run_and_loses_nothing() {
     weighed.rig.source_url = format!("mysql://weigh_lock:w@127.0.0.1:{}", weighed.proxy.port());
     let run = Run::start(&weighed.rig);
     let at = weighed.wait_for_weights(&run, 1);
+    let denied = || weighed.server.sql("SHOW GLOBAL STATUS LIKE 'Locked_connects'");
+    let before = denied();
     weighed.server.sql("ALTER USER weigh_lock ACCOUNT LOCK");
     run.script.open(at, Action::GoOn);
-    let error = run.finish().unwrap_err();
-    assert_eq!(error.kind(), RunErrorKind::Stopped);
-    assert!(error.to_string().contains("the collation weights of text keys"), "{error}");
+    millstream_tests::wait::until("a denied login", || denied() != before);
     weighed.server.sql("ALTER USER weigh_lock ACCOUNT UNLOCK");
+    assert!(run.finish().unwrap().balances());
     weighed.exact();
 }
 
