@@ -25,6 +25,10 @@ struct Process {
     directory: TempDir,
 }
 
+fn time_limit() -> Option<Duration> {
+    std::env::var("MILLSTREAM_TEST_TIMEOUT").ok()?.parse().ok().map(Duration::from_secs)
+}
+
 impl Suite {
     pub(crate) fn new(capture_output: bool) -> Self {
         Self { capture_output, process: Mutex::new(None) }
@@ -38,7 +42,14 @@ impl Suite {
         connection.write_all(test.as_bytes())?;
         connection.shutdown(Shutdown::Write)?;
         let mut answer = String::new();
-        connection.read_to_string(&mut answer)?;
+        connection.set_read_timeout(time_limit())?;
+        // A test that hangs ends with its suite's process.
+        let timed_out = match connection.read_to_string(&mut answer) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                "it did not finish within MILLSTREAM_TEST_TIMEOUT\n"
+            }
+            result => result.map(|_| "")?,
+        };
         if let Some(path) = std::env::var_os("MILLSTREAM_TEST_TIMES") {
             let line = format!("{:7.1} s  {test}\n", started.elapsed().as_secs_f64());
             File::options().create(true).append(true).open(path)?.write_all(line.as_bytes())?;
@@ -49,9 +60,10 @@ impl Suite {
             None if self.capture_output => {
                 let mut bytes = Vec::new();
                 output.read_to_end(&mut bytes)?;
-                Err(format!("output of its suite while the test ran:\n{}", String::from_utf8_lossy(&bytes)).into())
+                Err(format!("{timed_out}output of its suite while the test ran:\n{}", String::from_utf8_lossy(&bytes))
+                    .into())
             }
-            None => Err(Failed::without_message()),
+            None => Err(timed_out.into()),
         }
     }
 
