@@ -52,7 +52,7 @@ const FEATURES: [(Feature, &str); 14] = [
 ];
 
 /// The pairs that the manual or the server rules out.
-const INVALID: [(Feature, Feature); 19] = [
+const INVALID: [(Feature, Feature); 20] = [
     // A table without a key always has a history.
     (History, Keyless),
     // These need an upsert target.
@@ -74,6 +74,7 @@ const INVALID: [(Feature, Feature); 19] = [
     // These need full row images.
     (Minimal, History),
     (Minimal, Keyless),
+    (Minimal, MyIsam),
     (Minimal, Filter),
     (Minimal, KeepDeleted),
     (Minimal, Partitioned),
