@@ -50,10 +50,7 @@ impl Work {
             return Ok(Outcome::Refused("the table was dropped in Doris while it was being copied".to_owned()));
         }
         // The copy was either swapped in or dropped.
-        if new.is_empty()
-            && change == Some(&Step::Layout)
-            && matches!(self.compare_layout().await?, Outcome::NeedsRewrite)
-        {
+        if new.is_empty() && self.lacks_change(&old, change).await? {
             let why = "the copy was dropped in Doris";
             return Ok(if attempt < ATTEMPTS { Outcome::NeedsRewrite } else { Outcome::Refused(why.to_owned()) });
         }
@@ -97,6 +94,13 @@ impl Work {
         }
         tracing::info!(table = %self.destination.name, "the table already has the configured layout");
         Ok(Outcome::Done)
+    }
+
+    async fn lacks_change(&self, columns: &[ExistingColumn], change: Option<&Step>) -> Result<bool, SinkError> {
+        Ok(match change {
+            Some(Step::Layout) => matches!(self.compare_layout().await?, Outcome::NeedsRewrite),
+            _ => rewritten(columns, &self.plan, change).is_some(),
+        })
     }
 
     async fn create_rewritten(
