@@ -9,6 +9,7 @@ mod epoch;
 mod full_scan;
 mod groups;
 mod history;
+mod layout_copy;
 mod pacing;
 mod partial_rows;
 mod prefetch;

@@ -120,6 +120,24 @@ fn a_column_rename_during_the_copy_is_applied() {
 }
 
 #[test]
+fn a_long_copy_is_given_up_for_a_schema_change() {
+    let Some(mut p) = Pipeline::new(3000) else { return };
+    p.rig.appends = false;
+    let (from, to) = ("OFFSET 999999".to_owned(), "OFFSET 0".to_owned());
+    p.run();
+    p.configure("buckets = 7");
+    p.sim().set(Knob::always(Fault::Misread { part: Part::Statement, from, to }));
+    request(&p);
+    let mut engine = p.spawn();
+    engine.wait_until("the copy", || p.sim().knobs_fired() > 0);
+    p.sql(&format!("{CHANGES}; ALTER TABLE big ADD extra INT; UPDATE big SET extra = 4 LIMIT 5"));
+    wait_for_log(&mut engine, "got a schema change during the copy");
+    p.wait_until_equal(&mut engine, "big");
+    engine.wait_until("the removal of the copy", || copies(&p, &p.up).is_empty());
+    assert_eq!((p.snapshot_rows(), p.buckets(&p.up)), (0, Some(3)));
+}
+
+#[test]
 fn a_rejected_statement_keeps_the_layout_and_the_table_continues() {
     for statement in sample(["`pad`, `__DORIS_SEQUENCE_COL__`) SELECT", "BUCKETS 7", "REPLACE WITH"], 1) {
         let Some(mut p) = Pipeline::new(60) else { return };

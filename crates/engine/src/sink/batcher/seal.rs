@@ -29,6 +29,13 @@ impl From<Body> for Cut {
 }
 
 impl Batcher {
+    /// Whether a table is among the held ones whose partial rows, which cannot be spilled, leave other tables too little memory.
+    pub(crate) fn fills_memory(&self, lane: TargetNo) -> bool {
+        let held = || self.active().filter(|(_, t)| t.gate.holds_loads() && t.partial_updates);
+        held().any(|(_, t)| t.lane() == lane)
+            && held().map(|(index, _)| self.bytes_in_memory(index)).sum::<usize>() > self.room / 2
+    }
+
     /// The target with the largest batch in memory. With thousands of targets, the result is approximate.
     pub(crate) fn largest(&mut self) -> Option<usize> {
         // While its table is changed a target gets no load: rows that cannot be spilled stay in memory.

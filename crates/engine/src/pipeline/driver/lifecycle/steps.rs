@@ -21,6 +21,11 @@ use std::time::Duration;
 
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Whether a copy has more rows to go. It can be given up here, because its swap has not begun.
+const fn has_copied_a_part(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::CopiedRange(_) | Outcome::Carried(0..))
+}
+
 /// Whether a destination's next step removes rows that an older copy of the state would count on.
 fn empties(destination: &Destination) -> bool {
     destination
@@ -201,6 +206,9 @@ impl<B: Backend> Lifecycle<'_, B> {
     pub(super) fn step_ended(&mut self, no: TargetNo, result: StepResult) -> Result<(), RunError> {
         // A rebuild would begin the target's snapshot again, and the checkpoint of an earlier epoch would undo that.
         let is_in_epoch = self.dispatcher.delivery().committed_state(no).is_some();
+        let obstacle = self.dispatcher.layout_obstacle(no).filter(|_| result.as_ref().is_ok_and(has_copied_a_part));
+        let result =
+            obstacle.map_or(result, |why| Ok(Outcome::Refused(format!("{why}. Run it again at a quieter time"))));
         let result = match result {
             Ok(Outcome::Refused(why) | Outcome::Shared(why)) if is_in_epoch => Err(why),
             Ok(Outcome::NeedsRefill) if is_in_epoch => Err("an epoch is being committed".to_owned()),
