@@ -12,6 +12,8 @@ const MAX_WAIT: u64 = 60_000;
 /// The bytes on disk, in bulk loads, at which snapshot reads pause and at which the binlog stream pauses.
 const SNAPSHOT_CAP: usize = 6;
 const STREAM_CAP: usize = 8;
+/// A stream that is current does not pause below this. With small bulk loads, the chunks in flight alone can exceed the cap.
+const MIN_STREAM_CAP_BYTES: usize = 512 << 20;
 
 /// One Doris table. All shards of a merged table share it.
 #[derive(Debug, Default)]
@@ -96,6 +98,12 @@ impl Bulk {
 
     pub(crate) const fn pauses_stream(&self) -> bool {
         self.pressure.pauses_stream
+    }
+
+    /// Whether the stream waits even inside a transaction. Only uploads count, since they finish without a checkpoint.
+    pub(crate) fn pauses_transaction(&self, is_uploading: impl Fn(LoadId) -> bool) -> bool {
+        let bytes: usize = self.loads.iter().filter(|(load, _)| is_uploading(**load)).map(|(_, bytes)| bytes).sum();
+        bytes >= self.bytes.saturating_mul(STREAM_CAP).max(MIN_STREAM_CAP_BYTES)
     }
 
     pub(crate) fn pauses_snapshot(&self, lane: TargetNo) -> bool {
@@ -183,7 +191,9 @@ impl Bulk {
         let in_flight = moving.saturating_add(stuck.min(self.bytes.saturating_mul(2)));
         self.pressure = Pressure {
             pauses_snapshots: moving > 0 && (drains || exceeds(in_flight, SNAPSHOT_CAP)),
-            pauses_stream: moving > 0 && (drains && self.has_backlog || exceeds(moving, STREAM_CAP)),
+            pauses_stream: moving > 0
+                && (drains && self.has_backlog
+                    || exceeds(moving, STREAM_CAP) && (self.has_backlog || moving >= MIN_STREAM_CAP_BYTES)),
         };
     }
 }
@@ -227,6 +237,7 @@ mod tests {
     fn snapshots_pause_before_the_stream_and_rejected_loads_pause_neither() {
         let pressure = |bytes, is_stuck| {
             let mut bulk = Bulk::new(100);
+            bulk.observe(0, 61.0);
             bulk.sealed(LoadId { epoch: 1, target: LANE, part: 0 }, bytes);
             bulk.update(50, |_| is_stuck, false);
             (bulk.pressure.pauses_snapshots, bulk.pressure.pauses_stream)
@@ -236,5 +247,18 @@ mod tests {
             [(false, false), (true, false), (true, true)]
         );
         assert_eq!([pressure(900, Some(true)), pressure(900, None)], [(false, false); 2]);
+    }
+
+    #[test]
+    fn a_current_stream_and_an_open_transaction_pause_only_for_large_uploads() {
+        for (bytes, pauses) in [(900, false), (MIN_STREAM_CAP_BYTES, true)] {
+            let mut bulk = Bulk::new(100);
+            bulk.sealed(LoadId { epoch: 1, target: LANE, part: 0 }, bytes);
+            bulk.update(0, |_| Some(false), false);
+            assert_eq!(
+                [bulk.pauses_stream(), bulk.pauses_transaction(|_| true), bulk.pauses_transaction(|_| false)],
+                [pauses, pauses, false]
+            );
+        }
     }
 }

@@ -89,6 +89,10 @@ impl Delivery {
         }
     }
 
+    pub(crate) fn awaits_precommit(&self, id: LoadId) -> bool {
+        self.loads.get(&id).is_some_and(|load| load.precommitted.is_none())
+    }
+
     /// Whether one target's load is still part of an epoch, whichever load of Doris has its rows.
     pub(crate) fn has_part(&self, id: LoadId) -> bool {
         self.loads.contains_key(&id)

@@ -385,7 +385,10 @@ impl<B: Backend> Driver<'_, B> {
         if closing && !self.dispatcher.is_inside() {
             return false;
         }
+        let is_uploading =
+            |load| self.dispatcher.delivery().awaits_precommit(load) && !self.commits.stuck.contains_key(&load.target);
         self.output_bytes() < self.limits.output
+            && !self.dispatcher.outputs().bulk.pauses_transaction(is_uploading)
             && self.hooks.may_judge()
             && !self.sink.errors().is_some_and(ErrorLog::is_full)
             && !self.dispatcher.cascades().is_waiting()
