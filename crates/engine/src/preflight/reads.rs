@@ -8,6 +8,10 @@ use crate::config::Config;
 use crate::source::throttle::busy_reason;
 
 pub(super) async fn throttle(connection: &mut Connection, config: &Config, found: &mut Findings) {
+    // A slow query must not delay the binlog at every start.
+    if !found.is_check && !found.fresh {
+        return;
+    }
     match busy_reason(connection, &config.routes.added.read_limits).await {
         Ok(reason) => found.warnings.extend(reason.map(|why| format!("table reads would wait at present: {why}"))),
         Err(error) if found.fresh => found.problems.push(error),

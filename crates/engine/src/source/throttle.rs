@@ -87,6 +87,16 @@ impl ReadThrottle {
     }
 }
 
+/// Makes the server end a query that a poll has stopped waiting for. MySQL and MariaDB each reject one of these variables.
+async fn limit_query_time(connection: &mut Connection) {
+    let seconds = u128::from(TIMEOUT.as_secs());
+    for (name, value) in
+        [("max_execution_time", TIMEOUT.as_millis()), ("max_statement_time", seconds), ("lock_wait_timeout", seconds)]
+    {
+        connection.query_all(&format!("SET SESSION {name} = {value}")).await.ok();
+    }
+}
+
 async fn poll(source: ConnectOptions, limits: ReadLimits, shared: Arc<Shared>) {
     let (mut kept, mut logged) = (None::<Connection>, None::<Instant>);
     loop {
@@ -101,7 +111,11 @@ async fn poll(source: ConnectOptions, limits: ReadLimits, shared: Arc<Shared>) {
             let mut connection = match kept.take() {
                 Some(connection) => connection,
                 None => {
-                    connect(&source).await.map_err(|e| format!("cannot check the load of the source: {}", chain(&e)))?
+                    let mut connection = connect(&source)
+                        .await
+                        .map_err(|e| format!("cannot check the load of the source: {}", chain(&e)))?;
+                    limit_query_time(&mut connection).await;
+                    connection
                 }
             };
             let reason = busy_reason(&mut connection, &limits).await?;
