@@ -39,11 +39,9 @@ impl<B: Backend> Driver<'_, B> {
             Asked::Retry(retry, reply) => {
                 let mut answer = retry.store(self.store, self.dispatcher.topology(), self.preparer.case, "now");
                 if let (Ok(text), Some(max_delay)) = (&mut answer, retry.max_delay)
-                    && super::replay::Replay::extend(self, max_delay)?
+                    && super::replay::Replay::extend(self, &retry.tables, max_delay)?
                 {
-                    *text =
-                        "A replay is running, and continues with this --max-delay. Other requested targets follow it."
-                            .to_owned();
+                    text.insert_str(0, "The running replay continues with this --max-delay. ");
                 }
                 reply.send(answer).ok();
                 self.replay.requested =

@@ -92,10 +92,20 @@ impl Replay {
         Ok(add_request(driver.store, request)? || driver.replay.requested.is_some())
     }
 
-    /// Lengthens the running slice. Returns `false` if there is none.
-    pub(super) fn extend<B: Backend>(driver: &mut Driver<'_, B>, max_delay: Duration) -> Result<bool, RunError> {
-        let Some(mut head) = driver.dispatcher.replay_head().filter(|_| driver.dispatcher.is_replaying()).cloned()
-        else {
+    /// Lengthens the running slice. Returns `false` if there is none for these tables.
+    pub(super) fn extend<B: Backend>(
+        driver: &mut Driver<'_, B>,
+        tables: &[String],
+        max_delay: Duration,
+    ) -> Result<bool, RunError> {
+        let topology = driver.dispatcher.topology();
+        let names = Vec::from_iter(
+            Self::targets(driver).into_iter().filter_map(|no| Some(topology.source_of(no).ok()?.to_string())),
+        );
+        let (selected, _) =
+            select(tables, &Vec::from_iter(names.iter().map(|name| [name.as_str()])), driver.preparer.case);
+        let is_selected = selected.iter().any(|how| matches!(how, Selected::ByName | Selected::ByPattern));
+        let Some(mut head) = driver.dispatcher.replay_head().filter(|_| is_selected).cloned() else {
             return Ok(false);
         };
         head.max_delay = head.max_delay.max(max_delay);
