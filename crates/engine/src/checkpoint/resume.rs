@@ -44,6 +44,9 @@ pub(crate) struct ResumeRequest {
     pub(crate) is_manual: bool,
     /// A running pipeline does not restart for it before this Unix time.
     pub(crate) not_before: u64,
+    /// How often it was postponed.
+    #[serde(default)]
+    pub(crate) postponed: u32,
 }
 
 /// Where the stream was before it was rewound for resumed targets. Transactions before it affect only their tables.

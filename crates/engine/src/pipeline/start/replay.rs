@@ -129,7 +129,11 @@ pub(super) async fn begin<B: Backend>(
     } else {
         store.set_metadata(
             MetadataKey::Resume,
-            &ResumeRequest { not_before: unix_seconds().saturating_add(60), ..request },
+            &ResumeRequest {
+                not_before: unix_seconds().saturating_add(60 << request.postponed.min(2)),
+                postponed: request.postponed.saturating_add(1),
+                ..request
+            },
         )?;
     }
     Ok(!head.targets.is_empty())
