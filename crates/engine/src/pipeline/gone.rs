@@ -136,6 +136,10 @@ impl<'a> Removal<'a> {
                     .map(|heir| claims.claimant.wants(self.config, (heir, table, TableMode::Upsert), History::New)),
             );
             let is_free = obstacles(client, &wanted, |_| false).await.map_err(unanswered)?.is_empty();
+            // Unless the stream shows a DROP, the rows may come again under another name.
+            if self.fate != Fate::Dropped {
+                Box::pin(reset_freshness(self.config, &table.to_string())).await?;
+            }
             let rows = RowSet::new((&table.database, &table.table), Mode::Upsert, shard.as_deref());
             match self.remove(client, rows, self.heirs_shard(table).filter(|_| is_free)).await {
                 Ok(()) => tracing::info!(%table, shard, "removed the rows of a table that the source no longer has"),

@@ -159,7 +159,7 @@ pub(crate) async fn prepare_targets(
 }
 
 /// Withdraws the published watermark of a table that is about to lack rows.
-async fn reset_freshness(config: &Config, table: &str) -> Result<(), RunError> {
+pub(super) async fn reset_freshness(config: &Config, table: &str) -> Result<(), RunError> {
     let Some(database) = config.recovery().freshness_database.clone() else { return Ok(()) };
     let Some(client) = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))? else {
         return Ok(());
