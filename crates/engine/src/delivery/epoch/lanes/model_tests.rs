@@ -139,6 +139,24 @@ impl World {
         }
     }
 
+    /// Checks the resume point that a quarantine would store now: Doris has every row before it, and each later row that
+    /// is or may become visible is in one of its loads.
+    fn check_resume_points(&self) -> Result<(), String> {
+        for (shard, last) in &self.last {
+            let progress = self.delivery.progress(*shard, last.clone());
+            let from = progress.offset();
+            let end = progress.loads.last().map_or(&from, |load| &load.end.coordinate);
+            for row in self.source.iter().filter(|row| row.0 == *shard) {
+                let fact = self.doris.iter().find(|txn| txn.rows.contains(row)).map(|txn| txn.fact);
+                let [is_before, is_listed] = [&from, end].map(|offset| offset.passed.is_superset(&at(row.1).passed));
+                if is_before != (fact == Some(TxnFact::Visible)) || is_listed != fact.is_some() {
+                    return Err(format!("{row:?} is {fact:?}, with the resume point {progress:?}"));
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn act(&mut self) -> Result<(), String> {
         let shard = self.any_shard();
         match self.random.u8(..100) {
@@ -207,7 +225,11 @@ fn run(seed: u64, mut delivery: Delivery) -> Result<usize, String> {
         stored: start,
     };
     for step in 0..120 {
-        world.act().and_then(|()| world.crash()).map_err(|e| format!("seed {seed}, step {step}: {e}"))?;
+        world
+            .act()
+            .and_then(|()| world.crash())
+            .and_then(|()| world.check_resume_points())
+            .map_err(|e| format!("seed {seed}, step {step}: {e}"))?;
     }
     Ok(world.doris.iter().filter(|txn| txn.fact == TxnFact::Visible).count())
 }
