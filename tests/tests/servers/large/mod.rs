@@ -6,4 +6,5 @@ mod flexible;
 mod layout;
 mod pipeline;
 mod scans;
+mod soak;
 mod throttle;

@@ -1,0 +1,138 @@
+//! Runs one process for hours, with writes, schema changes, short-lived tables, `verify`, binlog rotation and outages.
+//! Its resources must not grow after the warm-up. Run it with `.ci/long soak`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use millstream_tests::doris::SimOptions;
+use millstream_tests::engine::Engine;
+use millstream_tests::proxy::Proxy;
+use millstream_tests::server::{self, Server, ServerOptions};
+
+use super::pipeline::{Pipeline, insert};
+
+const ROWS: u64 = 500;
+const OUTAGE: Duration = Duration::from_secs(5);
+
+/// Each resource with its use, and the growth that counts as noise in addition to a tenth.
+type Sample = BTreeMap<&'static str, (u64, u64)>;
+
+fn bytes_in(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().map(|entry| bytes_in(&entry.path())).sum(),
+        Err(_) => path.metadata().map_or(0, |file| file.len()),
+    }
+}
+
+fn sample(p: &Pipeline<'_>, engine: &Engine) -> Sample {
+    let status = fs::read_to_string(format!("/proc/{}/status", engine.pid())).unwrap();
+    let field = |name| status.split_once(name).unwrap().1.split_whitespace().next().unwrap().parse().unwrap();
+    let files = fs::read_dir(format!("/proc/{}/fd", engine.pid())).unwrap().count() as u64;
+    let tables = [&p.up, &p.log].into_iter().flat_map(|db| p.sim().tables(db).into_iter().map(move |name| (db, name)));
+    let rows = Vec::from_iter(
+        tables.filter(|(_, name)| name.starts_with("ms_")).map(|(db, name)| p.sim().row_count(db, &name)),
+    );
+    let [state, journal] = ["state", "state/load-sums.jsonl"].map(|path| bytes_in(&p.rig.home.path().join(path)) >> 10);
+    assert!(state > 0 && !rows.is_empty());
+    Sample::from([
+        ("memory KiB", (field("RssAnon:"), 2048)),
+        ("threads", (field("Threads:"), 2)),
+        ("open files", (files, 2)),
+        ("state KiB", (state.saturating_sub(journal), 128)),
+        // The journal of load checksums is compacted after each 4 MiB.
+        ("journal KiB", (journal, 4096)),
+        ("ms_ tables", (rows.len() as u64, 0)),
+        ("ms_ rows", (rows.iter().sum(), 2)),
+    ])
+}
+
+fn write(p: &Pipeline<'_>, round: u64) {
+    let step = |n: u64| {
+        let id = (round * 20 + n) % ROWS;
+        format!(
+            "DELETE FROM big WHERE id = {id}; {}; UPDATE big SET n = n + 1 WHERE id = {}; \
+             UPDATE altered SET n = n + 1 WHERE id % 5 = {}; DO SLEEP(0.5)",
+            insert("big", id..id + 1),
+            id / 2,
+            n % 5
+        )
+    };
+    p.sql(&Vec::from_iter((0..20).map(step)).join(";"));
+}
+
+fn run_round(p: &Pipeline<'_>, proxy: &Proxy, round: u64) {
+    let alters =
+        ["ADD extra INT DEFAULT 1", "MODIFY extra BIGINT DEFAULT 1", "RENAME COLUMN extra TO other", "DROP other"];
+    let alter = alters[usize::try_from(round % 4).unwrap()];
+    p.sql(&format!(
+        "ALTER TABLE altered {alter}; CREATE TABLE t{round} LIKE big; {}",
+        insert(&format!("t{round}"), 0..9)
+    ));
+    write(p, round);
+    match round % 10 {
+        2 => {
+            proxy.refuse();
+            proxy.cut_now();
+            sleep(OUTAGE);
+            proxy.pass().unwrap();
+        }
+        4 => p.sim().restart_fe(),
+        6 => p.sim().restart_be(0),
+        8 => p.sim().set_quota_full(&p.up, true),
+        _ => {}
+    }
+    write(p, round);
+    p.sim().set_quota_full(&p.up, false);
+    p.succeeds(&["wait", "--until", "current", "--timeout", "2m"]);
+    assert_eq!(p.rig.row_count(&p.up, &format!("t{round}")), 9);
+    p.succeeds(&["verify"]);
+    p.sql(&format!("DROP TABLE t{round}; FLUSH BINARY LOGS; PURGE BINARY LOGS BEFORE NOW() - INTERVAL 10 MINUTE"));
+    p.succeeds(&["wait", "--until", "current", "--timeout", "2m"]);
+    // Only users drop the target of a dropped table.
+    p.sim().sql(&format!("DROP TABLE {}.t{round}", p.up)).unwrap();
+    p.sim().clear_requests();
+    p.sim().take_statements();
+}
+
+#[test]
+fn resources_stay_flat_and_the_data_ends_equal() {
+    let Ok(minutes) = std::env::var("SOAK_MINUTES") else {
+        return millstream_test_runner::skip("it runs in .ci/long soak");
+    };
+    let Some(server) = server::or_skip(Server::start(ServerOptions::new())) else { return };
+    let Some(mut p) = Pipeline::on(&server, SimOptions::default(), ROWS) else { return };
+    let proxy = Proxy::to_port(server.port()).unwrap();
+    p.rig.source_url = p.rig.source_url.replace(&format!(":{}", server.port()), &format!(":{}", proxy.port()));
+    (p.rig.appends, p.rig.flush, p.rig.sink) = (false, "{}".to_owned(), format!("freshness_database = '{}'", p.up));
+    p.extra = format!("[[route]]\nmatch = '*.big'\nto = '{}.big'\nmode = 'append'\n", p.log);
+    p.sql(&format!("CREATE TABLE altered LIKE big; {}", insert("altered", 0..ROWS)));
+
+    let (mut engine, start, mut samples) = (p.spawn(), Instant::now(), Vec::new());
+    p.wait_until_equal(&mut engine, "altered");
+    while start.elapsed().as_secs() < 60 * minutes.parse::<u64>().unwrap() || samples.len() < 8 {
+        run_round(&p, &proxy, samples.len() as u64);
+        let now = sample(&p, &engine);
+        let values = Vec::from_iter(now.iter().map(|(name, (value, _))| format!("{value} {name}")));
+        println!("{:5} s: {}", start.elapsed().as_secs(), values.join(", "));
+        samples.push(now);
+    }
+    p.rig.assert_exact(&server.endpoint(), p.db, &["big"]);
+    p.rig.assert_upsert_equal(&server.endpoint(), p.db, &["altered"]);
+
+    // The first quarter is the warm-up. Medians ignore the moments at which a buffer or a connection is in use.
+    let quarters = Vec::from_iter(samples.rchunks_exact(samples.len() / 4));
+    let mut grown: Vec<&str> = Vec::new();
+    for (name, (_, noise)) in &samples[0] {
+        let [second, last] = [quarters[2], quarters[0]].map(|quarter| {
+            let mut values = Vec::from_iter(quarter.iter().map(|sample| sample[name].0));
+            values.sort_unstable();
+            values[values.len() / 2]
+        });
+        println!("{name}: {second} in the second quarter, {last} in the last");
+        grown.extend((last > second + second / 10 + noise).then_some(*name));
+    }
+    assert!(grown.is_empty(), "these grow: {grown:?}");
+}
