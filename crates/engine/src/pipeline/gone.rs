@@ -14,6 +14,7 @@ use crate::delivery::TableMode;
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::pipeline::clock::unix_seconds;
+use crate::pipeline::prepare::reset_freshness;
 use crate::planner::TableKey;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{DELETED_AT, deletion_mark};

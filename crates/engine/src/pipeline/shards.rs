@@ -136,7 +136,7 @@ async fn existing_rows(
         if table_has_rows { client.max_shard_sequence(shard, plan.mode).await.map_err(failed)? } else { None };
     let mut kept = None;
     if let Some(greatest) = greatest
-        && client.count_shard(shard).await.map_err(failed)? > 0
+        && client.has_any(RowSet::new((&plan.database, &plan.table), plan.mode, Some(name))).await.map_err(failed)?
     {
         match shard_rows(config, spec, shard).map_err(|why| StopReason::TargetHasRows.refused(why))? {
             Rows::None => {}

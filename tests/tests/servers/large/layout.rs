@@ -1,6 +1,6 @@
 //! `resync --layout`, which copies a table inside Doris.
 
-use millstream_tests::doris::{Fault, Knob, SimOptions};
+use millstream_tests::doris::{Fault, Knob, Part, SimOptions};
 use millstream_tests::engine::Engine;
 use millstream_tests::server;
 

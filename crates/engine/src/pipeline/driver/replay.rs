@@ -8,6 +8,8 @@ use super::{Driver, StopCondition};
 use crate::checkpoint::Backend;
 use crate::checkpoint::MetadataKey;
 use crate::checkpoint::resume::ResumeRequest;
+use crate::config::selection::Selected;
+use crate::config::selection::select;
 use crate::control::retry::add_request;
 use crate::delivery::TargetNo;
 use crate::error::RunError;
