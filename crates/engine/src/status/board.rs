@@ -20,16 +20,16 @@ use crate::status::time::Time;
 use crate::status::watchdog::{Wait, Watchdog};
 use crate::text::rounded;
 
-/// The history has a sample every so many seconds, of one hour.
+/// The sampling interval of the history, which covers one hour.
 const SAMPLE_SECONDS: f64 = 5.0;
 const SAMPLES: usize = 720;
-/// A run whose loop has not turned for so long is not alive.
+/// A run whose loop has not run for this long fails the liveness check.
 const STALLED: Duration = Duration::from_secs(60);
 /// A loop that has not reported for so long is blocked in a request. An idle one reports every second or two.
 const BLOCKED: Duration = Duration::from_secs(10);
 /// A longer time between two ticks means that the process was suspended, which is no stall.
 const LONGEST_TICK: Duration = Duration::from_secs(2);
-/// Seconds for which "caught up" holds without being said again.
+/// How long a "caught up" report stays valid, in seconds.
 const CAUGHT_UP_SECONDS: f64 = 2.0;
 
 /// A server that a run needs.
@@ -50,26 +50,26 @@ impl Side {
     }
 }
 
-/// What the loop says of itself, some times a second.
+/// The main loop's status report, sent several times a second.
 #[derive(Debug, Default)]
 pub(crate) struct Pulse {
     pub(crate) committed: Option<Reached>,
-    /// The moment of the source that readers see.
+    /// The source time up to which changes are visible in the sink.
     pub(crate) visible: Option<Time>,
-    /// The source has nothing that readers do not see.
+    /// All changes of the source are visible in the sink.
     pub(crate) caught_up: bool,
-    /// The stream has not been read for some seconds, so it says nothing of the source.
+    /// The stream has not been read for several seconds, so it cannot show whether the source is reachable.
     pub(crate) blocked: bool,
     /// The seconds that the latest transaction took to reach the source from its origin.
     pub(crate) transit: f64,
     /// The server ID at which the latest change of a captured table originated.
     pub(crate) writer: Option<u32>,
     pub(crate) counters: Counters,
-    /// `None`: it has no work, or is paused.
+    /// What the loop waits for; `None` if it is idle or paused.
     pub(crate) wait: Option<Wait>,
 }
 
-/// What the source said of its log when it was asked.
+/// The binlog status that was last queried from the source.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SourceLog {
     /// The end of each file.
@@ -97,7 +97,7 @@ pub(crate) struct Sample {
 
 #[derive(Debug)]
 struct Notes {
-    /// Without `detail`, and without what follows from the other fields.
+    /// Excludes `detail` and the values derived from the other fields.
     overview: Overview,
     detail: Tables,
     state_dir: PathBuf,
@@ -140,7 +140,7 @@ impl Notes {
     }
 }
 
-/// The shared notes of a run.
+/// A shared handle to the status data of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Board(Arc<Mutex<Notes>>);
 
@@ -198,7 +198,7 @@ impl Board {
         self.notes().table_metrics
     }
 
-    /// The run's own phase, whatever is away or paused.
+    /// The run's phase, ignoring outages and pauses.
     pub(crate) fn phase(&self) -> Phase {
         self.notes().overview.state
     }
@@ -208,12 +208,12 @@ impl Board {
         (overview.state, overview.doing) = (phase, doing);
     }
 
-    /// The next step of a start.
+    /// Records the current startup step.
     pub(crate) fn starting(&self, step: impl Into<String>) {
         self.enter(Phase::Starting, Some(step.into()));
     }
 
-    /// A server has been away for so long.
+    /// Records that a server has been unavailable for `lasted`.
     pub(crate) fn away(&self, side: Side, lasted: Duration, reason: &str) {
         let now = Time::now();
         if let Some(link) = self.notes().link(side) {
@@ -249,7 +249,7 @@ impl Board {
         }
     }
 
-    /// Nobody speaks to a server at present: that it was connected says nothing any more.
+    /// Resets a connected server to "unknown", because no requests are being sent to it.
     pub(crate) fn not_asked(&self, side: Side) {
         if let Some(link) = self.notes().link(side).filter(|link| link.state == LinkState::Connected) {
             *link = Link::default();
@@ -263,7 +263,7 @@ impl Board {
         }
     }
 
-    /// Takes the loop's news. Gives what is paused, and by how many seconds the source's clock is ahead.
+    /// Stores the loop's report. Returns what is paused, and by how many seconds the source's clock is ahead.
     pub(crate) fn pulse(&self, pulse: Pulse) -> (Paused, f64) {
         let mut notes = self.notes();
         notes.pulse = Pulse {
@@ -275,7 +275,7 @@ impl Board {
         (notes.overview.paused, notes.log.clock_ahead)
     }
 
-    /// An attempt is over.
+    /// Records the end of a run attempt: keeps its counters and resets the snapshot progress.
     pub(crate) fn interrupted(&self, counters: Counters) {
         let mut notes = self.notes();
         (notes.pulse.caught_up, notes.pulse.blocked, notes.pulse.counters) = (false, false, counters);
@@ -286,7 +286,7 @@ impl Board {
         self.notes().overview.ownership = ownership;
     }
 
-    /// The pipeline is not this engine's any more: what its loop has said holds no longer.
+    /// Discards the loop's reports, because this process no longer owns the pipeline.
     pub(crate) fn stand_by(&self) {
         let mut notes = self.notes();
         (notes.pulse, notes.snapshots, notes.overview.paused, notes.overview.last_commit) = Default::default();
@@ -295,7 +295,7 @@ impl Board {
         notes.overview.ownership = Ownership { role: Some(Role::Waiting), ..Ownership::default() };
     }
 
-    /// Why a standby takes no command.
+    /// The error with which a standby rejects commands.
     pub(crate) fn refusal(&self) -> Option<String> {
         let Ownership { role, owner, .. } = &self.notes().overview.ownership;
         (*role == Some(Role::Waiting)).then(|| match owner {
@@ -311,7 +311,7 @@ impl Board {
         self.notes().overview.last_commit = Some(Time::now());
     }
 
-    /// Changes what is paused; gives the result.
+    /// Updates the pause flags and returns their new values.
     pub(crate) fn pause(&self, change: impl FnOnce(&mut Paused)) -> Paused {
         let paused = &mut self.notes().overview.paused;
         change(paused);
@@ -335,7 +335,7 @@ impl Board {
         self.notes().pulse.blocked
     }
 
-    /// The run's task has turned: reports outages that last, and adds to the history.
+    /// Called periodically by the run's task. Logs ongoing outages and samples the history.
     pub(crate) fn tick(&self, now: Time) {
         self.report(Side::Source, now);
         self.report(Side::Doris, now);
@@ -396,7 +396,7 @@ impl Board {
         }
     }
 
-    /// Everything, with the tables as they were last told.
+    /// The full overview, with the last reported table states.
     pub(crate) fn overview(&self) -> Overview {
         let (mut detail, committed, dir) = {
             let notes = self.notes();

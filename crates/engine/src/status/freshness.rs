@@ -9,31 +9,31 @@ use millstream_binlog::Position;
 use crate::delivery::{SourceOffset, TargetNo};
 use crate::status::time::Time;
 
-/// A place between two transactions of the source.
+/// A transaction boundary in the source's binlog.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reached {
     /// Transactions before it.
     pub(crate) passed: Arc<SourceOffset>,
-    /// Where it lies in the log, once the stream has said so.
+    /// Its binlog position, once the stream has reported one.
     pub(crate) position: Option<Position>,
-    /// The last moment at which the source is known to have had nothing more.
+    /// The latest time at which the source is known to have had no later transaction.
     pub(crate) as_of: Option<Time>,
 }
 
 /// Follows epochs from their close to their commit.
 #[derive(Debug)]
 pub(crate) struct Freshness {
-    /// The end of the epoch that is on its way.
+    /// The end of the epoch that is closed but not yet committed.
     closed: Option<Reached>,
-    /// The end of the last epoch that is over, and how many are.
+    /// The number of finished epochs, and the end of the last one.
     settled: (u64, Reached),
-    /// Targets without which epochs went on, each with the last epoch that it was part of.
+    /// Lagging targets, each with the last epoch that included it.
     behind: BTreeMap<TargetNo, (u64, Reached)>,
     /// What targets reach when their bulk loads of an epoch are committed.
     later: BTreeMap<(TargetNo, u64), (u64, Reached)>,
     /// The earliest entry of `behind`.
     oldest: Option<Reached>,
-    /// The first moment that became known: what stands for the start.
+    /// The first known source time. Used for lagging targets that have no time of their own.
     first: Option<Time>,
 }
 
@@ -51,13 +51,13 @@ impl Freshness {
         }
     }
 
-    /// The stream has begun here: nothing before it is missing.
+    /// Records the stream's start position. Everything before it is committed.
     pub(crate) fn began(&mut self, position: &Position, as_of: Time) {
         self.first.get_or_insert(as_of);
         self.settled.1.position.get_or_insert_with(|| position.clone());
     }
 
-    /// An epoch is closed.
+    /// Records the end position of the epoch that was just closed.
     pub(crate) fn closed(&mut self, end: Reached) {
         self.closed = Some(end);
     }
@@ -78,7 +78,7 @@ impl Freshness {
         self.behind.extend(done.map(|((target, _), reached)| (target, reached)));
     }
 
-    /// The closed epoch, if there is one, is committed for all targets but these.
+    /// Marks the closed epoch, if any, as committed for all targets except `without`.
     pub(crate) fn settle(&mut self, without: impl Iterator<Item = TargetNo>) {
         let Some(end) = self.closed.take() else { return };
         let stands = |target| (target, self.behind.get(&target).unwrap_or(&self.settled).clone());
@@ -88,7 +88,7 @@ impl Freshness {
         self.find_oldest();
     }
 
-    /// A target is quarantined: the others do not count as behind for it.
+    /// Stops tracking a quarantined target, so that it does not hold back the committed position.
     pub(crate) fn forget(&mut self, target: TargetNo) {
         self.behind.remove(&target);
         self.find_oldest();
@@ -98,7 +98,7 @@ impl Freshness {
         self.oldest = self.behind.values().min_by_key(|(epoch, _)| *epoch).map(|(_, reached)| reached.clone());
     }
 
-    /// The stream has come here without a change since the last epoch.
+    /// Advances the committed position when the stream has had no changes since the last epoch.
     pub(crate) fn nothing_new(&mut self, position: Option<&Position>, as_of: Option<Time>) {
         if self.closed.is_none() && as_of.is_some() {
             (self.settled.1.position, self.settled.1.as_of) = (position.cloned(), as_of);
@@ -110,7 +110,7 @@ impl Freshness {
         self.closed.is_none() && self.behind.is_empty()
     }
 
-    /// How far every target has come.
+    /// The position up to which all targets are committed.
     pub(crate) fn committed(&self) -> Reached {
         let reached = self.oldest.as_ref().unwrap_or(&self.settled.1);
         Reached { as_of: reached.as_of.or(self.first), ..reached.clone() }
@@ -121,7 +121,7 @@ impl Freshness {
         &self.behind.get(&target).unwrap_or(&self.settled).1
     }
 
-    /// The moment that a target shows, if epochs go on without it.
+    /// The source time up to which a lagging target is committed.
     pub(crate) fn behind_since(&self, target: TargetNo) -> Option<Time> {
         self.behind.get(&target)?.1.as_of.or(self.first)
     }
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn the_slowest_target_says_what_is_committed() {
+    fn the_slowest_target_determines_the_committed_position() {
         let mut freshness = Freshness::new((*at(4).passed).clone());
         freshness.began(&Position::new("b.1", 4), Time(4.0));
         let mut before = 4;

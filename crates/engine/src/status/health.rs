@@ -6,7 +6,7 @@ use crate::status::time::Time;
 use crate::text::advice::argument;
 use crate::text::{bytes, plural, span};
 
-/// The quarantined shards, and the delayed tables, that are described one by one.
+/// The maximum number of quarantined shards, and of delayed tables, that are listed individually.
 const NAMED: usize = 10;
 
 /// The result of `millstream status --exit-code`.
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stop_at_a_statement_has_the_advice_of_its_message_once() {
+    fn a_stop_at_a_statement_shows_its_advice_only_once() {
         let reason = "d.t was altered. Run `millstream resync -c FILE --all --truncate`".to_owned();
         let stop = Problem { at: None, ..Problem::stop(Some(StopReason::Statement), reason) };
         let found = Overview { stop: Some(stop), ..Overview::default() }.findings(Time(0.0));

@@ -4,18 +4,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::status::time::Time;
 
-/// Seconds from the first report of an outage to the second; each further pause is twice as long, up to the last.
+/// The initial and maximum interval between log messages about an outage, in seconds. It doubles each time.
 const PAUSES: (f64, f64) = (15.0, 900.0);
 
-/// What is known of a server.
+/// The availability of a server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum LinkState {
-    /// It was not asked lately.
+    /// No request was sent to it recently.
     #[default]
     Unknown,
     Connected,
-    /// It does not answer, or takes nothing.
+    /// It is unreachable or rejects all requests.
     Away,
 }
 
@@ -23,9 +23,9 @@ pub(crate) enum LinkState {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Link {
     pub(crate) state: LinkState,
-    /// Since when it is connected or away.
+    /// When it entered the current state.
     pub(crate) since: Option<Time>,
-    /// Why it is away.
+    /// The cause of the outage.
     pub(crate) reason: Option<String>,
     /// When the outage was reported last, and the pause until the next report.
     #[serde(skip)]
@@ -33,7 +33,7 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// An outage begins or goes on.
+    /// Starts an outage, or updates the reason of the current one.
     pub(super) fn away(&mut self, since: Time, reason: &str) {
         if self.state != LinkState::Away {
             *self = Self { state: LinkState::Away, since: Some(since), ..Self::default() };
@@ -41,7 +41,7 @@ impl Link {
         self.reason = Some(reason.to_owned());
     }
 
-    /// The server answers. Gives the seconds of the outage that this ends.
+    /// Marks the server as connected. If this ends an outage, returns its duration in seconds.
     pub(super) fn connected(&mut self, now: Time) -> Option<f64> {
         let outage = self.outage(now);
         if self.state != LinkState::Connected {
@@ -50,12 +50,12 @@ impl Link {
         outage
     }
 
-    /// Seconds for which the server has been away.
+    /// The duration of the current outage in seconds.
     pub(crate) fn outage(&self, now: Time) -> Option<f64> {
         self.since.filter(|_| self.state == LinkState::Away).map(|since| now.since(since))
     }
 
-    /// The same, if the log is to tell of it now.
+    /// The duration of the current outage, if a log message about it is due.
     pub(super) fn report(&mut self, now: Time) -> Option<f64> {
         let outage = self.outage(now)?;
         let pause = match self.reported {

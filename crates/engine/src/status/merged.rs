@@ -17,7 +17,7 @@ fn sum(all: impl Iterator<Item = Option<u64>>) -> Option<u64> {
     all.flatten().reduce(u64::saturating_add)
 }
 
-/// What holds for all shards together. They count as verified only if each of them is.
+/// Combines the shards' verification results. The table counts as verified only if every shard is.
 fn verified(shards: &[&Table]) -> Option<Verified> {
     let all = || shards.iter().map(|shard| shard.verified);
     let since = all().map(|verified| verified?.proved_since).collect::<Option<Vec<_>>>().unwrap_or_default();

@@ -12,17 +12,17 @@ use crate::status::snapshot::Progress;
 use crate::status::time::Time;
 use crate::topology::QuarantinedTarget;
 
-/// What an engine is doing.
+/// The phase of a pipeline's process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Phase {
-    /// None runs.
+    /// No process is running.
     #[default]
     Stopped,
     Starting,
-    /// Another engine has the pipeline.
+    /// Another process owns the pipeline.
     Standby,
-    /// For a server that is away.
+    /// Waiting for an unavailable server.
     Waiting,
     Running,
     Paused,
@@ -43,7 +43,7 @@ impl Phase {
     }
 }
 
-/// What `millstream pause` holds. Snapshots wait while the stream does.
+/// The flags that `millstream pause` sets. Pausing the stream also pauses snapshots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Paused {
     pub(crate) stream: bool,
@@ -69,7 +69,7 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
-    /// A run ends now.
+    /// Describes an error that stops the run now.
     pub(crate) fn stop(why: Option<StopReason>, reason: String) -> Self {
         // The fix for a statement depends on the statement, so its message ends with the fix.
         let own = reason.rsplit_once(". ").map(|(_, last)| last).filter(|last| last.contains("`millstream resync"));
@@ -95,7 +95,7 @@ pub(crate) struct Table {
     /// One of [`Table::STATES`].
     pub(crate) state: String,
     pub(crate) targets: Vec<String>,
-    /// Its shard name in each merged table among these.
+    /// Its shard name in each of its merged targets.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub(crate) shards: std::collections::BTreeMap<String, String>,
     /// Key ranges that are done, being read, and not read yet.
@@ -116,7 +116,7 @@ pub(crate) struct Table {
     /// When the source committed the last change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last_change: Option<Time>,
-    /// The age of what its targets show, while epochs go on without one of them.
+    /// The table's own lag, while one of its targets is behind the current epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lag_seconds: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -129,7 +129,7 @@ pub(crate) struct Table {
     pub(crate) verified: Option<Verified>,
 }
 
-/// What `verify` has found of a table.
+/// The results of `verify` for a table.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Verified {
     /// Every row was compared at or after this time.
@@ -183,7 +183,7 @@ pub(crate) struct TargetOwners {
     pub(crate) conflict: Option<String>,
 }
 
-/// What only the loop knows, or the stored state.
+/// The part of the status that comes from the main loop or from the stored state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Tables {
     pub(crate) era: u32,
@@ -211,7 +211,7 @@ pub(crate) struct Tables {
     /// The total of [`Table::bad_values`].
     #[serde(default)]
     pub(crate) bad_values: u64,
-    /// In the order of their names.
+    /// Sorted by name.
     pub(crate) tables: Vec<Table>,
 }
 
@@ -253,7 +253,7 @@ impl Tables {
     }
 }
 
-/// What a process has counted.
+/// The counters of a process.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Counters {
     pub(crate) transactions: u64,
@@ -292,7 +292,7 @@ pub(crate) struct Disk {
 #[serde(default)]
 pub(crate) struct Overview {
     pub(crate) pipeline: String,
-    /// Whether an engine runs; without one this is the stored state.
+    /// Whether a process is running. If not, the values come from the stored state.
     pub(crate) running: bool,
     pub(crate) state: Phase,
     /// The step of a start, or what a stop waits for.
@@ -310,12 +310,12 @@ pub(crate) struct Overview {
     pub(crate) store: Option<Link>,
     #[serde(flatten)]
     pub(crate) ownership: Ownership,
-    /// The age of the source's state that readers see; 0 when nothing is missing.
+    /// How far the sink's visible data is behind the source; 0 when caught up.
     pub(crate) lag_seconds: Option<f64>,
-    /// Bytes of the source's log behind what is committed.
+    /// The bytes of binlog after the committed position.
     pub(crate) backlog_bytes: Option<u64>,
     pub(crate) last_commit: Option<Time>,
-    /// For how long the source keeps its log, if that has an end.
+    /// The source's binlog retention, if it is limited.
     pub(crate) log_retention_seconds: Option<u64>,
     pub(crate) disk: Option<Disk>,
     pub(crate) snapshot: Option<Progress>,
@@ -327,20 +327,20 @@ pub(crate) struct Overview {
 }
 
 impl Overview {
-    /// The servers by their names in sentences.
+    /// The servers, each with its name for messages.
     pub(crate) fn links(&self) -> impl Iterator<Item = (&'static str, &Link)> {
         [("the source", Some(&self.source)), ("Doris", self.doris.as_ref()), ("the state store", self.store.as_ref())]
             .into_iter()
             .filter_map(|(name, link)| Some((name, link?)))
     }
 
-    /// Whether it does its job: a standby's is to be able to take over.
+    /// The readiness check. A standby is ready if it can take over.
     pub(crate) fn is_ready(&self) -> bool {
         matches!(self.state, Phase::Running | Phase::Paused)
             || self.state == Phase::Standby && self.links().all(|(_, link)| link.state == LinkState::Connected)
     }
 
-    /// The names of those that are away.
+    /// The names of the unavailable servers.
     pub(crate) fn away(&self) -> Vec<&'static str> {
         self.links().filter(|(_, link)| link.state == LinkState::Away).map(|(name, _)| name).collect()
     }

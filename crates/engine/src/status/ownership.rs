@@ -4,15 +4,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::span;
 
-/// What an engine is among those of its pipeline.
+/// The role of a process among the processes of its pipeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Role {
-    /// It works, and a standby could take over.
+    /// It runs the pipeline, and a standby could take over.
     Active,
     /// It is a standby.
     Waiting,
-    /// It works, and nobody is waiting.
+    /// It runs the pipeline without a standby.
     Alone,
 }
 
@@ -21,22 +21,22 @@ impl Role {
         [("active", Self::Active), ("waiting", Self::Waiting), ("alone", Self::Alone)];
 }
 
-/// All but the role is for a state in an object store.
+/// Who owns the pipeline. All fields except the role apply only to a state in an object store.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Ownership {
     pub(crate) role: Option<Role>,
     pub(crate) owner: Option<String>,
-    /// Since the owner's last write.
+    /// The time since the owner last wrote the state.
     pub(crate) silent_ms: Option<u64>,
-    /// How long this engine's last write took.
+    /// The duration of this process's last state write.
     pub(crate) state_write_ms: Option<u64>,
-    /// Those that reach the source and Doris.
+    /// The standbys that can reach the source and Doris.
     pub(crate) standbys: Option<Vec<String>>,
 }
 
 impl Ownership {
-    /// For `millstream status`.
+    /// The ownership lines of `millstream status`.
     pub(super) fn lines(&self) -> impl Iterator<Item = String> {
         let this = if matches!(self.role, Some(Role::Active | Role::Alone)) { " (this process)" } else { "" };
         let silence = span(self.silent_ms.unwrap_or(0) as f64 / 1e3);

@@ -14,7 +14,7 @@ const LABEL: usize = 9;
 /// The lines that the description of one problem may take on a screen.
 const REASON_LINES: usize = 3;
 
-/// The shards that are listed by name because they are not live.
+/// The maximum number of non-live shards that are listed individually.
 const BUSY_SHARDS: usize = 20;
 
 /// The space for a status that is redrawn.
@@ -36,7 +36,7 @@ pub(crate) struct View<'v> {
 }
 
 impl Overview {
-    /// What the engine does, in a few words.
+    /// A short description of what the process is doing.
     pub(crate) fn headline(&self) -> String {
         let away = self.away();
         match (self.state, &self.doing) {
@@ -127,8 +127,8 @@ impl Overview {
         lines
     }
 
-    /// The tables to list: first those that need action, then those that are busy or behind. A shard that is well is
-    /// left to the line of its `merged` table, unless it is asked for.
+    /// The tables to list: first those that need action, then those that are busy or behind. A healthy shard appears
+    /// only in the line of its `merged` table, unless it is in `wanted`.
     fn listed<'t>(&'t self, wanted: &[String], merged: &'t [Table]) -> Vec<&'t Table> {
         let mut busy_shards = 0..BUSY_SHARDS;
         let is_listed = |t: &&Table| {

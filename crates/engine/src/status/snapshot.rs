@@ -30,8 +30,8 @@ struct Read {
 }
 
 impl Read {
-    /// Rows and bytes that are read, and that there are; whether it is left to read, and without a size. An estimate gives way to
-    /// what was counted.
+    /// Returns `[rows read, bytes read, total rows, total bytes, is unfinished, lacks a size]`. The actual row count
+    /// replaces the estimate once it is larger or the table is done.
     fn counts(&self) -> [u64; 6] {
         let size = self.size.unwrap_or_default();
         let total = if self.done { self.rows } else { size.rows.max(self.rows) };
@@ -41,18 +41,18 @@ impl Read {
     }
 }
 
-/// The tables that were read since every table was live.
+/// The table snapshots since the last time that all tables were live.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
     tables: BTreeMap<Name, Read>,
-    /// Of their [counts](Read::counts): there may be thousands, and progress is told twice a second.
+    /// Running totals of [`Read::counts`]. There may be thousands of tables, and progress is reported twice a second.
     sums: [u64; 6],
     without_size: BTreeSet<Name>,
-    /// Rows of all of them at recent moments.
+    /// Recent samples of the total number of rows read.
     samples: VecDeque<(Time, u64)>,
 }
 
-/// The progress of all of them. Bytes are the source's own, in the share of the rows.
+/// The combined progress of all snapshots. Bytes are the source's table sizes, scaled by the fraction of rows read.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Progress {
     pub(crate) tables_left: usize,
@@ -72,7 +72,7 @@ fn percent(rows: u64, total: u64) -> u64 {
 }
 
 impl Snapshots {
-    /// So many rows of a table are read; `done`: these are all.
+    /// Records how many rows of a table have been read, and whether its snapshot is complete.
     pub(crate) fn read(&mut self, table: Name, rows: u64, done: bool) {
         let size = self.tables.get(&table).and_then(|read| read.size);
         self.set(table, Read { rows, size, done });
@@ -102,7 +102,7 @@ impl Snapshots {
         self.samples.push_back((now, rows));
     }
 
-    /// Tables whose size is to be asked for.
+    /// The tables whose size has not been queried yet.
     pub(crate) fn without_size(&self) -> Vec<Name> {
         self.without_size.iter().cloned().collect()
     }
@@ -118,7 +118,7 @@ impl Snapshots {
         self.tables.iter().find(|(_, read)| !read.done).map(|((database, table), _)| format!("{database}.{table}"))
     }
 
-    /// Of a table that is being read.
+    /// The progress of a table that is being read.
     pub(crate) fn percent_of(&self, table: &Name) -> Option<u64> {
         let [rows, _, total, ..] = self.tables.get(table).filter(|read| !read.done && read.size.is_some())?.counts();
         Some(percent(rows, total))
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn estimates_give_way_to_counts() {
+    fn actual_row_counts_replace_estimates() {
         let name = ("a".to_owned(), "t".to_owned());
         let mut all = Snapshots::default();
         let mut after = |second: f64, rows, done| {
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_follow_each_table_also_when_it_begins_again() {
+    fn totals_stay_correct_when_a_snapshot_restarts() {
         let [a, b] = ["a", "b"].map(|table| ("d".to_owned(), table.to_owned()));
         let told = |all: &mut Snapshots| {
             all.sample(Time(0.0));

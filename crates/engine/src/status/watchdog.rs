@@ -11,9 +11,9 @@ const GIVE_UP: Duration = Duration::from_secs(600);
 /// What the loop waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
-    /// Something that should take moments. A restart may help.
+    /// An operation that should finish quickly. A restart may help.
     Short(&'static str),
-    /// Work or a lock of somebody else, which may take hours. A restart would only repeat the wait.
+    /// An external job or lock, which may take hours. A restart would only repeat the wait.
     Long(&'static str),
 }
 
@@ -65,7 +65,7 @@ impl Watchdog {
 mod tests {
     use super::*;
 
-    /// Lets so many seconds pass; returns how often the stall was logged.
+    /// Advances the time by `seconds`, and returns how often the stall was logged.
     fn pass(watchdog: &mut Watchdog, seconds: u64, progress: u64, wait: Option<Wait>) -> usize {
         (0..seconds).filter(|_| watchdog.observe(Duration::from_secs(1), progress, wait)).count()
     }

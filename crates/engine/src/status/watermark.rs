@@ -11,7 +11,7 @@ use crate::offset::SourceOffset;
 /// The most probes that wait in each stage. Beyond that, every second one is dropped.
 const MAX_PROBES: usize = 1000;
 
-/// What a probe knows about time.
+/// The time source of a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Clock {
     /// The source is the primary, and this was its Unix time in microseconds.
@@ -59,7 +59,7 @@ impl Watermarks {
         push(&mut self.waiting, probe);
     }
 
-    /// The stream is between two transactions at `position`.
+    /// Called when the stream reaches a transaction boundary at `position`.
     pub(crate) fn pass(
         &mut self,
         position: &Position,
@@ -77,7 +77,7 @@ impl Watermarks {
         }
     }
 
-    /// The newest one for a target that has committed `offset`, and lacks the cascades from `oldest_cascade` on.
+    /// The newest watermark of a target that has committed `offset`, and lacks the cascades from `oldest_cascade` on.
     pub(crate) fn newest(&self, offset: &SourceOffset, oldest_cascade: Option<u64>) -> Option<&Arc<Watermark>> {
         let holds = |mark: &Arc<Watermark>| {
             oldest_cascade.is_none_or(|oldest| oldest > mark.cascade_time) && offset.is_superset(&mark.offset)
