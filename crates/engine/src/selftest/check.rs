@@ -22,7 +22,7 @@ pub(super) enum Scope {
     Cluster,
     /// Once for each address in `sink.fe`, without failover to the others.
     EachFe,
-    /// The same for `sink.sql`.
+    /// Once for each address in `sink.sql`, without failover to the others.
     EachSqlPort,
 }
 

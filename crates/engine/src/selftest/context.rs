@@ -119,7 +119,7 @@ impl<'s> Context<'s> {
             let label = self.label()?;
             match self.precommit(payload, label).await {
                 Ok(txn_id) => return self.commit(txn_id, label).await,
-                // One check reports this. The others can still test their own subject.
+                // A dedicated check reports missing two-phase commit. The other checks can run without it.
                 Err(Problem::Error(e)) if e.fatal_cause() == Some(FatalCause::TwoPhaseUnsupported) => {}
                 Err(problem) => return Err(problem),
             }

@@ -8,7 +8,7 @@ use crate::preflight::login;
 
 /// The targets of the configuration's patterns. Their names may contain the patterns' wildcards.
 fn targets(config: &Config) -> impl Iterator<Item = Target> {
-    // A regular expression has no names to put in.
+    // A regular expression has no database or table name to substitute into the route.
     let routed = config.routes.list.iter().map(|route| &route.pattern).filter(|pattern| !pattern.is_regex());
     let patterns = routed.chain(config.source.tables.include());
     let of_patterns =

@@ -34,7 +34,7 @@ pub(super) enum Encoding {
 pub(super) struct Change<'v> {
     pub(super) op: Op,
     pub(super) seq: i64,
-    /// By ordinal. A partial row lacks some.
+    /// The values by column ordinal. A partial row omits some columns.
     pub(super) values: Vec<(usize, ColumnValue<'v>)>,
 }
 
@@ -78,7 +78,7 @@ impl<'c> Table<'c> {
         self
     }
 
-    /// The same as one shard of a merged table.
+    /// Turns the table into one shard of a merged table.
     pub(super) fn into_shard(mut self, name: &str) -> Self {
         self.rules.shard = Some(name.to_owned());
         Self { plan: self.plan.merged(), ..self }
@@ -178,7 +178,7 @@ impl<'c> Table<'c> {
         self.expect_selected(what, &names.join(", "), expected).await
     }
 
-    /// The same for any select list.
+    /// Like `expect`, but with a custom select list.
     pub(super) async fn expect_selected(&self, what: &str, list: &str, expected: &[&str]) -> Verdict {
         let rows = self.cx.query(&format!("SELECT {list} FROM {} ORDER BY `id`", self.sql_name())).await?;
         let line = |row: &Vec<Option<String>>| {

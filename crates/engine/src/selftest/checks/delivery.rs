@@ -63,7 +63,7 @@ async fn commit(cx: &Context<'_>) -> Verdict {
     let table = Table::simple(cx, Mode::Append).await?;
     let (payload, label) = (table.encode(Encoding::Auto, &[Change::simple(Op::Create, 1, 1, "a")])?, cx.label()?);
     cx.precommit(&payload, label).await?;
-    // As after a lost reply.
+    // Repeat the request, as a client does after a lost reply.
     let txn_id = cx.precommit(&payload, label).await?;
     table.expect("the rows before the commit", &[]).await?;
     let status = cx.client.label_status(cx.database, label).await?;

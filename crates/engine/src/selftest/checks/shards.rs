@@ -65,7 +65,7 @@ async fn claims(cx: &Context<'_>) -> Verdict {
         claim.source = "订单's \\ ?".to_owned();
         claim
     };
-    // The claims on the table `t` and those of pipeline 1, once there are so many.
+    // Waits until `count` claims on the table `t` or of pipeline 1 are visible, and returns them.
     let visible = async |count: usize| -> Result<Vec<Claim>, Problem> {
         let started = Instant::now();
         loop {
