@@ -4,15 +4,15 @@ use core::fmt;
 
 use millstream_wire::{Connection, Error};
 
-/// Roles that the account has and that are not active in this session. Servers without roles know none of these tables.
+/// Lists the account's roles that are inactive in this session. Servers without roles lack these tables.
 const INACTIVE: &str = "SELECT ROLE_NAME AS role FROM information_schema.APPLICABLE_ROLES WHERE ROLE_NAME NOT IN \
                         (SELECT ROLE_NAME FROM information_schema.ENABLED_ROLES WHERE ROLE_NAME IS NOT NULL) ORDER BY 1";
 
-/// An account, as GRANT wants it.
+/// A MySQL account, quoted for use in GRANT.
 #[derive(Clone, Debug)]
 pub(crate) struct Account {
     name: String,
-    /// How a role becomes active that may have the right that is missing.
+    /// Advice on activating an inactive role, which may have the missing privilege.
     role: Option<String>,
 }
 
@@ -36,17 +36,17 @@ impl Account {
         Self { name: name.to_owned(), role: None }
     }
 
-    /// That it lacks a right, and the statement that gives it.
+    /// A message that names the missing privilege and its GRANT statement.
     pub(crate) fn lacks(&self, privilege: &str, on: &str) -> String {
         format!("{self} lacks {privilege} on {on}. Run: GRANT {privilege} ON {on} TO {self}{}", self.or_role())
     }
 
-    /// What else may help, where a role is not active.
+    /// The advice about an inactive role, or an empty string.
     fn or_role(&self) -> &str {
         self.role.as_deref().unwrap_or_default()
     }
 
-    /// A problem of somebody who did not know the account, told to whoever may grant it rights.
+    /// Inserts the account's name into a generic privilege error, and appends any advice about roles.
     pub(crate) fn describe(&self, problem: &str) -> String {
         let concerns = ["TO the user", "this user may see"].iter().any(|words| problem.contains(words));
         let told = problem.replace("TO the user", &format!("TO {self}"));
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_comes_with_its_statement() {
+    fn a_missing_privilege_is_reported_with_its_grant() {
         let name = || "'u'@'%'".to_owned();
         let plain = Account::named("'u'@'%'");
         assert_eq!(

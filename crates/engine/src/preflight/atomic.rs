@@ -4,7 +4,7 @@ use millstream_doris_sink::{Cluster, DorisClient, SinkError};
 
 use crate::preflight::Findings;
 
-/// Notes what keeps `database` from being atomic. `targets` are its tables; `version` is what the SQL port tells.
+/// Reports what prevents `database` from being atomic. `targets` are its tables; `version` comes from the SQL port.
 pub(crate) async fn atomic(
     client: &DorisClient,
     version: Option<&str>,

@@ -16,7 +16,7 @@ impl Effects {
         *self.0.entry(key).or_default() |= has_effect;
     }
 
-    /// These sections have given a target its shape.
+    /// Records which settings of `sections` took effect in a target's `shape`.
     pub(super) fn add(&mut self, sections: &[&ShapeSection], shape: &Shape) {
         let (mut renamed, mut lists) = (BTreeSet::new(), BTreeSet::new());
         for section @ ShapeSection { path, .. } in sections {

@@ -8,19 +8,19 @@ use crate::preflight::ONE_BY_ONE;
 use crate::schema::catalog::Catalog;
 use crate::schema::described::among;
 
-/// Accounts named in one message.
+/// The maximum number of accounts listed in one message.
 const NAMED: usize = 5;
 
-/// Settings of sessions that run now, where the server shows them: SELECT on performance_schema.
+/// Queries the settings of current sessions. Requires SELECT on `performance_schema`.
 const SESSIONS: &str = "SELECT VARIABLE_NAME AS name, VARIABLE_VALUE AS value, COUNT(*) AS n \
                         FROM performance_schema.variables_by_thread WHERE VARIABLE_NAME = 'binlog_format' \
                         AND VARIABLE_VALUE <> 'ROW' GROUP BY 1, 2 ORDER BY 1, 2";
 
-/// Accounts that may change a session's format of the log. The server shows those of others to whom may read `mysql`.
+/// Lists the accounts that may change their session's binlog format. Seeing other accounts requires SELECT on `mysql`.
 const PRIVILEGED: &str = "SELECT DISTINCT GRANTEE AS account FROM information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE IN \
                           ('SUPER', 'BINLOG ADMIN', 'SYSTEM_VARIABLES_ADMIN', 'SESSION_VARIABLES_ADMIN') ORDER BY 1";
 
-/// Sessions that log statements now, and accounts that may begin to.
+/// Warns about sessions that use statement-based logging, and accounts that could enable it.
 pub(crate) async fn statements(connection: &mut Connection) -> Result<Vec<String>, Error> {
     let mut told = Vec::new();
     if connection.version().is_at_least(Flavor::MySql, (5, 7, 0)) {
@@ -62,7 +62,7 @@ pub(crate) async fn statements(connection: &mut Connection) -> Result<Vec<String
     Ok(told)
 }
 
-/// Accounts that every server has.
+/// Whether this is a built-in system account.
 fn is_the_servers_own(account: &str) -> bool {
     ["'root'@", "'mysql.", "'mariadb.sys'@"].iter().any(|own| account.starts_with(own))
 }
@@ -72,7 +72,7 @@ const TRIGGERS: &str = "SELECT EVENT_OBJECT_SCHEMA AS db, EVENT_OBJECT_TABLE AS 
 const COPIES: &str = "SELECT TABLE_SCHEMA AS db, TABLE_NAME AS tbl FROM information_schema.TABLES \
                       WHERE (TABLE_NAME LIKE '\\_%\\_gho' OR TABLE_NAME LIKE '\\_%\\_ghc' OR TABLE_NAME LIKE '\\_%\\_new')";
 
-/// Online schema changes of captured tables by tools: they end with a RENAME.
+/// Warns about online schema change tools that are working on captured tables. They finish with a RENAME.
 pub(crate) async fn schema_changes(connection: &mut Connection, catalog: &Catalog) -> Result<Vec<String>, Error> {
     let mut marks = Vec::new();
     let databases = |column| among(column, catalog.tables.iter().map(|t| &*t.schema.database));
@@ -95,7 +95,7 @@ pub(crate) async fn schema_changes(connection: &mut Connection, catalog: &Catalo
     Ok(changes(&marks, captured))
 }
 
-/// A trigger, or a table, that looks like a tool's.
+/// A trigger or table that appears to belong to an online schema change tool.
 #[derive(Clone, Debug)]
 struct Mark {
     database: String,
@@ -104,7 +104,7 @@ struct Mark {
     name: String,
 }
 
-/// The table that a tool's table stands beside, and the tool.
+/// For a tool's helper table, returns the names of the original table and of the tool.
 fn original(table: &str) -> Option<(&str, &'static str)> {
     let inner = table.strip_prefix('_')?;
     let ghost = inner.strip_suffix("_gho").or_else(|| inner.strip_suffix("_ghc")).map(|of| (of, "gh-ost"));
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_of_tools_count_where_their_table_is_captured() {
+    fn schema_change_tools_are_reported_only_for_captured_tables() {
         let mark = |table: &str, name: &str| Mark { database: "shop".into(), table: table.into(), name: name.into() };
         let marks = [
             mark("orders", "pt_osc_shop_orders_ins"),
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn accounts_of_the_server_itself_are_not_told_of() {
+    fn system_accounts_are_not_reported() {
         for (account, own) in [
             ("'root'@'localhost'", true),
             ("'mysql.session'@'localhost'", true),

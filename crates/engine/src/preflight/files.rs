@@ -10,7 +10,7 @@ use crate::checkpoint::StoredState;
 use crate::config::{Config, Jsonl, Sink, state_dir};
 use crate::error::RESYNC_HINT;
 
-/// `dir` is absolute, and need not be there.
+/// Checks that the state directory is writable. `dir` is absolute and need not exist.
 pub(super) fn state_directory(dir: &Path) -> Result<(), String> {
     let there = dir.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(dir);
     takes_files(there).map_err(|e| {
@@ -23,7 +23,7 @@ pub(super) fn state_directory(dir: &Path) -> Result<(), String> {
     })
 }
 
-/// The file of the jsonl sink, while no engine has `state`.
+/// Checks the output file of the `jsonl` sink. Call it only while no process holds the state.
 pub(super) fn output(config: &Config, state: Option<&StoredState>) -> Result<(), String> {
     let Sink::Jsonl(Jsonl { path: Some(path), .. }) = &config.sink else { return Ok(()) };
     let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
@@ -40,7 +40,7 @@ pub(super) fn output(config: &Config, state: Option<&StoredState>) -> Result<(),
 
 fn writable_length(path: &Path) -> io::Result<u64> {
     if !path.is_file() {
-        // What is no file, or has no directory, is refused with the sink.
+        // The sink check reports a path that is not a file or has no parent directory.
         let parent = path.parent().filter(|parent| parent.is_dir() && !path.exists());
         return parent.map_or(Ok(()), takes_files).map(|()| 0);
     }
@@ -57,7 +57,7 @@ fn takes_files(dir: &Path) -> io::Result<()> {
         return Err(io::ErrorKind::NotADirectory.into());
     }
     access(dir, Access::WRITE_OK | Access::EXEC_OK)?;
-    // The kernel's own file systems let root pass, and take nothing.
+    // These pseudo file systems pass the permission check for root, but files cannot be created in them.
     if ["/proc", "/sys"].iter().any(|kernel| dir.starts_with(kernel)) {
         return Err(io::ErrorKind::ReadOnlyFilesystem.into());
     }

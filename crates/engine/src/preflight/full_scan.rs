@@ -8,7 +8,7 @@ use crate::schema::catalog::Catalog;
 use crate::schema::storage::{self, Storage};
 use crate::snapshot::sql::quoted;
 
-/// What to know of them before the start. Tries the lock, for a moment, where the table was never read before.
+/// Warns about tables that need a full table scan. Briefly tests the lock on those that are new to the pipeline.
 pub(crate) async fn look(
     connection: &mut Connection,
     catalog: &Catalog,
@@ -38,7 +38,7 @@ pub(crate) async fn look(
                 );
                 found.table_problem(database, name, problem);
             }
-            // Somebody uses it now: it may be locked.
+            // The table is in use, but the account has the privilege to lock it.
             Err(e) if e.server_error().is_some() => {}
             Err(e) => return Err(e),
         }

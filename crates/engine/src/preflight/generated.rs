@@ -7,8 +7,8 @@ use crate::schema::catalog::Catalog;
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden;
 
-/// From here on MariaDB logs updated and deleted rows without their generated columns, virtual and stored, whatever
-/// `binlog_row_image` says. (10.11 logs them, 11.8 does not; the versions between were not tried.)
+/// From this version on, MariaDB logs updated and deleted rows without their generated columns, virtual and stored,
+/// regardless of `binlog_row_image`. (10.11 logs them, 11.8 does not; the versions between are untested.)
 const LEFT_OUT_SINCE: (u16, u16, u16) = (11, 0, 0);
 
 /// The names of a table's columns that this server omits, apart from those of the key.

@@ -22,7 +22,7 @@ pub(crate) fn source(config: &Config, address: &Address, e: &Error) -> String {
     let hint = if is_sink {
         "; this is the address of Doris (sink.sql). Set source.url to the MySQL or MariaDB server"
     } else if e.is_auth() && e.server_error().is_some() {
-        // Servers refuse a missing certificate in the words of a wrong password.
+        // Servers return the same error for a missing client certificate as for a wrong password.
         let certificate = match source.password.login().certificate {
             Some(_) => "; source.ssl_cert must satisfy the account's REQUIRE clause",
             None => {

@@ -59,7 +59,7 @@ use crate::text::{lines, one_line};
 pub(crate) use account::Account;
 use settings::Facts;
 
-/// So many tables are asked about one by one.
+/// Up to this many tables are queried individually.
 const ONE_BY_ONE: usize = 16;
 
 /// The result of a successful check. Its `Display` output describes what a run will do.
@@ -120,7 +120,7 @@ impl Refused {
         Self { problems: vec![problem], away: Vec::new(), ddl: Vec::new() }
     }
 
-    /// The servers that cannot be reached, each with the reason, if nothing else is in the way: waiting may mend that.
+    /// The unreachable servers with their errors, if there are no other problems. A retry may then succeed.
     pub(crate) fn away(&self) -> Option<&[(Side, String)]> {
         self.problems.iter().all(|problem| self.away.iter().any(|(_, away)| away == problem)).then_some(&self.away)
     }
@@ -140,24 +140,24 @@ impl fmt::Display for Refused {
 
 impl core::error::Error for Refused {}
 
-/// What the state says of a target.
+/// The condition of a target according to the stored state.
 #[derive(Clone, Copy, Debug)]
 enum Stored {
     Loading,
     Quarantined,
-    /// It is about to be rebuilt or emptied, or the state is not at hand.
+    /// It is about to be rebuilt or emptied, or the state is unavailable.
     Other,
 }
 
-/// What is found on the way.
+/// The results collected so far, and the facts that the checks share.
 #[derive(Debug, Default)]
 struct Findings {
     lines: Vec<String>,
     warnings: Vec<String>,
     problems: Vec<String>,
-    /// Those of the problems that pass when a server is back.
+    /// The problems that are caused by a temporary server outage.
     away: Vec<(Side, String)>,
-    /// No pipeline has begun on this state.
+    /// No pipeline has started with this state.
     fresh: bool,
     /// Without `sink.on_invalid_date`, zero dates become NULL.
     nulls_zero_dates: bool,
@@ -165,24 +165,24 @@ struct Findings {
     hash_version: u8,
     /// The pipeline has started before.
     has_run: bool,
-    /// The pipeline's engine runs beside this check.
+    /// The pipeline is running during this check.
     running: bool,
-    /// `binlog_row_image`, if it was asked for.
+    /// The source's `binlog_row_image`, once queried.
     row_image: Option<String>,
-    /// How it becomes FULL.
+    /// Instructions for setting `binlog_row_image` to FULL.
     full_images: String,
     /// The tables of a pipeline that has run before. Others are new, and one that cannot be captured must not keep the rest from
     /// running.
     known: Option<BTreeSet<(String, String)>>,
-    /// They are so many that a run does not try each of them again. `check` does.
+    /// There are so many known tables that a run does not check them again. `check` still does.
     trusts_known: bool,
-    /// The shape settings are those of the last run, so only the source can have made them unfit.
+    /// The shape settings are unchanged since the last run, so any mismatch comes from a change on the source.
     has_same_shapes: bool,
-    /// What is to be remembered of them.
+    /// The stored notes of the known tables.
     notes: BTreeMap<(String, String), TableNotes>,
-    /// The stored targets, by source table and by the table that readers see. `None` if the state is not at hand.
+    /// The stored targets, by source table and visible Doris table. `None` if the state is unavailable.
     targets: Option<BTreeMap<(QualifiedName, QualifiedName), Stored>>,
-    /// Their columns as the state has them.
+    /// The stored column names of each source table.
     columns: BTreeMap<(String, String), Vec<String>>,
     /// Names that are known to be correct, as `db.table`: the tables in the state, including dropped ones, and those that
     /// `exclude` rules named at the last start.
@@ -193,13 +193,13 @@ struct Findings {
     ddl: Vec<String>,
     /// The pipeline began before cascades were followed by default.
     ignores_cascades: bool,
-    /// The comments and sizes of the tables that were tried.
+    /// The comments and sizes of the checked tables.
     annotations: Annotations,
     /// What the next start does with each new target.
     predictions: Predictions,
     /// New source tables that are rejected, each with the first reason.
     rejected: BTreeMap<QualifiedName, String>,
-    /// A column that no table has.
+    /// A placeholder name that matches no column; see `renamed`.
     unnamed: [String; 1],
 }
 
@@ -238,14 +238,14 @@ impl Findings {
         }
     }
 
-    /// A new target is rejected.
+    /// Records a problem that rejects a new target.
     fn target_problem(&mut self, database: &str, table: &str, problem: String) {
         if !self.problems.contains(&problem) {
             self.table_problem(database, table, problem);
         }
     }
 
-    /// What a state says before any server is asked. One that cannot be read is the start's to refuse.
+    /// Initializes the findings from the stored state. An unreadable state is reported later, by the start.
     fn of<B: Backend>(config: &Config, store: &Store<B>) -> Self {
         let state = store.read();
         let fresh = matches!((&state, store.was_emptied()), (Ok(None), Ok(false)));
@@ -282,18 +282,18 @@ impl Findings {
         }
     }
 
-    /// A server has failed; `passes`: it may be back soon.
+    /// Records a server error. `passes` means that it may be temporary.
     fn failed(&mut self, side: Side, passes: bool, problem: String) {
         self.away.extend(passes.then(|| (side, problem.clone())));
         self.problems.push(problem);
     }
 
-    /// Columns of a table that are excluded under the names that they had.
+    /// The columns of a table that are excluded under their former names.
     fn renamed(&self, database: &str, table: &str) -> &[String] {
         let notes = self.notes.get(&(database.to_owned(), table.to_owned())).filter(|notes| !notes.excluded.is_empty());
         match notes {
             Some(notes) => &notes.excluded,
-            // The stream may still have to say so.
+            // The stream may not have reached the rename yet.
             None if self.known.is_some() && self.is_known(database, table) => &self.unnamed,
             None => &[],
         }
@@ -303,7 +303,7 @@ impl Findings {
         self.known.as_ref().is_none_or(|known| known.contains(&(database.to_owned(), table.to_owned())))
     }
 
-    /// Whether a statement may have taken this column from a captured table.
+    /// Whether DDL may have dropped or renamed this column of a captured table.
     fn may_have_lost(&self, database: &str, table: &str, column: &str) -> bool {
         let key = (database.to_owned(), table.to_owned());
         let was_altered = self.notes.get(&key).is_some_and(|notes| *notes != TableNotes::default());
@@ -323,13 +323,14 @@ impl Findings {
         self.trusts_known && self.is_known(database, table)
     }
 
-    /// The tables that servers are asked about.
+    /// The tables to check against the servers.
     fn to_try<'c>(&self, catalog: &'c Catalog) -> Vec<(&'c str, &'c str)> {
         let names = catalog.tables.iter().map(|t| (&*t.schema.database, &*t.schema.table));
         names.filter(|(database, table)| !self.was_tried(database, table)).collect()
     }
 
-    /// A table's definition is unfit. Where an ALTER of a captured one made it so, the stream comes to that, and leaves it out.
+    /// Records an unsupported table definition. If an ALTER of a captured table caused it, the table is quarantined
+    /// when the stream reaches that statement.
     fn shape_problem(&mut self, database: &str, table: &str, problem: String) {
         if self.known.is_some() && self.is_known(database, table) {
             self.warnings.push(format!("{problem} (the other tables continue)"));
@@ -339,7 +340,7 @@ impl Findings {
         }
     }
 
-    /// A table cannot be captured.
+    /// Records that a table cannot be captured.
     fn table_problem(&mut self, database: &str, table: &str, problem: String) {
         if self.is_known(database, table) {
             self.problems.push(problem);
@@ -358,14 +359,14 @@ pub async fn check(config: &Config) -> Result<Checked, Refused> {
     Box::pin(check_with_state(config)).await.map(|(checked, _)| checked)
 }
 
-/// The same, with a copy of the state if one can be had.
+/// Like [`check`], but also returns a copy of the state if one is available.
 pub(crate) async fn check_with_state(config: &Config) -> Result<(Checked, Option<Store<MemoryBackend>>), Refused> {
     let (mut found, store) = state::look(config).await;
     found.is_check = true;
     Ok((look(config, found).await?, store))
 }
 
-/// The same for a run, which holds the state.
+/// Runs the checks for a run that already holds the state.
 pub(crate) fn before_run<'c, B: Backend>(
     config: &'c Config,
     store: &Store<B>,
@@ -406,7 +407,7 @@ async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> 
     }
 }
 
-/// One captured table (its place in the catalog) and where it goes.
+/// A captured table, as an index into the catalog, and one of its targets.
 #[derive(Debug)]
 struct Plan {
     table: usize,
@@ -428,7 +429,7 @@ pub(crate) async fn another_server(
     Ok(if problems.is_empty() { Ok(()) } else { Err(Refused { problems, away, ddl }) })
 }
 
-/// Examines the first host that can be reached. A pipeline that has run also passes over hosts that it cannot use.
+/// Checks the first reachable host. A pipeline that has run before also skips unusable hosts.
 async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
     let has_choice = found.has_run && !config.source.others.is_empty();
     let (mut passed_over, mut outages) = (Vec::new(), Vec::new());
@@ -621,9 +622,9 @@ async fn choose_read_mode(connection: &mut Connection, facts: &Facts, found: &mu
     Some(dialect)
 }
 
-/// What images of rows that lack columns lead to.
+/// Reports the consequences of partial row images.
 fn images(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findings) {
-    // MariaDB's FULL_NODUP leaves out of an after image what the before image has.
+    // MariaDB's FULL_NODUP omits only those after-image values that are in the before image.
     let image = match found.row_image.as_deref() {
         None | Some("" | "FULL" | "FULL_NODUP") => return,
         Some(image) => image.to_owned(),
@@ -662,7 +663,7 @@ fn images(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findin
     ));
 }
 
-/// Tries what a run will do: this sees roles, patterns and partial revokes as the server does.
+/// Tests the replication privileges by using them, which accounts for roles, wildcards and partial revokes.
 async fn replication_grants(
     connection: &mut Connection,
     (config, address): (&Config, &Address),
@@ -691,15 +692,16 @@ async fn replication_grants(
             // The start of the oldest binlog also shows whether a dump is allowed.
             end = logs.then(|| (String::new(), 4));
         }
-        // Without a log there is nothing to show, and that is a problem already.
+        // The statement fails if the binlog is disabled, which is already reported.
         Err(e) if e.server_error().is_some() && !logs => {}
         Err(e) => return Err(e),
     }
     let tried = if version.is_mariadb() {
-        // The list of replicas needs more there. A dump would end that of a running engine, which has the same id.
+        // Listing replicas needs another privilege on this server, so test a dump. Skip it if the pipeline is running:
+        // a dump with the same server ID would disconnect its stream.
         dump_nothing(config, address, end.filter(|_| !found.running)).await
     } else {
-        // This needs what a dump needs.
+        // Listing replicas requires the same privilege as a binlog dump.
         connection.execute(statement(Ask::Replicas, version)).await.map(drop)
     };
     match tried {
@@ -712,7 +714,7 @@ async fn replication_grants(
     }
 }
 
-/// A dump of what follows the log's end, without waiting for it.
+/// Requests a non-blocking binlog dump from `end`, to test the privilege.
 async fn dump_nothing(config: &Config, address: &Address, end: Option<(String, u64)>) -> Result<(), Error> {
     let Some((file, position)) = end else { return Ok(()) };
     let connection = crate::connect::connect(&config.source.connect_options_to(address)).await?;
@@ -722,7 +724,7 @@ async fn dump_nothing(config: &Config, address: &Address, end: Option<(String, u
     dump.register = false;
     let first = async { connection.dump(dump).await?.next().await.map(drop) };
     match first.await {
-        // The pipeline itself runs, or another one of its id: the log can be read.
+        // A replica with this server ID is connected, possibly this pipeline. The privilege check has passed.
         Err(e) if e.is_duplicate_replica() => Ok(()),
         first => first,
     }
@@ -735,7 +737,7 @@ impl Findings {
     }
 }
 
-/// Where every table goes; two tables into one target are a problem.
+/// Resolves the targets of every table, and reports tables whose targets conflict.
 fn targets(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan> {
     let names: Vec<(String, String)> =
         catalog.tables.iter().map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect();
@@ -783,7 +785,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_is_told_once() {
+    fn an_error_cause_is_reported_once() {
         let e = Layer("a: b", Some(Box::new(Layer("b", Some(Box::new(Layer("c", None)))))));
         assert_eq!(chain(&e), "a: b: c");
     }

@@ -110,7 +110,7 @@ pub(super) fn placeholder_warning(
     ))
 }
 
-/// A row moves by its before image, so that has to be complete.
+/// Moving a row between partitions requires its complete before image.
 pub(super) fn images(mapping: &RowMapping, found: &mut Findings) {
     let schema = mapping.schema();
     let column = mapping.shape().and_then(|shape| schema.columns.get(*shape.extra_key.first()?));

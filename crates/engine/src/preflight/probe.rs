@@ -14,14 +14,14 @@ use crate::error::chain;
 use crate::preflight::retention;
 use crate::status::{Board, Side, Time};
 
-/// For how long an answer holds: the end of the log, and everything else.
+/// Cache lifetimes of the binlog end position and of the other results.
 const END_HOLDS: Duration = Duration::from_secs(1);
 const SETTINGS_HOLD: Duration = Duration::from_secs(60);
-/// How long a connection may take, and its questions.
+/// Timeouts for connecting and for the queries.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(4);
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Answers wishes from the host that `source` names, on the board.
+/// Serves probe requests: queries the host in `source` and writes the results to the board.
 pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOptions>>, mut wishes: ProbeRequests) {
     let (mut asked, mut settings_asked) = (None, None);
     let mut oldest = OldestBinlog::default();
@@ -49,7 +49,7 @@ pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOp
 
 async fn probe(board: &Board, options: &ConnectOptions, settings: bool) -> Option<()> {
     let connected = timeout(CONNECT_PATIENCE, Box::pin(connect(options))).await;
-    // A stream that is read knows better.
+    // While the stream is being read, it is the better indicator of the source's availability.
     if board.is_stream_blocked() {
         match &connected {
             Err(_) => board.away(Side::Source, CONNECT_PATIENCE, "a new connection timed out"),
@@ -70,7 +70,7 @@ async fn ask(board: &Board, connection: &mut Connection, settings: bool) -> Resu
         let before = Time::now().0;
         let clock =
             connection.query_all("SELECT @@timestamp").await?.scalar().and_then(|text| text.parse::<f64>().ok());
-        // Whatever the way there and back took is no difference of clocks.
+        // Do not count the round-trip time as clock skew.
         let ahead = clock.map_or(0.0, |clock| clock - clock.max(before).min(Time::now().0));
         let retention = retention::seconds(connection).await?;
         board.source_log(|log| (log.clock_ahead, log.retention_seconds) = (ahead, retention));

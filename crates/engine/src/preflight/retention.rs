@@ -10,31 +10,31 @@ use crate::preflight::account::Account;
 use crate::preflight::settings::{Facts, Managed};
 use crate::status::Size;
 
-/// What a snapshot reads per second at least, in bytes of table data: far below what it does on an ordinary machine.
+/// A conservative snapshot rate in bytes of table data, far below that of an ordinary machine.
 const BYTES_PER_SECOND: u64 = 10 << 20;
-/// What a snapshot takes at least.
+/// The minimum estimate for the duration of a snapshot.
 const LEAST_SECONDS: u64 = 600;
 /// A pause of the pipeline that should not need a new snapshot.
 const DAY: u64 = 86_400;
 
-/// Sizes are the server's estimates, and never older than this statement.
+/// Makes the server return fresh size estimates instead of cached ones.
 const FRESH_SIZES: &str = "SET /*!80003 SESSION information_schema_stats_expiry = 0, */ SESSION sql_mode = ''";
-/// Tables that one statement names.
+/// The maximum number of tables in one query.
 const TABLES_AT_ONCE: usize = 2000;
 
-/// What Amazon's servers go by, whatever their variables say.
+/// Queries the retention of RDS and Aurora, which ignore the server variables.
 const HOURS: &str = "SELECT value AS hours FROM mysql.rds_configuration WHERE name = 'binlog retention hours'";
 
-/// For how long a server keeps its log.
+/// A server's binlog retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kept {
-    /// Nothing goes by itself.
+    /// Binlogs are never purged automatically.
     ForEver,
-    /// For so many seconds, by this setting.
+    /// The retention in seconds, and the name of its setting.
     For(u64, &'static str),
-    /// Until nobody whom the service knows reads them any more; with how that is changed.
+    /// Binlogs are purged once no replica known to the managed service needs them. Holds advice on changing that.
     AsShortAsCan(&'static str),
-    /// The account may not ask.
+    /// The account lacks the privilege to query it.
     Unknown,
 }
 
@@ -51,7 +51,7 @@ async fn kept(connection: &mut Connection, facts: &Facts) -> Result<Kept, Error>
     }
 }
 
-/// For how many seconds the server keeps its log, if that is known and has an end.
+/// The binlog retention in seconds, if it is known and limited.
 pub(super) async fn seconds(connection: &mut Connection) -> Result<Option<u64>, Error> {
     let facts = Facts::read(connection).await?;
     Ok(match kept(connection, &facts).await? {
@@ -61,13 +61,13 @@ pub(super) async fn seconds(connection: &mut Connection) -> Result<Option<u64>, 
     })
 }
 
-/// The server's estimates for these tables. It opens every table that it is asked about.
+/// The server's size estimates for these tables. The query makes the server open each of them.
 pub(super) async fn sizes(
     connection: &mut Connection,
     tables: &[(String, String)],
 ) -> Result<BTreeMap<(String, String), Size>, Error> {
     connection.execute(FRESH_SIZES).await?;
-    // Under the `sql_mode` of that statement.
+    // This escaping relies on the `sql_mode` that `FRESH_SIZES` sets.
     let literal = |text: &str| format!("'{}'", text.replace('\\', r"\\").replace('\'', "''"));
     let mut sizes = BTreeMap::new();
     for some in tables.chunk_by(|a, b| a.0 == b.0).flat_map(|of_database| of_database.chunks(TABLES_AT_ONCE)) {
@@ -96,7 +96,7 @@ fn by_hours(hours: Option<&str>) -> Kept {
     }
 }
 
-/// What may be gone from the log when it is needed.
+/// Warns if binlogs may be purged before the pipeline has read them.
 pub(crate) async fn warnings(
     connection: &mut Connection,
     account: &Account,
@@ -148,7 +148,7 @@ fn by_variables(facts: &Facts) -> Kept {
     let millionths: String = part.chars().chain("000000".chars()).take(6).collect();
     let part = millionths.parse::<u64>().unwrap_or(0).saturating_mul(DAY) / 1_000_000;
     match whole.saturating_add(part) {
-        // There 0 does not mean that they stay.
+        // On Azure, 0 does not mean unlimited retention.
         0 if facts.managed() == Some(Managed::Azure) => {
             Kept::AsShortAsCan("set the server parameter binlog_expire_logs_seconds = 604800")
         }
@@ -203,7 +203,7 @@ mod tests {
     use crate::preflight::settings::tests::facts;
 
     #[test]
-    fn what_goes_before_the_snapshot_ends_is_told() {
+    fn retention_shorter_than_the_snapshot_causes_a_warning() {
         let (short, long) = (Some(Estimate::of(0)), Some(Estimate::of(100 << 30)));
         assert_eq!(long.unwrap().to_string(), "about 171 min for 102400 MiB of rows");
         for (changes, snapshot, wants) in [
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn managed_servers_keep_logs_by_rules_of_their_own() {
+    fn managed_services_use_their_own_retention_rules() {
         assert_eq!(by_hours(Some("24")), Kept::For(86_400, "binlog retention hours"));
         let azure = facts("8.0.40-azure", &[("binlog_expire_logs_seconds", "0")]);
         let own = facts("8.0.40", &[("binlog_expire_logs_seconds", "0")]);

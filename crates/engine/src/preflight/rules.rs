@@ -10,7 +10,7 @@ use crate::schema::hidden::{self, is_among};
 use crate::sink::values::is_timestamp;
 
 pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
-    // The tables that an earlier section has given their excluded columns, by their index in the catalog.
+    // The catalog indexes of the tables whose `exclude` comes from an earlier section.
     let mut decided = BTreeSet::new();
     for (i, rule) in config.table_rules.0.iter().enumerate() {
         let pattern = &rule.pattern;

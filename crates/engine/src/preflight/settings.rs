@@ -6,12 +6,12 @@ use millstream_wire::{Connection, Error, Flavor, ServerVersion};
 
 use crate::delivery::SourceKind;
 
-/// Settings of the server by name; those it does not know are absent.
+/// The server's variables by name. Variables that it does not have are absent.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Facts {
     pub(crate) version: String,
     settings: BTreeMap<String, String>,
-    /// Databases that alone are logged, and databases that are not (`binlog_do_db`, `binlog_ignore_db`).
+    /// The databases in `binlog_do_db` and in `binlog_ignore_db`.
     pub(crate) logged_only: Vec<String>,
     pub(crate) not_logged: Vec<String>,
 }
@@ -43,7 +43,7 @@ const SETTINGS: [&str; 24] = [
     "version_comment",
 ];
 
-/// Who runs a server on which nobody has SUPER: its settings are not changed by statements.
+/// A managed service. Users lack SUPER there, so they cannot change settings with SQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Managed {
     Rds,
@@ -71,7 +71,7 @@ impl Facts {
         matches!(self.setting(name).to_ascii_uppercase().as_str(), "ON" | "1")
     }
 
-    /// A server that is not supported at all: nothing else about it is worth a message.
+    /// The error for an unsupported server. It makes all other findings irrelevant.
     pub(crate) fn wrong_server(&self) -> Option<String> {
         let number = self.number();
         let oldest = if number.is_mariadb() { (10, 2, 0) } else { (5, 6, 5) };
@@ -91,7 +91,7 @@ impl Facts {
         if renamed { ServerVersion { flavor: Flavor::MariaDb, ..number } } else { number }
     }
 
-    /// Whose service it is, by what the makers' builds say of themselves.
+    /// Detects a managed service from vendor-specific values that the server reports.
     pub(crate) fn managed(&self) -> Option<Managed> {
         if !self.setting("aurora_version").is_empty() {
             Some(Managed::Aurora)
@@ -106,7 +106,7 @@ impl Facts {
         }
     }
 
-    /// By what a new pipeline will know the server's transactions.
+    /// How a new pipeline will identify the server's transactions.
     pub(crate) fn kind(&self) -> SourceKind {
         if self.is_on("gtid_mode") { SourceKind::Gtid } else { SourceKind::Position }
     }
@@ -124,7 +124,7 @@ impl Facts {
         }
     }
 
-    /// How a setting is changed for good.
+    /// Instructions for changing a setting permanently.
     pub(crate) fn set(&self, name: &str, value: &str) -> String {
         let plain = value.trim_matches('\'');
         match self.managed() {
@@ -139,7 +139,7 @@ impl Facts {
         }
     }
 
-    /// How the server begins to write a binary log.
+    /// Instructions for enabling the binlog.
     fn begin_log(&self) -> &'static str {
         match self.managed() {
             Some(Managed::Rds) => "enable automated backups (a retention period of 1 day or more)",
@@ -151,12 +151,12 @@ impl Facts {
         }
     }
 
-    /// Settings that must be other than they are, each with the statement that changes it.
+    /// The settings that prevent replication, each with its fix.
     pub(crate) fn problems(&self, our_server_id: u32) -> Vec<String> {
         let mut problems = Vec::new();
         if !self.is_on("log_bin") {
             problems.push(format!("the binlog is disabled on the source (log_bin = OFF): {}", self.begin_log()));
-            // Nothing below has a meaning without a log.
+            // The remaining checks do not apply without a binlog.
             return problems;
         }
         let want = |name: &str, wanted: &str, why: &str| {
@@ -205,7 +205,7 @@ impl Facts {
         })
     }
 
-    /// Whether the log leaves a database out (`binlog_do_db`, `binlog_ignore_db`).
+    /// Whether `binlog_do_db` or `binlog_ignore_db` excludes a database from the binlog.
     pub(crate) fn leaves_out(&self, database: &str) -> bool {
         (!self.logged_only.is_empty() && !self.logged_only.iter().any(|d| d == database))
             || self.not_logged.iter().any(|d| d == database)
@@ -235,7 +235,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn each_setting_has_its_own_message_and_way_out() {
+    fn each_wrong_setting_has_its_own_message_and_fix() {
         assert_eq!(facts("9.7.4", &[]).problems(7), Vec::<String>::new());
         for (change, want) in [
             (("log_bin", "OFF"), "log_bin = OFF"),
@@ -260,7 +260,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn where_nobody_has_super_the_makers_way_is_named() {
+    fn managed_services_get_vendor_specific_advice() {
         for (version, changes, managed, format, log) in [
             (
                 "8.0.36",
@@ -307,7 +307,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_server_is_known_by_its_gtids_only_when_all_transactions_have_one() {
+    fn gtids_are_used_only_when_all_transactions_have_one() {
         for (mode, kind) in [
             ("ON", SourceKind::Gtid),
             ("ON_PERMISSIVE", SourceKind::Position),
@@ -320,7 +320,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn filters_of_the_log_are_noticed() {
+    fn binlog_database_filters_are_detected() {
         let mut facts = facts("9.7.4", &[]);
         assert!(!facts.leaves_out("shop"));
         facts.not_logged = vec!["tmp".to_owned()];

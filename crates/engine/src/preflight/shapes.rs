@@ -109,7 +109,7 @@ fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings
     let tables: Vec<_> =
         catalog.tables.iter().filter(|t| pattern.matches(&t.schema.database, &t.schema.table, case)).collect();
     if tables.is_empty() {
-        // A dropped table must not prevent an unattended restart, and one that is left out has its own message.
+        // A dropped table must not prevent an unattended restart, and a refused table has its own message.
         let is_known = found.seen.iter().any(|seen| pattern.matches_name(seen, case))
             || catalog.left_out.iter().any(|(database, table, _)| pattern.matches(database, table, case));
         if !is_known {
@@ -128,7 +128,7 @@ fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings
         rule.expr.columns().iter().any(|read| is_among(read, core::slice::from_ref(name)))
     };
     let replaced = section.columns.iter().filter(reads_itself).map(|(name, _)| ("columns", name));
-    // Without wildcards, those are reported with their table.
+    // Without wildcards, unknown replaced or renamed columns are reported with their table.
     let general =
         replaced.chain(section.rename.iter().map(|(name, _)| ("rename", name))).filter(|_| !pattern.is_exact());
     for (key, name) in general.chain(section.include.iter().flatten().map(|name| ("include", name))) {

@@ -15,7 +15,7 @@ use crate::planner::{Rows, shard_rows};
 use crate::schema::ident::QualifiedName;
 use crate::text::count;
 
-/// The shards that the findings about one merged table name.
+/// The maximum number of shards listed in the findings for one merged table.
 const NAMED: usize = 5;
 
 pub(super) async fn check(
@@ -57,7 +57,7 @@ fn name<'p>(shard: &'p Planned<'_>) -> &'p str {
     shard.spec.shard(shard.sink()).unwrap_or_default()
 }
 
-/// What becomes of one merged table.
+/// Describes what the next start does with one merged table.
 async fn fate(
     (config, client): (&Config, &DorisClient),
     (first, shards): (&Planned<'_>, &[&Planned<'_>]),

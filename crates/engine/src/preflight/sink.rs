@@ -115,7 +115,7 @@ async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Plann
     };
     let alive = probe.backends.iter().filter(|b| b.alive).count();
     let sql: Vec<String> = doris.sql.iter().map(ToString::to_string).collect();
-    // It begins with "Doris version" or "doris version" itself.
+    // The version string already starts with "Doris version" or "doris version".
     let version = probe.version.as_deref().unwrap_or("Doris (unknown version)");
     let backends = if alive == 1 { "BE" } else { "BEs" };
     found.lines.push(format!("sink     {version} at {}, {alive} live {backends}", sql.join(", ")));
@@ -218,7 +218,7 @@ fn ddl(replicas: &replicas::Defaults<'_>, cluster: Cluster, targets: &[Planned<'
     statements
 }
 
-/// An FE names its BEs in turn, so one redirect that may be followed says little of the next.
+/// An FE redirects to its BEs in turn, so one allowed redirect does not show that all are allowed.
 async fn refused_redirect(client: &DorisClient, target: &TargetTable, backends: usize) -> Option<SinkError> {
     for _ in 0..backends {
         if let Err(e) = client.may_load(&target.database, &target.table).await {
@@ -228,8 +228,8 @@ async fn refused_redirect(client: &DorisClient, target: &TargetTable, backends: 
     None
 }
 
-/// Makes sure that the account may do in `database` what a run must do there, and that loads will get through. Some rights can be
-/// missed once all targets are there: that is a warning. An error says whether it passes.
+/// Checks that the account has the privileges that a run needs in `database`, and that loads are accepted. Some
+/// privileges are optional once all targets exist, and cause only a warning. The error's flag means "retryable".
 async fn rights(
     client: &DorisClient,
     database: &str,
@@ -240,7 +240,7 @@ async fn rights(
     let missing = async |rights: &[Right]| client.missing_grant(database, rights).await.map_err(failed);
     let mut all = vec![Right::Select, Right::Load, Right::Create, Right::Alter];
     if drops {
-        // Staging tables, and those that a superseded engine has left.
+        // Needed to drop staging tables, including those of a replaced process.
         all.push(Right::Drop);
     }
     let load = client.may_load(database, tables.first().unwrap_or(&"")).await;

@@ -14,13 +14,13 @@ use crate::control::{ask, exchange};
 use crate::preflight::{Findings, files};
 use crate::standby;
 
-/// How often the lock is tried: commands hold it for a moment, and an engine has it before it has its socket.
+/// Attempts to take the lock. Commands hold it briefly, and a starting process takes it before opening its socket.
 const TRIES: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Who has the state.
+/// Who holds the state's lock.
 enum Holder {
-    /// Nobody. This is a copy, so that an engine can start while servers are asked.
+    /// No process. The store is a copy, so that a run can start during the checks.
     Nobody(Store<MemoryBackend>),
     /// A running process, which has sent this copy.
     Process(Store<MemoryBackend>),
@@ -28,7 +28,7 @@ enum Holder {
     Engine(Reply, Vec<String>),
 }
 
-/// What the state says, and a copy of it if one can be had.
+/// Returns the findings from the stored state, and a copy of it if one is available.
 pub(super) async fn look(config: &Config) -> (Findings, Option<Store<MemoryBackend>>) {
     if let Some(remote) = config.remote_state().cloned() {
         let config = config.clone();

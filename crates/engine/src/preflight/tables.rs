@@ -14,7 +14,7 @@ use crate::schema::hidden;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::sql::{condition, quoted};
 
-/// What is known of the source by now.
+/// The facts about the source that earlier checks have collected.
 #[derive(Clone, Copy)]
 pub(super) struct Context<'a> {
     pub(super) config: &'a Config,
@@ -46,7 +46,7 @@ pub(super) async fn look(
         let columns = if config.table_rules.excluded_names(database, name, catalog.case).is_empty() {
             "*".to_owned()
         } else {
-            // What is excluded is not read.
+            // Excluded columns are not read.
             let read = table.schema.columns.iter().enumerate().filter(|(i, _)| excluded.binary_search(i).is_err());
             read.map(|(_, column)| quoted(&column.name)).collect::<Vec<_>>().join(", ")
         };
@@ -62,7 +62,7 @@ pub(super) async fn look(
                 let problem = account.lacks("SELECT", &format!("{}.{}", quoted(database), quoted(name)));
                 found.table_problem(database, name, problem);
             }
-            // It was dropped or altered since the catalog was read: the stream will say so.
+            // The table was dropped or altered after the catalog was read. The stream will handle that DDL.
             Err(e) if e.server_error().is_some_and(|e| matches!(e.code, 1049 | 1054 | 1146 | 1412)) => {}
             Err(e) => return Err(e),
         }
@@ -83,7 +83,8 @@ pub(super) async fn look(
     Ok(())
 }
 
-/// The databases of many tables in which the account may read whatever there is: only then a server admits that a table is missing.
+/// Among databases with many tables, finds those with a database-wide SELECT privilege. Only with that privilege does a
+/// query of a missing table return "no such table" instead of "access denied".
 async fn readable_databases<'c>(
     connection: &mut Connection,
     tables: Vec<(&'c str, &'c str)>,
@@ -107,7 +108,7 @@ async fn readable_databases<'c>(
     Ok(readable)
 }
 
-/// What the catalog alone shows. Returns the columns that are excluded.
+/// Checks a table's definition using only the catalog. Returns the excluded columns.
 fn definition(table: &CatalogTable, context: &Context<'_>, found: &mut Findings) -> Vec<usize> {
     let Context { config, catalog, facts, .. } = *context;
     let (database, name) = (&table.schema.database, &table.schema.table);

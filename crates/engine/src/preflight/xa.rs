@@ -6,7 +6,7 @@ use crate::preflight::account::Account;
 use crate::snapshot::watermark::prepared_xa;
 use crate::snapshot::xa_recover::{is_refused, logs_prepare};
 
-/// What to know before the start.
+/// Returns the warnings about XA transactions.
 pub(crate) async fn warnings(connection: &mut Connection, account: &Account) -> Vec<String> {
     if !logs_prepare(connection.version()) {
         return Vec::new();
@@ -24,7 +24,7 @@ pub(crate) async fn warnings(connection: &mut Connection, account: &Account) -> 
             .into_iter()
             .collect(),
         Err(e) if e.connection().is_some_and(is_refused) => {
-            // Later ones list a transaction as executed when it is visible, however it is committed.
+            // From 8.0.30 on, a transaction is listed as executed only once it is visible, including after XA COMMIT.
             let locks = if connection.version().is_at_least(Flavor::MySql, (8, 0, 30)) {
                 ""
             } else {
