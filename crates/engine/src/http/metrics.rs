@@ -12,7 +12,7 @@ use prometheus_client::registry::Registry;
 use crate::status::{LinkState, Overview, Ownership, Phase, Role, Table, Time};
 use crate::text::one_line;
 
-/// So many tables with a problem have series even above the limit.
+/// Up to this many tables with a problem get series even beyond the limit.
 const PROBLEM_TABLES: usize = 100;
 
 pub(super) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -28,7 +28,7 @@ pub(super) fn encode(overview: Overview, table_limit: usize) -> String {
     out
 }
 
-/// The library writes values of labels as they are.
+/// Escapes a label value, which the library does not do.
 fn escaped(value: &str) -> String {
     one_line(value).replace('\\', r"\\").replace('"', "\\\"")
 }

@@ -21,12 +21,12 @@ use crate::text::one_line;
 
 /// How long a connection may last.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// After which pause a port that is taken is tried again.
+/// The delay before retrying to bind a port that is in use.
 const REBIND: Duration = Duration::from_secs(5);
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
-/// The page loads nothing but its own data, and has no way to turn text into markup.
+/// The Content Security Policy: the page may load only its own data, and cannot turn text into markup.
 const POLICY: &str = "default-src 'none'; connect-src 'self'; img-src data:; style-src 'unsafe-inline'; script-src 'unsafe-inline'; \
                       require-trusted-types-for 'script'; base-uri 'none'; form-action 'none'";
 
@@ -78,7 +78,7 @@ async fn converse(stream: TcpStream, observer: Observer) {
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).keep_alive(false).max_buf_size(64 << 10);
-    // A client that goes away has lost its own answer.
+    // Errors are ignored: a disconnect affects only that client.
     tokio::time::timeout(PATIENCE, builder.serve_connection(TokioIo::new(stream), service)).await.ok();
 }
 
