@@ -40,7 +40,7 @@ impl fmt::Display for HttpEndpoint {
     }
 }
 
-/// What `mysql://user:password@host:port` says.
+/// A parsed `mysql://user:password@host:port` URL.
 #[derive(Debug)]
 pub(crate) struct MysqlUrl {
     pub(crate) user: Option<String>,
@@ -52,20 +52,20 @@ pub(crate) struct MysqlUrl {
 
 const MYSQL_FORM: &str = "mysql://user:password@host:3306";
 
-/// Whether the password of a URL has characters that are written in another way, as somebody typed it. `text` is the URL before and
-/// `expanded` after its variables were put in.
+/// Whether the user wrote percent escapes in a URL's password. `text` is the URL before variable expansion, and
+/// `expanded` the URL after it.
 pub(crate) fn has_escapes(text: &str, expanded: &str) -> bool {
-    // A variable that is the whole URL was typed elsewhere.
+    // If one variable is the whole URL, its value is what the user wrote.
     let typed = if text.starts_with("${") && !text.contains("://") { expanded } else { text };
     let password = typed_password(typed);
     let is_escape = |after: &str| after.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
     password.split('%').skip(1).any(is_escape)
 }
 
-/// The password of a URL as it stands there; empty for none.
+/// The password of a URL as written, without decoding; empty if there is none.
 pub(crate) fn typed_password(url: &str) -> &str {
     let login = url.rsplit_once('@').and_then(|(login, _)| login.split_once("://")).map_or("", |(_, login)| login);
-    // The user may come from a file: that colon is not the password's.
+    // The user name may be `${file:PATH}`, whose colon does not start the password.
     let login = login.strip_prefix("${").and_then(|rest| rest.split_once('}')).map_or(login, |(_, rest)| rest);
     login.split_once(':').map_or("", |(_, password)| password)
 }
@@ -86,7 +86,7 @@ pub(crate) fn mysql_url(text: &str) -> Result<MysqlUrl, String> {
     let Some(rest) = text.strip_prefix("mysql://") else {
         return Err(format!("must be of the form {MYSQL_FORM}"));
     };
-    // The last @ before the path: passwords with a raw @ are a common slip, and hosts hold none.
+    // Split at the last @: passwords often contain an unescaped @, and host names never do.
     let (login, rest) = match rest.rsplit_once('@') {
         Some((login, rest)) => (Some(login), rest),
         None => (None, rest),
@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn escapes_that_somebody_typed_are_noticed() {
+    fn percent_escapes_written_by_the_user_are_detected() {
         for (text, expanded, escapes) in [
             ("mysql://u:a%25b@db", "mysql://u:a%25b@db", true),
             ("mysql://u:${PW}@db", "mysql://u:a%25b@db", false),

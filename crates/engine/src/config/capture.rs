@@ -54,7 +54,7 @@ impl CaptureRules {
             r.problems
                 .push(s.key("trust_key"), "requires \"key\" in the same section, such as key = [\"day\", \"shop\"]");
         }
-        // It belongs to the key of its section.
+        // `trust_key` applies only to the `key` of the same section.
         self.trust_key.extend(pattern.filter(|_| has_key).map(|pattern| (pattern.clone(), trust_key == Some(true))));
     }
 
@@ -63,7 +63,7 @@ impl CaptureRules {
         first(&self.allow_read_lock, database, table, case)
     }
 
-    /// The same for any table.
+    /// Whether any section sets `allow_read_lock = true`.
     pub(crate) fn allows_any_read_lock(&self) -> bool {
         self.allow_read_lock.iter().any(|(_, allowed)| *allowed)
     }

@@ -84,7 +84,7 @@ impl Config {
         self.doris_client_with(doris, doris.client_options()).map(Some)
     }
 
-    /// The same with other addresses or time limits.
+    /// Creates a Doris client with custom options, such as other addresses or timeouts.
     pub(crate) fn doris_client_with(&self, doris: &Doris, options: ClientOptions) -> Result<DorisClient, SinkError> {
         let login = doris.password.login();
         let mut client = DorisClient::new(options)?

@@ -71,12 +71,12 @@ impl core::error::Error for ConfigError {
 #[derive(Debug, Default)]
 pub(crate) struct Problems {
     list: Vec<Problem>,
-    /// Keys that are there, and whose values are not known.
+    /// Keys that are present but whose values could not be read.
     unread: BTreeSet<String>,
 }
 
 impl Problems {
-    /// Notes a problem, unless it is about a value that is not known: that it "is missing" would lead astray.
+    /// Records a problem, unless the key's value was unreadable: reporting it as missing would be misleading.
     pub(crate) fn push(&mut self, key: impl Into<String>, message: impl Into<String>) {
         let (key, message) = (key.into(), message.into());
         let is_unread = |word: &str| word.contains('.') && self.unread.contains(word);

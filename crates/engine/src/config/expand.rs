@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_are_put_in_and_encoded_where_they_must_be() {
+    fn variables_are_expanded_and_percent_encoded_in_urls() {
         for (text, context, want) in [
             ("${PW}", Context::Plain, Ok("p@ss:/w%")),
             ("mysql://u:${PW}@${HOST}:3306", Context::Url, Ok("mysql://u:p%40ss%3A%2Fw%25@db-1.example:3306")),

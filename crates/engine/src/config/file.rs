@@ -47,7 +47,7 @@ pub(crate) struct RawConfig {
     pub(crate) added: Added,
 }
 
-/// `[[database]]`: what holds for a database of Doris.
+/// A `[[database]]` section: the settings of one Doris database.
 pub(crate) struct Database {
     pub(crate) name: Option<String>,
     pub(crate) atomic: Option<bool>,
@@ -81,7 +81,7 @@ pub(crate) struct Snapshot {
 }
 
 pub(crate) enum Sink {
-    /// No valid `type`: the problem is noted.
+    /// `type` is missing or invalid, which is already reported.
     Unknown,
     Jsonl(Jsonl),
     Doris(Box<Doris>),
@@ -203,7 +203,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut capture = CaptureRules::read(r, &mut of_sink);
     let sink = sink(of_sink, r, &mut values);
     if let Sink::Doris(doris) = &sink {
-        // Whoever has limited the size of loads has a reason, such as a proxy.
+        // An explicit load size limit disables bulk loads by default, since a proxy may require that limit.
         pacing.bulk_bytes = doris.flush.bulk_bytes.or_else(|| doris.flush.bytes.map(|_| 0));
     }
     let route_sections = top.sections(r, "route");
@@ -376,7 +376,7 @@ fn sink(mut s: Section, r: &mut Reading<'_>, values: &mut ValueSettings) -> Sink
                 None => "is missing: \"doris\" | \"jsonl\"".to_owned(),
             };
             r.problems.push(s.key("type"), message);
-            // Which keys are right is not known without a type.
+            // The other keys cannot be validated without a type.
             return Sink::Unknown;
         }
     };

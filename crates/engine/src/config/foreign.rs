@@ -10,7 +10,7 @@ const PAGE: &str = include_str!("migrating.md");
 struct Entry {
     /// The heading of its table.
     tool: &'static str,
-    /// Normalized; a `*` at its end stands for any rest.
+    /// The normalized key. A trailing `*` matches any suffix.
     key: String,
     instead: &'static str,
 }
@@ -26,7 +26,7 @@ fn entries(section: &'static str) -> impl Iterator<Item = Entry> {
     })
 }
 
-/// People adapt the separators to TOML's habits.
+/// Normalizes a key, because users often change its separators to TOML style.
 fn normalized(key: &str) -> String {
     key.to_ascii_lowercase().replace(['-', '_'], ".")
 }
@@ -44,7 +44,7 @@ pub(super) fn advice(section: &str, key: &str) -> Option<String> {
     Some(format!("it is a key of {}. In millstream: {}", entry.tool, entry.instead))
 }
 
-/// For another tool's file in YAML, JSON or Java's properties: the end of a message.
+/// A hint to append to the error if `text` is another tool's YAML, JSON or Java properties file.
 pub(super) fn in_other_format(text: &str) -> Option<String> {
     let keys = text.lines().take(200).filter_map(|line| Some(line.split_once([':', '='])?.0.trim_matches([' ', '"'])));
     let mut telling =
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_row_of_the_page_is_found() {
+    fn every_key_in_the_migration_guide_is_recognized() {
         let tables = PAGE.split_once("\n## Keys of ").unwrap().1;
         let rows: Vec<&str> = tables.lines().filter(|line| line.starts_with("| `")).collect();
         assert!(rows.len() > 50);

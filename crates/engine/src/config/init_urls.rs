@@ -7,7 +7,7 @@ use crate::config::address::{HostPort, HttpEndpoint, http_endpoint, mysql_url, s
 const SOURCE_FORM: &str = "mysql://user@host:3306/database";
 const DORIS_FORM: &str = "http://user@host:8030";
 
-/// Both servers.
+/// The parsed source and Doris URLs.
 #[derive(Clone, Debug)]
 pub(crate) struct InitUrls {
     pub(crate) source_user: String,

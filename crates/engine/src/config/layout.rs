@@ -112,8 +112,8 @@ impl Config {
         sections.filter_map(|(pattern, settings)| Some((pattern, settings.partition.as_ref()?)))
     }
 
-    /// The `partition` settings for a target in the order of their priority, each with whether it is optional. One in a
-    /// section with wildcards is: it applies only if the target has the column.
+    /// The `partition` settings for a target in priority order, each with whether it is optional. A setting in a
+    /// section with wildcards is optional: it applies only if the target has the column.
     pub(crate) fn partitions(
         &self,
         source: (&str, &str),

@@ -32,7 +32,7 @@ pub(super) fn password(r: &mut Reading<'_>, s: &mut Section) -> Option<Password>
     password.map_err(|message| r.problems.push(s.key("password_file"), message)).ok()
 }
 
-/// The keys of a certificate, which have these names, and `allow_cleartext_password`.
+/// Reads the client certificate settings named by `cert` and `key`, and `allow_cleartext_password`.
 pub(super) fn read(r: &mut Reading<'_>, s: &mut Section, [cert, key]: [&'static str; 2]) -> Login {
     let certificate = match (s.path(r, cert), s.path(r, key)) {
         (Some(chain), Some(key)) => Some(ClientCertificate::new(chain, key)),
@@ -68,7 +68,7 @@ pub(super) fn check_source(p: &mut Problems, source: &Source) {
     }
 }
 
-/// Notes what cannot be, and returns a warning about what only looks safe.
+/// Reports invalid Doris login settings. Returns a warning if the TLS settings are less secure than they appear.
 pub(super) fn check_doris(p: &mut Problems, doris: &Doris) -> Option<String> {
     let login = doris.password.login();
     let https = doris.fe.iter().chain(&doris.be).any(|server| server.tls);

@@ -99,8 +99,8 @@ pub struct Config {
     pub state_dir: PathBuf,
 }
 
-/// Settings that have no field in [`Config`]. Programs write that struct out in full, so it cannot grow: these travel in a private field
-/// of [`Routes`], and methods of `Config` give them.
+/// Settings that have no field in [`Config`]. Callers build that struct with a literal, so a new field would break
+/// them. These are stored in a private field of [`Routes`] and exposed by methods of `Config`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Added {
     /// Whether `sink.format` is `auto`; `None` where the file does not say.
@@ -120,7 +120,7 @@ pub(crate) struct Added {
     shapes: shape::ShapeRules,
     /// The routes that have `shard`.
     shards: Vec<(Route, Template)>,
-    /// What is allowed, and hardly meant.
+    /// Warnings about settings that are valid but probably unintended.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -420,7 +420,7 @@ impl Config {
         self.routes.added.start_time
     }
 
-    /// What the file allows and hardly means, one sentence each.
+    /// Warnings about settings that are valid but probably unintended, one sentence each.
     pub(crate) fn warnings(&self) -> &[String] {
         &self.routes.added.warnings
     }
@@ -431,7 +431,7 @@ impl Config {
             && matches!(&self.sink, Sink::Doris(doris) if doris.format == Format::Json)
     }
 
-    /// With the pipeline's own default for a file without `sink.format`: `auto`, or else `json`.
+    /// Applies the pipeline's default, `auto` or `json`, if the file does not set `sink.format`.
     pub(crate) fn with_default_format(mut self, auto: bool) -> Self {
         self.routes.added.auto_format.get_or_insert(auto);
         self
@@ -442,7 +442,7 @@ impl Config {
         &self.routes.added.values
     }
 
-    /// With the pipeline's own default for a file without `sink.on_invalid_date`: whether zero dates become NULL.
+    /// Applies the pipeline's default if the file does not set `sink.on_invalid_date`: whether zero dates become NULL.
     pub(crate) fn with_default_for_zero_dates(mut self, null: bool) -> Self {
         self.routes.added.values.zero_dates.get_or_insert(null);
         self
@@ -461,13 +461,13 @@ impl Config {
         if repeats || self.skips_backfill() { "at-least-once" } else { "exactly-once" }
     }
 
-    /// Whether chunks enter without waiting for the stream.
+    /// Whether chunks are emitted without waiting for the stream to reach their high watermark.
     pub(crate) fn skips_backfill(&self) -> bool {
         self.snapshot.backfill == Backfill::Skip && self.snapshot.mode != SnapshotMode::Never
     }
 
-    /// Whether a table without a key that tells rows apart can be captured: where every change is kept, no row has to be found
-    /// again.
+    /// Whether the table can be captured without a unique key. Append-only outputs need none, as they never look up a
+    /// row.
     pub(crate) fn may_lack_key(&self, database: &str, table: &str, case: NameCase) -> bool {
         let kept = match &self.sink {
             Sink::Jsonl(_) => true,

@@ -24,7 +24,7 @@ pub struct Operation {
     pub(crate) table_metrics: usize,
     /// The setting `threads`. `millstream run` fills in its default.
     pub(crate) threads: Option<usize>,
-    /// `run --verify`: the id of the sweep that the run ends with.
+    /// With `run --verify`, the ID of the verification pass that ends the run.
     pub(crate) last_sweep: Option<u64>,
 }
 
@@ -42,7 +42,7 @@ impl Default for Operation {
     }
 }
 
-/// Takes its keys out of the file's top level.
+/// Reads these settings from the top level of the file.
 pub(super) fn read(r: &mut Reading<'_>, top: &mut Section) -> Operation {
     let (default, day) = (Operation::default(), Duration::from_secs(86_400));
     let shutdown_timeout = top.duration(r, "shutdown_timeout", Duration::from_secs(1), day);

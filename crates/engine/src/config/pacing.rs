@@ -13,7 +13,7 @@ const LOADS_PER_MINUTE: usize = 2000;
 const BULK_BYTES: u64 = 256 << 20;
 const RETRY_QUARANTINED: Duration = Duration::from_secs(60);
 
-/// As far as it was typed.
+/// The flush settings as written, without defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Pacing {
     pub(super) bulk_bytes: Option<u64>,
@@ -28,7 +28,7 @@ pub(super) fn interval(r: &mut Reading<'_>, section: &mut Section) -> Option<Dur
     section.duration(r, "interval", Duration::from_millis(10), MAX_INTERVAL)
 }
 
-/// That of a table or a route, which may also be written `flush.interval`, as the sink's is.
+/// Reads the interval of a table or route. As in `[sink]`, it may also be written `flush.interval`.
 pub(super) fn own_interval(r: &mut Reading<'_>, section: &mut Section) -> Option<Duration> {
     let mut flush = section.section(r, "flush");
     let nested = interval(r, &mut flush);
@@ -37,12 +37,13 @@ pub(super) fn own_interval(r: &mut Reading<'_>, section: &mut Section) -> Option
 }
 
 impl Config {
-    /// The greatest age of a target's rows: by its table, else by its route, else by the sink.
+    /// A target's flush interval: that of its table, else of its route, else of the sink.
     pub(crate) fn interval(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> Duration {
         self.own_interval(source, sink, case).unwrap_or_else(|| self.sink.flush().interval)
     }
 
-    /// That of its table or route, which also overrides the turns of a merged table's owners.
+    /// The interval set for a target's table or route. It also overrides the schedule by which the pipelines of a
+    /// merged table take turns.
     pub(crate) fn own_interval(
         &self,
         (database, table): (&str, &str),
@@ -55,7 +56,7 @@ impl Config {
         tables.map(|of| of.1).chain(routes.map(|of| of.1)).next()
     }
 
-    /// The shortest that any target can have.
+    /// The shortest flush interval of any target.
     pub(crate) fn shortest_interval(&self) -> Duration {
         let pacing = &self.routes.added.pacing;
         pacing
@@ -81,7 +82,7 @@ impl Config {
         Some(self.routes.added.pacing.retry_quarantined.unwrap_or(RETRY_QUARANTINED)).filter(|wait| !wait.is_zero())
     }
 
-    /// Loads of one database from which on busy tables are loaded less often; 0: no limit.
+    /// The load rate per database at which busy tables are flushed less often; 0 means no limit.
     pub(crate) fn loads_per_minute(&self) -> usize {
         self.routes.added.pacing.loads_per_minute.and_then(|n| usize::try_from(n).ok()).unwrap_or(LOADS_PER_MINUTE)
     }

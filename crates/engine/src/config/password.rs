@@ -16,17 +16,17 @@ use crate::config::expand::is_name;
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Password {
     current: Current,
-    /// It stood in a URL, with characters that are written there in another way.
+    /// The password came from a URL and contained percent escapes.
     escaped: bool,
-    /// Here, as `Source` and `Doris` cannot grow, and whoever logs in has this.
+    /// Stored here because `Source` and `Doris` cannot get new fields, and every login has the password.
     login: Login,
 }
 
-/// What a login may take beside the password.
+/// Login options other than the password.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Login {
     pub(crate) certificate: Option<ClientCertificate>,
-    /// Whether a server may be given the password as it is.
+    /// Whether the password may be sent in clear text.
     pub(crate) allow_cleartext: bool,
 }
 
@@ -59,12 +59,12 @@ impl Password {
         &self.login
     }
 
-    /// The same, out of a URL in which `%` and two digits stand for another character.
+    /// Marks the password as decoded from a URL with percent escapes.
     pub(crate) fn escaped(self) -> Self {
         Self { escaped: true, ..self }
     }
 
-    /// What may be wrong with it where a login is refused, as the end of a message.
+    /// Hints about possible mistakes in the password, to append to a login error.
     pub(crate) fn doubts(&self) -> String {
         let mut doubts = String::new();
         if self.current.initial.trim() != self.current.initial.as_str() {
@@ -111,13 +111,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn debug_never_shows_it() {
+    fn debug_output_hides_the_password() {
         assert_eq!(format!("{:?}", Password::new("hunter2")), "Password(***)");
         assert_eq!(Password::new("hunter2").reveal(), "hunter2");
     }
 
     #[test]
-    fn what_may_be_wrong_is_told_without_it() {
+    fn login_hints_do_not_reveal_the_password() {
         assert_eq!(Password::new("hunter2").doubts(), "");
         for (password, words) in [
             (Password::new("$hunter2"), "write ${NAME}"),

@@ -44,7 +44,7 @@ impl Pattern {
         self.regex.is_some()
     }
 
-    /// The same without the tables that `others` match.
+    /// This pattern without the tables that `others` match.
     pub(super) fn except(self, others: &[Self]) -> Self {
         Self { except: others.to_vec(), ..self }
     }
@@ -103,7 +103,7 @@ impl Pattern {
         nearest.map(|(_, name)| format!(" (did you mean {name}?)")).unwrap_or_default()
     }
 
-    /// Why it may match nothing: it is written as other programs want it. The end of a message.
+    /// A hint to append to a message if the pattern appears to use another tool's syntax.
     pub(crate) fn doubt(&self) -> Option<String> {
         let parts = [self.database.as_str(), self.table.as_str()];
         let bare = |part: &str| {
@@ -190,7 +190,7 @@ impl TablePatterns {
         &self.include
     }
 
-    /// Patterns that take tables away, without their `!`.
+    /// The exclusion patterns, without their `!`.
     pub(crate) fn exclude(&self) -> &[Pattern] {
         &self.exclude
     }
@@ -232,7 +232,7 @@ fn has_wildcard(text: &str) -> bool {
     text.contains(['*', '?'])
 }
 
-/// Matches `*` and `?`, in time proportional to the product of the lengths at worst: one point to go back to is enough.
+/// Matches `*` and `?`. One backtracking point is enough, so the worst-case time is the product of the lengths.
 fn glob(pattern: &str, text: &str, case: NameCase) -> bool {
     if case == NameCase::Insensitive {
         return glob(&pattern.to_lowercase(), &text.to_lowercase(), NameCase::Sensitive);
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_of_other_programs_are_known() {
+    fn pattern_syntax_of_other_tools_is_recognized() {
         for (text, doubt) in [
             ("shop.orders", None),
             ("shop.o_?*", None),

@@ -88,7 +88,7 @@ enum Place {
     Position(Position),
 }
 
-/// A file name ends in a number and a position is one number: no GTID set looks like that, since a UUID holds no point.
+/// Parses `FILE:POS` or a GTID set. They are unambiguous: a file name has a numeric extension, and a UUID has no dot.
 fn place(text: &str) -> Option<Place> {
     if let Some((file, offset)) = text.rsplit_once(':')
         && let Some((stem, number)) = file.rsplit_once('.')
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_told_apart() {
+    fn file_positions_and_gtid_sets_are_distinguished() {
         assert_eq!("current".parse::<Start>(), Ok(Start::Current));
         assert_eq!("earliest".parse::<Start>(), Ok(Start::Earliest));
         assert_eq!("bin.log.000007:194".parse::<Start>(), Ok(Start::Position(Position::new("bin.log.000007", 194))));

@@ -53,7 +53,7 @@ impl<'c> Protection<'c> {
         sections
     }
 
-    /// The same for one target. It inherits from all routes of an origin.
+    /// The sections for one target. It inherits from all routes of an origin.
     pub(crate) fn of_target(&self, sink: (&str, &str)) -> Vec<&'c ShapeSection> {
         let (mut sections, own) = (self.sections(), self.config.shapes().of_target(self.table, sink, self.case));
         sections.retain(|section| self.is_inherited(section) || own.iter().any(|own| own.path == section.path));

@@ -3,7 +3,7 @@
 /// Longer texts get no suggestion.
 const LIMIT: usize = 500;
 
-/// A list of patterns that comes close to `text`; `None` where it has more than the usual forms.
+/// Wildcard patterns that approximate the regular expression `text`; `None` if it uses uncommon syntax.
 pub(super) fn as_patterns(text: &str) -> Option<Vec<String>> {
     if text.len() > LIMIT {
         return None;
@@ -11,7 +11,7 @@ pub(super) fn as_patterns(text: &str) -> Option<Vec<String>> {
     text.split(',').flat_map(alternatives).map(|one| as_pattern(&one)).collect()
 }
 
-/// `a(b|c)` and `ab|ac` as `ab` and `ac`.
+/// Expands `a(b|c)` or `ab|ac` to `ab` and `ac`.
 fn alternatives(text: &str) -> Vec<String> {
     let group = text.split_once('(').and_then(|(head, rest)| Some((head, rest.split_once(')')?)));
     let (head, (inner, tail)) = group.unwrap_or(("", (text, "")));
@@ -44,7 +44,7 @@ mod tests {
     use crate::config::Pattern;
 
     #[test]
-    fn the_usual_forms_are_translated() {
+    fn common_regexes_are_translated_to_wildcards() {
         for (text, want) in [
             (r"shop\..*", "shop.*"),
             (r"shop.\.*", "shop.*"),
@@ -60,7 +60,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn what_is_suggested_is_a_pattern(text in r"[aé.*+\\d(|),^$]{0,12}") {
+        fn every_suggestion_is_a_valid_pattern(text in r"[aé.*+\\d(|),^$]{0,12}") {
             for pattern in as_patterns(&text).unwrap_or_default() {
                 assert_eq!(Pattern::parse(&pattern).unwrap().doubt(), None);
             }

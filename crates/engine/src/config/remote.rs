@@ -19,7 +19,7 @@ const KEYS: [&str; 9] = [
     "lease",
 ];
 
-/// Whose protocol a store speaks.
+/// The API of an object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Provider {
     S3,
@@ -71,7 +71,7 @@ pub(crate) struct RemoteState {
     /// `access_key` and `secret_key`; `None`: the environment's, or the machine's role.
     pub(crate) keys: Option<(String, Password)>,
     pub(crate) tls_ca: Option<String>,
-    /// For how long an owner may be silent.
+    /// How long a standby waits for a write by the active process before it takes over.
     pub(crate) lease: Duration,
 }
 
@@ -81,7 +81,7 @@ impl fmt::Display for RemoteState {
     }
 }
 
-/// Takes its keys out of `[state]`.
+/// Reads the object store settings of `[state]`.
 pub(super) fn read(r: &mut Reading<'_>, s: &mut Section) -> Option<RemoteState> {
     let Some(url) = s.string(r, "url") else {
         s.elsewhere(r, &KEYS, "is only valid with state.url, such as \"s3://bucket/prefix\"");
@@ -89,7 +89,7 @@ pub(super) fn read(r: &mut Reading<'_>, s: &mut Section) -> Option<RemoteState> 
     };
     let place = parse_url(&url);
     if place.is_none() {
-        // The text may hold a key, so it is not repeated.
+        // The value may contain an access key, so the error does not quote it.
         r.problems.push(
             "state.url",
             "must be of the form \"s3://bucket/prefix\" (or gs://, az://) and contain only ASCII letters, digits and \
@@ -149,7 +149,7 @@ fn keys(r: &mut Reading<'_>, s: &mut Section, provider: Provider) -> Option<(Str
             r.problems.push("state.access_key", "is missing: it is required when state.secret_key is set")
         }
         (None, None) if has_role || provider.variables().iter().any(is_set) => {}
-        // The library would ask the machine's metadata address.
+        // Without credentials, the library would query the instance metadata service.
         (None, None) => {
             let variables = provider.variables().first().map(|names| names.join(" and ")).unwrap_or_default();
             r.problems.push(
@@ -164,7 +164,7 @@ fn keys(r: &mut Reading<'_>, s: &mut Section, provider: Provider) -> Option<(Str
     None
 }
 
-/// Where files that may be lost are kept if `state.dir` is not given.
+/// The directory for disposable local files if `state.dir` is not set.
 pub(super) fn default_dir(r: &Reading<'_>, pipeline: &str) -> Option<String> {
     let home = (r.env)("XDG_STATE_HOME").or_else(|| Some(format!("{}/.local/state", (r.env)("HOME")?)))?;
     Some(format!("{home}/millstream/{pipeline}"))

@@ -120,7 +120,8 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
     }
 }
 
-/// Notes what no standby can go on with, and returns a warning about what it nearly always can.
+/// Reports sink settings that rule out a takeover by a standby. Returns a warning if a takeover could fail in rare
+/// cases.
 fn can_be_taken_over(p: &mut Problems, sink: &Sink) -> Option<String> {
     match sink {
         Sink::Jsonl(_) => p.push(
@@ -169,7 +170,7 @@ pub(super) fn name(p: &mut Problems, name: Option<String>) -> String {
             p.push("name", format!("\"{}\" is not allowed: use {form}", name.escape_debug()));
             String::new()
         }
-        // Said already if it could not be read.
+        // An unreadable name is already reported.
         None if p.mentions("name") => String::new(),
         None => {
             p.push("name", format!("is missing: set it to a pipeline name of {form}"));
@@ -215,7 +216,7 @@ fn source(p: &mut Problems, typed: file::Source, name: &str, mode: SnapshotMode)
         }
         Some(tables) => tables,
         None => {
-            // Bad patterns are noted already; only a missing key is news.
+            // Invalid patterns are already reported, so report only a missing key.
             if !p.mentions("source.tables") {
                 p.push(
                     "source.tables",
@@ -341,7 +342,7 @@ fn resolve_doris(p: &mut Problems, typed: file::Doris, memory: u64) -> Doris {
     }
 }
 
-/// The one database that is atomic, and what that cannot stand beside.
+/// Returns the atomic database, of which there is at most one, and reports settings that conflict with it.
 fn atomic(p: &mut Problems, databases: &[file::Database], sink: &file::Sink, snapshot: Snapshot) -> Option<String> {
     let mut found: Option<&str> = None;
     for (i, database) in databases.iter().enumerate() {

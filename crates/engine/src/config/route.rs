@@ -21,7 +21,7 @@ pub struct Route {
 }
 
 impl Route {
-    /// Whether it leads from this source table to this target.
+    /// Whether the route maps this source table to this target.
     pub(super) fn leads(&self, (database, table): (&str, &str), sink: (&str, &str), case: NameCase) -> bool {
         self.pattern.matches(database, table, case) && {
             let (to_database, to_table) = self.to((database, table), case);
@@ -43,7 +43,7 @@ impl Route {
         }
     }
 
-    /// Splits `to` at the first point outside braces and parses both sides.
+    /// Splits `to` at the first dot outside braces and parses both sides.
     pub(crate) fn parse_to(to: &str, groups: &[&str]) -> Result<(Template, Template), String> {
         let form = "must be of the form database.table and may contain {db} and {table}, such as \"ods.{table}_log\"";
         let Some((database, table)) = to.split_once('.') else { return Err(form.to_owned()) };
@@ -70,7 +70,7 @@ pub struct Target {
 pub struct Routes {
     pub(crate) list: Vec<Route>,
     pub(crate) default_mode: TableMode,
-    /// `[[table]] mode`: the first that matches says the mode of all of a table's targets.
+    /// `[[table]] mode`: the first match sets the mode of all of a table's targets.
     pub(crate) modes: Vec<(Pattern, TableMode)>,
     /// `sink.compute_group`.
     pub(crate) compute_group: Option<String>,
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn templates_refuse_what_they_do_not_know() {
+    fn templates_reject_unknown_placeholders() {
         for bad in ["orders", "ods.", ".x", "ods.{tabel}", "ods.{table", "ods.t}", "a.b.c", "ods.{table|title}"] {
             assert!(Route::parse_to(bad, &[]).is_err(), "{bad}");
         }

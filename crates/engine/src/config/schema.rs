@@ -5,10 +5,10 @@ use crate::config::{NameCase, Pattern};
 /// `schema.changes`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Changes {
-    /// Targets follow.
+    /// Apply schema changes to the targets.
     #[default]
     Follow,
-    /// The run ends in front of the statement.
+    /// Stop the run before the statement.
     Stop,
 }
 
@@ -18,21 +18,21 @@ pub(crate) enum Drops {
     /// The target keeps them.
     #[default]
     Keep,
-    /// They go there too.
+    /// They are dropped from the target too.
     Follow,
 }
 
-/// `schema.reread`: whether a table may be read again by itself.
+/// `schema.reread`: whether a table may be resynced automatically.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Reread {
-    /// It may.
+    /// Resync automatically.
     #[default]
     Auto,
-    /// It is left out, and `status` names the command.
+    /// Quarantine the table. `status` shows the resync command.
     Ask,
 }
 
-/// What holds for one table.
+/// The effective schema change policy of one table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SchemaPolicy {
     pub(crate) changes: Changes,
@@ -42,7 +42,7 @@ pub(crate) struct SchemaPolicy {
     pub(crate) marks_truncates: bool,
 }
 
-/// The same as far as a section says it.
+/// The policy settings that one section specifies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SomePolicy {
     pub(crate) changes: Option<Changes>,
@@ -53,12 +53,12 @@ pub(crate) struct SomePolicy {
     pub(crate) cascades: Option<bool>,
 }
 
-/// `[schema]`, and what `[[table]]` sections say of it.
+/// `[schema]` and its overrides in `[[table]]` sections.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SchemaRules {
     pub(crate) all: SomePolicy,
     pub(crate) tables: Vec<(Pattern, SomePolicy)>,
-    /// `schema.events`: lines of JSON have the statements too.
+    /// `schema.events`: the JSON Lines output includes DDL statements.
     pub(crate) events: bool,
     /// Which table definitions are accepted.
     pub(crate) capture: crate::config::CaptureRules,
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_has_what_its_sections_say_and_else_what_holds_for_all() {
+    fn table_sections_override_the_global_policy() {
         let pattern = |text| Pattern::parse(text).unwrap();
         let rules = SchemaRules {
             all: SomePolicy { drops: Some(Drops::Follow), ..SomePolicy::default() },

@@ -36,7 +36,7 @@ impl Section {
         self.table.remove(key)
     }
 
-    /// A string with its variables put in.
+    /// Reads a string and expands its variables.
     pub(crate) fn string(&mut self, r: &mut Reading<'_>, key: &'static str) -> Option<String> {
         let value = self.take(key)?;
         string_of(r, &self.key(key), value, Context::Plain)
@@ -64,7 +64,7 @@ impl Section {
         self.table.contains_key(key)
     }
 
-    /// A string as it stands there, without taking it.
+    /// Returns a string as written, without consuming its key.
     pub(crate) fn typed(&self, key: &str) -> Option<String> {
         self.table.get(key).and_then(Value::as_str).map(str::to_owned)
     }
@@ -280,7 +280,7 @@ impl Section {
         sections
     }
 
-    /// Marks keys that exist but not here: the message says where they belong.
+    /// Reports known keys that are not allowed in this section. `why` says where they belong.
     pub(crate) fn elsewhere(&mut self, r: &mut Reading<'_>, keys: &[&str], why: &str) {
         for key in keys {
             if self.table.remove(*key).is_some() {
@@ -289,7 +289,7 @@ impl Section {
         }
     }
 
-    /// Ends the section: keys nobody asked for are unknown.
+    /// Reports all keys that were not read as unknown.
     pub(crate) fn finish(self, r: &mut Reading<'_>) {
         for (key, value) in &self.table {
             if let Some(advice) = misplaced::advice(&self.path, key) {

@@ -69,7 +69,7 @@ pub(crate) struct ShapeRules {
     hash_key: Option<HashKey>,
     /// The key starts with a byte order mark. It stays a part of the key, or existing hashes would change.
     pub(crate) key_has_bom: bool,
-    /// `sink.hash_version`; `None` until the state has said so, if the file does not.
+    /// `sink.hash_version`. If the file does not set it, `None` until the state supplies the default.
     pub(crate) hash_version: Option<u8>,
     /// These are the settings of a release whose expressions had other results.
     pub(crate) is_legacy: bool,
@@ -236,7 +236,7 @@ impl Config {
         self
     }
 
-    /// With the meaning that expressions had in the last run.
+    /// Applies the expression semantics of the last run.
     pub(crate) const fn with_semantics(mut self, (is_legacy, hash_version): (bool, u8)) -> Self {
         (self.routes.added.shapes.is_legacy, self.routes.added.shapes.hash_version) = (is_legacy, Some(hash_version));
         self

@@ -41,7 +41,7 @@ pub(crate) struct Shaping {
     pub(crate) hash_key: Option<String>,
 }
 
-/// An expression in its canonical spelling, unless the parentheses of that make it too deep to read again.
+/// The canonical form of an expression, unless its added parentheses would exceed the parser's depth limit.
 fn canonical(text: String) -> String {
     let canonical = expr::parse(&text).map(|expression| expression.canonical(&str::to_lowercase));
     canonical.ok().filter(|canonical| expr::parse(canonical).is_ok()).unwrap_or(text)

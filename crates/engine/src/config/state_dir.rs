@@ -7,32 +7,32 @@ use std::path::{Path, PathBuf};
 pub(crate) const FILE: &str = "millstream.redb";
 /// The folder of the load log.
 pub(crate) const LOADS: &str = "loads";
-/// With `state.url`: the lock of the directory.
+/// The lock file of the directory, used with `state.url`.
 pub(crate) const SEAT: &str = "engine.lock";
-/// The engine's own folder in a directory that is open to others.
+/// The private subdirectory that is used inside a shared directory.
 const OWN_FOLDER: &str = "millstream-state";
 
 /// The folder that has the state, or will have it. Nothing is changed.
 pub(super) fn working_folder(dir: &Path) -> PathBuf {
     let own = dir.join(OWN_FOLDER);
-    // A directory that this user cannot look into may have one.
+    // An unreadable directory may contain a state.
     let is_here = (dir.join(FILE).try_exists().unwrap_or(true) || dir.join(SEAT).exists()) && !own.join(FILE).exists();
     if !is_here && (own.exists() || is_shared(dir)) { own } else { dir.to_owned() }
 }
 
-/// Whether others can write to a directory, or can read it and may have business there.
+/// Whether other users own the directory or can write to it, or can read it while it contains unrelated files.
 fn is_shared(dir: &Path) -> bool {
     std::fs::metadata(dir).is_ok_and(|m| {
         m.is_dir() && (m.uid() != user() || m.mode() & 0o022 != 0 || m.mode() & 0o055 != 0 && has_other_files(dir))
     })
 }
 
-/// The user that this process acts as.
+/// The effective user ID.
 pub(crate) fn user() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
-/// Whether some release of the engine makes a file or folder of this name.
+/// Whether any release of millstream creates a file or directory with this name.
 pub(crate) fn is_engines(name: &std::ffi::OsStr) -> bool {
     let name = name.to_string_lossy();
     name.starts_with(FILE)
@@ -41,7 +41,7 @@ pub(crate) fn is_engines(name: &std::ffi::OsStr) -> bool {
         || [LOADS, SEAT, "overflow", "control.sock", "control.new"].contains(&&*name)
 }
 
-/// Whether a directory holds anything that is not the engine's.
+/// Whether a directory contains files that millstream did not create.
 pub(crate) fn has_other_files(dir: &Path) -> bool {
     std::fs::read_dir(dir).is_ok_and(|entries| entries.flatten().any(|entry| !is_engines(&entry.file_name())))
 }

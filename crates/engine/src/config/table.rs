@@ -49,7 +49,7 @@ impl TableRules {
         hiding.map(|rule| rule.pattern.to_string()).collect()
     }
 
-    /// What a statement that changes the table leads to.
+    /// The schema change policy of the table.
     pub(crate) fn schema(&self, database: &str, table: &str, case: NameCase) -> SchemaPolicy {
         self.1.of(database, table, case)
     }
@@ -68,7 +68,7 @@ impl TableRules {
         &mut self.1.capture
     }
 
-    /// Whether lines of JSON have statements, too.
+    /// Whether the JSON Lines output includes DDL statements.
     pub(crate) const fn has_events(&self) -> bool {
         self.1.events
     }
@@ -100,12 +100,12 @@ impl TableRules {
         self.excluded_of(schema, case, true)
     }
 
-    /// The names of the columns that are left out, as they are typed.
+    /// The names of the excluded columns, as written in the configuration.
     pub(crate) fn excluded_names(&self, database: &str, table: &str, case: NameCase) -> &[String] {
         self.first((database, table, case), |rule| rule.exclude.as_deref()).unwrap_or_default()
     }
 
-    /// The same for a schema that may lack columns (not `all_seen`): any name may be one of them.
+    /// Like `excluded`, but unless `all_seen`, an unknown name is accepted: the schema may lack that column.
     pub(crate) fn excluded_of(
         &self,
         schema: &TableSchema,
@@ -173,7 +173,7 @@ impl TableRules {
     }
 }
 
-/// MySQL's column names compare without case, everywhere.
+/// MySQL column names are case-insensitive on all platforms.
 fn same_column(a: &str, b: &str) -> bool {
     a == b || a.to_lowercase() == b.to_lowercase()
 }
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_that_cannot_be_left_out_are_named() {
+    fn invalid_exclusions_name_their_columns() {
         let schema = schema(&["id", "Secret", "note"], vec![0]);
         let excluded = |pattern: &str, names: &[&str]| {
             TableRules(vec![TableRule { exclude: Some(strings(names)), ..rule(pattern) }], SchemaRules::default())

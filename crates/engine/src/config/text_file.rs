@@ -7,10 +7,10 @@ use crate::config::units::show_size;
 
 /// The size limit of a configuration. 100,000 routes take less than 5 MB, and parsing needs many times the size in memory.
 pub(super) const CONFIG_LIMIT: u64 = 8 << 20;
-/// Bytes of a secret at most: tokens of cloud providers take a few KiB.
+/// The size limit of a secret. Tokens of cloud providers take a few KiB.
 const SECRET_LIMIT: u64 = 64 << 10;
 
-/// A file's text. Pipes are welcome, so its length is known only by reading.
+/// Reads at most `limit` bytes of text. The path may be a pipe, so the size cannot be checked in advance.
 pub(super) fn read(path: &Path, limit: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     let mut file = std::fs::File::open(path)?.take(limit.saturating_add(1));
@@ -35,7 +35,7 @@ pub(super) fn secret(path: &str) -> Result<String, String> {
     Ok(text)
 }
 
-/// A secret without the line breaks at its end. The error names the file, and nothing that it holds.
+/// Reads a secret and removes trailing line breaks. Errors name the file but never quote its content.
 pub(super) fn exact_secret(path: &str) -> Result<String, String> {
     let mut text = read(Path::new(path), SECRET_LIMIT).map_err(|e| {
         let whole = std::path::absolute(path).unwrap_or_else(|_| path.into());

@@ -72,7 +72,7 @@ impl SectionValues {
 /// These settings in the whole file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ValueSettings {
-    /// Whether zero dates become NULL; `None` until the state has said so, if the file has no `on_invalid_date`.
+    /// Whether zero dates become NULL. Without `on_invalid_date`, `None` until the state supplies the default.
     pub(crate) zero_dates: Option<bool>,
     /// `sink.time_zone`.
     pub(crate) zone: Option<Zone>,
