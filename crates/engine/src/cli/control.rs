@@ -46,21 +46,22 @@ impl FromStr for Setting {
     }
 }
 
-/// How often, and after which pause, an engine that holds the state and does not listen is asked again: it starts or ends.
+/// The retry count and delay for a process that holds the state but is not listening, because it is starting or
+/// stopping.
 const TRIES: u32 = 50;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Who has the state directory.
+/// Who holds the state.
 pub(super) enum Holder<R> {
-    /// An engine, which answered.
+    /// A running process, with its reply.
     Engine(R),
-    /// We do: no engine runs.
+    /// No pipeline is running, so this command has opened the state.
     Nobody(Box<Store<FileBackend>>),
-    /// It is in an object store, and no engine runs here.
+    /// The state is in an object store, and no process runs on this host.
     Remote(Head),
 }
 
-/// The directory of the engine to ask: of several on this machine the owner's.
+/// The directory of the process to contact. If several run on this host, that of the active one.
 pub(super) fn engine_dir(pipeline: &Locator) -> PathBuf {
     let seats: Vec<PathBuf> = standby::seats(&pipeline.state_dir).filter(|dir| dir.join(SEAT).exists()).collect();
     let works = |dir: &PathBuf| match exchange(dir, &Command::Overview) {
@@ -71,7 +72,7 @@ pub(super) fn engine_dir(pipeline: &Locator) -> PathBuf {
     seats.into_iter().rev().filter(|_| are_several).max_by_key(works).unwrap_or_else(|| pipeline.state_dir.clone())
 }
 
-/// A copy of a state in an object store, and whose it is.
+/// Returns a copy of a state in an object store, and its ownership.
 pub(super) fn copy(head: &Head) -> Result<(Store<MemoryBackend>, Ownership), String> {
     let seen = head.read(None).map_err(|e| e.to_string())?;
     let seen = seen.ok_or_else(|| format!("there is no state in {}: this pipeline has not run yet", head.place))?;
@@ -161,15 +162,15 @@ fn table_states(pipeline: &Locator) -> Result<Status, String> {
     }
 }
 
-/// The same with servers, lag, and why the last run ended.
+/// Like [`status`], but also has the servers, the lag, and why the last run ended.
 pub(super) fn overview(pipeline: &Locator) -> Result<Overview, String> {
     match hold(pipeline, &Command::Overview)? {
         Holder::Engine(Answer::Overview(overview)) => Ok(*overview),
-        // An engine of an earlier release.
+        // The process runs an earlier release.
         Holder::Engine(_) => table_states(pipeline).map(overview_of),
         Holder::Nobody(store) => {
             let mut overview = stored_overview(pipeline, &store)?;
-            // What cannot be read proves nothing.
+            // If the verification state is unreadable, no table counts as verified.
             overview
                 .detail
                 .verified(crate::verify::state::State::read(&pipeline.state_dir).unwrap_or_default().summaries());
@@ -203,7 +204,7 @@ fn overview_of(status: Status) -> Overview {
     }
 }
 
-/// Has the engine that runs carry a command out; what it answers.
+/// Sends a command to the running process and returns its reply.
 pub(super) fn tell_engine(pipeline: &Locator, command: &Command) -> Result<String, String> {
     match hold(pipeline, command)? {
         Holder::Engine(Reply::Done(text)) => Ok(text),
@@ -249,7 +250,7 @@ pub fn resync(config: &Config, resync: Resync) -> Result<String, String> {
     ask_for_resync(&config.into(), resync, Options::default())
 }
 
-/// The same with more options.
+/// Like [`resync`], with more options.
 pub(super) fn ask_for_resync(pipeline: &Locator, resync: Resync, options: Options) -> Result<String, String> {
     let asking = Asking { resync: &resync.clone(), options, running: false };
     let holder = match options {

@@ -17,7 +17,7 @@ use crate::text::one_line;
 /// The form of this process' log.
 static FORMAT: OnceLock<LogFormat> = OnceLock::new();
 
-/// Logs warnings and what the engine says; `RUST_LOG` chooses more or less.
+/// Logs warnings and millstream's own messages. `RUST_LOG` overrides the levels.
 pub(super) fn to_stderr(format: LogFormat) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_target(false);
@@ -63,7 +63,7 @@ impl io::Write for JsonLines {
     }
 }
 
-/// Standard error, without the line of progress that a terminal may show. That is drawn again below.
+/// Locks standard error and erases any progress line on a terminal. The line is redrawn later.
 fn on_a_clean_line() -> io::StderrLock<'static> {
     let mut out = io::stderr().lock();
     if out.is_terminal() && FORMAT.get().is_some() {
@@ -72,7 +72,7 @@ fn on_a_clean_line() -> io::StderrLock<'static> {
     out
 }
 
-/// The error that a process ends with, whatever `RUST_LOG` says.
+/// Logs the fatal error of the process, regardless of `RUST_LOG`.
 pub(super) fn last(failure: &Failure) -> io::Result<()> {
     if FORMAT.get() != Some(&LogFormat::Json) {
         return failure.write_to(&mut on_a_clean_line());

@@ -421,7 +421,7 @@ fn resync(args: &ResyncArgs, options: ResyncOptions) -> Result<(), Failure> {
     print_reply(control::ask_for_resync(&locate(&args.config)?, resync, options))
 }
 
-/// Prints what a request came to.
+/// Prints the result of a request.
 fn print_reply(result: Result<String, String>) -> Result<(), Failure> {
     let text = result.map_err(Failure::refused)?;
     ignore_closed(writeln!(io::stdout().lock(), "{}", with_file(&one_line(&text), file::name().as_deref())))
@@ -450,7 +450,7 @@ fn binlog(args: &BinlogArgs) -> Result<(), Failure> {
     let mut out = io::BufWriter::with_capacity(256 << 10, io::stdout().lock());
     let (summary, result) = binlog::run(&options, &mut out);
     for note in &summary.notes {
-        // Without stderr there is nobody to tell.
+        // A failure to write to stderr cannot be reported.
         let _unwritten = writeln!(io::stderr().lock(), "note: {note}");
     }
     match result {
@@ -463,7 +463,7 @@ fn binlog(args: &BinlogArgs) -> Result<(), Failure> {
     }
 }
 
-/// A reader that has gone away is no failure.
+/// Treats a broken pipe as success.
 fn ignore_closed(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(e) if e.kind() == io::ErrorKind::BrokenPipe => Ok(()),
@@ -499,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn the_command_line_is_sound() {
+    fn the_clap_definition_is_valid() {
         Cli::command().debug_assert();
         Program::command().debug_assert();
         let cli = Cli::try_parse_from(["millstream", "check", "-c", "a.toml"]).unwrap();

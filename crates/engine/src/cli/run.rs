@@ -17,7 +17,7 @@ use crate::preflight::Refused;
 use crate::reason::StopReason;
 use crate::text::{one_line, plural};
 
-/// What `run --json` ends with.
+/// The final output of `run --json`.
 #[derive(serde::Serialize)]
 struct Ended<'r> {
     #[serde(flatten)]
@@ -69,7 +69,7 @@ pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRo
         tokio::spawn(end_by_force(Signals::listen()?, config.operation().shutdown_timeout));
         Box::pin(pipeline::check_and_run(&mut config, &options, terminal)).await
     });
-    // A name that is being looked up is not waited for.
+    // Do not wait for a pending DNS lookup.
     runtime.shutdown_timeout(Duration::from_millis(100));
     let report = ended.map_err(|e| failure(&e))?;
     let output = verify::Output { dir: &config.state_dir, json: args.json, show_values: false };
@@ -134,7 +134,7 @@ fn failure(e: &RunError) -> Failure {
     Failure { message: format!("{}{}", one_line(&e.to_string()), more.unwrap_or_default()), ..Failure::new(code, e) }
 }
 
-/// Ends the process at a second signal, and where a thread is stuck when the time is up. Nothing durable depends on a clean end.
+/// Forces an exit on a second signal, or when the shutdown timeout expires. Durability does not depend on a clean exit.
 async fn end_by_force(mut signals: Signals, timeout: Duration) {
     signals.next().await;
     let why = match tokio::time::timeout(timeout.saturating_sub(Duration::from_millis(100)), signals.next()).await {

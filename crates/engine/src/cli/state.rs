@@ -28,7 +28,7 @@ pub(super) struct MoveArgs {
     pub(super) back: bool,
 }
 
-/// Says what was done, or why not.
+/// Moves the state, and returns a message for the user.
 pub(super) fn move_state(pipeline: &Locator, back: bool) -> Result<String, String> {
     let remote =
         pipeline.remote.as_ref().ok_or("the configuration needs both state.dir and state.url. Add state.url")?;

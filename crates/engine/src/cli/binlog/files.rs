@@ -63,14 +63,14 @@ impl Input {
 }
 
 fn push_once(inputs: &mut Vec<Input>, path: &Path) {
-    // Without the `./` that an index has in front.
+    // Remove the leading `./` of index entries.
     let input = Input::File(path.components().collect());
     if !inputs.contains(&input) {
         inputs.push(input);
     }
 }
 
-/// The files of an index. Where it was copied away from them, those beside it.
+/// The files listed in an index. If they are not at the listed paths, they are looked up next to the index.
 fn listed(index: &Path) -> Result<Vec<PathBuf>, Error> {
     let text = fs::read_to_string(index)
         .map_err(|source| Error::Open { file: index.to_string_lossy().into_owned(), source })?;
@@ -92,7 +92,7 @@ fn numbered(input: &Input) -> Option<(String, u64)> {
     Some((stem.to_owned(), number.parse().ok()?))
 }
 
-/// Whether an offset is meant for this input: the one it names, else the one at `default`.
+/// The offset, if it applies to this input: it names this file, or it names none and `is_default` is set.
 fn applies(offset: Option<&Offset>, input: &Input, is_default: bool) -> Option<u64> {
     let offset = offset?;
     let meant = match (&offset.file, input) {
@@ -140,7 +140,7 @@ pub(crate) fn read<W: Write>(options: &Options, walk: &mut Walk<'_, W>) -> Resul
     Ok(())
 }
 
-/// Reads one file and returns the name of the one that it says comes next.
+/// Reads one file. Returns the next file's name from its ROTATE event.
 fn file<W: Write>(
     input: impl Read,
     name: &str,

@@ -36,7 +36,7 @@ impl Filter {
             || self.exclude_gtids.is_some()
     }
 
-    /// Whether a transaction is among the chosen ones, as far as it can be told at its begin.
+    /// Whether a transaction passes the GTID and time filters, which are decided at its first event.
     pub(crate) fn transaction(&self, gtid: Option<AnyGtid>, time: When) -> bool {
         self.start_time.is_none_or(|start| time >= start)
             && self.stop_time.is_none_or(|stop| time < stop)
@@ -44,7 +44,7 @@ impl Filter {
             && !self.exclude_gtids.as_ref().is_some_and(|set| gtid.is_some_and(|id| set.contains(id)))
     }
 
-    /// Whether events of this type are shown. Heartbeats are only when asked for by name.
+    /// Whether events of this type are shown. Heartbeats are shown only if requested explicitly.
     pub(crate) fn event_type(&self, ty: EventType) -> bool {
         match &self.types {
             Some(types) => types.contains(ty),

@@ -14,7 +14,7 @@ fn string(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
     let mut from = 0;
     for (at, c) in text.char_indices() {
-        // DEL and the C1 set too: the line may end on a terminal.
+        // Also escape DEL and C1 controls, because the output may go to a terminal.
         if !matches!(c, '"' | '\\') && !c.is_control() {
             continue;
         }
@@ -56,7 +56,7 @@ impl Object {
     /// A number, `true`, `false` or `null`.
     pub(crate) fn raw(&mut self, name: &str, value: impl Display) {
         use std::io::Write as _;
-        // A Vec takes everything.
+        // Writing to a Vec cannot fail.
         let _written = write!(self.key(name), "{value}");
     }
 
@@ -205,7 +205,7 @@ impl RowLines {
         Self { head, row: 0, scratch: Vec::new() }
     }
 
-    /// Appends one row change; returns how many values of it their types do not allow.
+    /// Appends one row change. Returns the number of values that are invalid for their types.
     pub(crate) fn change(&mut self, change: &RowChange<'_, '_>, out: &mut Vec<u8>) -> u64 {
         out.extend_from_slice(&self.head.0);
         let op: &[u8] = match change {

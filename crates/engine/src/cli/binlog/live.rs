@@ -73,7 +73,7 @@ pub(crate) fn read<W: Write>(live: &Live, options: &Options, walk: &mut Walk<'_,
 async fn follow<W: Write>(live: &Live, options: &Options, walk: &mut Walk<'_, W>) -> Result<(), Error> {
     let failed = |doing: &'static str| move |source| Error::Server { at: live.at.clone(), doing, source };
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-    // Before the stream there is nothing to end in order.
+    // Until the stream is open, a signal needs no cleanup.
     let mut stream = tokio::select! {
         biased;
         _ = interrupt.recv() => return Ok(()),
@@ -87,7 +87,7 @@ async fn follow<W: Write>(live: &Live, options: &Options, walk: &mut Walk<'_, W>
         let raw = match stream.try_next().map_err(&reading)? {
             Some(raw) => raw,
             None => {
-                // Whoever looks on sees everything before the wait.
+                // Flush before blocking, so that the user sees all events so far.
                 walk.flush()?;
                 let next = tokio::select! {
                     biased;
@@ -142,7 +142,7 @@ async fn open(live: &Live) -> Result<BinlogStream, Error> {
     connection.dump(dump).await.map_err(failed("cannot read the binlog"))
 }
 
-/// A UUID that no replica has, so that none is thrown out.
+/// A unique replica UUID, so that the server disconnects no other replica.
 fn one_time_uuid() -> String {
     let mut hex = format!("{:032x}", fastrand::u128(..));
     for at in [8, 13, 18, 23] {
@@ -151,9 +151,9 @@ fn one_time_uuid() -> String {
     hex
 }
 
-/// Follows where in the log the stream is.
+/// Tracks the stream's binlog position.
 struct Reader {
-    /// Beside the one that checks and shows: it only knows how events end.
+    /// Used only to track the position. `Walk` has its own decoder for checking and printing events.
     decoder: EventDecoder,
     tracker: PositionTracker,
     stop: Option<Position>,
@@ -178,7 +178,7 @@ impl Reader {
         };
         let length = raw.len() as u64;
         let mut is_shown = true;
-        // One that does not decode is told by the walk, at the place behind the one before it.
+        // `Walk` reports an undecodable event, at the end position of the previous event.
         let (at, end) = match &decoded {
             Ok(event) if is_made_for_stream(event) => {
                 self.tracker.follow(event);
@@ -207,7 +207,7 @@ impl Reader {
     }
 }
 
-/// Whether the server made the event for the stream: it lies nowhere in the log.
+/// Whether the event is artificial: generated for the stream and not stored in the binlog.
 fn is_made_for_stream(event: &Event<'_>) -> bool {
     event.header.is_made_for_stream()
         || (event.header.log_pos == 0 && matches!(event.body, EventBody::FormatDescription(_)))
@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn starts_are_told_apart() {
+    fn each_form_of_start_position_is_parsed() {
         assert_eq!("current".parse(), Ok(LiveStart::Current));
         assert_eq!("earliest".parse(), Ok(LiveStart::Earliest));
         assert_eq!("b.log.000007".parse(), Ok(LiveStart::Position(Position::new("b.log.000007", 4))));
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_one_time_uuid_is_one() {
+    fn a_one_time_uuid_is_well_formed() {
         let uuid = one_time_uuid();
         assert_eq!(uuid.len(), 36);
         assert_eq!(uuid.parse::<millstream_binlog::Uuid>().unwrap().to_string(), uuid);

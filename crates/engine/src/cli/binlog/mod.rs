@@ -69,14 +69,14 @@ pub struct Options {
     pub stop_pos: Option<Offset>,
 }
 
-/// Where an event lies.
+/// The location of an event.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Place<'a> {
     /// The file as the user named it, or as the server does.
     file: &'a str,
     offset: u64,
     end: u64,
-    /// Bytes of the event itself; of one inside a compressed transaction, opened.
+    /// The event's size; its uncompressed size if it is inside a compressed transaction.
     bytes: u64,
     /// Inside a compressed transaction.
     inner: bool,

@@ -6,12 +6,12 @@ use crate::cli::binlog::filter::{AnyGtid, TableFilter};
 use crate::cli::binlog::when::When;
 use crate::schema::ddl::{self, Classified, SkipRule, Verdict};
 
-/// What an event is to its transaction.
+/// The role of an event in its transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     /// Belongs to the log, not to a transaction.
     Log,
-    /// The log lacks events: always worth a line.
+    /// The binlog is missing events, which is always worth showing.
     Incident,
     /// GTID: ends whatever was open and begins a transaction.
     Gtid,
@@ -46,8 +46,8 @@ pub(crate) fn transaction_time(event: &Event<'_>) -> When {
     }
 }
 
-/// What the event is to its transaction, and whether it ends it. `open` is whether one is open, and then whether it has
-/// begun: without that a statement is all of it.
+/// Returns the event's role and whether it ends its transaction. `open` is `None` outside a transaction, and otherwise
+/// says whether BEGIN was seen. Without BEGIN, one statement is the whole transaction.
 pub(crate) fn role(event: &Event<'_>, tables: Option<&TableFilter>, open: Option<bool>) -> (Role, bool) {
     match &event.body {
         EventBody::Gtid(_) => (Role::Gtid, false),
@@ -72,7 +72,7 @@ pub(crate) fn role(event: &Event<'_>, tables: Option<&TableFilter>, open: Option
                 (Role::Statement(concerns), open != Some(true))
             }
         },
-        // Inside a transaction whatever is not known better goes with it.
+        // An ignored event inside a transaction counts as part of it.
         EventBody::Ignored { .. } if open.is_some() && !event.header.is_artificial() => (Role::Context, false),
         _ => (Role::Log, false),
     }

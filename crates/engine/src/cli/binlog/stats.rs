@@ -189,7 +189,7 @@ impl Summary {
         Ok(())
     }
 
-    /// One object.
+    /// Writes the statistics as one JSON object.
     fn json(&self, out: &mut impl Write) -> io::Result<()> {
         let (bytes, rows) = self.rates();
         let mut line = json::Object::new();

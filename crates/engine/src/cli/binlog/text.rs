@@ -34,14 +34,14 @@ impl fmt::Display for Escaped<'_> {
     }
 }
 
-/// Appends; a Vec takes everything.
+/// Appends formatted text. Writing to a `Vec` cannot fail.
 macro_rules! put {
     ($out:expr, $($arg:tt)*) => {
         let _written = write!($out, $($arg)*);
     };
 }
 
-/// `offset-end, time, type, details, GTID`, with tabs between; `rows` are the table and the number of a row event.
+/// Writes `offset-end, time, type, details, GTID`, separated by tabs. `rows` is a row event's table and row count.
 pub(crate) fn event(
     event: &Event<'_>,
     place: Place<'_>,
@@ -172,7 +172,7 @@ fn row_event(rows: Option<(&TableSchema, u64)>, statement_end: bool, out: &mut V
     }
 }
 
-/// The id itself stands at the end of the line, as in every line of the transaction.
+/// Omits the GTID itself, which is printed at the end of every line of the transaction.
 fn maria_gtid(event: &MariaGtidEvent<'_>, out: &mut Vec<u8>) {
     let mut between = "\t";
     let mut part = |text: String| {
@@ -215,7 +215,7 @@ pub(crate) struct RowLines {
 }
 
 impl RowLines {
-    /// Appends one row change; returns how many values of it their types do not allow.
+    /// Appends one row change. Returns the number of values that are invalid for their types.
     pub(crate) fn change(&mut self, change: &RowChange<'_, '_>, inner: bool, out: &mut Vec<u8>) -> u64 {
         if inner {
             out.extend_from_slice(b"  ");
@@ -311,7 +311,7 @@ fn quoted(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'\'');
 }
 
-/// A name that could be taken for something else stands in backticks.
+/// Appends a name, in backticks if it would be ambiguous.
 fn name(name: &str, out: &mut Vec<u8>) {
     if name.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '$' | '@')) {
         out.extend_from_slice(name.as_bytes());
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_and_names_stay_on_one_line_and_can_be_told_from_what_is_around() {
+    fn texts_and_names_are_quoted_and_stay_on_one_line() {
         let text = |f: &dyn Fn(&mut Vec<u8>)| {
             let mut out = Vec::new();
             f(&mut out);

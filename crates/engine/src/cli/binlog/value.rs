@@ -34,7 +34,7 @@ pub(crate) fn hex(bytes: &[u8], out: &mut Vec<u8>) {
 
 fn display(value: impl core::fmt::Display, out: &mut Vec<u8>) {
     use std::io::Write as _;
-    // A Vec takes everything.
+    // Writing to a Vec cannot fail.
     let _written = write!(out, "{value}");
 }
 

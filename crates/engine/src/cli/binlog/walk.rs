@@ -24,9 +24,9 @@ use crate::schema::ddl::Captured as _;
 
 /// The server's own limit.
 pub(crate) const MAX_EVENT: usize = 1 << 30;
-/// An opened transaction; it is read event by event, so this is not memory.
+/// The limit on a decompressed transaction. It is read event by event, so this much is never allocated.
 const MAX_PAYLOAD: u64 = 1 << 40;
-/// Tables kept at a time. Logs with more only parse some of their maps again.
+/// The size of the table cache. Beyond it, some `TABLE_MAP` events are parsed again.
 const MAX_TABLES: usize = 10_000;
 
 /// Whether to continue.
@@ -36,10 +36,10 @@ pub(crate) enum Flow {
     Stop,
 }
 
-/// A table by its id, with the map it was made from: an equal map needs no parsing.
+/// A cached table with its `TABLE_MAP` event, so that an identical event need not be parsed.
 struct Table {
     definition: Vec<u8>,
-    /// `None`: not chosen, its rows are passed over.
+    /// `None` if the table is filtered out and its rows are skipped.
     schema: Option<TableSchema>,
     number: usize,
 }
@@ -54,7 +54,7 @@ struct Group {
     shown: bool,
 }
 
-/// Output that waits until it is known to be wanted.
+/// Output that is buffered until the filter selects or rejects it.
 #[derive(Default)]
 struct Held {
     bytes: Vec<u8>,
@@ -78,13 +78,13 @@ pub(crate) struct Walk<'o, W> {
     live: bool,
     decoder: EventDecoder,
     payloads: PayloadReader,
-    /// Taken out while it lends an event.
+    /// Temporarily `None` while an event borrows its buffer.
     inflater: Option<Inflater>,
     tables: FxHashMap<u64, Table>,
     group: Option<Group>,
     head: Held,
     context: Held,
-    /// The file whose name the text shows already.
+    /// The last file whose name was printed.
     named: Option<String>,
     line: Vec<u8>,
     row_lines: text::RowLines,
@@ -113,7 +113,7 @@ impl<'o, W: Write> Walk<'o, W> {
         }
     }
 
-    /// A new file or stream: nothing of the one before holds for it.
+    /// Resets the state for a new file or stream.
     pub(crate) fn begin(&mut self, decoder: DecoderOptions) {
         self.checksums = decoder.stream_checksum == Some(Checksum::Crc32);
         self.decoder = EventDecoder::new(decoder);
@@ -121,7 +121,7 @@ impl<'o, W: Write> Walk<'o, W> {
         self.close();
     }
 
-    /// The file that a ROTATE names, if it is a sound one.
+    /// The next file's name, if `raw` is a valid ROTATE event.
     pub(crate) fn next_file(&self, raw: &[u8]) -> Option<String> {
         match self.decoder.clone().decode(raw).ok()?.body {
             EventBody::Rotate(rotate) => Some(rotate.file.to_owned()),
@@ -133,7 +133,8 @@ impl<'o, W: Write> Walk<'o, W> {
         Ok(self.out.flush()?)
     }
 
-    /// Takes one event of the log. Before the user's start (`is_shown` false) it only follows what later events need.
+    /// Processes one event. Before the start position (`is_shown` is false), it only tracks state that later events
+    /// need.
     pub(crate) fn raw(&mut self, raw: &[u8], place: Place<'_>, is_shown: bool) -> Result<Flow, Error> {
         let ty = raw.get(4).map(|code| EventType(*code));
         let failed = |source| place.error(ty, source);
@@ -143,7 +144,7 @@ impl<'o, W: Write> Walk<'o, W> {
         }
         let event = match self.decoder.decode(raw) {
             Ok(event) => event,
-            // Whoever begins behind a damaged part wants to read what is behind it.
+            // Ignore corrupt events before the start position, so that the user can skip past them.
             Err(_) if !is_shown && ty != Some(EventType::FORMAT_DESCRIPTION) => return Ok(Flow::Next),
             Err(e) => return Err(failed(e)),
         };
@@ -152,7 +153,7 @@ impl<'o, W: Write> Walk<'o, W> {
         }
         add(&mut self.summary.checksums, u64::from(self.checksums));
         let mut inflater = None;
-        // A statement is opened to know what it is; rows are when they are wanted.
+        // Decompress statements now to classify them. Rows are decompressed only if they are selected.
         let event = if matches!(event.body, EventBody::CompressedQuery(_)) {
             event.inflate(inflater.insert(self.inflater.take().unwrap_or_else(new_inflater))).map_err(failed)?
         } else {
@@ -162,7 +163,7 @@ impl<'o, W: Write> Walk<'o, W> {
         if let EventBody::TransactionPayload(payload) = event.body
             && self.is_chosen(Role::Payload, &event)
         {
-            // Taken out so that the rest can be borrowed beside it.
+            // Moved out so that the rest of `self` can be borrowed.
             let mut payloads = std::mem::replace(&mut self.payloads, PayloadReader::new(MAX_EVENT, MAX_PAYLOAD));
             let mut events = payloads.open(&payload).map_err(failed)?;
             while let Some(raw) = events.next_event().map_err(failed)? {
@@ -224,7 +225,7 @@ impl<'o, W: Write> Walk<'o, W> {
         self.context.clear();
     }
 
-    /// Whether the event's transaction is chosen; the table filter has its say later.
+    /// Whether the event's transaction is selected. The table filter is applied later.
     fn is_chosen(&self, role: Role, event: &Event<'_>) -> bool {
         match (role, &self.group) {
             (Role::Log, _) => !self.filter.chooses_transactions(),
@@ -297,7 +298,7 @@ impl<'o, W: Write> Walk<'o, W> {
         }
     }
 
-    /// What was held back for the event that comes now, and the file's name before anything of it.
+    /// Writes the buffered output that precedes the current event, after the file's name if that is not printed yet.
     fn flush_held(&mut self, place: Place<'_>) -> Result<(), Error> {
         if self.format == Format::Text && self.named.as_deref() != Some(place.file) {
             writeln!(self.out, "# {}", Escaped(place.file.as_bytes()))?;
@@ -344,7 +345,7 @@ impl<'o, W: Write> Walk<'o, W> {
             _ => return Ok(()),
         };
         let ty = event.header.event_type;
-        // Taken out so that the output can be borrowed beside it; put back below.
+        // Moved out so that the output can be borrowed; restored below.
         let Some(table) = self.tables.remove(&table_id) else {
             let (file, offset) = (place.file.to_owned(), place.offset);
             return Err(Error::NoTable { file, offset, event: ty, table_id, live: self.live });
@@ -385,7 +386,7 @@ impl<'o, W: Write> Walk<'o, W> {
         let mut json = None;
         match self.format {
             Format::Text => {
-                // Rows before a damaged one are shown; the number must not promise more.
+                // Count only the rows before a corrupt one, since only those are shown.
                 let count = rows.rows(schema).filter(Result::is_ok).count() as u64;
                 text::event(event, place, gtid, Some((schema, count)), &mut line);
             }
@@ -418,7 +419,7 @@ impl<'o, W: Write> Walk<'o, W> {
                 }
             }
             let change = match change {
-                // Differences of JSON documents are shown as such where the documents are not in the log.
+                // Partial JSON updates are shown as diffs if the binlog lacks the original documents.
                 RowChange::Update { before, after } => {
                     let after = after.complete(&before, &mut whole).unwrap_or(after);
                     RowChange::Update { before, after }

@@ -42,7 +42,7 @@ impl fmt::Display for When {
         let fsp = if micros == 0 { 0 } else { 6 };
         let shown = Timestamp { seconds: seconds.max(1), micros: u32::try_from(micros).unwrap_or(0) };
         shown.write_to(fsp, &mut out);
-        // Second 0 is a column's zero date, not this moment.
+        // The column formatter treats second 0 as the zero date, so the Unix epoch needs a correction.
         if let (0, Some(second)) = (seconds, out.get_mut(18)) {
             *second = b'0';
         }
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_form_names_the_same_moment() {
+    fn equivalent_formats_parse_to_the_same_time() {
         for text in [
             "2026-11-30T12:00:00Z",
             "2026-11-30T12:00:00",
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused() {
+    fn invalid_times_are_rejected() {
         for text in [
             "",
             "now",

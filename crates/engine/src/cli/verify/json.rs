@@ -61,7 +61,7 @@ fn difference(report: &TargetReport, found: &Finding, show_values: bool) -> Valu
         "rows_found": found.rows_found,
         "columns": Value::from_iter(found.values.iter().map(|values| values.column.as_str())),
         "values": show_values.then_some(&found.values),
-        // As text: it has more digits than many readers of JSON keep.
+        // A string, because many JSON parsers would round a number this large.
         "sequence": found.sequence.map(|seq| seq.to_string()),
         "foreign": found.foreign,
         "position": found.position,

@@ -27,7 +27,7 @@ use progress::Meter;
 /// The pace of `--continuous`, unless one is given.
 const CONTINUOUS: (u64, Duration) = (5000, Duration::from_secs(60));
 const POLL: Duration = Duration::from_millis(100);
-/// How long an engine may be about to begin again.
+/// How long to wait for a pipeline that is restarting.
 const PATIENCE: Duration = Duration::from_secs(600);
 
 /// `millstream verify`.
@@ -98,7 +98,7 @@ impl VerifyArgs {
     }
 }
 
-/// `None`: no engine runs.
+/// Sends a request to the running process. Returns `None` if there is none.
 fn ask(dir: &Path, request: &Request) -> Result<Option<Reply>, String> {
     let command = Command::Verify { request: serde_json::to_value(request).map_err(|e| e.to_string())? };
     match exchange(dir, &command)? {
@@ -118,7 +118,7 @@ fn check_sink(pipeline: &Locator) -> Result<(), Failure> {
     if pipeline.is_doris { Ok(()) } else { Err(Failure::refused(NEEDS_DORIS.to_owned())) }
 }
 
-/// `run --verify`. Gives the id that the sweep will have.
+/// Sets up `run --verify`. Returns the ID of the final verification pass.
 pub(super) fn end_run_with_sweep(config: &mut Config, until: Option<&Until>) -> Result<u64, Failure> {
     check_sink(&Locator::from(&*config))?;
     if !matches!(until, Some(Until::Current)) {
@@ -204,7 +204,7 @@ pub(super) struct Output<'o> {
 }
 
 impl Output<'_> {
-    /// Prints what the sweep has found, and gives the exit code. `cut_off`: why targets that are still open are so.
+    /// Prints the results of a pass and chooses the exit code. `cut_off` is the reason why some targets are unfinished.
     pub(super) fn finish(&self, id: u64, cut_off: Option<&str>) -> Result<(), Failure> {
         let failure = |code, message: &str| Failure { code, message: message.to_owned(), causes: Vec::new() };
         let state = State::read(self.dir).map_err(|e| failure(FAILED, &format!("cannot read the results: {e}")))?;

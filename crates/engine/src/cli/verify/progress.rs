@@ -9,16 +9,16 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use crate::text::{count, one_line, rounded, span};
 use crate::verify::protocol::Running;
 
-/// Without a terminal: the time before the first line, which doubles up to the second.
+/// The initial and maximum interval between lines without a terminal. It doubles each time.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
-/// A shorter wait is not worth a word.
+/// Shorter stalls are not reported.
 const STALL: Duration = Duration::from_secs(2);
 
 pub(super) struct Meter {
     bar: ProgressBar,
     printed: Instant,
     pause: Duration,
-    /// The target under way; when it was first seen and when it last moved, each with its rows then.
+    /// The current target. The next fields hold the time and row count at its start and at its last progress.
     target: Option<usize>,
     first: (Instant, u64),
     moved: (Instant, u64),

@@ -155,7 +155,7 @@ fn difference(mode: TableMode, found: &Finding, show_values: bool) -> String {
     format!("{key}  {how}  found at {}{sequence}{repaired}", found.position)
 }
 
-/// What is no difference, and not proved equal either.
+/// Notes about data that was neither found to differ nor verified as equal.
 fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
     let unlisted = report::count(outcome.findings.len().saturating_sub(LISTED));
     let counts = [
