@@ -110,7 +110,10 @@ fn an_application_is_replicated_from_two_urls() {
         let path = home.path().join("millstream.toml");
         let config = std::fs::read_to_string(&path).unwrap();
         println!("{}{config}", printed.stdout);
-        assert_says(&config, &["time_zone = \"+08:00\"", "Writers wait under 1 s (MyISAM", "for each change: visit"]);
+        assert_says(
+            &config,
+            &["time_zone = \"+08:00\"", "Writers wait under 1 s (MyISAM", "for each change: forum.visit"],
+        );
         assert!(!config.contains("p@ss") && !config.contains("digest"), "{config}");
         let accepted = config.replace("# [[table]]\n# match", "[[table]]\nmatch").replace("# binary =", "binary =");
         std::fs::write(&path, accepted).unwrap();
@@ -164,21 +167,35 @@ fn init_suggests_a_route_for_numbered_tables() {
          GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO app_7;
          CREATE TABLE orders_00 (id INT PRIMARY KEY, n INT); CREATE TABLE orders_01 LIKE orders_00;
          CREATE TABLE oauth1 (id INT PRIMARY KEY, a INT); CREATE TABLE oauth2 (id INT PRIMARY KEY, b INT);
-         INSERT INTO orders_00 VALUES (1, 0); INSERT INTO orders_01 VALUES (1, 1)"
+         INSERT INTO orders_00 VALUES (1, 0); INSERT INTO orders_01 VALUES (1, 1);
+         CREATE DATABASE app_70; CREATE TABLE app_70.orders_00 LIKE orders_00; INSERT INTO app_70.orders_00 VALUES (1, 2);
+         CREATE DATABASE app_crm; CREATE TABLE app_crm.oauth1 LIKE oauth1"
     ));
     let Some(rig) = Rig::simulated(server, &["app_7.*"]) else { return };
     let home = home(&rig, PASSWORD);
-    assert_says(&init(&home, &rig, server, "app_7").stdout, &["look like shards: orders_N (2 tables)."]);
+    let source = format!(
+        "jdbc:mysql://127.0.0.1:{}/app_7,app_7?,app_crm?user=app_7&password={PASSWORD}&serverTimezone=UTC",
+        server.port()
+    );
+    let doris = format!("{}/up_app_7?user={}", rig.cluster.fe_url, rig.cluster.user);
+    let args =
+        ["init", "--source", &source, "--doris", &doris, "--sql", rig.cluster.sql_addr.rsplit(':').next().unwrap()];
+    let denied = home.finish(None, &args, PATIENCE).stderr;
+    assert_says(&denied, &[r"GRANT SELECT ON `app\_7_`.*", "GRANT SELECT ON `app_crm`.*"]);
+    grant(server, &denied);
+    let printed = home.finish(None, &args, PATIENCE).stdout;
+    assert_says(&printed, &["for 6 tables", "look like shards: app_N.orders_N (3 tables)."]);
 
     let mut text = std::fs::read_to_string(home.path().join("millstream.toml")).unwrap();
+    assert!([&denied, &printed, &text].iter().all(|text| !text.contains("p@ss")));
     for key in ["[[route]]", "regex = ", "to = ", "shard = ", "last = "] {
         text = text.replace(&format!("\n# {key}"), &format!("\n{key}"));
     }
     let output = home.finish(Some(&text), &["run", "--until", "current"], PATIENCE);
     assert!(output.exit.success(), "{text}\n{}", output.stderr);
     let targets = rig.sim().tables("up_app_7").into_iter().filter(|table| !table.starts_with("ms_"));
-    assert_eq!(targets.collect::<Vec<_>>(), ["oauth1", "oauth2", "orders"]);
-    assert_eq!(rig.row_count("up_app_7", "orders"), 2);
+    assert_eq!(targets.collect::<Vec<_>>(), ["app_7_oauth1", "app_7_oauth2", "app_crm_oauth1", "app_orders"]);
+    assert_eq!(rig.row_count("up_app_7", "app_orders"), 3);
 }
 
 #[test]

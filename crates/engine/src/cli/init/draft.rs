@@ -3,30 +3,44 @@
 use core::fmt;
 use std::path::Path;
 
+use super::options::Options;
 use super::password::{self, Passwords};
-use crate::config::InitUrls;
+use super::servers::{Servers, is_pattern};
 use crate::text::one_line;
 
-/// A string in TOML, on one line, in which no variable is expanded.
+/// Quotes `text` as a one-line TOML string, and escapes `${` so that it is not expanded.
 pub(super) fn string(text: &str) -> String {
     // JSON's escapes are valid in TOML, which also forbids DEL.
     serde_json::Value::from(text.replace("${", "$${")).to_string().replace('\x7f', "\\u007f")
 }
 
-pub(super) fn list<'t>(texts: impl IntoIterator<Item = &'t String>) -> String {
-    format!("[{}]", texts.into_iter().map(|text| string(text)).collect::<Vec<_>>().join(", "))
+pub(super) fn list(texts: &[impl ToString]) -> String {
+    format!("[{}]", texts.iter().map(|text| string(&text.to_string())).collect::<Vec<_>>().join(", "))
 }
 
 pub(super) fn comment(text: &str) -> String {
     format!("# {}", one_line(text))
 }
 
+/// The lines for the TLS mode, the CA, the client certificate and its key, under these `keys`.
+fn tls_settings(options: &Options, keys: [&str; 4]) -> Vec<String> {
+    let values = [options.ssl_mode, options.ssl_ca.as_deref(), options.ssl_cert.as_deref(), options.ssl_key.as_deref()];
+    keys.into_iter().zip(values).filter_map(|(key, value)| Some(format!("{key} = {}", string(value?)))).collect()
+}
+
+fn pipeline_name(databases: &[String]) -> String {
+    let stems =
+        databases.iter().map(|name| if is_pattern(name) { name.trim_matches(['*', '?', '_', '-']) } else { name });
+    let name = stems.map(|stem| if stem.is_empty() { "all" } else { stem }).collect::<Vec<_>>().join("_");
+    name.chars().take(64).map(|c| if c.is_ascii_alphanumeric() || c == '-' { c } else { '_' }).collect()
+}
+
 pub(super) struct Draft {
-    pub(super) urls: InitUrls,
+    pub(super) servers: Servers,
     state_dir: String,
-    /// Random, because the default follows from the name, which is the same for each `init` of one database.
+    /// Random, because the default is derived from the name, which is the same for each `init` of one database.
     server_id: u32,
-    /// Further lines of `[source]` and `[sink]`.
+    /// Additional lines of `[source]` and `[sink]`.
     source: Vec<String>,
     pub(super) sink: Vec<String>,
     /// Tables that cannot be replicated, each with the reason.
@@ -37,21 +51,26 @@ pub(super) struct Draft {
     pub(super) sections: Vec<String>,
     /// How many tables are replicated.
     pub(super) tables: usize,
-    /// What the user should know without reading the file.
+    /// Findings that are printed after the file is written.
     pub(super) notes: Vec<String>,
 }
 
 impl Draft {
-    pub(super) fn new(urls: InitUrls, path: &Path, passwords: &Passwords, allow_public_key_retrieval: bool) -> Self {
+    pub(super) fn new(servers: Servers, path: &Path, passwords: &Passwords) -> Self {
         let password = |name| Vec::from_iter(passwords.variable(name).map(|_| format!("password = \"${{{name}}}\"")));
-        let (mut source, sink) = (password(password::SOURCE), password(password::DORIS));
-        source.extend(allow_public_key_retrieval.then(|| "allow_public_key_retrieval = true".to_owned()));
-        // Two files in one directory are two pipelines.
+        let (mut source, mut sink) = (password(password::SOURCE), password(password::DORIS));
+        let options = &servers.source.options;
+        source.extend(tls_settings(options, ["ssl_mode", "ssl_ca", "ssl_cert", "ssl_key"]));
+        sink.extend(tls_settings(&servers.doris.options, ["sql_ssl_mode", "tls_ca", "tls_cert", "tls_key"]));
+        source.extend(options.server_public_key.iter().map(|path| format!("server_public_key = {}", string(path))));
+        source.extend(options.compresses.then(|| "compression = \"zlib\"".to_owned()));
+        source.extend(options.allow_public_key_retrieval.then(|| "allow_public_key_retrieval = true".to_owned()));
+        // Each configuration file in a directory needs its own state directory.
         let stem = path.file_stem().map(|stem| stem.to_string_lossy()).filter(|stem| stem != "millstream");
         let state_dir = path.with_file_name(stem.map_or_else(|| "state".to_owned(), |stem| format!("{stem}-state")));
         let state_dir = std::path::absolute(&state_dir).unwrap_or(state_dir).to_string_lossy().into_owned();
         Self {
-            urls,
+            servers,
             state_dir,
             server_id: fastrand::u32(1 << 30..1 << 31),
             source,
@@ -64,28 +83,29 @@ impl Draft {
         }
     }
 
-    pub(super) fn pattern(&self, table: &str) -> String {
-        format!("{}.{table}", self.urls.database)
+    /// One pattern for all captured tables. A route for each database pattern could match a table twice.
+    pub(super) fn all_tables(&self) -> String {
+        format!("{}.*", self.servers.only_database().unwrap_or("*"))
     }
 
+    /// `table` is `database.table`.
     pub(super) fn exclude(&mut self, table: &str, why: &str) {
-        self.notes.push(format!("{} is excluded: {why}", self.pattern(table)));
-        self.excluded.push((format!("!{}", self.pattern(table)), why.to_owned()));
+        self.notes.push(format!("{table} is excluded: {why}"));
+        self.excluded.push((format!("!{table}"), why.to_owned()));
     }
 
     /// Adds a `[[table]]` section with one setting.
-    pub(super) fn section(&mut self, table: &str, why: &str, setting: &str) {
-        self.sections.push(format!("{}\n[[table]]\nmatch = {}\n{setting}", comment(why), string(&self.pattern(table))));
+    pub(super) fn section(&mut self, pattern: &str, why: &str, setting: &str) {
+        self.sections.push(format!("{}\n[[table]]\nmatch = {}\n{setting}", comment(why), string(pattern)));
     }
 }
 
 impl fmt::Display for Draft {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let InitUrls { source_user, hosts, database, doris_user, fe, sql, target } = &self.urls;
-        let name: String =
-            database.chars().take(64).map(|c| if c.is_ascii_alphanumeric() || c == '-' { c } else { '_' }).collect();
+        let Servers { source, hosts, databases, doris, fe, sql, target, .. } = &self.servers;
+        let name = pipeline_name(databases);
         let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
-        let all = string(&self.pattern("*"));
+        let all = databases.iter().map(|name| string(&format!("{name}.*"))).collect::<Vec<_>>().join(", ");
         writeln!(
             f,
             "# Written by `millstream init`. Run `millstream check` after you change it.\nname = {}",
@@ -95,7 +115,7 @@ impl fmt::Display for Draft {
             f,
             "\n[source]\nurl = {}\nuser = {}",
             string(&format!("mysql://{}", hosts.join(","))),
-            string(source_user)
+            string(&source.user)
         )?;
         self.source.iter().try_for_each(|line| writeln!(f, "{line}"))?;
         writeln!(f, "server_id = {}  # must differ between the pipelines and replicas of one server", self.server_id)?;
@@ -109,8 +129,8 @@ impl fmt::Display for Draft {
             writeln!(f, "]")?;
         }
         writeln!(f, "\n[snapshot]\nmax_threads_running = 32  # table reads wait while the source runs more threads")?;
-        let (fe, sql) = (string(&fe.to_string()), string(&sql.to_string()));
-        writeln!(f, "\n[sink]\ntype = \"doris\"\nfe = [{fe}]\nsql = {sql}\nuser = {}", string(doris_user))?;
+        let (fe, sql) = (list(fe), if let [one] = &sql[..] { string(&one.to_string()) } else { list(sql) });
+        writeln!(f, "\n[sink]\ntype = \"doris\"\nfe = {fe}\nsql = {sql}\nuser = {}", string(&doris.user))?;
         self.sink.iter().try_for_each(|line| writeln!(f, "{line}"))?;
         writeln!(
             f,
@@ -120,8 +140,10 @@ impl fmt::Display for Draft {
         writeln!(f, "\n[schema]\ntruncate_markers = true  # a history gets a row with _ms_op = 't' at a TRUNCATE")?;
         writeln!(f, "\n[state]\ndir = {}  # checkpoints; keep this directory", string(&self.state_dir))?;
         self.routes.iter().try_for_each(|routes| writeln!(f, "\n{routes}"))?;
-        if let Some(target) = target.as_ref().filter(|target| *target != database) {
-            writeln!(f, "\n[[route]]\nmatch = {all}\nto = {}", string(&format!("{target}.{{table}}")))?;
+        if target.is_some() && target.as_deref() != self.servers.only_database() {
+            let (database, table) = self.servers.target_of("{db}", "{table}");
+            let (pattern, to) = (string(&self.all_tables()), string(&format!("{database}.{table}")));
+            writeln!(f, "\n[[route]]\nmatch = {pattern}\nto = {to}")?;
         }
         self.sections.iter().try_for_each(|section| writeln!(f, "\n{section}"))
     }

@@ -1,11 +1,17 @@
-//! Implements `millstream init`: inspects both servers, and writes a configuration that covers every table of a database.
+//! Implements `millstream init`: inspects both servers, and writes a configuration for every table of the given databases.
 
 mod draft;
+mod options;
 mod password;
+mod servers;
 mod shards;
 mod survey;
+#[cfg(test)]
+mod tests;
 mod time_zone;
+mod url;
 
+use core::fmt;
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -15,30 +21,32 @@ use millstream_doris_sink::Cluster;
 
 use super::file::DEFAULT;
 use super::{FAILED, Failure, ignore_closed, runtime};
-use crate::config::{Config, InitUrls, Sink};
+use crate::config::{Config, Sink};
 use crate::preflight::login;
 use crate::text::advice::shell_word;
 use crate::text::{one_line, plural};
 use draft::Draft;
 use password::Passwords;
+use servers::Servers;
 
 /// The arguments of `millstream init`.
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(
     after_help = "Passwords are read from MYSQL_PASSWORD and DORIS_PASSWORD, or from a prompt. They are not written to the file.
 
-Example:
-  millstream init --source mysql://millstream@mysql/shop --doris http://millstream@fe:8030"
+Examples:
+  millstream init --source mysql://millstream@mysql/shop --doris http://millstream@fe:8030
+  millstream init --source 'jdbc:mysql://mysql/crm,shop_*?user=repl&useSSL=true' --doris root@fe1,fe2"
 )]
 pub(super) struct InitArgs {
-    /// The database to replicate, as mysql://user@host:3306/database
+    /// The databases to replicate, as mysql://user@host:3306/crm,shop_* or as a JDBC URL
     #[arg(long, value_name = "URL")]
     source: String,
-    /// A Doris FE, as http://user@host:8030. Add /database to write to a database with another name
+    /// The Doris FEs, as http://user@fe1:8030,fe2:8030. Add /database to write to a database with another name
     #[arg(long, value_name = "URL")]
     doris: String,
-    /// The SQL port of the FE. The default is port 9030 on the host of --doris
-    #[arg(long, value_name = "HOST:PORT")]
+    /// The SQL port of the FEs. The default is port 9030 on the hosts of --doris
+    #[arg(long, value_name = "[HOST:]PORT")]
     sql: Option<String>,
     /// Allow a login to MySQL 8 without TLS, by asking the server for its RSA key
     #[arg(long)]
@@ -46,16 +54,32 @@ pub(super) struct InitArgs {
     /// The configuration file to write. It must not exist
     #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     config: PathBuf,
+    // Collected here because clap's error would quote them, including any password.
+    #[arg(hide = true)]
+    unexpected: Vec<String>,
+}
+
+/// Omits the addresses, which may contain passwords.
+impl fmt::Debug for InitArgs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("InitArgs").field("config", &self.config).finish_non_exhaustive()
+    }
 }
 
 pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
     let path = &args.config;
-    let urls = InitUrls::parse(&args.source, &args.doris, args.sql.as_deref()).map_err(Failure::refused)?;
+    if !args.unexpected.is_empty() {
+        return Err(Failure::refused(
+            "unexpected argument. Put each address in quotes, and separate hosts or databases with commas".to_owned(),
+        ));
+    }
+    let mut servers = Servers::parse(&args.source, &args.doris, args.sql.as_deref()).map_err(Failure::refused)?;
+    servers.source.options.allow_public_key_retrieval |= args.allow_public_key_retrieval;
     if path.symlink_metadata().is_ok() {
         return Err(unwritable(path, &io::ErrorKind::AlreadyExists.into()));
     }
-    let passwords = Passwords::read(&urls).map_err(Failure::refused)?;
-    let mut draft = Draft::new(urls, path, &passwords, args.allow_public_key_retrieval);
+    let passwords = Passwords::read(&servers).map_err(Failure::refused)?;
+    let mut draft = Draft::new(servers, path, &passwords);
     let parse = |text: &str| {
         Config::parse(path, text, &|name| passwords.variable(name)).map_err(|e| Failure::refused(e.to_string()))
     };
@@ -63,8 +87,8 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
     let runtime = runtime()?;
     let problems = runtime.block_on(inspect(&parse(&draft.to_string())?, &mut draft));
     if !problems.is_empty() {
-        let lines =
-            problems.into_iter().chain(passwords.hints()).chain([format!("{} was not written", path.display())]);
+        let hints = draft.servers.notes.into_iter().chain(passwords.hints());
+        let lines = problems.into_iter().chain(hints).chain([format!("{} was not written", path.display())]);
         return Err(Failure::refused(crate::text::lines(&lines.collect::<Vec<_>>())));
     }
     let text = draft.to_string();
@@ -73,7 +97,7 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
     create(path, &text).map_err(|e| unwritable(path, &e))?;
 
     let mut lines = vec![format!("Wrote {} for {}.", path.display(), plural(draft.tables as u64, "table"))];
-    lines.extend(draft.notes.iter().map(|note| format!("note: {note}")));
+    lines.extend(draft.servers.notes.iter().chain(&draft.notes).map(|note| format!("note: {note}")));
     let flag = if path == Path::new(DEFAULT) {
         String::new()
     } else {
@@ -90,7 +114,7 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
             lines.extend(refused.problems().iter().filter(is_new).map(|problem| format!("to fix: {problem}")));
         }
     }
-    lines.extend(passwords.reminder());
+    lines.extend(passwords.reminders());
     lines.push(match checked {
         Ok(_) => format!("Next: millstream run{flag}"),
         Err(_) => format!(
@@ -102,22 +126,28 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
         .map_err(|e| Failure::new(FAILED, &e))
 }
 
-/// Completes the draft. Returns what prevents that.
+/// Adds the settings that both servers need to the draft. Returns the problems that prevent writing it.
 async fn inspect(config: &Config, draft: &mut Draft) -> Vec<String> {
-    let mut problems = Box::pin(survey::source(config, draft)).await.err().unwrap_or_default();
-    let Sink::Doris(doris) = &config.sink else { return problems };
-    let probed = async { config.doris_client_with(doris, doris.client_options())?.probe().await };
-    match Box::pin(probed).await {
-        Ok(probe) if Cluster::of(probe.version.as_deref().unwrap_or_default()).is_cloud() => {
-            draft.sink.push(
-                "delivery = \"label\"  # compute-storage decoupled mode has no two-phase commit for upsert targets"
-                    .to_owned(),
-            );
-        }
-        Ok(_) => {}
-        Err(e) => problems.push(format!("{} (--doris, --sql and DORIS_PASSWORD set these)", login::doris(doris, &e))),
+    let probed = Box::pin(probe_doris(config)).await;
+    let cluster = probed.as_ref().copied().unwrap_or_default();
+    let mut problems = Box::pin(survey::source(config, cluster, draft)).await.err().unwrap_or_default();
+    problems.extend(probed.err());
+    if cluster.is_cloud() {
+        draft.sink.push(
+            "delivery = \"label\"  # compute-storage decoupled mode has no two-phase commit for upsert targets"
+                .to_owned(),
+        );
     }
     problems
+}
+
+async fn probe_doris(config: &Config) -> Result<Cluster, String> {
+    let Sink::Doris(doris) = &config.sink else { return Ok(Cluster::default()) };
+    let probed = async { config.doris_client_with(doris, doris.client_options())?.probe().await };
+    match Box::pin(probed).await {
+        Ok(probe) => Ok(Cluster::of(probe.version.as_deref().unwrap_or_default())),
+        Err(e) => Err(format!("{} (--doris, --sql and DORIS_PASSWORD set these)", login::doris(doris, &e))),
+    }
 }
 
 /// Fails if the file exists, and leaves no partial file.

@@ -1,12 +1,13 @@
 //! Inspects the source for `init`, and chooses the settings that its tables need.
 
-use millstream_binlog::{Column, ColumnType};
-use millstream_doris_sink::{Mode, TargetTable};
+use millstream_binlog::{Column, ColumnType, TableSchema};
+use millstream_doris_sink::{Cluster, Mode, TargetTable};
 use millstream_wire::{Connection, Error};
 
 use super::draft::{Draft, comment, list, string};
+use super::servers::is_pattern;
 use super::time_zone;
-use crate::config::Config;
+use crate::config::{Config, Pattern};
 use crate::error::chain;
 use crate::preflight::{self, Account, generated, login};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
@@ -14,40 +15,44 @@ use crate::schema::ident::quoted;
 use crate::schema::storage::{self, Storage};
 use crate::text::some_of;
 
-/// With more tables than this, one section with a wildcard covers them.
+/// If more tables than this need a read lock, one section with a wildcard covers them.
 const SECTIONS: usize = 10;
 /// How many rows of a table, and how many bytes of each value, are sampled to find text in binary columns.
 const SAMPLE: (usize, usize) = (200, 1000);
 
-/// Completes the draft. The error lists what must be fixed before that is possible.
-pub(super) async fn source(config: &Config, draft: &mut Draft) -> Result<(), Vec<String>> {
+/// Adds the settings that the source's tables need to the draft. The error lists the problems to fix first.
+pub(super) async fn source(config: &Config, cluster: Cluster, draft: &mut Draft) -> Result<(), Vec<String>> {
     let failed = |e: Error| {
         vec![format!("{} (--source and MYSQL_PASSWORD set these)", login::source(config, &config.source.address, &e))]
     };
     let mut connection = crate::connect::connect(&config.source.connect_options()).await.map_err(failed)?;
-    // Like a first start, it fails without any table. A table that cannot be captured is only listed.
+    // As at a first start, this fails if no table matches. Tables that cannot be captured go to `left_out`.
     let read = catalog::read_known(&mut connection, &config.source.tables, &config.table_rules, |database, _| {
         database.is_empty()
     });
     let catalog = match read.await {
-        Ok(catalog) => catalog,
         Err(e) if e.problems().is_empty() => return Err(vec![chain(&e)]),
-        Err(_) => {
-            let (account, database) = (Account::read(&mut connection).await.map_err(failed)?, &draft.urls.database);
-            let lacks = account.lacks("SELECT", &format!("{}.*", quoted(database)));
-            let first = format!("the database {database} does not exist or has no tables, or {lacks}");
+        read => read.ok(),
+    };
+    let is_unmatched = |pattern: &&Pattern| !catalog.as_ref().is_some_and(|catalog| has_match(catalog, pattern));
+    let unmatched: Vec<&Pattern> = config.source.tables.include().iter().filter(is_unmatched).collect();
+    let catalog = match catalog {
+        Some(catalog) if unmatched.is_empty() => catalog,
+        _ => {
+            let account = Account::read(&mut connection).await.map_err(failed)?;
             let others = Box::pin(preflight::check(config))
                 .await
                 .err()
                 .map(|refused| refused.problems().to_vec())
                 .unwrap_or_default();
-            return Err([first]
+            return Err(unmatched
                 .into_iter()
+                .map(|pattern| no_tables(pattern.database(), &account))
                 .chain(others.into_iter().filter(|problem| !problem.starts_with("source.tables")))
                 .collect());
         }
     };
-    let tables = choose_tables(config, catalog, draft);
+    let tables = choose_tables(config, cluster, catalog, draft);
     super::shards::suggest(&tables, draft);
     settings(&mut connection, &tables, draft)
         .await
@@ -56,23 +61,58 @@ pub(super) async fn source(config: &Config, draft: &mut Draft) -> Result<(), Vec
     Ok(())
 }
 
-/// Excludes the tables that no setting makes replicable, and returns the others.
-fn choose_tables(config: &Config, mut catalog: Catalog, draft: &mut Draft) -> Vec<CatalogTable> {
+fn has_match(catalog: &Catalog, pattern: &Pattern) -> bool {
+    let mut databases = catalog.tables.iter().map(|t| &t.schema.database).chain(catalog.left_out.iter().map(|t| &t.0));
+    databases.any(|database| pattern.matches_database(database, catalog.case))
+}
+
+/// The problem for a database name or pattern in which the account sees no table.
+fn no_tables(database: &str, account: &Account) -> String {
+    let (problem, scope) = if is_pattern(database) {
+        let like = database.replace('_', r"\_").replace('%', r"\%").replace('*', "%").replace('?', "_");
+        (format!("no database with tables matches {database}"), like)
+    } else {
+        (format!("the database {database} does not exist or has no tables"), database.to_owned())
+    };
+    format!("{problem}, or {}", account.lacks("SELECT", &format!("{}.*", quoted(&scope))))
+}
+
+fn full_name(schema: &TableSchema) -> String {
+    format!("{}.{}", schema.database, schema.table)
+}
+
+/// Why the cluster rejects `name` for this table's target. The final check reports database and column names.
+fn invalid_name(cluster: Cluster, schema: &TableSchema, name: String) -> Option<String> {
+    let mut target = TargetTable::plan(schema, "d", "t", Mode::Append).ok()?;
+    target.table = name;
+    target.columns.clear();
+    cluster.refused_names(&target).first().map(|refused| format!("{}. To include it, {}", refused.reason, refused.hint))
+}
+
+/// Excludes the tables that cannot be replicated, and returns the others.
+fn choose_tables(config: &Config, cluster: Cluster, mut catalog: Catalog, draft: &mut Draft) -> Vec<CatalogTable> {
     let helpers = catalog.migration_helpers(&config.source.tables);
     catalog.read_whole(|_, _| true);
-    for (_, table, problems) in &catalog.left_out {
-        // The final check reports what a GRANT or a second try fixes.
+    for (database, table, problems) in &catalog.left_out {
+        // A missing privilege or a lock is temporary, so the table stays included and the final check reports it.
         if !problems.iter().any(|problem| problem.contains("GRANT") || problem.contains("is locked")) {
-            draft.exclude(table, &problems.join("; "));
+            draft.exclude(&format!("{database}.{table}"), &problems.join("; "));
         }
     }
     let mut tables = catalog.tables;
     tables.retain(|CatalogTable { schema, engine, .. }| {
-        let is_supported = storage::has_consistent_reads(engine) || storage::needs_read_lock(engine);
-        if !is_supported {
-            draft.exclude(&schema.table, &format!("the storage engine {engine} is not supported"));
+        if helpers.contains(&(schema.database.clone(), schema.table.clone())) {
+            return false;
         }
-        is_supported && !helpers.contains(&(schema.database.clone(), schema.table.clone()))
+        let problem = if storage::has_consistent_reads(engine) || storage::needs_read_lock(engine) {
+            let (_, name) = draft.servers.target_of(&schema.database, &schema.table);
+            // Excluding a name that contains a wildcard could also exclude other tables.
+            invalid_name(cluster, schema, name).filter(|_| !is_pattern(&schema.table))
+        } else {
+            Some(format!("the storage engine {engine} is not supported"))
+        };
+        problem.iter().for_each(|why| draft.exclude(&full_name(schema), why));
+        problem.is_none()
     });
     draft.tables = tables.len();
     tables
@@ -80,11 +120,12 @@ fn choose_tables(config: &Config, mut catalog: Catalog, draft: &mut Draft) -> Ve
 
 async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &mut Draft) -> Result<(), Error> {
     connection.execute("SET SESSION lock_wait_timeout = 2").await?;
-    let (zone, note) = time_zone::setting(connection, tables).await?;
+    let (zone, note) =
+        time_zone::setting(connection, tables, draft.servers.source.options.time_zone.as_deref()).await?;
     draft.sink.push(zone);
     draft.notes.extend(note);
     let keyless: Vec<String> =
-        tables.iter().filter(|t| t.schema.key.is_empty()).map(|t| t.schema.table.clone()).collect();
+        tables.iter().filter(|t| t.schema.key.is_empty()).map(|t| full_name(&t.schema)).collect();
     let now = if keyless.is_empty() { "none at present".to_owned() } else { some_of(&keyless) };
     draft.sink.push(format!(
         "keyless = \"append\"  {}",
@@ -93,10 +134,11 @@ async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &
 
     let mut waits = Vec::new();
     for table @ CatalogTable { schema, engine, .. } in tables {
-        let plan = |mode| TargetTable::plan(schema, &schema.database, &schema.table, mode);
+        let target = draft.servers.target_of(&schema.database, &schema.table);
+        let plan = |mode| TargetTable::plan(schema, &target.0, &target.1, mode);
         if let (false, Err(refused), Ok(_)) = (schema.key.is_empty(), plan(Mode::Upsert), plan(Mode::Append)) {
             draft.section(
-                &schema.table,
+                &full_name(schema),
                 &format!("Doris cannot use this key, so each change becomes a row: {refused}"),
                 "mode = \"append\"",
             );
@@ -104,12 +146,12 @@ async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &
         let unlogged = generated::unlogged_columns(connection.version(), table);
         if !unlogged.is_empty() {
             let why = "This server omits generated columns from the binlog, so they cannot be replicated.";
-            draft.section(&schema.table, why, &format!("exclude = {}", list(&unlogged)));
+            draft.section(&full_name(schema), why, &format!("exclude = {}", list(&unlogged)));
         }
         if storage::needs_read_lock(engine)
             && let Some(storage) = Storage::read(connection, &schema.database, &schema.table).await?
         {
-            waits.push((&schema.table, storage));
+            waits.push((full_name(schema), storage));
         }
     }
     let lock = "This table is locked for reading while it is copied or verified. Writers wait";
@@ -119,7 +161,11 @@ async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &
                 "{} tables without transactions are each locked for reading while they are copied or verified. Writers wait longest for {table}:",
                 waits.len()
             );
-            draft.section("*", &format!("{why} {}.", storage.expected_wait()), "allow_read_lock = true");
+            draft.section(
+                &draft.all_tables(),
+                &format!("{why} {}.", storage.expected_wait()),
+                "allow_read_lock = true",
+            );
         }
         _ => waits.iter().for_each(|(table, storage)| {
             draft.section(table, &format!("{lock} {}.", storage.expected_wait()), "allow_read_lock = true")
@@ -128,14 +174,14 @@ async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &
     suggest_text(connection, tables, draft).await
 }
 
-/// A sample cannot prove that a column holds only text, so this is a suggestion in comments.
+/// Adds sections for binary columns that seem to hold text. They are commented out, because a sample is no proof.
 async fn suggest_text(connection: &mut Connection, tables: &[CatalogTable], draft: &mut Draft) -> Result<(), Error> {
     let (mut lines, mut names) = (Vec::new(), Vec::new());
     for table in tables {
         let columns = text_columns(connection, table).await?;
         if !columns.is_empty() {
             let entries: Vec<String> = columns.iter().map(|column| format!("{} = \"text\"", string(column))).collect();
-            let name = draft.pattern(&table.schema.table);
+            let name = full_name(&table.schema);
             lines.push(format!("# [[table]]\n# match = {}\n# binary = {{ {} }}", string(&name), entries.join(", ")));
             names.push(name);
         }

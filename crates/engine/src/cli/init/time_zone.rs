@@ -7,7 +7,7 @@ use super::draft::{comment, string};
 use crate::schema::catalog::CatalogTable;
 use crate::sink::values::is_timestamp;
 
-/// A server that uses the system's zone knows only its abbreviation, which is ambiguous. If its clocks change, these zones are tried.
+/// Candidates for a server with `time_zone = SYSTEM` whose offset varies. It reports only an ambiguous abbreviation.
 const COMMON: [&str; 16] = [
     "Europe/London",
     "Europe/Berlin",
@@ -28,14 +28,17 @@ const COMMON: [&str; 16] = [
 ];
 const WEEK: i64 = 7 * 86_400;
 
-/// The last year is sampled every week, and the 24 before it every quarter.
+/// The number of weekly samples, which cover the last year. The 24 years before it are sampled quarterly.
 const RECENT: usize = 53;
 const EXACT: &str = "the source's; TIMESTAMP values are written in this zone";
 
 /// The line for `[sink]`, and a note if the zone may not be the source's.
+///
+/// `from_url` is used if the server does not name its zone, and only if it has the server's offsets.
 pub(super) async fn setting(
     connection: &mut Connection,
     tables: &[CatalogTable],
+    from_url: Option<&str>,
 ) -> Result<(String, Option<String>), Error> {
     connection.execute("SET SESSION time_zone = @@GLOBAL.time_zone").await?;
     let server = connection.query_all("SELECT @@GLOBAL.time_zone AS zone, UNIX_TIMESTAMP() AS now").await?;
@@ -50,12 +53,18 @@ pub(super) async fn setting(
     let sample = |row| Some((rows.text(row, "t")?.parse().ok()?, rows.text(row, "o")?.parse().ok()?));
     let samples: Vec<(i64, i32)> = (0..rows.len()).filter_map(sample).collect();
     let is_key = |t: &CatalogTable| t.schema.key.iter().filter_map(|i| t.schema.columns.get(*i)).any(is_timestamp);
-    let (zone, why) = choose(server.text(0, "zone").unwrap_or_default(), &samples, tables.iter().any(is_key));
-    let note = (why != EXACT).then(|| format!("check sink.time_zone = {}: {why}", string(&zone)));
+    let name = server.text(0, "zone").filter(|name| *name != "SYSTEM").or(from_url).unwrap_or("SYSTEM");
+    let (zone, why) = choose(name, &samples, tables.iter().any(is_key));
+    let note = if why == EXACT {
+        let differs = from_url.is_some_and(|name| name != zone);
+        differs.then(|| format!("sink.time_zone = {} comes from the server, not from the URL", string(&zone)))
+    } else {
+        Some(format!("check sink.time_zone = {}: {why}", string(&zone)))
+    };
     Ok((format!("time_zone = {}  {}", string(&zone), comment(why)), note))
 }
 
-/// `samples` has the server's offsets, each after its time, newest first.
+/// Returns the zone and the reason for it. `samples` are pairs of a Unix time and the server's UTC offset, newest first.
 fn choose(name: &str, samples: &[(i64, i32)], has_timestamp_key: bool) -> (String, &'static str) {
     let least = samples.iter().take(RECENT).map(|(_, offset)| *offset).min().unwrap_or(0);
     let minutes = least.unsigned_abs() / 60;
@@ -63,7 +72,7 @@ fn choose(name: &str, samples: &[(i64, i32)], has_timestamp_key: bool) -> (Strin
     let fitting = |name: &str| {
         name.parse::<Zone>().ok().filter(|zone| samples.iter().all(|(time, offset)| zone.offset(*time) == *offset))
     };
-    // A key needs a zone whose clocks never go back.
+    // When clocks go back, two TIMESTAMP keys can get the same local time.
     let named = |name: &str| fitting(name).filter(|zone| !has_timestamp_key || zone.standard_offset().is_none());
     if let Some(zone) = named(name).or_else(|| fitting(&standard)) {
         (zone.to_string(), EXACT)
