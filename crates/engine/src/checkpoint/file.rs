@@ -22,6 +22,8 @@ pub struct FileBackend {
     path: PathBuf,
     db: Database,
     upgrade: Option<Upgrade>,
+    /// Whether each write first checks that the file still exists. Writes to a deleted file succeed, but are lost.
+    detects_removal: bool,
 }
 
 impl FileBackend {
@@ -70,7 +72,7 @@ impl FileBackend {
         let (dir, lists_loads) = (&config.state_dir, matches!(config.sink, Sink::Doris(_)));
         Self::check_owner(dir)?;
         let is_new = !Self::exists(dir);
-        let mut backend = Self::open(dir)?;
+        let mut backend = Self { detects_removal: true, ..Self::open(dir)? };
         if let Err(e) = private::close(dir) {
             tracing::warn!(
                 dir = %dir.display(),
@@ -113,7 +115,8 @@ impl FileBackend {
     ) -> Result<(), Box<dyn core::error::Error + Send + Sync>> {
         let db = Database::builder().create_with_backend(redb::backends::FileBackend::new(private::create(new)?)?)?;
         if emptied {
-            Self { path: new.to_owned(), db, upgrade: None }.write(&[(EMPTIED.to_owned(), "true".to_owned())])?;
+            Self { path: new.to_owned(), db, upgrade: None, detects_removal: false }
+                .write(&[(EMPTIED.to_owned(), "true".to_owned())])?;
             std::fs::rename(new, path)?;
             std::fs::File::open(dir)?.sync_all()?;
             return Ok(());
@@ -150,7 +153,7 @@ impl FileBackend {
         // Detect corruption now; redb would otherwise notice it much later, or never.
         let broken = |reason: String| StoreError::Corrupt { key: path.display().to_string(), reason };
         match db.check_integrity() {
-            Ok(_) => Ok(Self { path, db, upgrade: None }),
+            Ok(_) => Ok(Self { path, db, upgrade: None, detects_removal: false }),
             Err(e) => Err(broken(e.to_string())),
         }
     }
@@ -239,6 +242,11 @@ impl Backend for FileBackend {
     }
 
     fn apply(&mut self, batch: &[(String, String)], remove: &[String]) -> Result<(), StoreError> {
+        if self.detects_removal && matches!(self.path.try_exists(), Ok(false)) {
+            let why = "it was deleted or moved during the run. If it was moved, move it back or change state.dir. \
+                       Otherwise, `millstream run -c FILE --on-existing replace` reads all tables again";
+            return Err(failed(&self.path, "written", why));
+        }
         let write = self.db.begin_write().map_err(self.failed("written"))?;
         {
             let mut table = write.open_table(VALUES).map_err(self.failed("written"))?;
@@ -291,6 +299,15 @@ mod tests {
         let mut again = again;
         again.apply(&[("c".to_owned(), "3".to_owned())], &["a".to_owned(), "z".to_owned()]).unwrap();
         assert_eq!(again.read().unwrap().into_keys().collect::<Vec<_>>(), ["b", "c"]);
+    }
+
+    #[test]
+    fn a_write_fails_after_the_file_is_deleted() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut backend = FileBackend { detects_removal: true, ..FileBackend::open(dir.path()).unwrap() };
+        backend.write(&[]).unwrap();
+        dir.close().unwrap();
+        assert!(backend.write(&[]).unwrap_err().to_string().contains("deleted or moved"));
     }
 
     #[test]
