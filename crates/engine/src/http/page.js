@@ -148,7 +148,9 @@ function problem({ title, reason, fix, tone = "bad" }) {
 function* pipelineProblems(status) {
   for (const [name, link] of Object.entries({ "The source": status.source, Doris: status.doris, "The state store": status.store })) {
     if (link?.state !== "away" || !link.since) continue;
-    const fix = "Restore the server. Replication then resumes automatically.";
+    const fix = link.reason?.includes("source.server_id")
+      ? "Give each pipeline and replica its own server ID."
+      : "Restore the server. Replication then resumes automatically.";
     yield { title: `${name} has been unavailable for ${age(link.since)}`, reason: link.reason ?? "", fix };
   }
   for (const { reason, way_out: fix } of status.clear_text ?? []) yield { title: "Doris has clear text of a hidden column", reason, fix };

@@ -193,9 +193,12 @@ impl<B: Backend> Driver<'_, B> {
                 .stopped(format!("the source closed the binlog stream: {e}"))
                 .with_source(e));
         }
-        // Two replicas with the same server ID disconnect each other, so limit the reconnection rate.
-        let least = if e.is_duplicate_replica() { Duration::from_secs(5) } else { Duration::ZERO };
-        self.source_lost(&chain(&e), least)
+        if e.is_duplicate_replica() {
+            let why = format!("{}. Stop the other replica, or set another source.server_id", chain(&e));
+            // Two replicas with the same server ID disconnect each other, so limit the reconnection rate.
+            return self.source_lost(&why, Duration::from_secs(5));
+        }
+        self.source_lost(&chain(&e), Duration::ZERO)
     }
 
     /// Schedules a reconnection after at least `least`. The stream resumes after the last complete transaction, and open chunks are read
