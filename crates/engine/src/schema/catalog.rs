@@ -523,7 +523,10 @@ fn select<'a>(patterns: &TablePatterns, case: NameCase, listed: &'a [Listed], be
             continue;
         }
         if pattern.doubt().is_some() {
-            warnings.push(format!("source.tables: \"!{pattern}\" excludes nothing{}", doubt(pattern)));
+            warnings.push(format!(
+                "source.tables: \"!{pattern}\" excludes nothing{}, with ! before each pattern",
+                doubt(pattern)
+            ));
         } else if pattern.is_exact() {
             warnings.push(format!(
                 "source.tables: \"!{pattern}\" excludes nothing{}. If the name is misspelled, the table that you \
