@@ -1,12 +1,17 @@
-//! Replicates MySQL and MariaDB into Apache Doris, exactly once. This is the library behind the `millstream` binary.
+#![doc = include_str!("../README.md")]
 //!
-//! A pipeline reads one binlog stream and, concurrently, many snapshot chunks. The modules that make decisions
-//! (`merge`, `delivery`) do no I/O. Only the drivers use sockets, the clock and the disk.
+//! # Where to start
+//!
+//! * [`config::Config`]: a validated configuration;
+//! * [`pipeline::check`] and [`pipeline::run`]: check and run a pipeline;
+//! * [`control`]: commands for a running or stopped pipeline;
+//! * [`reason`]: the error codes.
 #![forbid(unsafe_code)]
 
 pub(crate) mod cascades;
 #[doc(hidden)]
 pub mod checkpoint;
+#[doc(hidden)]
 pub mod cli;
 pub mod config;
 pub(crate) mod connect;
