@@ -1,5 +1,6 @@
-//! The way of a row from the log to a load's bytes, against the machine's own limit in the same run:
-//! `cargo bench -p millstream-doris-sink`. Prints MB/s of log bytes and the ratio to reading and CRC-checking alone.
+//! Measures the conversion of binlog rows to load bodies: `cargo bench -p millstream-doris-sink`.
+//!
+//! Prints MB/s of binlog input, and the ratio to a baseline that only reads events and checks their CRC.
 
 #![allow(clippy::print_stdout, reason = "a bench prints")]
 
@@ -16,7 +17,7 @@ use millstream_doris_sink::{Batch, EncodeOptions, InvalidDate, Mode, Op, RowEnco
 /// How long each measurement runs.
 const TIME: Duration = Duration::from_secs(2);
 
-/// What is done with a row.
+/// The processing to measure.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Work {
     Crc,
@@ -36,7 +37,7 @@ struct State {
     batch: Batch,
 }
 
-/// One pass over the log; the number of rows.
+/// Processes the binlog once and returns the number of rows.
 fn pass(log: &[Vec<u8>], work: Work, state: &mut State) -> Result<u64, Box<dyn Error>> {
     let State { decoder, tables, batch } = state;
     let mut rows = 0u64;

@@ -20,13 +20,13 @@ use crate::verify::LoadSums;
 pub use lines::Lines;
 use list::LineList;
 
-/// Room for an ordinary row, in bytes.
+/// The capacity to reserve for a typical row, in bytes.
 const ROOM: usize = 4096;
-/// Up to this size a page doubles: of thousands of tables most have a few rows at a time.
+/// Pages grow by doubling up to this size. With thousands of tables, most batches have only a few rows.
 const SMALL: usize = 16 << 10;
 /// Appended rows of this size become a page of their own. Smaller pages would make a load's writes too small.
 const LEAST_MOVED: usize = 1024;
-/// The largest page that is made before it is known what it will hold.
+/// The maximum preallocated size of a page.
 const PAGE: usize = 256 << 10;
 
 /// An empty range of sequence numbers.
@@ -39,9 +39,9 @@ struct Line {
     key_start: usize,
     key_end: usize,
     seq: i64,
-    /// In [`Batch::pages`].
+    /// An index into [`Batch::pages`].
     page: u32,
-    /// In [`Batch::shapes`], from 1; 0 is a whole row.
+    /// A 1-based index into [`Batch::shapes`]; 0 means a full row.
     shape: u32,
     /// The hash of the key.
     hash: u32,
@@ -55,7 +55,7 @@ impl Line {
     }
 }
 
-/// The live line of a key, with the key's hash: growing the table looks at nothing else.
+/// Points to the live line of a key. It stores the key's hash, so resizing the hash table does not read the lines.
 #[derive(Clone, Copy, Debug)]
 struct Slot {
     hash: u32,
@@ -73,7 +73,7 @@ fn spread(hash: u32) -> u64 {
     u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
-/// A number of lines, pages or shapes: none of them gets near to 32 bits.
+/// Narrows a count of lines, pages or column sets. These counts stay far below `u32::MAX`.
 fn number(n: usize) -> u32 {
     u32::try_from(n).unwrap_or(u32::MAX)
 }
@@ -109,7 +109,7 @@ pub enum Pushed {
 #[derive(Debug)]
 pub struct Batch {
     mode: Mode,
-    /// Each line lies in one of them, in order: what is written is never moved to make room.
+    /// The encoded lines, in order. No line spans two pages, and full pages are not reallocated.
     pages: Vec<Vec<u8>>,
     /// The total length of all pages.
     bytes: usize,
@@ -123,7 +123,7 @@ pub struct Batch {
     shapes: Vec<Box<[usize]>>,
     /// Whether the batch may create new rows.
     creates: bool,
-    /// Set once a row with placeholders has come.
+    /// Set once the batch has a row with placeholders.
     to_json: Option<ToJson>,
     /// Append: the checksums of the lines that were hashed during encoding.
     sums: LoadSums,
@@ -162,7 +162,7 @@ fn hash(key: &[u8]) -> u32 {
     number(usize::try_from(hasher.finish() >> 32).unwrap_or(0))
 }
 
-/// Whole lines as they are sent.
+/// Prepares complete lines for sending, and converts them to JSON if needed.
 fn sent(mut lines: Vec<u8>, to_json: Option<&ToJson>) -> Bytes {
     if let Some(to_json) = to_json {
         to_json.convert(&core::mem::take(&mut lines), &mut lines);
@@ -293,10 +293,10 @@ impl Batch {
         self.close(page);
     }
 
-    /// Takes the page for a line of so many bytes out, to be written to.
+    /// Takes the last page out of the list, or allocates a new one, for writing a line of `room` bytes.
     fn open(&mut self, room: usize) -> Vec<u8> {
         let spare = |page: &Vec<u8>| page.capacity().saturating_sub(page.len());
-        // The first page begins small. Full ones are held until their load is durable, so the last one is in proportion.
+        // Pages stay allocated until their load is durable, so size each new page in proportion to the batch.
         let capacity = if self.pages.is_empty() { 0 } else { (self.bytes / 4).clamp(SMALL, PAGE).max(room) };
         match self.pages.pop_if(|page| spare(page) >= room || page.len() < SMALL) {
             Some(page) => {
@@ -308,7 +308,7 @@ impl Batch {
         }
     }
 
-    /// Puts the page back; gives its number.
+    /// Puts the page back and returns its index.
     fn close(&mut self, page: Vec<u8>) -> u32 {
         self.room = self.room.saturating_add(page.capacity());
         self.bytes = self.bytes.saturating_add(page.len());
@@ -316,7 +316,7 @@ impl Batch {
         number(self.pages.len().saturating_sub(1))
     }
 
-    /// Writes a line; gives its page and where it begins.
+    /// Writes a line and returns its page index and offset.
     fn write(&mut self, line: &[u8]) -> (u32, usize) {
         let mut page = self.open(line.len());
         let start = page.len();
@@ -324,7 +324,7 @@ impl Batch {
         (self.close(page), start)
     }
 
-    /// Takes back the last line, which is not in `lines` yet.
+    /// Discards the last written line, which is not in `lines` yet.
     fn take_back(&mut self, line: &Line) {
         if let Some(page) = self.pages.get_mut(index(line.page)) {
             page.truncate(line.start);
@@ -386,7 +386,7 @@ impl Batch {
         }
     }
 
-    /// The number of a set of columns. There are few of them: applications have few kinds of statements.
+    /// Interns a column set. There are few sets, because an application has few distinct statements.
     fn shape(&mut self, columns: Box<[usize]>) -> u32 {
         let found = self.shapes.iter().position(|shape| *shape == columns);
         let at = found.unwrap_or_else(|| {
@@ -400,7 +400,7 @@ impl Batch {
         shape.checked_sub(1).and_then(|i| self.shapes.get(index(i))).map(|columns| &**columns)
     }
 
-    /// The line of the same key that is alive.
+    /// The live line with the same key as `line`.
     fn live_line(&self, line: &Line) -> Option<Line> {
         let line_of = |slot: &Slot| self.lines.get(index(slot.line));
         let key = self.key(line);
@@ -408,7 +408,7 @@ impl Batch {
         self.by_key.find(spread(line.hash), same).and_then(line_of).copied()
     }
 
-    /// Replaces the last line that was written, `new`, by `old` with the columns of `new`.
+    /// Replaces `new`, the last written line, with a copy of `old` that is updated with the columns of `new`.
     fn put_onto(&mut self, old: Line, new: Line) -> Line {
         let mut line = Vec::new();
         let merged = if Format::of(self.text(&old)) == Format::Csv { auto::merged } else { fields::merged };
@@ -430,7 +430,7 @@ impl Batch {
         Line { start, end, key_start, key_end, page, shape, ..new }
     }
 
-    /// Makes `line` (at `at`) or the line of the same key that is there already the only one alive.
+    /// Deduplicates by key: only the newer of `line` (at index `at`) and the key's existing line stays live.
     #[inline]
     fn collapse(&mut self, at: usize, line: &Line) {
         let Self { pages, lines, by_key, .. } = self;
@@ -443,7 +443,7 @@ impl Batch {
             }
             hashbrown::hash_table::Entry::Occupied(mut place) => {
                 let old = index(place.get().line);
-                // A row that came later but is older (never the case in one stream) loses.
+                // The sequence number decides, not the arrival order. Within one stream the two agree.
                 if lines.get(old).is_some_and(|old| old.seq > line.seq) {
                     at
                 } else {
@@ -563,10 +563,10 @@ impl Batch {
         first.into_iter().chain(bodies).collect()
     }
 
-    /// Live rows of a shape, and their least and greatest sequence numbers.
+    /// The count and sequence number range of the live rows with this column set.
     fn extent(&self, shape: u32) -> Option<(u64, (i64, i64))> {
         let extent = if self.dead == 0 && self.shapes.is_empty() {
-            // The lines have left the CPU cache by now.
+            // Avoid scanning the lines, which are no longer in the CPU cache.
             (u64::try_from(self.lines.len()).unwrap_or(u64::MAX), self.seqs)
         } else {
             let live = self.lines.iter().filter(|line| line.live && line.shape == shape);
@@ -585,7 +585,7 @@ impl Batch {
             for line in self.lines.iter().filter(|line| line.live && line.shape == 0) {
                 let at = index(line.page);
                 if let (Some(page), Some(end)) = (self.pages.get_mut(at), ends.get_mut(at)) {
-                    // Lines lie in order, so the target is never after the source.
+                    // Lines are stored in order, so compaction only moves them toward the start.
                     page.copy_within(line.start..line.end, *end);
                     *end = end.saturating_add(line.len());
                 }
@@ -793,7 +793,7 @@ mod tests {
             let mut batch = Batch::new(Mode::Upsert);
             let mut expected = BTreeMap::new();
             for (i, (key, value, delete, jitter)) in changes.iter().enumerate() {
-                // Unique, but not in order.
+                // Sequence numbers are unique but not ascending.
                 let seq = jitter.saturating_mul(1000).saturating_add(i64::try_from(i).unwrap());
                 push(&mut batch, &mut encoder, key, i64::from(*value), seq, if *delete { Op::Delete } else { Op::Update });
                 let entry = expected.entry(key.clone()).or_insert((seq, *value, *delete));

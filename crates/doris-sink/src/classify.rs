@@ -242,19 +242,19 @@ enum Verdict {
     Unknown,
 }
 
-/// Texts of a failed load, in order: the first that is contained decides.
+/// Known phrases in load errors. The first match decides.
 #[rustfmt::skip]
 const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("reached max column size limit", Verdict::Fatal(FatalCause::VariantPaths)),
     ("may contains duplicated entry", Verdict::Fatal(FatalCause::VariantPaths)),
     ("key length exceeds maximum", Verdict::Fatal(FatalCause::VariantPaths)),
-    // What follows these may describe a row.
+    // These come first, because the rest of such a message may describe a row.
     ("data_quality_error", Verdict::Fatal(FatalCause::DataQuality)),
     ("too many filtered rows", Verdict::Fatal(FatalCause::DataQuality)),
     ("filtered data", Verdict::Fatal(FatalCause::DataQuality)),
     ("[e-7003]", Verdict::Fatal(FatalCause::DataQuality)),
     ("can't append new rows in partial update", Verdict::Fatal(FatalCause::DataQuality)),
-    // Sentences come first: they hold names, which may be any of the words below. (So may what a parser says it expected.)
+    // Match phrases before single words: an identifier or a parser's expected token may equal a word below.
     ("syntaxparseexception", Verdict::Fatal(FatalCause::ColumnNames)),
     ("syntax error in line", Verdict::Fatal(FatalCause::ColumnNames)),
     ("unmatched string literal", Verdict::Fatal(FatalCause::ColumnNames)),
@@ -271,7 +271,7 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("unique table with cluster keys", Verdict::Fatal(FatalCause::WholeRowsOnly)),
     ("only unique key merge on write support partial update", Verdict::Fatal(FatalCause::WholeRowsOnly)),
     ("usage denied to user", Verdict::Fatal(FatalCause::Auth)),
-    // Other texts name the group too, such as one that has no back end at the moment.
+    // Match the full phrase: temporary errors, such as a group without a live BE, also mention the compute group.
     ("no cloud cluster name selected", Verdict::Fatal(FatalCause::NoComputeGroup)),
     ("no compute group", Verdict::Fatal(FatalCause::NoComputeGroup)),
     ("compute group … not exist", Verdict::Fatal(FatalCause::NoComputeGroup)),
@@ -285,7 +285,7 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("err=-235", Verdict::Retry(RetryCause::TooManyVersions)),
     ("[e-235]", Verdict::Retry(RetryCause::TooManyVersions)),
     ("too many versions", Verdict::Retry(RetryCause::TooManyVersions)),
-    // The BE lost the FE while it committed: what the FE did is not known (issue #4960).
+    // The BE lost its connection to the FE during the commit, so the outcome is unknown (Doris issue #4960).
     ("failed to call frontend service", Verdict::Ambiguous),
     ("already committed", Verdict::Ambiguous),
     ("already visible", Verdict::Ambiguous),
@@ -429,7 +429,7 @@ pub fn classify_statement(text: &str) -> StatementRefusal {
     }
 }
 
-/// Whether a FE reads column names with a dot whole, and was given one in parts.
+/// Whether the FE rejected a dotted column name because its parts were quoted separately.
 pub(crate) fn refuses_parts(reply: &LoadReply) -> bool {
     let text = reply.message.lower();
     reply.status == LoadStatus::Fail && text.contains("syntax error in line") && text.contains("encountered: .")
@@ -539,7 +539,7 @@ pub fn classify_no_redirect(reply: Result<LoadReply, NoReply>) -> LoadOutcome {
         Err(NoReply::Unreadable { text }) => {
             retry(Message { code: None, text: format!("the reply is not a valid FE reply: {text}") })
         }
-        // Going on would begin loads without a body.
+        // The address is a BE. Each retry would start a load without a body.
         Ok(reply) => LoadOutcome::Fatal {
             cause: FatalCause::BadRequest,
             message: Message {
@@ -558,7 +558,7 @@ enum TxnFailure {
 }
 
 fn txn_failure(reply: Result<TxnReply, NoReply>) -> TxnFailure {
-    // Why a transaction was aborted says nothing of this request.
+    // A quoted abort reason may mention denied access, but that does not apply to this request.
     let denied = |text: &OwnWords| {
         !text.has("already aborted") && text.has_any(&["access denied", "not_authorized", "unauthorized"])
     };
@@ -691,7 +691,7 @@ mod tests {
         .replace("\"true\"", "\"false\"");
         let reply = parse_load(200, one_phase.as_bytes());
         assert_eq!(classify_load(reply, 2, TwoPhase::No), LoadOutcome::Done { txn_id: 7 });
-        // One phase where two were asked for: the rows are visible already.
+        // Two-phase commit was requested but not used, so the rows are already visible.
         for body in [one_phase, load("Success", r#""GroupCommit":true,"#, "OK"), load("Publish Timeout", "", "x")] {
             assert!(matches!(outcome(&body), LoadOutcome::Fatal { cause: FatalCause::Disobeyed, .. }), "{body}");
         }
@@ -711,7 +711,7 @@ mod tests {
         assert_eq!(outcome(&body), exists);
     }
 
-    /// Every text of a failed load that is known, in each of the three dialects.
+    /// Covers every known load error in each of the three message formats.
     #[test]
     fn failed_loads() {
         enum Is {
@@ -794,7 +794,7 @@ mod tests {
                 assert!(matches, "{raw}: {found:?}");
             }
         }
-        // The code alone decides where the text is new.
+        // If the text is unknown, the status code decides.
         let coded = |code: &str| outcome(&load("Fail", "", &format!("[{code}]new")));
         assert!(matches!(coded("NOT_AUTHORIZED"), LoadOutcome::Fatal { cause: FatalCause::Auth, .. }));
         // These do not say what is invalid or missing.

@@ -15,17 +15,17 @@ pub struct Cluster {
     cloud: bool,
 }
 
-/// The longest STRING value that back ends take by default, in bytes: up to 3.1, and from 4.0 on.
+/// The default maximum length of a STRING value in bytes: (up to Doris 3.1, since 4.0).
 const STRINGS: (u32, u32) = (1 << 20, 10 << 20);
 
-/// The longest name of a database or table, and of a column, as Java counts.
+/// The maximum length of a name in UTF-16 code units: (database or table, column).
 const LONGEST: (usize, usize) = (64, 256);
 
 fn length(name: &str) -> usize {
     name.encode_utf16().count()
 }
 
-/// Letters, digits, `-` and `_`, a letter first.
+/// Whether `name` starts with a letter and has only letters, digits, `-` and `_`.
 fn is_plain(name: &str) -> bool {
     name.starts_with(char::is_alphabetic)
         && name.chars().all(|c| c.is_alphabetic() || c.is_ascii_digit() || "-_".contains(c))
@@ -40,7 +40,7 @@ impl Cluster {
         let from = from.find(|c: char| c.is_ascii_digit()).and_then(|at| from.get(at..)).unwrap_or_default();
         let mut numbers = from.split(|c: char| !c.is_ascii_digit()).map(|n| n.parse::<u16>().ok());
         let release = match (numbers.next().flatten(), numbers.next().flatten(), numbers.next().flatten()) {
-            // What is built from the main branch calls itself 0.0.0.
+            // Builds of Doris' main branch report version 0.0.0.
             (Some(major @ 1..), Some(minor), patch) => Some((major, minor, patch.unwrap_or(0))),
             _ => None,
         };
@@ -89,7 +89,7 @@ impl Cluster {
         self.refused_places(&table.database, &table.table).chain(columns).collect()
     }
 
-    /// What is wrong with the names of a database and a table.
+    /// Validates a database name and a table name.
     pub(crate) fn refused_places<'n>(
         self,
         database: &'n str,
@@ -106,8 +106,8 @@ impl Cluster {
         })
     }
 
-    /// What is wrong with a column's name. `beyond`: the table has names beyond ASCII, which are refused unless a setting is on that
-    /// refuses others.
+    /// Validates a column name. `non_ascii` is whether the table has non-ASCII names. Those need
+    /// `enable_unicode_name_support`, which makes some versions reject other names.
     pub(crate) fn refused_column(self, name: &str, beyond: bool) -> Option<RefusedColumn> {
         Some(RefusedColumn {
             column: name.to_owned(),
@@ -168,7 +168,7 @@ impl Cluster {
         if name.starts_with("mv_") || name.starts_with("mva_") {
             return Some("before Doris 4.0, names that start with mv_ or mva_ are reserved for materialized views");
         }
-        // Later versions of 3.0 let the setting add names, and take none away.
+        // Since 3.0.6, the setting only extends the set of valid names.
         let strict = beyond && self.release.is_some_and(|release| release < (3, 0, 6));
         let letter = |c: char| c.is_ascii_alphanumeric() || "_@".contains(c) || !c.is_ascii() && c.is_alphabetic();
         let angle = |c: char| self.is_before(3, 0) && "<>".contains(c);
@@ -183,8 +183,10 @@ impl Cluster {
         (!taken).then_some("the name contains characters that Doris does not allow in column names before version 4.0")
     }
 
-    /// The `columns` header as this cluster reads it. A column's name with a dot is written in parts from 4.0 on (written whole it
-    /// names nothing, and its values are lost), and whole before. `whole`: parts were a syntax error.
+    /// Adapts dotted column names in the `columns` header to this cluster.
+    ///
+    /// Since 4.0, each part must be quoted separately, or the column's values are lost. Earlier versions need one
+    /// identifier. `whole` forces that form, after separate parts have caused a syntax error.
     pub(crate) fn columns(self, header: &str, whole: bool) -> Cow<'_, str> {
         if whole || self.is_before(3, 1) || !header.contains('.') {
             return Cow::Borrowed(header);
@@ -195,8 +197,7 @@ impl Cluster {
     }
 }
 
-/// Whether a table has a name that is only taken while `enable_unicode_name_support` is on. Every account may switch that on for its
-/// session.
+/// Whether a table has a name that needs `enable_unicode_name_support`. Any account can enable that for its session.
 pub(crate) fn needs_unicode(table: &TargetTable) -> bool {
     !table.table.is_ascii() || table.columns.iter().any(|column| !column.name.is_ascii())
 }
@@ -260,7 +261,7 @@ mod tests {
         }
     }
 
-    /// What front ends of 2.1, 3.0 and 4.0 took (`true`) and what they refused, or could not load into.
+    /// Names that FEs of 2.1, 3.0 and 4.0 accepted (`true`), and names that they rejected or could not load into.
     #[test]
     fn each_version_takes_its_names() {
         let taken = |version: &str, table: &TargetTable| named(version).refused_names(table).is_empty();
@@ -307,7 +308,7 @@ mod tests {
                 "{name}"
             );
         }
-        // One setting is for the whole statement.
+        // The Unicode setting applies to all names in the statement.
         assert!(
             !taken("3.0.3", &table("ods", "t", &["größe", "a b"]))
                 && taken("3.1.0", &table("ods", "t", &["größe", "a b"]))

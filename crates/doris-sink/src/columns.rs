@@ -11,7 +11,7 @@ fn outside(wanted: char) -> impl FnMut(char) -> bool {
     }
 }
 
-/// The names in a header, without backticks. What a column is set to is left out.
+/// The column names in a header, without backticks and without any `= expression`.
 fn names(header: &str) -> Vec<String> {
     let one = |part: &str| {
         let name = part.split(outside('=')).next().unwrap_or_default().trim();
@@ -21,14 +21,14 @@ fn names(header: &str) -> Vec<String> {
     header.split(outside(',')).map(one).collect()
 }
 
-/// The names in a header; `None` where one is set to something, or is not in backticks.
+/// The column names in a header. `None` if one has an `= expression` or is not in backticks.
 pub(crate) fn plain_names(header: &str) -> Option<Vec<String>> {
     let quoted = |part: &str| part.trim().starts_with('`') && part.split(outside('=')).nth(1).is_none();
     header.split(outside(',')).all(quoted).then(|| names(header))
 }
 
-/// The field that a load's sequence numbers come in: Doris wants it named beside `columns`, and refuses it where a table has no
-/// sequence column. Loads that name the delete sign are those of upsert targets.
+/// The name of a load's sequence field. Doris needs it in a separate header, which it rejects for a table without a
+/// sequence column. Only upsert targets have one, and their loads are recognized by the delete sign.
 pub(crate) fn sequence_field(header: &str) -> Option<&'static str> {
     let names = names(header);
     let named = |wanted: &str| names.iter().any(|name| name.eq_ignore_ascii_case(wanted));
@@ -38,9 +38,9 @@ pub(crate) fn sequence_field(header: &str) -> Option<&'static str> {
     [APPEND_SEQ, SEQUENCE_COL].into_iter().find(|field| named(field))
 }
 
-/// The header with the field of sequence numbers by the name that it has now; `None` if it has it.
+/// Replaces the legacy name of the sequence field in a header. Returns `None` if there is nothing to replace.
 ///
-/// It was called as the hidden column is. Doris takes that of loads with whole rows, and not of those with some columns.
+/// The legacy name is that of the hidden column, which Doris accepts for full rows but not in partial updates.
 pub(crate) fn renamed(header: &str) -> Option<String> {
     (sequence_field(header)? == SEQUENCE_COL)
         .then(|| header.replace(&quote_name(SEQUENCE_COL), &quote_name(APPEND_SEQ)))

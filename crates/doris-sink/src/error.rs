@@ -24,17 +24,18 @@ pub(crate) type Source = Box<dyn std::error::Error + Send + Sync + 'static>;
 pub(crate) enum Kind {
     /// A setting that cannot be used.
     Config { text: String },
-    /// Connecting, sending or receiving.
+    /// A failure to connect, send or receive.
     Transport { what: String, source: Source },
-    /// Refused, and trying again does not help.
+    /// Doris rejected the request permanently.
     Refused { what: String, cause: FatalCause, text: String },
-    /// Rows sent and rows loaded differ; the load was aborted (two phases) or is visible as it is (one phase).
+    /// Doris loaded a different number of rows than were sent. A two-phase load was aborted; a one-phase load is
+    /// visible.
     RowCount { what: String, text: String },
-    /// Still failing when the time was up.
+    /// The retry timeout expired.
     GaveUp { what: String, text: String },
     /// The label has been aborted too often; a new one is needed.
     LabelWornOut { what: String },
-    /// The SQL port.
+    /// An error on the SQL port.
     Sql { what: String, failure: SqlFailure, source: Source },
     /// A reply over the SQL port that cannot be read.
     Unexpected { what: String, text: String },

@@ -1,7 +1,7 @@
 //! Splits and merges the fields of JSON lines that this crate has encoded.
 
-/// Writes `old` with the fields of `new` in place of its own, then what else `new` has. Both are lines of one encoder: an object
-/// whose last two fields are the hidden columns, for which `new` decides. Where the field that lies at `key_at` in `old` lies now.
+/// Merges two JSON lines from the same encoder. Fields of `new` replace those of `old` or are added, and the two hidden
+/// columns at the end come from `new`. Returns the new offset of the field at `key_at` in `old`.
 pub(crate) fn merged(old: &[u8], key_at: usize, new: &[u8], out: &mut Vec<u8>) -> usize {
     let start = out.len();
     let mut key_now = key_at;
@@ -38,7 +38,7 @@ pub(crate) fn merged(old: &[u8], key_at: usize, new: &[u8], out: &mut Vec<u8>) -
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Field<'a> {
-    /// Where it begins in its line.
+    /// The field's offset in its line.
     at: usize,
     /// The name with its quotes.
     name: &'a [u8],

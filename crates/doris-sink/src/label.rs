@@ -106,7 +106,7 @@ impl Label {
         self.part
     }
 
-    /// The label of the load that is `parts` further on in the same epoch and target.
+    /// This label with its part number increased by `parts`.
     pub(crate) fn further(self, parts: u16) -> Option<Self> {
         Some(Self { part: self.part.checked_add(parts)?, ..self })
     }

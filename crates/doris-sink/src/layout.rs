@@ -34,7 +34,7 @@ impl Period {
         }
     }
 
-    /// How many of them a year has.
+    /// The number of periods in a year.
     #[must_use]
     pub const fn per_year(self) -> u64 {
         match self {

@@ -18,7 +18,7 @@ pub(crate) const NO_ORDINAL: usize = usize::MAX;
 /// The maximum length of a shard's name, in bytes.
 const NAME_MAX: u32 = 255;
 
-/// Bytes of the longest integer or decimal as text.
+/// The maximum length of an integer or decimal as text.
 const NUMBER_TEXT: u32 = 41;
 
 /// Why a text cannot be the name of a shard, if it cannot.

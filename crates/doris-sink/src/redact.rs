@@ -3,7 +3,7 @@
 //! These messages quote values in many formats, so only the column name and a recognized reason are kept from the part
 //! that describes a row.
 
-/// Where a message begins to speak of one row, in lower case.
+/// Lower-case phrases that start the description of a row in a message.
 const QUOTES: [&str; 10] = [
     "reason: column",
     "first error:",
@@ -17,7 +17,7 @@ const QUOTES: [&str; 10] = [
     "column_name[",
 ];
 
-/// Words of Doris in lower case, and what they mean.
+/// Lower-case phrases from Doris, each with the reason to report.
 const REASONS: [(&str, &str); 10] = [
     ("no partition", "the table has no partition for it"),
     ("too long", "a value is longer than its column"),
@@ -38,11 +38,11 @@ pub(crate) fn before_rows(message: &str) -> &str {
     message.get(..at).unwrap_or_default()
 }
 
-/// `message` of a load, and the `page` that its error URL shows, with column and reason in the place of rows.
+/// Redacts a load's error `message` and its error log `page`, keeping only the column and the reason for a row.
 pub(crate) fn without_rows(message: &str, page: &str) -> String {
     let (head, quoted) = message.split_at_checked(before_rows(message).len()).unwrap_or_default();
     let Some(row) = [page, quoted].into_iter().find(|text| !text.is_empty()) else { return message.to_owned() };
-    // Behind these words stands the value.
+    // Row data follows these phrases.
     let own = ["src line", "Src line", "src value", "tuple=", "input str", "value=", "key:[", "key=["];
     let own = own.iter().fold(row, |text, words| text.split(words).next().unwrap_or_default());
     let named = |(open, close): (&str, char)| Some(own.split_once(open)?.1.split_once(close)?.0);

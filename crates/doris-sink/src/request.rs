@@ -143,8 +143,8 @@ impl LoadRequest<'_> {
         }
         if self.partial {
             headers.insert(HeaderName::from_static("partial_columns"), HeaderValue::from_static("true"));
-            // A row that is not there must not come to be with NULL in the columns that nobody gave. Before this header,
-            // strict mode said the same.
+            // Reject new keys, which would get NULL in the missing columns. Versions without this header use strict
+            // mode for that.
             headers
                 .insert(HeaderName::from_static("partial_update_new_key_behavior"), HeaderValue::from_static("ERROR"));
         }
@@ -231,7 +231,8 @@ pub fn txn_path(database: &str) -> String {
     format!("/api/{}/_stream_load_2pc", name_in_path(database))
 }
 
-/// The same for a BE, which does not percent-decode this path. Only what cannot stand in a path is encoded.
+/// Like `txn_path`, for a BE. A BE does not percent-decode this path, so only characters that are invalid in a path are
+/// encoded.
 pub(crate) fn backend_txn_path(database: &str) -> String {
     let spelled = |c: char| match c {
         _ if !c.is_ascii() || "$+@".contains(c) => c.to_string(),

@@ -170,7 +170,7 @@ fn text(object: &Map<String, Value>, name: &str) -> Option<String> {
     }
 }
 
-/// A count, whether it comes as a number or as text; negative is none.
+/// Reads a count from a JSON number or string. Returns `None` if it is negative.
 fn number(object: &Map<String, Value>, name: &str) -> Option<u64> {
     match object.get(name)? {
         Value::Number(number) => number.as_u64(),
@@ -179,10 +179,10 @@ fn number(object: &Map<String, Value>, name: &str) -> Option<u64> {
     }
 }
 
-/// The body as a JSON object. Of a member that comes twice the last one counts; none that we read comes twice (`Comment`
-/// does, when a BE answers with its stream load record).
+/// Parses the body as a JSON object. The last of any duplicate fields wins. A BE's stream load record repeats
+/// `Comment`, but no field that this crate reads.
 fn object(body: &[u8]) -> Option<Map<String, Value>> {
-    // A BE cuts the values that it quotes inside a character.
+    // A BE may truncate a quoted value in the middle of a UTF-8 character.
     match serde_json::from_str(&String::from_utf8_lossy(body)) {
         Ok(Value::Object(object)) => Some(object),
         _ => None,
@@ -449,7 +449,7 @@ mod tests {
             prop_assert!(parse_load(200, &body).is_err());
             prop_assert!(parse_txn(200, &body).is_err() && parse_frontend(200, &body).is_err());
             prop_assert!(excerpt(&body).chars().count() <= 501);
-            // No prefix of a success is a success, but for the white space at its end.
+            // A truncated reply is never a success, unless only trailing whitespace is missing.
             let head = &REPLY.as_bytes()[..cut];
             let whole = head.ends_with(b"}");
             prop_assert!(parse_load(200, head).is_err() || whole);

@@ -3,16 +3,16 @@
 //! Doris up to 3.0 uses MySQL's error codes (1044, 1142, 1227), but 4.0 and later use 1105 for everything. The message
 //! text is therefore matched instead of the code.
 
-/// A right that an account lacks.
+/// A privilege that an account lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Missing<'a> {
     /// Such as `LOAD_PRIV`.
     pub(crate) right: &'static str,
-    /// The database, where the text names it.
+    /// The database, if the message names it.
     database: Option<&'a str>,
 }
 
-/// Rights by the words that stand for them. An administrator may do everything, so that right counts only where no other is named.
+/// Maps words in error messages to privileges. ADMIN implies all others, so it is chosen only if no other is named.
 const RIGHTS: [(&str, &str); 6] = [
     ("select", "SELECT_PRIV"),
     ("load", "LOAD_PRIV"),
@@ -22,7 +22,7 @@ const RIGHTS: [(&str, &str); 6] = [
     ("admin", "ADMIN_PRIV"),
 ];
 
-/// Whether a text refuses a right or a login.
+/// Whether a message reports a missing privilege or a failed login.
 pub(crate) fn is_denied(text: &str) -> bool {
     let text = text.to_ascii_lowercase();
     [
@@ -37,12 +37,12 @@ pub(crate) fn is_denied(text: &str) -> bool {
     .any(|words| text.contains(words))
 }
 
-/// The text between `from` and the next `to` behind it.
+/// The text between `from` and the next `to`.
 fn between<'a>(text: &'a str, from: &str, to: &str) -> Option<&'a str> {
     Some(text.split_once(from)?.1.split_once(to)?.0)
 }
 
-/// The right that a refusal names; `None` for another text, and for a refused login.
+/// The missing privilege that an error names. `None` for other messages, including a failed login.
 pub(crate) fn missing(text: &str) -> Option<Missing<'_>> {
     let named = |words: &str| {
         let words = words.to_ascii_lowercase();
@@ -53,7 +53,7 @@ pub(crate) fn missing(text: &str) -> Option<Missing<'_>> {
     }
     if let Some((command, rest)) = text.split_once(" command denied to user ") {
         let command = command.rsplit_once('=').map_or(command, |(_, command)| command);
-        // DESCRIBE and SHOW ask for any right; SELECT is the least.
+        // DESCRIBE and SHOW accept any privilege, and SELECT is the weakest.
         let database = between(rest, "for table '", "'").and_then(|table| table.split(['.', ':']).next());
         let right = if command.trim_start().starts_with("SHOW") { None } else { named(command) };
         return Some(Missing { right: right.unwrap_or("SELECT_PRIV"), database });
@@ -61,12 +61,12 @@ pub(crate) fn missing(text: &str) -> Option<Missing<'_>> {
     if let Some(rights) = between(text, "does not have privilege for [", "]") {
         return Some(Missing { right: named(rights)?, database: between(text, "].[", "]") });
     }
-    // A database that may not be made, or is not there for this account.
+    // The account cannot create the database, or cannot see it.
     let database = between(text, "' to database '", "'")?;
     Some(Missing { right: "CREATE_PRIV", database: Some(database) })
 }
 
-/// The statement that gives `user` what `text` says is missing. `database` is the one that was asked for, if that is known.
+/// The GRANT statement for the privilege that `text` reports as missing. `database` is that of the request, if known.
 /// Without a database, the result is a description instead of a statement.
 pub(crate) fn grant(text: &str, user: &str, database: Option<&str>) -> Option<String> {
     if let Some(group) = between(text, " for cloud cluster '", "'").filter(|_| text.contains("USAGE denied")) {
@@ -85,7 +85,7 @@ pub(crate) fn grant(text: &str, user: &str, database: Option<&str>) -> Option<St
 mod tests {
     use super::*;
 
-    /// Texts of 2.1, 3.0 and 4.0.
+    /// Messages from Doris 2.1, 3.0 and 4.0.
     #[test]
     fn refusals_name_their_right() {
         #[rustfmt::skip]

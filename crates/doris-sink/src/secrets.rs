@@ -17,10 +17,10 @@ use crate::error::Source;
 const HIDDEN: &str = "***";
 /// A password of at least this length is also hidden inside a longer word.
 const DISTINCT: usize = 8;
-/// Members of a reply that are addresses and numbers, and no texts.
+/// Reply fields that hold addresses and numbers. They are not redacted.
 const DATA: [&str; 5] = ["ip", "host", "http_port", "TxnId", "code"];
 
-/// What must not be shown of an account.
+/// The credentials to redact from messages.
 pub(crate) struct Secrets {
     /// Texts to hide, each with whether it counts only as a whole word.
     texts: RwLock<Vec<(String, bool)>>,
@@ -75,7 +75,7 @@ impl Secrets {
         without_userinfo(&out)
     }
 
-    /// The same for the body of an HTTP reply, which is valid UTF-8 afterwards. JSON keeps its structure.
+    /// Redacts the body of an HTTP reply. The result is valid UTF-8, and JSON keeps its structure.
     pub(crate) fn hide_in_body(&self, body: &[u8]) -> Bytes {
         let text = String::from_utf8_lossy(body);
         match serde_json::from_str(&text) {
@@ -87,7 +87,7 @@ impl Secrets {
         }
     }
 
-    /// The same for an error of the SQL port. It keeps its type unless something has to be hidden.
+    /// Redacts an error of the SQL port. It keeps its type if there is nothing to redact.
     pub(crate) fn hide_in_error(&self, error: millstream_wire::Error) -> Source {
         let text = error.to_string();
         let hidden = self.hide(&text);
@@ -122,7 +122,7 @@ fn strip_spelled<'t>(text: &'t str, secret: &str) -> Option<&'t str> {
     rests.into_iter().min_by_key(|rest| rest.len())
 }
 
-/// What is left of `text` after each spelling of `c` that it begins with.
+/// Strips each possible encoding of `c` from the start of `text`, and returns the remainders.
 fn spellings(text: &str, c: char) -> Vec<&str> {
     let mut rests = Vec::from_iter(text.strip_prefix(c));
     if !text.starts_with(['%', '\\', '&', '+']) {

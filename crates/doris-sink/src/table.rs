@@ -500,7 +500,7 @@ mod tests {
             let found = target.compare(&existing);
             assert!(found.len() == 1 && found[0].starts_with(expected), "{expected}: {found:?}");
         }
-        // As users shape them.
+        // Variations that are common in user-created tables.
         let mut table = described(&target);
         for (at, wider) in [(1, "bigint"), (2, "text"), (3, "datetime(6)")] {
             table.columns[at].type_text = wider.into();

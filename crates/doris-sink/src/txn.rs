@@ -159,9 +159,10 @@ pub struct LoadMachine {
     two_phase: TwoPhase,
     limits: Limits,
     backoff: Backoff,
-    /// For `-235`, where waiting is the cure.
+    /// A separate backoff for `-235` (too many versions), which needs longer delays.
     versions_backoff: Backoff,
-    /// Whether what came of an earlier try is not known, so that a PRECOMMITTED transaction of the label is that try.
+    /// Whether an earlier attempt has an unknown outcome. A PRECOMMITTED transaction with this label then belongs to
+    /// it.
     unclear: bool,
     aborts: u32,
     running_waited: Duration,
@@ -204,7 +205,7 @@ impl LoadMachine {
         self.backoff.next(&mut self.rng)
     }
 
-    /// Sends again after a wait, unless the label is worn out.
+    /// Retries after a delay, unless the label has been aborted too often.
     fn resend(&mut self) -> Next {
         if self.aborts >= MAX_ABORTS {
             return (NOW, Step::Fail(Failure::LabelWornOut));
@@ -215,7 +216,7 @@ impl LoadMachine {
     fn finished(&self, txn_id: Option<u64>) -> Next {
         match self.two_phase {
             TwoPhase::No => (NOW, Step::Done { txn_id }),
-            // Nobody but the holder of the record commits, and it has not seen this load yet.
+            // A two-phase load is committed only after its checkpoint, and no checkpoint includes this load yet.
             TwoPhase::Yes => {
                 let text =
                     "a transaction with this label is already committed, but this process did not commit it".to_owned();
@@ -225,8 +226,8 @@ impl LoadMachine {
     }
 
     fn precommitted(&self, txn_id: u64) -> Next {
-        // The same bytes under the same label were sent before by this very call: it is this load. A first try whose label is
-        // taken is another's.
+        // Adopt the transaction only if this call has already sent the same bytes with this label. Otherwise another
+        // sender created it.
         if self.unclear && self.two_phase == TwoPhase::Yes {
             (NOW, Step::Done { txn_id: Some(txn_id) })
         } else {
@@ -368,7 +369,7 @@ mod tests {
         }
     }
 
-    /// Every fact about a label after a lost reply, in both kinds of load, sent and not.
+    /// Covers every label state for one-phase and two-phase loads, with and without an earlier attempt.
     #[test]
     fn facts_after_a_lost_reply() {
         use TwoPhase::{No, Yes};
@@ -422,7 +423,7 @@ mod tests {
         assert_eq!(step, Step::Abort(9));
         assert!(waited >= Duration::from_secs(3) && waited < Duration::from_secs(20), "{waited:?}");
         assert_eq!(machine.on_abort(AbortOutcome::Done).1, Step::Send);
-        // It may have got ahead of the abort.
+        // The transaction may have been committed before the abort arrived.
         assert_eq!(machine.on_abort(AbortOutcome::AlreadyCommitted).1, Step::Inspect);
     }
 

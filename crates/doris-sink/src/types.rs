@@ -141,7 +141,7 @@ impl DorisType {
                 more >= n
             }
             (Self::Char(_) | Self::VarChar(_), Self::String) => true,
-            // Some versions describe a STRING so.
+            // Some versions describe a STRING as the longest VARCHAR.
             (Self::String, Self::VarChar(most)) => most >= VARCHAR_MAX,
             (ours, Self::Decimal { precision, scale }) => {
                 ours.digits().is_some_and(|digits| precision.saturating_sub(scale) >= digits)
@@ -165,7 +165,7 @@ fn parse_described(described: &str) -> Option<DorisType> {
     };
     let mut args = args.split(',').map(|arg| arg.trim().parse::<u32>().ok());
     let mut arg = || args.next().flatten();
-    // Up to 2.1 and 3.0 a type without arguments is the one that the bare word makes.
+    // Doris 2.1 and 3.0 omit a type's arguments if they are the defaults.
     let bare = !text.contains('(');
     Some(match name {
         "boolean" | "bool" => DorisType::Boolean,
@@ -230,14 +230,14 @@ pub fn doris_type(column: &Column, key: bool) -> Result<DorisType, RefusedColumn
             hint: "give the table another primary key, or route it to an append target (mode = \"append\")",
         })
     };
-    // A key has a length: a value that is longer than the longest is refused when it comes (a source's key over the beginning
-    // of a column says nothing of the rest).
+    // A key column needs a bounded length. The source key may index only a prefix, so longer values can occur. They are
+    // rejected during encoding.
     let text = |bytes: u32| match bytes {
         ..=VARCHAR_MAX => DorisType::VarChar(bytes),
         _ if key => DorisType::VarChar(VARCHAR_MAX),
         _ => DorisType::String,
     };
-    // Hex text: a key has a length, anything else may grow.
+    // Binary values are hex. Only a key column needs a bounded length.
     let hex = |bytes: u32| if key { text(bytes.saturating_mul(2).max(1)) } else { DorisType::String };
     let prefixed = |length_bytes: u8| match length_bytes {
         1 => 0xff_u32,
@@ -296,7 +296,7 @@ pub fn doris_type(column: &Column, key: bool) -> Result<DorisType, RefusedColumn
         ColumnType::Compressed { .. } => no_key(DorisType::String, "a COMPRESSED column"),
         ColumnType::Uuid => Ok(DorisType::VarChar(36)),
         ColumnType::Inet4 => Ok(DorisType::VarChar(15)),
-        // The longest has an IPv4 address at its end.
+        // The longest text form ends with an embedded IPv4 address.
         ColumnType::Inet6 => Ok(DorisType::VarChar(45)),
     }
 }

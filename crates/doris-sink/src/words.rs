@@ -11,7 +11,7 @@ fn is_word_char(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
-/// What stands before a name that is not quoted, in lower case.
+/// Lower-case phrases that precede an unquoted name.
 const BEFORE_NAMES: [&str; 6] = ["name=", "column=", "column: ", "database=", "missing: ", "label="];
 
 /// The length of the name with which `rest` begins, if it begins with one. `before` is the text in front of it.
@@ -43,7 +43,7 @@ impl OwnWords {
         Self(own)
     }
 
-    /// Whether it contains `phrase` as whole words. Anything may stand where the phrase has ` … `.
+    /// Whether the message contains `phrase` as whole words. ` … ` in the phrase is a wildcard.
     pub(crate) fn has(&self, phrase: &str) -> bool {
         phrase.split(" … ").try_fold(self.0.as_str(), behind).is_some()
     }
@@ -53,7 +53,7 @@ impl OwnWords {
     }
 }
 
-/// The text after the first place where `words` stand as whole words.
+/// The text after the first whole-word match of `words`.
 fn behind<'t>(text: &'t str, words: &str) -> Option<&'t str> {
     text.match_indices(words).find_map(|(at, _)| {
         let (before, after) = (text.get(..at)?, text.get(at.checked_add(words.len())?..)?);

@@ -1,4 +1,4 @@
-//! The client over real sockets, against servers that do what real ones do on bad days.
+//! Tests the client over real sockets, against scripted servers that simulate failures.
 
 use std::error::Error as _;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ fn label() -> Label {
 }
 
 fn options(fe: &Server) -> ClientOptions {
-    // Nothing listens on the SQL port: what a label's state is has to come from sending again.
+    // Nothing listens on the SQL port, so the client must resend a load to learn its label's state.
     let mut options = ClientOptions::new(vec![fe.url()], "127.0.0.1:1", "root", PASSWORD);
     options.retry_base = Duration::from_millis(2);
     options.retry_cap = Duration::from_millis(20);
@@ -82,7 +82,7 @@ fn failed(message: &str) -> Act {
     ok(&loaded(7, "Fail", "", message, 0))
 }
 
-/// Everything an error says.
+/// All text that an error exposes.
 fn everything(error: &SinkError) -> String {
     let mut out = format!("{error} {error:?}");
     let mut source = error.source();
@@ -114,7 +114,7 @@ async fn a_load_is_two_requests_and_the_fe_never_sees_a_body() {
     assert_eq!(back.header("content-length"), BODY.len().to_string());
     assert!(!back.headers.contains_key("expect") && !back.headers.contains_key("transfer-encoding"));
     for leg in [front, back] {
-        // "root:p@ss:%/é hunter2", not what the redirect says.
+        // The configured credentials, "root:p@ss:%/é hunter2", not those in the redirect.
         assert_eq!(leg.header("authorization"), "Basic cm9vdDpwQHNzOiUvw6kgaHVudGVyMg==");
         for (name, value) in [
             ("label", label().to_string().as_str()),
@@ -151,7 +151,7 @@ async fn configured_backends_are_asked_directly_and_in_turn() {
 
 #[tokio::test]
 async fn every_retry_carries_the_same_label_and_bytes() {
-    // Cut inside the body, lost after it, refused for now, not a reply, and at last a load.
+    // In order: a disconnect during the body, a lost reply, a temporary error, an invalid reply, and success.
     let (_fe, be, client) = cluster(|_, index| match index {
         0 => Act::CutAt(5),
         1 => Act::Lose,
@@ -181,12 +181,12 @@ async fn a_load_whose_reply_was_lost_is_adopted() {
     assert_eq!(load(&client).await.unwrap().txn_id, Some(38597));
     assert_eq!(be.requests().len(), 2);
 
-    // In one phase a finished load of the label is this load.
+    // With one-phase commit, a finished load with this label is the earlier attempt.
     let (_fe, _be, client) = cluster(|_, index| if index == 0 { Act::Lose } else { exists("FINISHED", 9) }).await;
     let loaded = load_body(&client, Bytes::from_static(BODY), 2, TwoPhase::No).await.unwrap();
     assert_eq!(loaded.txn_id, Some(9));
 
-    // In two phases nobody can have committed it.
+    // With two-phase commit, a finished label is an error, because no commit was sent.
     let (_fe, _be, client) = cluster(|_, _| exists("FINISHED", 9)).await;
     let error = load(&client).await.unwrap_err();
     assert_eq!((error.fatal_cause(), error.domain()), (Some(FatalCause::LabelFinished), Domain::Internal));
@@ -281,7 +281,7 @@ async fn a_slow_front_end_is_waited_for() {
 
 #[tokio::test]
 async fn redirects_are_bounded_and_kept_within_the_rules() {
-    // An FE that names itself for ever.
+    // An FE that always redirects to itself.
     let fe =
         Server::start(|request, _| redirect(&format!("http://{}{}", request.header("host"), request.target))).await;
     let error = load(&DorisClient::new(options(&fe)).unwrap()).await.unwrap_err();
@@ -297,12 +297,12 @@ async fn redirects_are_bounded_and_kept_within_the_rules() {
     assert_no_secret(&everything(&error));
     assert_eq!(be.requests().len(), 0);
 
-    // A redirect that cannot be read is not repeated: it holds a password.
+    // The error must not quote an invalid redirect, which contains a password.
     let fe = Server::start(|_, _| redirect("http://root:p@ss hunter2@:x/")).await;
     let error = load(&DorisClient::new(options(&fe)).unwrap()).await.unwrap_err();
     assert_no_secret(&everything(&error));
 
-    // One FE may name another; that one gets no body either.
+    // An FE may redirect to another FE, which also receives no body.
     let (fe, be, _) = cluster(|_, _| success()).await;
     let to = fe.address;
     let follower = Server::start(move |request, _| redirect(&format!("http://{to}{}", request.target))).await;
@@ -338,7 +338,7 @@ async fn what_the_front_end_refuses_is_told() {
 
 #[tokio::test]
 async fn a_port_that_is_not_http_is_told_plainly() {
-    // What a MySQL port says first.
+    // The greeting of a MySQL server.
     let fe = Server::start(|_, _| Act::EarlyReply("\u{4a}\0\0\0\u{a}5.7.99\0 not http".to_owned())).await;
     let error = DorisClient::new(options(&fe)).unwrap().probe().await.unwrap_err();
     assert!(error.to_string().contains("is not an HTTP port") && error.to_string().contains("8030"), "{error}");
@@ -435,14 +435,14 @@ async fn https_is_verified_and_not_left() {
     .await;
     let mut trusting = options(&fe);
     trusting.give_up = Duration::from_millis(100);
-    // The public CAs have not signed it.
+    // No public CA has signed the server's certificate.
     let error = load(&DorisClient::new(trusting.clone()).unwrap()).await.unwrap_err();
     assert!(error.is_retryable() && error.to_string().contains("certificate"), "{error}");
     assert_eq!(fe.requests().len(), 0);
     trusting.ca_file = Some(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/tls/ca.pem").into());
     let client = DorisClient::new(trusting.clone()).unwrap();
     assert_eq!(load(&client).await.unwrap().txn_id, Some(7));
-    // The next redirect leaves TLS.
+    // The next redirect downgrades to plain HTTP.
     let error = load(&client).await.unwrap_err();
     assert!(!error.is_retryable() && error.to_string().contains("without TLS"), "{error}");
     assert_eq!((be.requests().len(), plain.requests().len()), (1, 0));

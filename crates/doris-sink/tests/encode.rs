@@ -66,7 +66,7 @@ fn the_two_forms_of_a_value_are_one_text() {
     }
 }
 
-/// Where both ways give the same value, the text must not depend on how the batch came about.
+/// Batches with the same final rows must have the same bytes, regardless of earlier changes.
 #[test]
 fn a_batch_does_not_depend_on_its_history() {
     let schema = schema(ColumnType::Int { unsigned: false }, false);
@@ -247,7 +247,7 @@ fn the_page_of_types_says_what_the_code_does() {
     }
 }
 
-/// Rows of CSV for both modes, with the key first and with the key last, field by field as the header names them.
+/// Covers both modes, with the key as the first and as the last column.
 #[test]
 fn rows_of_csv_have_the_order_of_their_header() {
     let text = |text: &'static str| ColumnValue::Text { bytes: text.as_bytes(), charset: Charset::Utf8mb4 };
@@ -272,7 +272,7 @@ fn rows_of_csv_have_the_order_of_their_header() {
         let span = encoder.encode([ColumnValue::Int(1), text("x\r")].into_iter().enumerate(), &meta, &mut out).unwrap();
         let shown = String::from_utf8(out.clone()).unwrap().replace('\u{1}', "|").replace('\u{2}', "~");
         assert_eq!(shown, row);
-        // Rows of one key have one span, and others another.
+        // Key spans have equal bytes if and only if the keys are equal.
         if mode == Mode::Upsert {
             let other = text(if key { "y" } else { "z" });
             let id = ColumnValue::Int(if key { 1 } else { 2 });
@@ -284,7 +284,7 @@ fn rows_of_csv_have_the_order_of_their_header() {
             let differs = encoder.encode([id, other].into_iter().enumerate(), &META, &mut again).unwrap();
             assert_ne!(out[span.range()], again[differs.range()]);
         }
-        // What CSV cannot carry is an error that says so, and leaves nothing behind.
+        // A value that CSV cannot represent causes a specific error, and leaves the buffer unchanged.
         for bad in ["\\N", "a\u{1}", "\u{2}"] {
             let mut out = b"before".to_vec();
             let values = [ColumnValue::Int(1), text(bad)];

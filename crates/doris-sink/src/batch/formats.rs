@@ -41,7 +41,7 @@ fn value(ordinal: usize, choice: u16) -> ColumnValue<'static> {
     }
 }
 
-/// The texts that Doris casts.
+/// Parses a body into the field values that Doris would cast to the column types.
 fn read(body: &Body, header: &str) -> Vec<Row> {
     let text = String::from_utf8(body.parts.concat()).unwrap();
     if Format::of(text.as_bytes()) == Format::Csv {

@@ -88,7 +88,7 @@ impl Lines {
     }
 }
 
-/// The last line of `buf`.
+/// Builds the index entry for the last line of `buf`.
 #[inline]
 fn line(buf: &[u8], meta: &RowMeta<'_>, start: usize, key: KeySpan) -> Line {
     Line {

@@ -9,9 +9,9 @@ const BLOCK: usize = 128;
 /// A list of at least this many lines becomes a block of its own instead of being copied.
 const LEAST_MOVED: usize = 16;
 
-/// The lines of a batch in the order in which they came. They lie in blocks, so that a long list grows without being copied.
+/// The lines of a batch in insertion order. They are stored in blocks, so a long list grows without copying.
 ///
-/// Each block takes [`BLOCK`] indexes, even if it has fewer lines.
+/// Each block occupies [`BLOCK`] indexes, even if it has fewer lines.
 #[derive(Debug, Default)]
 pub(super) struct LineList {
     blocks: Vec<Vec<Line>>,
@@ -51,7 +51,7 @@ impl LineList {
         first..self.end()
     }
 
-    /// The last block, with room for as many of `more` lines as belong into it.
+    /// Returns the last block, after reserving capacity for `more` lines or until the block is full.
     fn room_for(&mut self, more: usize) -> Option<&mut Vec<Line>> {
         let is_first = self.blocks.is_empty();
         let is_full = self.blocks.last().is_some_and(|last| last.len() >= BLOCK);
@@ -59,7 +59,7 @@ impl LineList {
             self.blocks.push(Vec::new());
         }
         let last = self.blocks.last_mut()?;
-        // Of thousands of batches most have a few rows.
+        // Start small: there may be thousands of batches with only a few rows each.
         let wanted = if is_full { BLOCK } else { last.len().saturating_add(more).min(BLOCK) };
         let before = last.capacity();
         if wanted > before {
@@ -100,7 +100,7 @@ impl LineList {
         self.blocks.iter().flatten()
     }
 
-    /// Lines that there is room for.
+    /// The allocated capacity, in lines.
     pub(super) const fn capacity(&self) -> usize {
         self.capacity
     }

@@ -164,7 +164,7 @@ pub enum Altered {
     ByJob,
 }
 
-/// A change of a table's columns, as Doris lists it.
+/// A schema change job, as Doris lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Job {
     id: String,
@@ -173,7 +173,7 @@ struct Job {
 }
 
 impl Job {
-    /// The newest one of a table, the first row.
+    /// Parses the first row, which is the table's newest job.
     fn newest(jobs: &ResultSet) -> Option<Self> {
         let text = |name| jobs.text(0, name).unwrap_or_default().to_owned();
         (!jobs.is_empty()).then(|| Self { id: text("JobId"), state: text("State"), message: text("Msg") })
@@ -247,7 +247,7 @@ impl DorisClient {
         let refused = |cause, text: String| SinkError::new(Kind::Refused { what: what.clone(), cause, text });
         let deadline = Instant::now().checked_add(patience);
         let (mut how, mut sent) = (Altered::Before, false);
-        // This finds the name under which its jobs are listed.
+        // Describing the table caches its stored name, which the job list uses.
         self.describe_table(database, table).await?;
         loop {
             let before = self.newest_job(database, table).await?;
@@ -286,7 +286,7 @@ impl DorisClient {
             let now = self.newest_job(database, table).await?;
             how = match (now.filter(|now| before.is_none_or(|before| before.id != now.id)), answer) {
                 (None, Ok(_)) => Altered::AtOnce,
-                // The statement may have been done before its answer was lost.
+                // The statement may have succeeded even though its reply was lost.
                 (None, Err(error)) => match self.describe_table(database, table).await? {
                     Some(now) if change.is_done(&now) && is_half_renamed(change, &error) => {
                         return Err(refused(FatalCause::Unknown, error.to_string()));
@@ -370,7 +370,7 @@ impl DorisClient {
 
     async fn nothing_is_open(&self, what: &str, database: &str, ours: &str) -> Result<(), SinkError> {
         let open = |status: &TxnStatus| matches!(status, TxnStatus::Prepare | TxnStatus::PreCommitted);
-        // An account that may not list them has to know what it has begun.
+        // Skip the check if the account cannot list transactions. The caller must then track its own.
         let listed = self.listed(what, database, ours).await?.unwrap_or_default();
         match listed.iter().find(|txn| open(&txn.status)) {
             None => Ok(()),

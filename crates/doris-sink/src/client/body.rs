@@ -50,7 +50,7 @@ impl From<Vec<Bytes>> for LoadBody {
     }
 }
 
-/// Texts in lines of JSON, each with a replacement of the same length.
+/// Substrings to replace in JSON lines. Each replacement has the same length as the original.
 pub(super) type Replacements = Vec<(String, String)>;
 
 fn rename(text: &mut [u8], replacements: &Replacements) {
@@ -65,7 +65,7 @@ fn rename(text: &mut [u8], replacements: &Replacements) {
     }
 }
 
-/// Stored lines of JSON with other names for some members.
+/// Stored JSON lines in which some fields are renamed as they are read.
 #[derive(Debug)]
 struct Renamed(Arc<dyn Stored>, Replacements);
 
@@ -112,13 +112,13 @@ impl LoadBody {
         }
     }
 
-    /// The same lines of JSON for the header [`renamed`](crate::columns::renamed).
+    /// Renames the sequence field in JSON lines, to match a [`renamed`](crate::columns::renamed) header.
     pub(super) fn renamed(&self) -> Self {
         // No other text looks like this key: quotes inside of values are escaped.
         self.replaced(vec![("\"__DORIS_SEQUENCE_COL__\":".to_owned(), "\"_ms_seq\"               :".to_owned())])
     }
 
-    /// The same lines of JSON with other names for some members.
+    /// Returns these JSON lines with some fields renamed.
     pub(super) fn replaced(&self, replacements: Replacements) -> Self {
         match self {
             Self::Memory(parts) => {
@@ -142,7 +142,7 @@ impl LoadBody {
 pub struct Parts {
     body: LoadBody,
     left: u64,
-    /// In memory: how many parts were given.
+    /// The index of the next chunk of an in-memory body.
     next: usize,
 }
 

@@ -16,7 +16,7 @@ pub(super) fn name(database: &str, table: &str) -> String {
     format!("{}.{}", quote_name(database), quote_name(table))
 }
 
-/// Whether a statement failed before the FE could answer it: by TLS, or by the way of logging in.
+/// Whether TLS or the authentication method failed, so that the statement never reached the FE.
 fn has_no_session(error: &SinkError) -> bool {
     let cause = core::error::Error::source(error).and_then(|cause| cause.downcast_ref::<millstream_wire::Error>());
     cause.is_some_and(|cause| cause.is_tls() || cause.is_auth())
@@ -38,7 +38,7 @@ impl DorisClient {
         Ok(Cluster::of(&self.version().await?.unwrap_or_default()))
     }
 
-    /// What the SQL port says of its version. (Selecting it would need a live BE.)
+    /// The FE's version string. It is not read with SELECT, which would need a live BE.
     pub(super) async fn version(&self) -> Result<Option<String>, SinkError> {
         if let Some(known) = self.sql.version() {
             return Ok(known);
@@ -67,7 +67,7 @@ impl DorisClient {
     /// Fails if the SQL statement fails.
     pub async fn tables(&self, database: &str, prefix: &str) -> Result<Vec<String>, SinkError> {
         let what = format!("listing the tables {database}.{prefix}*");
-        // `_` stands for any character.
+        // Escape `_`, which is a wildcard in LIKE.
         let like = literal(&format!("{}%", prefix.replace('_', "\\_")));
         let found = self.sql.query(&what, &format!("SHOW TABLES FROM {} LIKE {like}", quote_name(database))).await?;
         let column = format!("Tables_in_{database}");
@@ -276,7 +276,7 @@ impl DorisClient {
         Ok(self.partition_sizes(database, table).await?.iter().map(|size| size.buckets).collect())
     }
 
-    /// The same with each partition's size.
+    /// Like `partition_buckets`, but also returns each partition's size.
     #[doc(hidden)]
     pub async fn partition_sizes(&self, database: &str, table: &str) -> Result<Vec<PartitionSize>, SinkError> {
         let all =

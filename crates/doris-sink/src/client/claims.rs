@@ -14,13 +14,13 @@ use crate::replication::Replication;
 /// The name of that table in each target database.
 pub const CLAIMS: &str = "ms_claims";
 
-/// Rows in one INSERT.
+/// The maximum number of rows per INSERT.
 const ROWS_AT_ONCE: usize = 1000;
 
 /// With more targets than this, the whole table is read.
 const NAMED_TARGETS: usize = 200;
 
-/// The longest that a statement may take.
+/// The timeout for one statement.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 const COLUMNS: &str =
@@ -30,12 +30,12 @@ const COLUMNS: &str =
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClaimState {
-    /// The pipeline has yet to see whether another one wants the same rows.
+    /// The pipeline has not yet checked for conflicting claims.
     #[default]
     Pending,
     /// The pipeline writes these rows.
     Owned,
-    /// The pipeline has given them up.
+    /// The pipeline no longer writes these rows.
     Released,
     /// The pipeline was retired, and never writes again.
     Retired,
@@ -211,7 +211,7 @@ impl<'a> ClaimTable<'a> {
     pub async fn write(self, claims: &[Claim]) -> Result<(), SinkError> {
         let (what, table) = (format!("writing {}.{}", self.database, self.table), name(self.database, self.table));
         let mut session = self.client.sql.session(&what, TIMEOUT).await?;
-        // Any of these may have another global value.
+        // Set these explicitly, because their global values may have been changed.
         let settings =
             "SET enable_insert_strict = true, enable_unique_key_partial_update = false, group_commit = 'off_mode'";
         session.execute(settings).await.map_err(|error| self.client.sql.error(&what, error))?;

@@ -76,10 +76,10 @@ impl Endpoint {
     }
 }
 
-/// Where a `Location` leads from a request to `from` with `path`: the server, and the path with its query.
+/// Resolves the `Location` of a redirect to a server and a path with its query. The request went to `path` on `from`.
 ///
-/// Doris puts user and password in front of the host, not always percent-encoded; they are dropped, whatever is in them.
-/// So the host's end is looked for by the path that is known, and its beginning by the last `@`.
+/// Doris puts the user and password before the host, not always percent-encoded. To strip them reliably, the host is
+/// taken to end at the known path and to start after the last `@`.
 #[must_use]
 pub(crate) fn follow(from: &Endpoint, path: &str, location: &str) -> Option<(Endpoint, String)> {
     let location = location.trim();
@@ -95,7 +95,7 @@ pub(crate) fn follow(from: &Endpoint, path: &str, location: &str) -> Option<(End
         (Endpoint { tls, host: host.to_owned(), port }, target)
     };
     let target = target.strip_suffix('?').unwrap_or(target);
-    // An FE decodes some characters of a path, of which a BE would read a plus sign as a space.
+    // An FE percent-decodes parts of the path, and a BE would read a decoded `+` as a space.
     let (head, query) = target.split_once('?').map_or((target, None), |(head, query)| (head, Some(query)));
     let same = |a: &str, b: &str| percent_decode_str(a).eq(percent_decode_str(b));
     let again = query.map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));

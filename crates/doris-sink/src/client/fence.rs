@@ -66,8 +66,9 @@ impl DorisClient {
         fence.holds().await.map_err(|text| SinkError::new(Kind::GaveUp { what: "a request".to_owned(), text }))
     }
 
-    /// Behind a fence a statement is sent once, in a new session: a session that broke says nothing of what became of it. `unicode`: it makes a name
-    /// beyond ASCII.
+    /// Runs a DDL statement. `unicode` is whether it creates a non-ASCII name.
+    ///
+    /// With a fence, the statement is sent only once, in a new session: if a session breaks, the outcome is unknown.
     pub(super) async fn change_table(
         &self,
         what: &str,

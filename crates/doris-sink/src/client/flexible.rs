@@ -11,7 +11,7 @@ use crate::table::{ExistingTable, TargetTable};
 
 #[derive(Debug, Default)]
 pub(super) struct FlexibleTables {
-    /// New tables get the property.
+    /// Whether new tables get the property that enables flexible updates.
     are_wanted: AtomicBool,
     names: Mutex<HashSet<(String, String)>>,
 }

@@ -1,4 +1,4 @@
-//! Sessions for reads that decide something. They see every load that was visible before they began.
+//! Sessions for reads that must not be stale. They see every load that was visible before they began.
 
 use core::time::Duration;
 
@@ -10,8 +10,8 @@ use crate::sql_error::SqlFailure;
 /// The timeout of a statement that may scan a whole table.
 pub(crate) const SCAN_TIMEOUT: Duration = Duration::from_secs(1800);
 
-/// No answer from a cache or an old version, and no effect of global settings on the result. `SYNC` alone does not
-/// refresh the version caches of decoupled mode.
+/// Disables caches, and overrides global settings that could affect results. `SYNC` alone does not refresh the version
+/// caches of decoupled mode.
 const SETTINGS: [&str; 10] = [
     "enable_sql_cache = false",
     "enable_query_cache = false",
@@ -42,7 +42,7 @@ async fn set(session: &mut Connection, settings: &str) -> Result<bool, Error> {
 }
 
 impl SqlPort {
-    /// Opens such a session. To use it again later, send `SYNC` first.
+    /// Opens a session that sees all visible loads. Send `SYNC` before reusing it later.
     pub(crate) async fn fresh_session(&self, what: &str, rows: Rows, timeout: Duration) -> SqlResult<Connection> {
         let failed = |error| self.error(what, error);
         let mut session = self.session(what, timeout).await?;

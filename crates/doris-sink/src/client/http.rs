@@ -25,7 +25,7 @@ use crate::request::Credentials;
 use crate::response::{LoadStatus, parse_load};
 use crate::secrets::Secrets;
 
-/// Replies are small; more than this is cut off and an error.
+/// The maximum size of a reply. A longer one is an error.
 const REPLY_LIMIT: usize = 4 * 1024 * 1024;
 
 /// A failed exchange. Never carries a header or a `Location`.
@@ -40,8 +40,8 @@ pub(crate) struct SendError {
 impl SendError {
     /// Whether the other side answers, but not in HTTP.
     pub(crate) fn is_other_protocol(&self) -> bool {
-        // A server that speaks first, as a MySQL port does, may be heard before the request is out: hyper has no name for that,
-        // and says it as such or as why the request was cancelled.
+        // A MySQL port sends its greeting first, possibly before the request is written. hyper has no predicate for
+        // this case, so match the text of the error or of its cause.
         let early = |error: &hyper::Error| {
             let cause = std::error::Error::source(error).map(ToString::to_string).unwrap_or_default();
             [error.to_string(), cause].iter().any(|text| text.contains("unexpected message"))
@@ -79,7 +79,7 @@ impl Reply {
     pub(crate) fn redirect(&self) -> Option<Cow<'_, str>> {
         let keeps = matches!(self.status, StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT);
         let location = self.location.as_ref().filter(|_| keeps)?;
-        // Bytes of 0x80 and more can stand in unencoded credentials, which are dropped anyway.
+        // Unencoded credentials may contain non-ASCII bytes. They are stripped later, so lossy decoding is safe.
         Some(String::from_utf8_lossy(location.as_bytes()))
     }
 
@@ -88,7 +88,7 @@ impl Reply {
     }
 }
 
-/// What an exchange needs to know beside the request.
+/// The connection settings shared by all HTTP requests.
 #[derive(Clone)]
 pub(crate) struct Transport {
     dialer: Dialer,
@@ -109,7 +109,7 @@ impl fmt::Debug for Transport {
 pub(crate) struct Connected {
     link: Link,
     pool: Pool,
-    /// It has carried a request before.
+    /// Whether the connection came from the pool.
     reused: bool,
     endpoint: Endpoint,
     secrets: Arc<Secrets>,
@@ -160,7 +160,7 @@ impl Transport {
         Arc::make_mut(&mut self.tls).client_auth_cert_resolver = Arc::new(certificate);
     }
 
-    /// A connection that was kept, or a new one, TLS included.
+    /// Returns a pooled connection, or opens a new one and completes any TLS handshake.
     pub(crate) async fn connect(&self, endpoint: &Endpoint) -> Result<Connected, SendError> {
         let connected = |link, reused| Connected {
             link,
@@ -198,7 +198,7 @@ impl Transport {
         }
     }
 
-    /// Connects and exchanges.
+    /// Connects, sends one request and reads the reply.
     pub(crate) async fn request(
         &self,
         endpoint: &Endpoint,
@@ -211,7 +211,7 @@ impl Transport {
             let (connected, began) = (self.connect(endpoint).await?, tokio::time::Instant::now());
             let may_repeat = connected.reused && method == Method::GET;
             match connected.exchange(method.clone(), path, headers.clone(), RequestBody::empty(), timeout).await {
-                // The server may have closed it just then.
+                // The server may have just closed the pooled connection.
                 Err(_) if may_repeat && began.elapsed() < timeout => {}
                 reply => return reply,
             }
@@ -220,8 +220,8 @@ impl Transport {
 }
 
 impl Connected {
-    /// Sends one request and reads the reply, which may come before the body is sent. The connection is kept only where the
-    /// server has surely read all that it was told to expect.
+    /// Sends one request and reads the reply, which may arrive before the body is sent. The connection returns to the
+    /// pool only if the server is known to have read the whole request.
     pub(crate) async fn exchange(
         self,
         method: Method,
@@ -243,7 +243,7 @@ impl Connected {
         if let Ok(host) = HeaderValue::from_str(&endpoint.authority()) {
             headers.insert(HOST, host);
         }
-        // Without it, a follower forwards the master's numbers as strings.
+        // Without this header, a follower FE forwards the numbers in the master's reply as strings.
         headers.insert(ACCEPT, HeaderValue::from_static("*/*"));
         if let Some(all) = request.headers_mut() {
             *all = headers;
@@ -273,7 +273,7 @@ impl Connected {
     }
 }
 
-/// The reply, and the connection unless it has ended.
+/// Returns the reply, and the connection if it is still open.
 async fn converse(mut link: Link, request: Request<RequestBody>) -> Result<(Reply, Option<Link>), Source> {
     let sent = link.sender.send_request(request);
     let exchange = async move {
@@ -282,12 +282,12 @@ async fn converse(mut link: Link, request: Request<RequestBody>) -> Result<(Repl
         Ok::<Reply, Source>(Reply { status: head.status, location: head.headers.get(LOCATION).cloned(), body })
     };
     tokio::pin!(exchange);
-    // The connection ends before the exchange does when it breaks.
+    // If the connection breaks, its future completes before the reply arrives.
     let ended = tokio::select! {
         reply = &mut exchange => return Ok((reply?, Some(link))),
         ended = &mut link.connection => ended,
     };
-    // A request that it has not begun fails with it.
+    // Dropping the connection fails a request that is still queued.
     drop(link);
     match (exchange.await, ended) {
         (Ok(reply), _) => Ok((reply, None)),

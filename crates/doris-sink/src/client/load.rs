@@ -29,7 +29,7 @@ use crate::retry::Backoff;
 use crate::rights;
 use crate::txn::{Failure, Limits, LoadMachine, Step, TxnFact};
 
-/// Redirects followed in a row.
+/// The maximum number of consecutive redirects.
 pub(super) const MAX_HOPS: usize = 5;
 
 /// One load: its destination, label and body. The body must be the same on every attempt.
@@ -233,7 +233,7 @@ impl DorisClient {
         }
     }
 
-    /// A large body may take longer.
+    /// The timeout for a load. It grows with the size of the body.
     fn load_timeout(&self, load: &Load<'_>) -> Duration {
         self.options.load_timeout.saturating_add(Duration::from_secs(load.body.size() >> 20))
     }
@@ -249,7 +249,7 @@ impl DorisClient {
         group: &mut Option<String>,
     ) -> Result<(Duration, Step), SinkError> {
         let whole = self.whole_names.load(Ordering::Relaxed);
-        // Without an answer it is tried in parts, which a version that reads whole names refuses.
+        // If the version is unknown, quote each part of a dotted name. An older FE rejects that, so no data is lost.
         let cluster = if whole || !load.columns.contains('.') {
             Cluster::default()
         } else {
@@ -283,7 +283,7 @@ impl DorisClient {
                 self.route(frontend, &path, &headers).await
             }
         };
-        // The BE's own redirects are followed with the body; what they lead to counts as BEs.
+        // A BE may redirect too. Treat the destination as another BE, and send it the body.
         for _ in 0..MAX_HOPS {
             let (endpoint, target) = match route {
                 Route::To(endpoint, target) => (endpoint, target),
@@ -308,7 +308,7 @@ impl DorisClient {
                     return Ok(machine.on_transport(false));
                 }
             };
-            // The server gives up first, so that its answer is seen.
+            // Wait longer than the server's timeout, in order to receive its error.
             let timeout = self.load_timeout(load).saturating_add(self.options.connect_timeout);
             let body = RequestBody::new(&load.body, compression);
             let reply = match connected.exchange(Method::PUT, &target, headers, body, timeout).await {
@@ -402,7 +402,7 @@ impl DorisClient {
         Route::refused(format!("too many redirects from the FE {frontend}"))
     }
 
-    /// Where a redirect leads, or why it may not be followed. Its text is never shown: it carries a password.
+    /// Resolves and validates a redirect. The `Location` contains a password, so errors never include it.
     pub(super) fn redirected(&self, from: &Endpoint, path: &str, reply: &Reply) -> Result<(Endpoint, String), String> {
         let (to, target) = reply.redirect().and_then(|location| follow(from, path, &location)).ok_or_else(|| {
             format!("{from} returned HTTP {} with a missing or invalid Location header", reply.status.as_u16())
@@ -417,7 +417,7 @@ impl DorisClient {
         grant.map_or_else(|| text.clone(), |grant| format!("{text}; {grant}"))
     }
 
-    /// A message about a load, as far as it may be shown.
+    /// Formats a load's error message. Row data is redacted unless the client may quote rows.
     pub(super) fn shown(&self, message: String, page: &str) -> String {
         if self.quotes_rows { message } else { crate::redact::without_rows(&message, page) }
     }
@@ -439,7 +439,7 @@ impl DorisClient {
         })
     }
 
-    /// The first lines of the page that explains refused rows. Fetched without credentials.
+    /// Fetches the first lines of the error log for rejected rows, without sending credentials.
     async fn error_page(&self, url: &str) -> Option<String> {
         let here = self.frontends.first()?;
         let (endpoint, path) = follow(here, "/api/_load_error_log", url)?;
@@ -450,7 +450,8 @@ impl DorisClient {
         (reply.status.is_success() && !text.is_empty()).then_some(text)
     }
 
-    /// Sends a commit or abort once, redirects included. The outer error is final, the inner one that of a connection.
+    /// Sends a commit or abort once, and follows redirects. The outer error is permanent; the inner one is a connection
+    /// failure.
     async fn operate_once(
         &self,
         database: &str,

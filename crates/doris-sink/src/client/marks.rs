@@ -15,13 +15,14 @@ use crate::error::SinkError;
 use crate::replication::Replication;
 use crate::table::{APPEND_SEQ, Mode, SEQUENCE_COL, quote_name};
 
-/// The first column of a mark. With it alone Doris could not rename anything: it wants columns numbered above 0.
+/// The first column of a mark table. The mark needs a second column, because Doris requires a column id above 0 for
+/// renames.
 const KEY: &str = "k";
 
-/// So many tables are asked for their numbers by one statement.
+/// The maximum number of tables in one query for sequence numbers.
 const TABLES_AT_ONCE: usize = 50;
 
-/// The longest that such a statement may take.
+/// The timeout for a query for sequence numbers.
 const PATIENCE: Duration = Duration::from_secs(600);
 
 /// A range of sequence numbers to query in one target table.
@@ -41,7 +42,7 @@ pub struct Numbers<'t> {
 }
 
 impl Numbers<'_> {
-    /// The greatest of them, as row `no` of an answer. Doris passes over whatever its zone maps rule out, mostly everything.
+    /// A query for the highest sequence number in the range, tagged with `no`. Zone maps let Doris skip most data.
     fn select(&self, no: usize, shard: Option<&str>) -> String {
         let column = quote_name(if self.mode == Mode::Append { APPEND_SEQ } else { SEQUENCE_COL });
         let mut sql = format!(

@@ -14,17 +14,17 @@ use crate::error::SinkError;
 
 /// After this long without a reply, the server is probed with other protocols.
 const SUSPICIOUS: Duration = Duration::from_millis(700);
-/// How long the answer to that may take.
+/// The timeout for one protocol probe.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// What a server of Doris is.
+/// Whether a server is an FE or a BE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Frontend,
     Backend,
 }
 
-/// The result of `work`, or the mistake that makes it fail or hang.
+/// Returns the result of `work`, or the configuration error that explains why it fails or hangs.
 pub(super) async fn unless<T>(
     work: impl Future<Output = Result<T, SinkError>>,
     mistake: impl Future<Output = Option<String>>,
@@ -61,7 +61,7 @@ impl DorisClient {
         }
     }
 
-    /// What is wrong with an entry of `sink.fe` or `sink.be`.
+    /// Diagnoses a wrong port or scheme in an entry of `sink.fe` or `sink.be`.
     pub(super) async fn mistake_in(&self, server: &Endpoint, wanted: Role) -> Option<String> {
         let key = if wanted == Role::Frontend { "sink.fe" } else { "sink.be" };
         let plain = Endpoint { tls: false, ..server.clone() };
@@ -69,7 +69,7 @@ impl DorisClient {
             Some(Role::Backend) if wanted == Role::Frontend => {
                 Some(format!("{key}: {server}: this is a BE; use the http_port of an FE (8030 by default)"))
             }
-            // A proxy may take both on one port.
+            // A proxy may accept both HTTP and HTTPS on one port.
             Some(_) if server.tls && !self.speaks_tls(server).await => {
                 Some(format!("{key}: {server} uses plain HTTP, not TLS; change it to {plain}, or use a TLS port"))
             }
@@ -96,7 +96,7 @@ impl DorisClient {
         }
     }
 
-    /// What is wrong with `sink.sql`, if all of its entries are: one SQL port among them is enough.
+    /// Diagnoses `sink.sql`. It reports a problem only if every address is wrong.
     pub(super) async fn mistake_in_sql(&self) -> Option<String> {
         let mut found = Vec::new();
         for entry in self.options.sql.split(',') {
@@ -114,7 +114,7 @@ impl DorisClient {
     }
 }
 
-/// Who gave this answer to `/api/health`.
+/// Identifies the kind of server from its reply to `/api/health`.
 fn role(reply: &Reply) -> Option<Role> {
     let body: serde_json::Value = serde_json::from_slice(&reply.body).ok()?;
     body.get("msg")?;

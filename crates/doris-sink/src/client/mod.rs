@@ -82,19 +82,19 @@ pub struct DorisClient {
     rng: Mutex<fastrand::Rng>,
     frontend: AtomicUsize,
     backend: AtomicUsize,
-    /// The compute group that does the work, where storage and compute are apart.
+    /// The compute group to use in compute-storage decoupled mode.
     compute_group: Option<HeaderValue>,
     compression: Compression,
     replication: Option<Replication>,
-    /// Column names with a dot are written whole: the FE has refused them in parts.
+    /// Whether to quote a dotted column name as one identifier. Set once the FE has rejected separately quoted parts.
     whole_names: AtomicBool,
     /// The name of the position table.
     positions: String,
     /// Errors may quote rows.
     quotes_rows: bool,
-    /// The account may not list transactions.
+    /// Set once the account is known to lack the privilege to list transactions.
     unlisted: AtomicBool,
-    /// The last loads, each with its transaction.
+    /// The transaction ids and labels of recent loads.
     seen: Mutex<VecDeque<(u64, Label)>>,
     spellings: spelling::Spellings,
     flexible: flexible::FlexibleTables,
@@ -112,7 +112,7 @@ const SQL_PORT: u16 = 9030;
 fn endpoints(urls: &[String], default_port: u16, key: &str) -> Result<Vec<Endpoint>, SinkError> {
     let one = |(i, url): (usize, &String)| {
         Endpoint::parse(url, default_port).ok_or_else(|| {
-            // The text may hold credentials, so it is not repeated.
+            // The address may contain credentials, so the error gives only its position in the list.
             let place = i.saturating_add(1);
             SinkError::config(format!(
                 "sink.{key}: entry {place} must have the form \"http://host:{default_port}\", without credentials or \
@@ -244,7 +244,7 @@ impl DorisClient {
         self
     }
 
-    /// `headers` with the compute group. (It had another name before.)
+    /// Adds the compute group to `headers`, under both the current and the former header name.
     fn in_group(&self, mut headers: HeaderMap) -> HeaderMap {
         if let Some(group) = &self.compute_group {
             for name in ["compute_group", "cloud_cluster"] {
@@ -259,7 +259,7 @@ impl DorisClient {
         self.rng.lock().map_or_else(|poisoned| poisoned.into_inner().fork(), |mut rng| rng.fork())
     }
 
-    /// The FE to ask now; the next one after [`leave_frontend`](Self::leave_frontend).
+    /// The current FE. [`leave_frontend`](Self::leave_frontend) advances to the next one.
     fn frontend(&self) -> Result<&Endpoint, SinkError> {
         pick(&self.frontends, self.frontend.load(Ordering::Relaxed)).ok_or_else(|| SinkError::config("no FE"))
     }

@@ -33,8 +33,8 @@ impl NameSum {
 /// Limits the size of one statement's query plan.
 const TABLES_AT_ONCE: usize = 50;
 
-/// The statement that asks for the sums of these tables. Each has its own SELECT, because the FE passes only an equation
-/// to the scan: with a list of names, it describes every table.
+/// Builds the checksum query for these tables. Each has its own SELECT, because the FE pushes down only equality
+/// conditions. With an IN list, it would describe every table.
 fn question(tables: &[(&str, &str)]) -> String {
     let select = |(database, table): &(&str, &str)| {
         format!(
@@ -52,7 +52,7 @@ fn is_valid_pattern(name: &str) -> bool {
     name.chars().all(|c| c.is_alphanumeric() || "_-. ".contains(c))
 }
 
-/// The sums of an answer, by database and table.
+/// Parses the checksums in a result, keyed by database and table.
 fn sums(answer: &ResultSet) -> impl Iterator<Item = ((String, String), NameSum)> {
     (0..answer.len()).filter_map(|row| {
         let number = |name| answer.text(row, name)?.trim().parse().ok();
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn names_are_hashed_as_doris_does() {
-        // The manual's example, and a check value of the algorithm's other lengths.
+        // The example from Doris' manual, and a reference value for another input length.
         assert_eq!(line_hash(b"hello"), 1_321_743_225);
         let (ab, ba) = (NameSum::of(["a", "größe"]), NameSum::of(["größe", "a"]));
         assert_eq!(ab, ba);

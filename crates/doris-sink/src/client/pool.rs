@@ -13,10 +13,10 @@ use tokio::time::Instant;
 use super::compression::RequestBody;
 use super::endpoint::Endpoint;
 
-/// Idle connections that are kept, of all servers.
+/// The maximum number of idle connections, across all servers.
 const KEPT: usize = 64;
-/// For how long, also on the SQL port. Servers and proxies close idle connections after 30 s or more, and load balancers forget them
-/// without a reset, so that a request would wait for its timeout.
+/// The idle timeout for HTTP and SQL connections. Servers and proxies close idle connections after 30 s or more. Load
+/// balancers drop them without a reset, so a request would hang until its timeout.
 pub(crate) const IDLE: Duration = Duration::from_secs(15);
 
 type Io = TokioIo<Box<dyn ByteStream>>;
@@ -39,7 +39,7 @@ impl Link {
     }
 }
 
-/// The youngest is last.
+/// Idle connections, with the most recently used one last.
 #[derive(Clone, Default)]
 pub(super) struct Pool(Arc<Mutex<Vec<(Endpoint, Instant, Link)>>>);
 
@@ -68,7 +68,7 @@ impl Pool {
         }
     }
 
-    /// A connection to this server has broken: its others are not trusted.
+    /// Drops all idle connections to a server, after one of its connections has failed.
     pub(super) fn forget(&self, endpoint: &Endpoint) {
         self.idle().retain(|(to, ..)| to != endpoint);
     }

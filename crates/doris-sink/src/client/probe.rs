@@ -108,7 +108,7 @@ impl DorisClient {
             }
         }
         warnings.extend(errors.iter().map(ToString::to_string));
-        // One that may come back is worth waiting for.
+        // Prefer a retryable error, because that FE may recover.
         let error = errors.into_iter().max_by_key(SinkError::is_retryable);
         listed.ok_or_else(|| error.unwrap_or_else(|| SinkError::config("sink.fe: at least one FE is required")))
     }
@@ -171,7 +171,8 @@ impl DorisClient {
         })
     }
 
-    /// A BE that `allow_hosts` lacks. Where it has none of them, redirects may name them in another way.
+    /// Warns about a BE that is missing from `allow_hosts`. If all are missing, there is no warning, because redirects
+    /// may use other host names for them.
     fn unlisted_backend(&self, listed: &[Backend]) -> Option<String> {
         let is_allowed = |backend: &Backend| self.options.allow_hosts.contains(&backend.host);
         let host = &listed.iter().find(|backend| !is_allowed(backend))?.host;

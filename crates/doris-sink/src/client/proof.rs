@@ -33,15 +33,15 @@ impl Right {
         }
     }
 
-    /// A statement that needs the right, and that Doris refuses in any case, or that finds nothing to do. (It looks at rights first, on
-    /// every version, whether a table is there or not.)
+    /// A statement that needs this privilege, but always fails or has no effect. Every Doris version checks privileges
+    /// before it checks that the table exists.
     fn statement(self, database: &str, table: &str) -> String {
         let name = name(database, table);
         match self {
-            // What would be copied is not there.
+            // Fails because the table to copy does not exist.
             Self::Select => format!("CREATE TABLE {name} LIKE {name}"),
             Self::Load => format!("TRUNCATE TABLE {name}"),
-            // No table has a column twice.
+            // Fails because of the duplicate column.
             Self::Create => format!(
                 "CREATE TABLE {name} (`k` INT, `k` INT) DUPLICATE KEY(`k`) DISTRIBUTED BY HASH(`k`) BUCKETS 1 PROPERTIES \
                  (\"replication_num\" = \"1\")"
@@ -59,7 +59,7 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL port is unreachable.
     pub async fn missing_grant(&self, database: &str, rights: &[Right]) -> Result<Option<String>, SinkError> {
-        // Nobody has a table of this name.
+        // A random name, so that no real table is affected.
         let table = format!("ms_no_such_table_{:016x}", fastrand::u64(..));
         let mut missing = Vec::new();
         for right in rights {
@@ -67,7 +67,7 @@ impl DorisClient {
                 continue;
             };
             match rights::missing(&error.to_string()) {
-                // Copying a table needs the right to make one, too.
+                // Count only the tested privilege: CREATE TABLE LIKE also needs CREATE.
                 Some(found) if found.right == right.name() => missing.push(right.name()),
                 Some(_) => {}
                 // Doris checks privileges before it places replicas.
@@ -76,7 +76,7 @@ impl DorisClient {
                 None => {}
             }
         }
-        // GRANT refuses a database that is not there, unless this right is among them.
+        // GRANT rejects a nonexistent database unless the privileges include CREATE.
         if !missing.is_empty() && rights.contains(&Right::Create) && !missing.contains(&Right::Create.name()) {
             missing.push(Right::Create.name());
         }

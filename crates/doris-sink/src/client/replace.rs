@@ -85,7 +85,7 @@ impl DorisClient {
             let Err(error) = self.sql.create(&what, &adapted.0.create_sql(&name(database, made)), unicode).await else {
                 break;
             };
-            // It may have been done before its answer was lost.
+            // The statement may have succeeded even though its reply was lost.
             if self.describe_table(database, made).await?.is_some() {
                 break;
             }
@@ -180,7 +180,7 @@ impl DorisClient {
         self.swap_in(database, table, mark, &empty).await
     }
 
-    /// Puts `empty` in the place of `table`, behind everything that earlier tries may still do.
+    /// Replaces `table` with `empty`, so that delayed statements from earlier attempts have no effect afterwards.
     pub(super) async fn swap_in(&self, database: &str, table: &str, mark: &str, empty: &str) -> Result<(), SinkError> {
         for left in self.drop_leftovers(database, mark, empty).await? {
             // Without the DROP privilege, remove the leftover table by using it as a replacement.

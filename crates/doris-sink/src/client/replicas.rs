@@ -31,7 +31,7 @@ impl DorisClient {
         match self.shown_replication(&format!("DATABASE {}", quote_name(database)), "Create Database").await {
             Ok(Some(inherited)) => return Ok(inherited),
             Err(error) if error.is_retryable() => return Err(error),
-            // An account that cannot see the database learns that from CREATE TABLE.
+            // If the account cannot see the database, CREATE TABLE reports that later.
             _ => {}
         }
         let hosts: BTreeSet<String> = self.registered_backends().await?.into_iter().map(|be| be.host).collect();

@@ -119,7 +119,7 @@ impl DorisClient {
                 Ok(None) => return Ok(Vec::new()),
                 Err(differences) => return Ok(differences),
             };
-            // A refusal counts only if the step is still needed: another pipeline may have been first.
+            // Fail only if the rejected step is still needed: another pipeline may have applied it first.
             if let Some((_, error)) = refused.take().filter(|(earlier, _)| *earlier == step) {
                 return Err(error);
             }

@@ -28,7 +28,7 @@ fn other_case<'n>(name: &str, mut names: impl Iterator<Item = &'n String>) -> Op
     names.find(|other| other.eq_ignore_ascii_case(name)).filter(|other| *other != name)
 }
 
-/// The beginning of a member, after `before`. No value contains this, because quotes in values are escaped.
+/// The byte `before`, followed by a JSON field name. No value contains this, because quotes in values are escaped.
 fn member(before: u8, name: &str) -> String {
     let mut text = vec![before];
     push_json_string(&mut text, name);

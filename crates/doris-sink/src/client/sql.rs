@@ -19,38 +19,37 @@ use crate::sql_error::{SqlFailure, says_missing};
 use crate::table::{ExistingColumn, ExistingTable, FoundTable, Model, Partitions, quote_name};
 use crate::txn::{TxnRow, TxnStatus};
 
-/// The longest a statement may keep silent.
+/// The read timeout for a statement.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) const UNICODE_NAMES: &str = "SET enable_unicode_name_support = true";
 
-/// `text` as a SQL string literal. (Doris takes backslashes for escapes, as MySQL does.)
+/// Quotes `text` as an SQL string literal. Like MySQL, Doris treats backslashes as escapes.
 pub(crate) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
-/// A session that comes back after it broke.
+/// An SQL session that reconnects after a failure.
 #[derive(Debug)]
 pub(crate) struct SqlPort {
-    /// An FE, with its address for messages.
+    /// The first FE: its address for messages, and its connection options.
     first: (String, ConnectOptions),
-    /// More of them.
+    /// The remaining FEs.
     others: Vec<(String, ConnectOptions)>,
-    /// Which of all is asked; 0 is the first.
+    /// The index of the current FE; 0 means `first`.
     current: AtomicUsize,
-    /// With the time of its last statement.
+    /// The open session, and the time of its last statement.
     session: tokio::sync::Mutex<Option<(Connection, Instant)>>,
     user: String,
     pub(super) secrets: Arc<Secrets>,
-    /// Chosen in each session.
+    /// The compute group that each new session selects.
     pub(crate) compute_group: Option<String>,
-    /// What the FE of the session says of its version, once it was asked: `None` inside if it tells nothing.
+    /// The cached version string of the session's FE. `Some(None)` if the FE reports none.
     version: Mutex<Option<Option<String>>>,
     /// The settings for fresh reads that the FE supports, once they are known.
     pub(super) read_settings: Mutex<Option<String>>,
 }
 
-/// What a statement came to.
 pub(crate) type SqlResult<T> = Result<T, SinkError>;
 
 pub(super) fn is_missing(error: &Error) -> bool {
@@ -95,7 +94,7 @@ impl SqlPort {
         })
     }
 
-    /// Changes how every FE is connected to.
+    /// Changes the connection options of every FE.
     pub(crate) fn configure(&mut self, change: impl Fn(ConnectOptions) -> ConnectOptions) {
         for (_, options) in core::iter::once(&mut self.first).chain(&mut self.others) {
             *options = change(options.clone());
@@ -113,7 +112,7 @@ impl SqlPort {
         self.connect_for(READ_TIMEOUT).await
     }
 
-    /// The same for statements that may keep silent for `silence`.
+    /// Like `connect`, with a custom read timeout.
     async fn connect_for(&self, silence: Duration) -> Result<Connection, Error> {
         let mut left = self.others.len();
         loop {
@@ -143,7 +142,7 @@ impl SqlPort {
         self.refused("", what, source)
     }
 
-    /// The same for a statement, whose database some refusals do not name.
+    /// Converts the error of a statement. The GRANT hint takes the database from `sql` if the error does not name it.
     pub(super) fn refused(&self, sql: &str, what: &str, source: Error) -> SinkError {
         let what = format!("{what} ({})", self.server().0);
         let mut failure = SqlFailure::Rejected;
@@ -167,10 +166,10 @@ impl SqlPort {
         SinkError::new(Kind::Sql { what, failure, source: self.secrets.hide_in_error(source) })
     }
 
-    /// Runs a statement. A session that was found broken is replaced once, so every statement sent here may be run twice.
+    /// Runs a statement. If the session is broken, it reconnects and retries once, so the statement must be idempotent.
     async fn run(&self, sql: &str) -> Result<ResultSet, Error> {
         let mut guard = self.session.lock().await;
-        // Taken out while in use: a dropped call leaves no session in an unknown state behind.
+        // Take the session out while it is in use, so that a cancelled call drops it.
         if let Some((mut session, _)) =
             guard.take().filter(|(session, used)| session.is_usable() && used.elapsed() < IDLE)
         {
@@ -181,7 +180,7 @@ impl SqlPort {
             }
         }
         let mut session = self.connect().await?;
-        // It may be another FE, or a later version of it.
+        // The new session may reach another FE, or an upgraded one.
         self.forget();
         let result = session.query_all(sql).await;
         if session.is_usable() {
@@ -199,8 +198,10 @@ impl SqlPort {
         result
     }
 
-    /// Runs a statement that makes something. `beyond`: it has names beyond ASCII, which are taken only after a setting that every
-    /// version knows, and every account may change for its session. (It may keep other names out, so it is not always on.)
+    /// Runs a CREATE statement. `non_ascii` is whether it has non-ASCII names.
+    ///
+    /// Such names need a session setting, which every version has and every account may change. The setting is enabled
+    /// only when needed, because it can make Doris reject other names.
     pub(crate) async fn create(&self, what: &str, sql: &str, beyond: bool) -> SqlResult<()> {
         let made = if beyond { self.run_with(UNICODE_NAMES, sql).await } else { self.run(sql).await };
         made.map(drop).map_err(|error| self.refused(sql, what, error))
@@ -230,7 +231,7 @@ impl SqlPort {
         self.run(sql).await.map_err(|error| self.refused(sql, what, error))
     }
 
-    /// `None` when what it names is not there.
+    /// Runs a query. Returns `None` if the database or table does not exist.
     pub(crate) async fn query_if_there(&self, what: &str, sql: &str) -> SqlResult<Option<ResultSet>> {
         match self.run(sql).await {
             Ok(result) => Ok(Some(result)),
@@ -240,7 +241,7 @@ impl SqlPort {
     }
 }
 
-/// The database of the first table that a statement of ours names.
+/// Extracts the database of the first table in a statement that this crate generated.
 fn database_of(sql: &str) -> Option<&str> {
     sql.split_once("`.`")?.0.rsplit('`').next()
 }
@@ -261,7 +262,7 @@ fn yes(text: Option<&str>) -> bool {
     text.is_some_and(|text| text.eq_ignore_ascii_case("yes") || text.eq_ignore_ascii_case("true"))
 }
 
-/// The columns of `DESC`, each with whether a load may leave it out although it may not be NULL.
+/// Parses the result of `DESC`. The flag says whether a load can omit the column even if it is NOT NULL.
 pub(crate) fn described(result: &ResultSet) -> Vec<(ExistingColumn, bool)> {
     let one = |row: usize| {
         let name = result.text(row, "Field").filter(|name| !name.is_empty() && !name.starts_with("__DORIS_"))?;
@@ -277,10 +278,10 @@ pub(crate) fn described(result: &ResultSet) -> Vec<(ExistingColumn, bool)> {
     (0..result.len()).filter_map(one).collect()
 }
 
-/// What `DESC` and the statement of `SHOW CREATE TABLE` say about a table.
+/// Combines the output of `DESC` and `SHOW CREATE TABLE`.
 ///
-/// Names are written there as they are, with whatever quotes they have. So only what begins a line behind the columns counts, and
-/// the key is what DESC says: its columns are the first ones, in its order.
+/// Doris does not escape names in the statement, so clauses are recognized only at the start of a line after the column
+/// list. The key comes from `DESC`, which lists the key columns first and in key order.
 pub(crate) fn read_create_table(sql: &str, described: Vec<(ExistingColumn, bool)>) -> FoundTable {
     let options = sql.rfind("\n) ENGINE").and_then(|at| sql.get(at..)).unwrap_or(sql);
     let mut lines = options.lines().map(str::trim_start);
@@ -338,7 +339,7 @@ mod tests {
         (ExistingColumn { name: name.into(), type_text: "int".into(), nullable: false, key }, name == "filled")
     }
 
-    /// As front ends write them, with the names and comments that people give.
+    /// Uses statements in the FE's format, with unusual names and comments.
     #[test]
     fn a_create_statement_is_read_whatever_its_names_are() {
         let sql = |options: &str, more: &str| {

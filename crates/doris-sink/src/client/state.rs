@@ -25,15 +25,15 @@ use crate::retry::Backoff;
 use crate::table::quote_name;
 use crate::txn::{TxnFact, TxnRow, TxnStatus};
 
-/// Loads whose ids are remembered.
+/// The number of recent loads whose transaction ids are cached.
 const REMEMBERED: usize = 1024;
-/// As many labels in a row that Doris does not know are the end of a run. So many loads may be on their way at once, of which a later
-/// one begins first.
+/// A label search ends after this many consecutive unknown labels. Shorter gaps can occur, because concurrent loads may
+/// start out of order.
 const GAP: u16 = 8;
-/// Of more runs than this, only those are searched whose first label Doris knows. No epoch is committed before all of its loads have begun, so
-/// what is missed then is never committed, and expires by itself.
+/// With more label sequences than this, only those whose first label Doris knows are searched. An epoch is committed
+/// only after all its loads have started, so a missed transaction is never committed, and expires.
 const MANY_RUNS: usize = 256;
-/// Labels that are asked for at the same time.
+/// The maximum number of concurrent label lookups.
 const AT_ONCE: usize = 32;
 
 /// Whether a transaction waits for its load or for its second phase.
@@ -41,7 +41,7 @@ const fn is_open(status: TxnStatus) -> bool {
     matches!(status, TxnStatus::Prepare | TxnStatus::PreCommitted)
 }
 
-/// What all of these come to, driven together.
+/// Runs the futures concurrently and collects their results.
 async fn all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output> {
     enum One<F: Future> {
         Going(Pin<Box<F>>),
@@ -65,7 +65,7 @@ async fn all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output> {
 }
 
 impl DorisClient {
-    /// Remembers which transaction a load became.
+    /// Caches the transaction id of a load.
     pub(super) fn remember(&self, label: Label, txn_id: u64) {
         if let Ok(mut seen) = self.seen.lock() {
             if seen.len() >= REMEMBERED {
@@ -83,7 +83,7 @@ impl DorisClient {
         self.seen.lock().ok()?.iter().rfind(is_it).copied()
     }
 
-    /// What `SHOW TRANSACTION` lists; `None` where this account, or this cluster, does not list them so.
+    /// Runs `SHOW TRANSACTION`. Returns `None` if the account lacks the privilege or the cluster rejects the filter.
     async fn show(&self, what: &str, database: &str, filter: &str) -> Result<Option<Vec<TxnRow>>, SinkError> {
         if self.unlisted.load(Ordering::Relaxed) {
             return Ok(None);
@@ -146,7 +146,7 @@ impl DorisClient {
         self.status_of(database, &label.to_string()).await
     }
 
-    /// The same for any label.
+    /// Like `label_status`, for a label in any format.
     pub(super) async fn status_of(&self, database: &str, label: &str) -> Result<TxnStatus, SinkError> {
         let what = || format!("looking up the label {label} in {database}");
         let path = label_state_path(database, label);
@@ -165,7 +165,7 @@ impl DorisClient {
                         Err(NoReply::Http { status: status @ (401 | 403), .. }) => {
                             return refused(FatalCause::Auth, format!("HTTP {status}"));
                         }
-                        // "has not found" is what clusters with storage and compute apart say of a label.
+                        // In compute-storage decoupled mode, the message for an unknown label is "has not found".
                         Err(NoReply::Frontend { message, .. })
                             if ["unknown database", "has not found"].iter().any(|t| message.lower().contains(t)) =>
                         {
@@ -181,7 +181,7 @@ impl DorisClient {
         Err(failed)
     }
 
-    /// A GET of an FE, which may redirect it to the master.
+    /// Sends a GET request to an FE, which may redirect it to the master.
     async fn ask_frontend(&self, frontend: &Endpoint, path: &str) -> Result<(u16, bytes::Bytes), SinkError> {
         let (mut endpoint, mut target) = (frontend.clone(), path.to_owned());
         for _ in 0..MAX_HOPS {
@@ -216,8 +216,8 @@ impl DorisClient {
         if self.cluster().await?.is_cloud() {
             return Ok(None);
         }
-        // Unescaped on purpose: `_` as a wildcard finds too much, which is sorted out here; an escape that a version reads
-        // in its own way would find nothing, and nobody would notice.
+        // `_` is deliberately not escaped. Extra matches are filtered out below, but an escape that some version
+        // interprets differently would silently match nothing.
         let pattern = literal(&format!("{prefix}%"));
         let mut rows = self.show(what, database, &format!("LABEL LIKE {pattern}")).await?;
         rows.iter_mut().for_each(|rows| rows.retain(|row| row.label.starts_with(prefix)));
@@ -259,7 +259,7 @@ impl DorisClient {
                     }
                 }
             }
-            // Where one was known there may be more behind.
+            // Continue only the sequences in which this round found a label.
             let of_run = |run: &Label, label: &Label| {
                 label.part() >= run.part() && run.further(label.part().saturating_sub(run.part())) == Some(*label)
             };
@@ -272,7 +272,7 @@ impl DorisClient {
         Ok(open)
     }
 
-    /// Those of the labels that Doris knows.
+    /// Returns the labels that Doris knows.
     async fn begun(&self, database: &str, labels: &[Label]) -> Result<Vec<Label>, SinkError> {
         let mut known = Vec::new();
         for some in labels.chunks(AT_ONCE) {

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
-/// By database and requested name. It has only the names that differ, and learns them when a table is described.
+/// Maps (database, requested name) to the stored name, if they differ. Describing a table adds its entry.
 #[derive(Debug, Default)]
 pub(super) struct StoredNames(Mutex<HashMap<(String, String), String>>);
 

@@ -147,7 +147,7 @@ impl DorisClient {
     pub(super) async fn inserting_session(&self, what: &str) -> Result<Connection, SinkError> {
         let mut session = self.sql.fresh_session(what, Rows::Live, SCAN_TIMEOUT).await?;
         let seconds = SCAN_TIMEOUT.as_secs();
-        // Any of these may have another global value.
+        // Set these explicitly, because their global values may have been changed.
         let settings = format!(
             "SET enable_insert_strict = true, enable_unique_key_partial_update = false, insert_timeout = {seconds}"
         );

@@ -26,7 +26,7 @@ use crate::table::{APPEND_SEQ, DELETE_SIGN, Mode, SEQUENCE_COL, STAGED_DELETE, T
 /// transactions.
 pub const POSITIONS: &str = "ms_positions";
 
-/// Texts of places above this size are left out of [`POSITIONS`].
+/// A binlog position or GTID set longer than this is omitted from [`POSITIONS`].
 const PLACE_LIMIT: usize = 64 * 1024;
 
 /// The rows of one target that are waiting in its staging table.
@@ -91,7 +91,7 @@ pub struct SqlTransaction {
     secrets: Arc<Secrets>,
 }
 
-/// The id in the remark of an answer: `{'label':'…', 'status':'PREPARE', 'txnId':'10013'}`.
+/// Parses the transaction id from the info text of an OK packet: `{'label':'…', 'status':'PREPARE', 'txnId':'10013'}`.
 fn txn_id(remark: &str) -> Option<u64> {
     remark.split_once("'txnId':'")?.1.split('\'').next()?.parse().ok()
 }
@@ -120,8 +120,8 @@ fn insert(database: &str, rows: &StagedRows, staged: &[String]) -> String {
     )
 }
 
-/// One row whatever the staging table holds. It is selected from a table because Doris takes constants alone for VALUES, which
-/// may not stand beside INSERT … SELECT.
+/// The statement that inserts exactly one position row. It selects from the staging table, because Doris treats a
+/// SELECT of constants as VALUES, which cannot share a transaction with INSERT … SELECT.
 fn insert_position(database: &str, positions: &str, row: &PositionRow<'_>, last: &StagedRows) -> String {
     let place = if row.place.len() <= PLACE_LIMIT { literal(row.place) } else { "NULL".to_owned() };
     format!(
@@ -177,7 +177,7 @@ impl DorisClient {
         let mut session = self.sql.session(&what(), silence).await?;
         let seconds = silence.as_secs();
         let begin = [
-            // A row that does not fit must fail, and a session that is forgotten must not hold the label for hours.
+            // Invalid rows must fail the insert, and an abandoned session must not hold the label for hours.
             format!("SET enable_insert_strict = true, insert_timeout = {seconds}, query_timeout = {seconds}"),
             format!("BEGIN WITH LABEL {label}"),
         ];
@@ -240,7 +240,7 @@ impl DorisClient {
     ) -> Result<(), SinkError> {
         let layout = TableLayout::new(None, buckets).replicated(&replication.into());
         if self.is_fenced() {
-            // A DROP by its own name could meet the table of a successor.
+            // A delayed DROP of this name could drop the table of a process that has taken over.
             let mark = format!("{}_", table.table);
             let empty = TargetTable { table: format!("{mark}{:08x}", self.rng().u32(..)), ..table.clone() };
             self.create_table_with(&empty, &layout).await?;
@@ -294,7 +294,7 @@ impl SqlTransaction {
         match self.session.execute("COMMIT").await {
             Ok(ok) => {
                 self.session.close().await;
-                // The remark says COMMITTED where the rows come later.
+                // The info text says COMMITTED if the rows are not visible yet.
                 let visible = !ok.info.contains("'COMMITTED'");
                 Ok(if visible { SqlCommit::Visible } else { SqlCommit::VisibleLater })
             }

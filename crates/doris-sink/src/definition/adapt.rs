@@ -13,7 +13,7 @@ use crate::types::DorisType;
 pub struct Carried {
     /// Columns that the source does not have. They are copied with their definitions.
     pub own: Vec<String>,
-    /// Columns that the source has dropped. They get no default, which would pass for their old values.
+    /// Columns that the source has dropped. They get no default, because it could be mistaken for their old values.
     pub kept: Vec<String>,
     /// The source's column renames as (old, new), oldest first. The old table may already have any of them.
     pub renames: Vec<(String, String)>,
@@ -28,7 +28,8 @@ pub struct Carried {
 pub(crate) enum Caution {
     /// Everything that Doris is not known to reject.
     Usual,
-    /// After Doris has rejected that: nothing that depends on a column with a new type, and no automatic partitions.
+    /// The fallback if Doris rejects `Usual`. It omits automatic partitions and anything that depends on a retyped
+    /// column.
     High,
 }
 
@@ -95,7 +96,7 @@ impl Index {
     }
 }
 
-/// A definition while it is changed.
+/// A definition that is being adapted.
 struct Draft {
     table: Definition,
     caution: Caution,
@@ -184,7 +185,7 @@ impl Draft {
         }
         let is_planned = |name: &&String| target.columns.iter().any(|column| same_name(&column.name, name));
         for own in carried.own.iter().filter(|name| !is_planned(name)).filter_map(|name| self.table.column(name)) {
-            // No load names it. It may have been part of the old key.
+            // Loads do not write this column. It may have been part of the old key.
             let is_filled = own.default.is_some() || !own.auto_increment.is_empty();
             columns.push(Column { nullable: own.nullable || !is_filled, ..own.clone() });
         }

@@ -12,7 +12,7 @@ impl Definition {
         self.distribution.to_string().rsplit(' ').next()?.parse().ok()
     }
 
-    /// The number of buckets for the successor of this table, whose partitions have these sizes. `None`: it stays.
+    /// The number of buckets for the replacement table, given the current partition sizes. `None` means no change.
     pub(crate) fn wanted_buckets(&self, layout: &TableLayout, sizes: &[PartitionSize]) -> Option<u32> {
         if layout.buckets.is_some()
             || layout.bucket_count().is_none()

@@ -39,7 +39,7 @@ pub(crate) struct Definition {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Column {
     pub(crate) name: String,
-    /// As SQL, with the expression of a generated column.
+    /// The type as SQL, including the expression of a generated column.
     pub(crate) ty: String,
     pub(crate) nullable: bool,
     /// The SQL of `AUTO_INCREMENT`, with a leading space, or nothing.
@@ -132,7 +132,7 @@ impl Definition {
         names.any(|name| !name.is_ascii()) || self.configured_indexes.iter().any(|sql| !sql.is_ascii())
     }
 
-    /// The statement without columns, comments and partition values: a user's text cannot be taken for a clause there.
+    /// The statement without columns, comments and partition values, so that user text cannot be mistaken for a clause.
     pub(crate) fn outline(mut self) -> String {
         (self.columns, self.indexes, self.comment) = (Vec::new(), Vec::new(), String::new());
         self.partitioning.iter_mut().for_each(|partitioning| partitioning.partitions.clear());

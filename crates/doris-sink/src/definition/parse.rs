@@ -6,7 +6,7 @@
 use super::write::verbatim;
 use super::{Clause, Column, DefaultValue, Definition, Index, Partition, Partitioning};
 
-/// A column as DESC lists it. It settles what the text leaves ambiguous.
+/// A column as DESC lists it. It resolves ambiguities in the CREATE TABLE statement.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Described<'a> {
     pub(crate) name: &'a str,
@@ -180,7 +180,7 @@ fn partitioning(text: &str) -> Option<Partitioning> {
     for text in list.strip_prefix("PARTITION ")?.split(",\nPARTITION ") {
         match partition(text) {
             Some(partition) => partitioning.partitions.push(partition),
-            // Rows can bring any value. Doris creates such a partition again when the next row has it.
+            // Skip an automatic partition with an unparsable value. Doris recreates it when a row needs it.
             None if partitioning.is_automatic() => {}
             None => return None,
         }

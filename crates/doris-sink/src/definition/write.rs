@@ -8,7 +8,7 @@ use core::fmt;
 use super::{Clause, Column, DefaultValue, Definition, Index, Partitioning};
 use crate::table::{comment_clause, escaped, quote_name};
 
-/// `text` unchanged, between quotes that it does not end early. `None` if neither kind of quote works.
+/// Quotes `text` without escaping it. Returns `None` if neither single nor double quotes can enclose it.
 pub(crate) fn verbatim(text: &str) -> Option<String> {
     let works = |quote: &char| {
         let mut chars = text.chars();

@@ -11,14 +11,14 @@ use super::csv::{COLUMN, LINE, NULL};
 use super::escape::push_escaped;
 use super::label::Label;
 
-/// The whole field of a column that the row lacks.
+/// The placeholder for a column that is missing from a partial row.
 pub(super) const ABSENT: u8 = 0xfc;
 pub(super) const FOR_COLUMN: u8 = 0xfd;
 const FOR_LINE: u8 = 0xfe;
-/// Of the text `\N`.
+/// The placeholder for the backslash in the literal text `\N`.
 const FOR_BACKSLASH: u8 = 0xff;
 
-/// Puts placeholders into a text that CSV cannot carry.
+/// Replaces the bytes that CSV cannot represent with placeholders.
 #[cold]
 pub(super) fn put_placeholders(text: &mut [u8]) {
     if let [backslash @ b'\\', b'N'] = text {
@@ -37,7 +37,8 @@ pub(crate) fn has_placeholders(line: &[u8]) -> bool {
     line.iter().fold(0, |most, byte| (*byte).max(most)) >= ABSENT
 }
 
-/// Writes the line `new` with the fields of `old` for those that it lacks. Where the separator at `key_at` of `old` lies now.
+/// Appends the line `new`, taking its missing fields from `old`. Returns the offset in `out` of the separator that is
+/// at `key_at` in `old`.
 pub(crate) fn merged(old: &[u8], key_at: usize, new: &[u8], out: &mut Vec<u8>) -> usize {
     let (mut at, mut key_now) = (0_usize, key_at);
     for (old, new) in old.split(|b| *b == COLUMN).zip(new.split(|b| *b == COLUMN)) {
@@ -49,7 +50,7 @@ pub(crate) fn merged(old: &[u8], key_at: usize, new: &[u8], out: &mut Vec<u8>) -
         at = at.saturating_add(1);
         out.push(COLUMN);
     }
-    // The last field has brought the end of the line.
+    // The last field includes the line terminator, so remove the extra separator.
     out.pop();
     key_now
 }
@@ -89,9 +90,9 @@ impl ToJson {
 pub struct Converting<'t> {
     labels: &'t [Label],
     field: usize,
-    /// The line has a field before this one.
+    /// Whether a field of this line has already been written.
     follows: bool,
-    /// The field's first bytes, until they tell that it is neither NULL nor absent.
+    /// The field's first bytes, buffered until it is known to be neither NULL nor absent.
     head: Vec<u8>,
     in_string: bool,
 }
@@ -150,7 +151,7 @@ impl Converting<'_> {
     }
 }
 
-/// Appends the inside of a string, with what its placeholders stand for.
+/// Appends the contents of a JSON string, replacing placeholders with the original characters.
 pub(super) fn push_resolved(field: &[u8], out: &mut Vec<u8>) {
     for run in field.split_inclusive(|b| *b > ABSENT) {
         let (text, escape) = match run {

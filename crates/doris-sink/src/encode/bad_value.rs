@@ -22,7 +22,7 @@ pub struct BadValue<'a> {
     pub key: &'a str,
     /// A fixed code.
     pub reason: &'static str,
-    /// The change.
+    /// The metadata of the row change.
     pub meta: &'a RowMeta<'a>,
 }
 

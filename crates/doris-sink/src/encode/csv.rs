@@ -10,14 +10,14 @@
 
 use super::Fault;
 
-/// Between fields.
+/// The field separator.
 pub(crate) const COLUMN: u8 = 1;
-/// Behind rows.
+/// The row terminator.
 pub(crate) const LINE: u8 = 2;
-/// The field of a NULL.
+/// The representation of NULL.
 pub(crate) const NULL: &[u8] = b"\\N";
 
-/// The least of `key` over all bytes. Without a branch per byte, so that sixteen take a few instructions.
+/// The minimum of `key` over all bytes. It is branch-free so that the compiler can vectorize it.
 #[inline]
 fn least(text: &[u8], key: impl Fn(u8) -> u8) -> u8 {
     let Some(last) = text.last_chunk::<16>() else { return text.iter().fold(u8::MAX, |least, b| least.min(key(*b))) };
@@ -28,14 +28,14 @@ fn least(text: &[u8], key: impl Fn(u8) -> u8) -> u8 {
     lanes.into_iter().fold(u8::MAX, u8::min)
 }
 
-/// Whether a text is ASCII and surely a field as it is, as most values are.
+/// The fast check for most values: whether `text` is ASCII and is safe to write unchanged as a field.
 #[inline]
 pub(crate) fn is_plain(text: &[u8]) -> bool {
-    // With the first bit turned, what is not ASCII lies below the separators.
+    // Flipping the top bit makes non-ASCII bytes sort below the separators.
     least(text, |b| b ^ 0x80) > (LINE ^ 0x80) && text != NULL
 }
 
-/// Whether CSV can carry a text.
+/// Checks that CSV can represent `text`.
 #[inline]
 pub(crate) fn check(text: &[u8]) -> Result<(), Fault> {
     let separates = least(text, |b| b.wrapping_sub(COLUMN)) <= LINE - COLUMN;

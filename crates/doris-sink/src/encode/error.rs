@@ -7,11 +7,11 @@ use core::fmt;
 pub(crate) enum Fault {
     /// The row image lacks the column.
     Absent,
-    /// Changed in part after it was deleted.
+    /// A partial update of a deleted row.
     Deleted,
-    /// NULL where the column must not be.
+    /// NULL in a NOT NULL column.
     Null,
-    /// Bytes that are no text of the column's character set.
+    /// Bytes that are invalid in the column's character set.
     BadText,
     /// Bytes that are to be stored as text, and are not UTF-8.
     NotUtf8,
@@ -27,15 +27,15 @@ pub(crate) enum Fault {
     UnknownCharset,
     /// Longer than the target column, in bytes.
     TooLong { len: usize, limit: u32 },
-    /// A date Doris does not have.
+    /// A date that Doris does not support.
     InvalidDate,
-    /// A number of an ENUM or bits of a SET without a label.
+    /// An ENUM index or SET bit that has no label.
     UnknownLabel(u64),
     /// Not a number (NaN or infinity).
     NotANumber,
-    /// A text that CSV cannot carry.
+    /// Text that CSV cannot represent.
     NotCsv,
-    /// A value that would be replaced with NULL, if that had not happened too often.
+    /// The limit on values that are replaced with NULL was exceeded.
     TooManyBadValues,
     /// Malformed packed bytes.
     Malformed,

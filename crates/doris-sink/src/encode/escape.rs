@@ -19,18 +19,19 @@ static HEX_PAIRS: [[u8; 2]; 256] = {
     pairs
 };
 
-/// What a byte may become.
+/// The maximum length of one escaped byte (`\u001f`).
 const LONGEST: usize = 6;
 
-/// Values from this size on make their own room.
+/// Capacity is reserved explicitly for values of at least this size.
 pub(crate) const LARGE: usize = 16 << 10;
-/// Room that is made beyond what is needed: least, for the quote behind a value, the next column's name and small values, and most.
+/// The minimum and maximum extra capacity to reserve. The minimum covers the closing quote, the next column name and
+/// small values.
 const SPARE: (usize, usize) = (4 << 10, 4 << 20);
-/// Less than this behind a value would be used up at once.
+/// The free capacity required after a value. With less, the next field would cause a reallocation.
 const BEHIND: usize = 512;
 
-/// Makes room for a large value of `n` bytes. A vector would double itself for it, and a row can have many: what is spare in the
-/// end is held until the row's load is through.
+/// Reserves capacity for a large value of `n` bytes. Letting the vector double would waste memory until the load
+/// finishes.
 #[inline]
 pub(crate) fn make_room(out: &mut Vec<u8>, n: usize) {
     if n >= LARGE {
@@ -53,7 +54,7 @@ pub(crate) fn push_escaped(out: &mut Vec<u8>, text: &[u8]) {
         push_short(out, plain);
         let Some((&special, after)) = special.split_first() else { return };
         if text.len() >= LARGE {
-            // For its escape, and for what is left.
+            // Reserve for this escape sequence and the rest of the text.
             reserve(out, after.len().saturating_add(LONGEST));
         }
         match special {
@@ -73,7 +74,7 @@ pub(crate) fn push_json_string(out: &mut Vec<u8>, text: &str) {
     push_json_text(out, text.as_bytes());
 }
 
-/// The same for bytes that are known to be UTF-8.
+/// Like `push_json_string`, for bytes that are known to be UTF-8.
 pub(crate) fn push_json_text(out: &mut Vec<u8>, text: &[u8]) {
     out.push(b'"');
     push_escaped(out, text);

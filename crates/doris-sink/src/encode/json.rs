@@ -20,7 +20,7 @@ use crate::merged::SHARD;
 use crate::table::{Meta, Mode, Source, TargetTable, quote_name};
 use crate::verify::is_hashed;
 
-/// What is kept of the buffer for conversions.
+/// The maximum capacity of the conversion buffer that is kept between rows.
 const SCRATCH: usize = 64 << 10;
 
 /// MySQL: `MAX_REF_PARTS`, the greatest number of columns of a key.
@@ -61,13 +61,13 @@ impl KeySpan {
 pub(super) struct ColumnPlan {
     pub(super) label: Label,
     pub(super) value: ValuePlan,
-    /// It is part of the hash that `verify` keeps of an appended row.
+    /// Whether the column is included in the hash that `verify` keeps for an appended row.
     pub(super) hashed: bool,
-    /// Place in the key, if it is a key column written apart.
+    /// The column's position in the key, if key columns are written separately.
     key_part: Option<usize>,
     /// A value that Doris cannot store becomes NULL.
     replaces_bad_values: bool,
-    /// It is the last column of a key that is written as it comes.
+    /// Whether this is the last column of a key that is a prefix of the row.
     ends_key: bool,
 }
 
@@ -77,33 +77,33 @@ pub(super) struct ColumnPlan {
 pub struct RowEncoder {
     pub(super) plan: Arc<RowPlan>,
     scratch: Scratch,
-    /// Append: where the last row came from.
+    /// For an append target, the cached binlog metadata of the last row.
     origin: Origin,
 }
 
-/// What an encoder changes while it writes a row.
+/// The encoder's mutable per-row state.
 #[derive(Debug, Default)]
 struct Scratch {
-    /// For texts that are converted.
+    /// The buffer for text conversions.
     text: Vec<u8>,
-    /// Whether the row has placeholders; `None` where it may have none.
+    /// Whether the row has placeholders. `None` if they are not allowed.
     placeholders: Option<bool>,
 }
 
 impl Scratch {
-    /// Keeps the buffer for the next row, unless a large value has blown it up: there may be thousands of encoders.
+    /// Frees the buffer if a large value has grown it, because there may be thousands of encoders.
     fn rest(&mut self) {
         if self.text.capacity() > SCRATCH {
             self.text = Vec::new();
         }
     }
 
-    /// Notes that the row needs placeholders; `fault` if it may have none.
+    /// Records that the row needs placeholders. Returns `fault` if they are not allowed.
     fn need_placeholders(&mut self, fault: Fault) -> Result<(), Fault> {
         self.placeholders.as_mut().map(|has| *has = true).ok_or(fault)
     }
 
-    /// Keeps a field whose only fault is that CSV cannot carry it, if the row may have placeholders.
+    /// Recovers from a field that CSV cannot represent by inserting placeholders, if they are allowed.
     #[cold]
     fn carry(&mut self, fault: Fault, out: &mut [u8], start: usize) -> Result<(), Fault> {
         if fault != Fault::NotCsv {
@@ -127,31 +127,31 @@ pub(super) struct RowPlan {
     names: Vec<String>,
     /// The source's key, for error messages.
     pub(super) key: Vec<usize>,
-    /// By source ordinal.
+    /// Indexed by source ordinal.
     pub(super) columns: Vec<ColumnPlan>,
     pub(super) mode: Mode,
-    /// Upsert: the key is the first so many columns of the source, in order, and is written as they come. Otherwise the
-    /// key columns are set aside and written last.
+    /// For an upsert target, the number of key columns if they are a prefix of the source's columns. Otherwise the key
+    /// columns are buffered and written last.
     key_prefix: Option<usize>,
     /// `,"__DORIS_DELETE_SIGN__":` and `,"_ms_seq":`, or what a staging table calls them.
     delete_label: Label,
     sequence_label: Label,
-    /// Append: the labels of the change's own columns, and of those that [`Origin`] has.
+    /// For an append target, the JSON names of the per-row metadata columns, and of those in [`Origin`].
     change_labels: Vec<(Meta, Label)>,
     pub(super) origin_labels: Vec<(Meta, Label)>,
     pub(super) csv: bool,
     /// The shard's field as a row has it, with its separator. Empty unless the target is a merged table.
     shard_field: Box<[u8]>,
-    /// Set where the format is automatic.
+    /// Set if the format is automatic.
     pub(super) to_json: Option<ToJson>,
-    /// Bytes of a line beside those of its values.
+    /// The size of a line without its values, in bytes.
     frame: usize,
     pub(super) rules: ValueRules,
 }
 
-/// What numbers, dates and quotes take more as text than in an image, in bytes.
+/// An estimate of how many bytes a value grows by when it is converted to text.
 const WIDER: usize = 8;
-/// GTID, file, moment and numbers of a change, in bytes.
+/// An estimate of the size of a change's metadata (GTID, file, time and numbers), in bytes.
 const OWN_VALUES: usize = 130;
 
 impl RowEncoder {
@@ -212,12 +212,12 @@ impl RowEncoder {
         Self { plan: Arc::new(plan), scratch: Scratch::default(), origin: Origin::default() }
     }
 
-    /// Bytes that so many rows will take, whose images have so many: about, and rather too many.
+    /// A generous estimate of the encoded size of `rows` rows whose images total `bytes` bytes.
     pub(crate) fn room(&self, rows: usize, bytes: usize) -> usize {
         rows.saturating_mul(self.plan.frame).saturating_add(bytes)
     }
 
-    /// Lets `encode` write a row that waits in a batch. If it has placeholders, `to_json` is set to what resolves them.
+    /// Runs `encode` for a row that will be buffered in a batch. Sets `to_json` if the row has placeholders.
     #[inline]
     pub(crate) fn waiting<T>(&mut self, to_json: &mut Option<ToJson>, encode: impl FnOnce(&mut Self) -> T) -> T {
         self.scratch.placeholders = self.plan.to_json.as_ref().map(|_| false);
@@ -228,7 +228,7 @@ impl RowEncoder {
         encoded
     }
 
-    /// Why a row that is changed in part cannot be.
+    /// The error for a partial update of a deleted row.
     #[cold]
     pub(crate) fn deleted<'a>(&self, values: impl Iterator<Item = (usize, ColumnValue<'a>)>) -> EncodeError {
         EncodeError::new(&self.plan.table, "", self.plan.key_text(values), Fault::Deleted)
@@ -286,7 +286,7 @@ impl RowEncoder {
         }
         let start = out.len();
         let written = match self.plan.upsert(&values, meta, out, &mut self.scratch) {
-            // CSV has a place for every column.
+            // CSV cannot omit a column, except with a placeholder.
             Err((_, Fault::Absent)) if !self.plan.csv || self.scratch.placeholders.is_some() => {
                 out.truncate(start);
                 let present: Vec<(usize, ColumnValue<'a>)> = values.clone().collect();
@@ -303,7 +303,7 @@ impl RowEncoder {
         })
     }
 
-    /// As [`encode`](Self::encode) of an encoder of JSON, for a row of which `fields` are ordinals and fields of CSV in their order.
+    /// Builds the same JSON line as [`encode`](Self::encode) from (ordinal, CSV field) pairs in line order.
     #[inline(never)]
     pub(super) fn encode_fields<'f>(
         &mut self,
@@ -311,7 +311,7 @@ impl RowEncoder {
         meta: &RowMeta<'_>,
         out: &mut Vec<u8>,
     ) -> KeySpan {
-        // Only CSV can refuse an origin.
+        // This can fail only for CSV.
         self.begin_line(meta, out).ok();
         let (plan, start) = (&*self.plan, out.len());
         let key = if plan.mode == Mode::Upsert { plan.key.as_slice() } else { &[] };
@@ -330,7 +330,7 @@ impl RowEncoder {
         span
     }
 
-    /// Appends what stands before the columns.
+    /// Appends the part of a line that precedes the source columns.
     pub(super) fn begin_line(&mut self, meta: &RowMeta<'_>, out: &mut Vec<u8>) -> Result<(), (usize, Fault)> {
         match self.plan.mode {
             Mode::Upsert => self.plan.begin_upserted(meta, out),
@@ -422,7 +422,7 @@ impl RowPlan {
         })
     }
 
-    /// What is wrong with the value of a column, in the row `values`.
+    /// Builds the error for one column of the row `values`.
     #[cold]
     pub(super) fn error<'a>(
         &self,
@@ -471,7 +471,7 @@ impl RowPlan {
         self.without_bad_values(values, meta)?.ok_or_else(|| self.error(ordinal, values.iter().copied(), fault))
     }
 
-    /// The key, then what is there.
+    /// Encodes a partial row as JSON: first the key, then the other columns that are present.
     fn some(
         &self,
         present: &[(usize, ColumnValue<'_>)],
@@ -508,7 +508,7 @@ impl RowPlan {
         Ok((span, if delete { Extent::Whole } else { Extent::Some(columns.into()) }))
     }
 
-    /// The fields of a whole row, with a placeholder for each that is not there.
+    /// Encodes a partial row as CSV, with a placeholder for each missing column.
     fn some_csv(
         &self,
         present: &[(usize, ColumnValue<'_>)],
@@ -549,7 +549,7 @@ impl RowPlan {
         Ok((span, Extent::Some(columns.into())))
     }
 
-    /// Delete sign, sequence number and the end of the line.
+    /// Appends the delete sign, the sequence number and the line terminator.
     fn hidden(&self, meta: &RowMeta<'_>, out: &mut Vec<u8>) {
         self.delete_label.push(out);
         out.push(if meta.op == Op::Delete { b'1' } else { b'0' });
@@ -558,7 +558,7 @@ impl RowPlan {
         out.extend_from_slice(b"}\n");
     }
 
-    /// An iterator over a row's values is large: it is copied where it is used up, and no earlier.
+    /// Encodes a full upsert row. `values` is borrowed because the iterator is large and costly to copy.
     fn upsert<'a>(
         &self,
         values: &(impl Iterator<Item = (usize, ColumnValue<'a>)> + Clone),
@@ -638,10 +638,10 @@ impl RowPlan {
         }
     }
 
-    /// The change's own columns.
+    /// Appends the metadata columns of an append target.
     fn begin_appended(&self, meta: &RowMeta<'_>, origin: &[u8], out: &mut Vec<u8>) {
         if self.csv {
-            // The letter comes first and the sequence number last.
+            // The operation letter is the first field, and the sequence number is the last.
             let mut letter = [0; 4];
             out.extend_from_slice(meta.op.letter().encode_utf8(&mut letter).as_bytes());
             out.extend_from_slice(origin);
@@ -657,7 +657,7 @@ impl RowPlan {
         out.extend_from_slice(origin);
     }
 
-    /// Hands every column to `write`; the first error counts, and so does a column that is not there.
+    /// Calls `write` for each column. Fails at the first error or missing column.
     #[inline]
     fn each<'a>(
         &self,
@@ -665,8 +665,8 @@ impl RowPlan {
         mut write: impl FnMut(&ColumnPlan, ColumnValue<'a>) -> Result<(), Fault>,
     ) -> Result<(), (usize, Fault)> {
         let (mut plans, mut failed) = (self.columns.iter(), None);
-        // Not a loop: a row hands its values out in half the time this way. Behind a fault no ordinal is the next one.
-        // Inlined, the closures save a third of what a number costs.
+        // `fold` iterates over a row twice as fast as a loop, and inlining the closures saves a third of the cost of a
+        // number. After a fault, no ordinal matches `next`.
         let count = values.clone().fold(
             0_usize,
             #[cfg_attr(not(debug_assertions), inline(always))]
@@ -685,7 +685,7 @@ impl RowPlan {
         if count == self.columns.len() { Ok(()) } else { Err(failed.unwrap_or((count, Fault::Absent))) }
     }
 
-    /// One column, with what separates it from the one before.
+    /// Appends one column with its leading separator.
     #[inline(always)]
     fn field(
         &self,
@@ -749,8 +749,8 @@ impl RowPlan {
     }
 }
 
-/// It follows the first field of a row of CSV. In JSON it is the first field of an upserted row, and follows the change's
-/// own fields in an appended one.
+/// Encodes the shard field. In CSV it is the second field. In JSON it comes first for an upsert target, and after the
+/// metadata fields for an append target.
 fn shard_field(shard: &str, mode: Mode, format: Format) -> Box<[u8]> {
     if format == Format::Csv {
         return [&[csv::COLUMN], shard.as_bytes()].concat().into();
@@ -762,7 +762,7 @@ fn shard_field(shard: &str, mode: Mode, format: Format) -> Box<[u8]> {
     field.into()
 }
 
-/// The sequence number and the end of a row of CSV.
+/// Appends the sequence number and the CSV row terminator.
 fn end_csv(meta: &RowMeta<'_>, out: &mut Vec<u8>) {
     out.push(csv::COLUMN);
     push_signed(out, meta.seq);
@@ -789,12 +789,12 @@ pub(crate) fn key_text<'a, 'p>(
     parts.into_iter().map(|(_, text)| text).collect::<Vec<_>>().join(", ")
 }
 
-/// Whether the rows of an event have the same value.
+/// Whether all rows of an event have the same value in this metadata column.
 const fn is_origin(meta: Meta) -> bool {
     matches!(meta, Meta::Gtid | Meta::File | Meta::Pos | Meta::Ts)
 }
 
-/// Where the rows of an event come from, as it stands in each of them.
+/// Caches the encoded binlog metadata that all rows of an event share.
 #[derive(Debug, Default)]
 struct Origin {
     text: Vec<u8>,
@@ -806,7 +806,7 @@ struct Origin {
 }
 
 impl Origin {
-    /// The fields of a row that `meta` tells of, each behind its separator.
+    /// Returns the encoded fields for `meta`, each with its leading separator.
     fn of(&mut self, plan: &RowPlan, meta: &RowMeta<'_>, scratch: &mut Scratch) -> Result<&[u8], (usize, Fault)> {
         let same = self.pos == meta.pos
             && self.ts_micros == meta.ts_micros
@@ -843,7 +843,7 @@ impl Origin {
     }
 }
 
-/// `false`, and nothing is written, if it is not known.
+/// Appends the commit time. If it is unknown, writes nothing and returns `false`.
 fn push_commit_time(out: &mut Vec<u8>, meta: &RowMeta<'_>, zone: &Zone) -> bool {
     meta.ts_micros.is_some_and(|micros| {
         let local = zone.at((micros / 1_000_000).cast_signed(), u32::try_from(micros % 1_000_000).unwrap_or_default());
@@ -851,7 +851,7 @@ fn push_commit_time(out: &mut Vec<u8>, meta: &RowMeta<'_>, zone: &Zone) -> bool 
     })
 }
 
-/// One of the fields that [`Origin`] has.
+/// Appends one of the [`Origin`] fields as CSV.
 pub(super) fn write_meta_csv(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>, zone: &Zone) -> Result<(), Fault> {
     match (which, meta.gtid) {
         (Meta::File, _) => return push_text::<true>(out, meta.file.as_bytes()),

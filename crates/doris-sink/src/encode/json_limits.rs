@@ -20,7 +20,7 @@ struct Scanner {
     after_backslash: bool,
     /// The digits of a `\u` escape that are still to come. The server escapes only control characters that way.
     digits: u8,
-    /// The bytes of the last string.
+    /// The length of the last string, in bytes.
     length: usize,
     /// Whether the last string has a dot.
     has_dot: bool,

@@ -2,11 +2,11 @@
 
 use super::push_json_string;
 
-/// Bytes that are copied at once.
+/// The size of the fixed-length copy, in bytes.
 const BLOCK: usize = 32;
 
-/// What stands in every row before a value: `,"name":`, escaped. One of up to 32 bytes is written as so many, of which the rest is taken
-/// back: the compiler knows the length of that copy, and a call costs more.
+/// The escaped `,"name":` prefix of a value. A short one is written by copying 32 bytes and truncating the excess,
+/// because a fixed-length copy is cheaper than a call to `memcpy`.
 #[derive(Clone, Debug)]
 pub(super) struct Label {
     block: [u8; BLOCK],
@@ -37,7 +37,7 @@ impl Label {
         out.truncate(end);
     }
 
-    /// Without its comma where nothing is before it.
+    /// Appends the prefix. The comma is omitted unless `another` field precedes it.
     #[inline]
     pub(super) fn push_behind(&self, out: &mut Vec<u8>, another: bool) {
         if another {

@@ -25,21 +25,22 @@ pub struct PiecedRow {
     pub sums: Option<LoadSums>,
 }
 
-/// What is left of a row when its pieces are handed over.
+/// The data that remains after a row's chunks have been written out.
 pub(crate) struct Rest {
-    /// With [`Handed::LongValues`], its line.
+    /// The row's line, with [`Streamed::LongValues`].
     pub(crate) line: Vec<u8>,
-    /// In that line.
+    /// The key's location in `line`.
     pub(crate) key: KeySpan,
     pub(crate) extent: Extent,
     pub(crate) row: PiecedRow,
 }
 
-/// What is handed over of a row.
+/// Which parts of a row are written out in chunks.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handed {
     Line,
-    /// The line has [references](super::reference) to them. So many bytes of such values came before.
+    /// Only long values; the line keeps [references](super::reference) to them. Holds the number of bytes written so
+    /// far.
     LongValues(u64),
 }
 
@@ -47,7 +48,7 @@ struct Writer<'w> {
     plan: &'w RowPlan,
     write: &'w mut dyn FnMut(&[u8]),
     handed: Handed,
-    /// What is not handed to it yet.
+    /// Output that has not been flushed yet.
     line: Vec<u8>,
     hasher: Option<LineHasher>,
     to_json: Option<ToJson>,
@@ -58,12 +59,12 @@ impl Writer<'_> {
         self.hasher.iter_mut().for_each(|hasher| hasher.write(text));
     }
 
-    /// Appends a value. Unless it is `whole`, it is handed over as it grows.
+    /// Appends a value. It is flushed in chunks unless `whole` is set.
     fn column(&mut self, column: &ColumnPlan, value: ColumnValue<'_>, whole: bool) -> Result<(), Fault> {
         let (mut quote, mut awkward) = (&b""[..], false);
         let (mut start, before) = (self.line.len(), self.handed);
         self.hash(if column.hashed { &[csv::COLUMN] } else { &[] });
-        // It is hashed as Doris will have it.
+        // Hash the value in the form that Doris stores.
         let value = match value {
             ColumnValue::DecimalText(text) if self.hasher.is_some() => ColumnValue::DecimalText(plain_decimal(text)),
             value => value,
@@ -105,13 +106,13 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Notes that a line of CSV gets a placeholder; `fault` if it may have none.
+    /// Records that a CSV line needs a placeholder. Returns `fault` if placeholders are not allowed.
     fn need_json(&mut self, fault: Fault) -> Result<(), Fault> {
         self.to_json = Some(self.plan.to_json.clone().ok_or(fault)?);
         Ok(())
     }
 
-    /// Leaves a column out.
+    /// Omits a column.
     fn absent(&mut self) -> Result<(), Fault> {
         if self.plan.csv {
             self.need_json(Fault::Absent)?;
@@ -120,7 +121,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// `start`: where the value begins in the line, if it may be handed over.
+    /// Appends text. `start` is the value's offset in the line, or `None` if the value must not be flushed.
     fn text(&mut self, text: &[u8], start: Option<usize>) {
         for part in text.chunks(PIECE) {
             if self.plan.csv {
@@ -138,7 +139,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Hands the end of the line over. Gives the bytes of long values so far.
+    /// Flushes the line from offset `from`. Returns the total size of the long values so far.
     fn hand_over(&mut self, from: usize) -> u64 {
         let end = self.line.drain(from..);
         (self.write)(end.as_slice());
@@ -164,7 +165,8 @@ impl RowEncoder {
         Ok(rest.row)
     }
 
-    /// With [`Handed::LongValues`] a row that is no delete may lack columns, as for [`encode_present`](Self::encode_present).
+    /// Encodes a row in chunks. With [`Streamed::LongValues`], any row but a delete may be partial, as for
+    /// [`encode_present`](Self::encode_present).
     pub(crate) fn handing_over(
         &mut self,
         handed: Handed,
@@ -172,7 +174,7 @@ impl RowEncoder {
         meta: &RowMeta<'_>,
         write: &mut dyn FnMut(&[u8]),
     ) -> Result<Rest, EncodeError> {
-        // Pieces cannot be taken back, so bad values are looked for first.
+        // Written chunks cannot be undone, so replace bad values first.
         let replaced = self.plan.without_bad_values(values, meta)?;
         self.pieces(handed, replaced.as_deref().unwrap_or(values), meta, write)
             .map_err(|(ordinal, fault)| self.plan.error(ordinal, values.iter().copied(), fault))
@@ -203,7 +205,7 @@ impl RowEncoder {
                 continue;
             };
             present.extend((!is_key).then_some(ordinal));
-            // A key of JSON begins behind its comma.
+            // In JSON, the key span excludes the leading comma.
             let start = out.line.len().saturating_add(usize::from(!plan.csv && follows && key.is_empty()));
             if plan.csv {
                 out.line.push(csv::COLUMN)
@@ -228,13 +230,13 @@ impl RowEncoder {
     }
 }
 
-/// The change's own fields before its columns, as they are hashed.
+/// The metadata fields that precede the source columns, in the form that is hashed.
 fn hashed_head(plan: &RowPlan, meta: &RowMeta<'_>) -> Vec<u8> {
     let mut head = meta.op.letter().to_string().into_bytes();
     head.extend(plan.rules.shard.iter().flat_map(|shard| [csv::COLUMN].into_iter().chain(shard.bytes())));
     for (which, _) in &plan.origin_labels {
         head.push(csv::COLUMN);
-        // What CSV cannot carry is written all the same.
+        // Ignore the error: a value that CSV cannot represent is still written.
         write_meta_csv(&mut head, *which, meta, &plan.rules.zone).ok();
     }
     head.push(csv::COLUMN);

@@ -9,14 +9,14 @@ use super::auto::{FOR_COLUMN, push_resolved};
 use super::{Format, RowEncoder};
 use crate::client::{LoadBody, Stored};
 
-/// A byte that UTF-8 never has, that is no placeholder, and that JSON does not escape.
+/// Delimits a reference. This byte never occurs in UTF-8, is not a placeholder, and is not escaped in JSON.
 const MARK: u8 = 0xfb;
-/// From so many bytes on the text of a value is long.
+/// The minimum encoded size of a long value, in bytes.
 pub(super) const LONG: usize = 256;
-/// What is read at a time.
+/// The size of the read buffer.
 const BUFFER: usize = 64 << 10;
 
-/// `awkward`: the value has placeholders. Then so has its reference, which makes the load JSON.
+/// Appends a reference. If the value `needs_json`, the reference gets a placeholder, so the load is converted to JSON.
 pub(super) fn push_reference(line: &mut Vec<u8>, place: Range<u64>, awkward: bool) {
     line.push(MARK);
     line.extend_from_slice(format!("{}-{}", place.start, place.end).as_bytes());
@@ -24,13 +24,13 @@ pub(super) fn push_reference(line: &mut Vec<u8>, place: Range<u64>, awkward: boo
     line.push(MARK);
 }
 
-/// Of what stands between two marks.
+/// Parses the byte range between two marks.
 fn place(reference: &[u8]) -> Option<Range<u64>> {
     let mut numbers = reference.split(|b| !b.is_ascii_digit()).map(|digits| str::from_utf8(digits).ok()?.parse().ok());
     Some(numbers.next()??..numbers.next()??)
 }
 
-/// `converted`: the value is a field of CSV, and its line has become JSON.
+/// Copies a long value to `out`. `converted` means that it is stored as CSV, but its line was converted to JSON.
 fn copy(values: &dyn Stored, place: Range<u64>, converted: bool, out: &mut dyn Write) -> io::Result<()> {
     let (mut text, mut json) = (Vec::new(), Vec::new());
     for at in place.clone().step_by(BUFFER) {

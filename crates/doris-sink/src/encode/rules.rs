@@ -19,9 +19,9 @@ pub enum Conversion {
     Encoded(Binary),
     /// A `BINARY(16)` is the text of a UUID, with the bytes in their order.
     Uuid,
-    /// JSON is Doris' JSON.
+    /// JSON values are stored in a Doris JSON column.
     Json,
-    /// JSON is a VARIANT.
+    /// JSON values are stored in a VARIANT column.
     Variant,
     /// A `BIGINT UNSIGNED` is a BIGINT. Values from 2^63 are an error.
     BigInt,

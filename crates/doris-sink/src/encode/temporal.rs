@@ -12,7 +12,7 @@ const fn digit(n: u32) -> u8 {
     b'0'.wrapping_add(n)
 }
 
-/// The last two digits of each value of a byte.
+/// The last two decimal digits of each number from 0 to 255.
 #[allow(clippy::indexing_slicing, reason = "the compiler would see a wrong one")]
 static PAIRS: [[u8; 2]; 256] = {
     let (mut pairs, mut n) = ([[0; 2]; 256], 0);
@@ -51,7 +51,7 @@ fn clock_text(hour: u32, minute: u32, second: u32) -> [u8; 8] {
     [a, b, b':', c, d, b':', e, f]
 }
 
-/// Whether Doris has this day. (Year 0 counts as no leap year, as with MySQL.)
+/// Whether Doris accepts this date. As in MySQL, year 0 is not a leap year.
 pub(crate) const fn is_valid_date(date: Date) -> bool {
     let year = date.year;
     let days = match date.month {
@@ -64,7 +64,7 @@ pub(crate) const fn is_valid_date(date: Date) -> bool {
     year <= 9999 && date.day >= 1 && date.day <= days
 }
 
-/// Appends a date; false, and nothing written, when Doris has no such date.
+/// Appends a date. If Doris does not accept it, writes nothing and returns `false`.
 pub(crate) fn push_valid_date(out: &mut Vec<u8>, date: Date) -> bool {
     let valid = is_valid_date(date);
     if valid {
@@ -73,7 +73,7 @@ pub(crate) fn push_valid_date(out: &mut Vec<u8>, date: Date) -> bool {
     valid
 }
 
-/// Appends a date and time with `fsp` digits of fraction; false, and nothing written, when Doris has no such moment.
+/// Appends a DATETIME with `fsp` fractional digits. If Doris does not accept it, writes nothing and returns `false`.
 pub(crate) fn push_valid_datetime(out: &mut Vec<u8>, at: &DateTime, fsp: u8) -> bool {
     let valid = is_valid_date(at.date) && at.hour <= 23 && at.minute <= 59 && at.second <= 59 && at.micros <= 999_999;
     if valid {
@@ -86,7 +86,7 @@ pub(crate) fn push_valid_datetime(out: &mut Vec<u8>, at: &DateTime, fsp: u8) -> 
     valid
 }
 
-/// Appends a TIMESTAMP in UTC; false for MySQL's zero value and for what lies beyond year 9999.
+/// Appends a TIMESTAMP in UTC. Returns `false` for MySQL's zero value and for years after 9999.
 pub(crate) fn push_valid_timestamp(out: &mut Vec<u8>, at: Timestamp, fsp: u8) -> bool {
     let zero = at.seconds == 0 && at.micros == 0;
     !zero && push_utc(out, at.seconds, at.micros, fsp)

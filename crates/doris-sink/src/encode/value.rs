@@ -27,10 +27,10 @@ pub(crate) enum Quoting {
     SixtyFour,
 }
 
-/// Greatest size of a value that was compressed in the log.
+/// The maximum decompressed size of a value.
 const MAX_INFLATED: usize = 1 << 30;
 
-/// What a column's values are, resolved once per table.
+/// The kind of a column's values, resolved once per table.
 #[derive(Clone, Debug)]
 #[repr(u8)]
 pub(super) enum Kind {
@@ -68,7 +68,7 @@ pub(super) enum Kind {
     Utf8 {
         padded: bool,
     },
-    /// Hex, padded with zeros to so many bytes.
+    /// Binary data, zero-padded to the given length.
     Binary {
         pad: usize,
     },
@@ -95,7 +95,7 @@ pub(crate) struct ValuePlan {
     invalid_date: InvalidDate,
     /// Set if zero dates become NULL. It counts them.
     zero_dates: Option<Arc<AtomicU64>>,
-    /// Bytes as base64.
+    /// Whether binary values are written as base64.
     pub(super) base64: bool,
     /// Documents go to a JSON or VARIANT column.
     pub(super) parsed_as: Option<Conversion>,
@@ -109,7 +109,7 @@ fn is_base64(binary: Binary, target: Option<DorisType>) -> bool {
 const ZERO_DATE: Date = Date { year: 0, month: 0, day: 0 };
 const ZERO_DATETIME: DateTime = DateTime { date: ZERO_DATE, hour: 0, minute: 0, second: 0, micros: 0 };
 
-/// Appends the text of a document. That of a large one is written apart first, as its length is not known before.
+/// Appends a JSON document as text. A large one goes through `scratch`, because its length is not known in advance.
 fn write_document<'a>(
     out: &mut Vec<u8>,
     scratch: &mut Vec<u8>,
@@ -130,7 +130,7 @@ fn write_document<'a>(
 #[derive(Clone, Debug)]
 pub(super) struct Member {
     pub(super) text: Box<[u8]>,
-    /// For the inside of a JSON string.
+    /// The label, escaped for a JSON string.
     escaped: Box<[u8]>,
 }
 
@@ -144,7 +144,7 @@ impl Member {
         labels.iter().map(member).collect()
     }
 
-    /// Appends it. Whether it needs an escape in JSON, as all does that CSV cannot carry.
+    /// Appends the label and returns whether it needs escaping in JSON. If it does not, it is also safe for CSV.
     fn push<const CSV: bool>(&self, out: &mut Vec<u8>) -> bool {
         push_short(out, if CSV { &self.text } else { &self.escaped });
         self.text.len() != self.escaped.len()
@@ -223,8 +223,7 @@ impl ValuePlan {
         self
     }
 
-    /// Appends `value` as a JSON value, with `scratch` for texts that must be converted first. After an error, what was
-    /// appended is to be thrown away.
+    /// Appends `value` as JSON, using `scratch` for text conversions. After an error, discard the appended bytes.
     pub(crate) fn write(&self, out: &mut Vec<u8>, scratch: &mut Vec<u8>, value: ColumnValue<'_>) -> Result<(), Fault> {
         self.write_as::<false>(out, scratch, value)
     }
@@ -237,7 +236,7 @@ impl ValuePlan {
         scratch: &mut Vec<u8>,
         value: ColumnValue<'_>,
     ) -> Result<(), Fault> {
-        // The most common values are written where they are decoded, which knows their type already.
+        // The common cases are inlined into the decoder, where the value's type is already known.
         match (value, &self.kind) {
             (ColumnValue::Int(n), Kind::Int { .. }) => push_signed(out, n),
             (ColumnValue::UInt(n), Kind::Int { .. }) => push_unsigned(out, n),
@@ -256,7 +255,7 @@ impl ValuePlan {
         Ok(())
     }
 
-    /// The formats differ in quotes, escapes and NULL alone.
+    /// Appends `value` as CSV or JSON. The formats differ only in quoting, escaping and NULL.
     #[inline(never)]
     fn write_as<const CSV: bool>(
         &self,
@@ -349,7 +348,7 @@ impl ValuePlan {
             (Kind::Enum { labels }, ColumnValue::Enum(n)) => write_enum::<CSV>(out, labels, n),
             (Kind::Set { labels }, ColumnValue::Set(bits)) => write_set::<CSV>(out, labels, bits),
             (Kind::Json, ColumnValue::JsonText(text)) => self.write_text::<CSV>(out, scratch, text, Charset::Utf8mb4),
-            // Its text has control characters as escapes, so CSV carries it.
+            // JSON text escapes control characters, so it is always safe for CSV.
             (Kind::Json, ColumnValue::Json(document)) if CSV => {
                 let start = out.len();
                 write_document(out, scratch, document, JsonBinary::write_to)?;
@@ -365,7 +364,7 @@ impl ValuePlan {
             }
             (Kind::Vector, ColumnValue::Vector(bytes)) => self.write_vector::<CSV>(out, bytes),
             (_, ColumnValue::Compressed { value, charset }) => {
-                // It has a buffer of its own: `scratch` is for the conversion of what comes out.
+                // Decompress into a separate buffer, because converting the result needs `scratch`.
                 let mut opened = Vec::new();
                 self.write_as::<CSV>(out, scratch, self.inflate(value, charset, &mut opened)?)
             }
@@ -390,16 +389,16 @@ impl ValuePlan {
         }
     }
 
-    /// What a compressed value is, in `opened`.
+    /// Decompresses a value into `opened`.
     pub(super) fn inflate<'o>(
         &self,
         value: Compressed<'_>,
         charset: Charset,
         opened: &'o mut Vec<u8>,
     ) -> Result<ColumnValue<'o>, Fault> {
-        // Other character sets take at most four bytes for one of UTF-8.
+        // Other character sets need at most four times as many bytes as UTF-8.
         let limit = usize::try_from(self.limit).unwrap_or(usize::MAX).saturating_mul(4).min(MAX_INFLATED);
-        // A vector that doubles is copied each time. What is reserved for a wrong size is never touched.
+        // Reserve up front to avoid reallocation. If the stated size is too large, the extra memory is never touched.
         opened.try_reserve_exact(usize::try_from(value.stated_len()).unwrap_or(0).min(limit).saturating_add(1)).ok();
         value.inflate(limit, opened).map_err(|_| Fault::Malformed)?;
         Ok(match charset {
@@ -408,7 +407,7 @@ impl ValuePlan {
         })
     }
 
-    /// Appends as a JSON value what [`write_csv`](Self::write_csv) has written.
+    /// Converts a field from [`write_csv`](Self::write_csv) to JSON and appends it.
     #[inline]
     pub(super) fn write_field(&self, out: &mut Vec<u8>, field: &[u8]) {
         match self.kind {
@@ -433,7 +432,7 @@ impl ValuePlan {
         )
     }
 
-    /// A value that the column takes, whatever it is: of a row that is deleted.
+    /// Appends a valid dummy value, for a missing column of a deleted row.
     pub(crate) fn write_anything<const CSV: bool>(&self, out: &mut Vec<u8>) {
         let (text, is_quoted) = match &self.kind {
             _ if self.nullable => return push_null::<CSV>(out),
@@ -480,7 +479,7 @@ impl ValuePlan {
         }
     }
 
-    /// The same for the inside of a JSON string whose only escapes are of one byte.
+    /// Checks the unescaped length of a JSON string in which each escape is a backslash and one byte.
     fn fits_escaped(&self, text: &[u8]) -> Result<(), Fault> {
         if self.fits(text.len()).is_ok() {
             return Ok(());
@@ -495,7 +494,7 @@ impl ValuePlan {
         self.fits(length)
     }
 
-    /// A text as UTF-8 that the target column takes; converted in `scratch` if need be.
+    /// Returns the text as UTF-8 and checks that it fits the target column. Any conversion uses `scratch`.
     fn text<'t>(&self, bytes: &'t [u8], charset: Charset, scratch: &'t mut Vec<u8>) -> Result<&'t [u8], Fault> {
         let text = if charset.is_utf8() && charset != Charset::Ascii {
             simdutf8::basic::from_utf8(bytes).map_err(|_| Fault::BadText)?.as_bytes()
@@ -651,7 +650,7 @@ fn push_bounded(out: &mut Vec<u8>, n: Option<u64>, max: u64) -> Result<(), Fault
     n.filter(|n| *n <= max).map(|n| push_unsigned(out, n)).ok_or(Fault::OutOfRange { max })
 }
 
-/// Large numbers without the plus of their exponent.
+/// Appends a formatted float without the `+` in its exponent.
 fn push_float(out: &mut Vec<u8>, text: &str) {
     match text.as_bytes() {
         [mantissa @ .., b'+', a, b] => out.extend(mantissa.iter().chain([a, b])),
@@ -711,7 +710,7 @@ mod tests {
         ColumnValue::Text { bytes, charset }
     }
 
-    /// The conformance check T21 of a Stream Load encoder: what often gets lost on the way.
+    /// Conformance check T21: values that Stream Load encoders often corrupt.
     #[test]
     fn every_type_is_written_as_documented() {
         use ColumnType as M;
@@ -779,7 +778,7 @@ mod tests {
             let column = column(ty, charset);
             let found = written(&column, value, Quoting::Wide).unwrap();
             assert_eq!(found, expected, "{column:?}");
-            // And it is JSON that an independent reader takes.
+            // An independent parser must accept the output.
             serde_json::from_str::<serde_json::Value>(&found).unwrap();
         }
     }

@@ -6,22 +6,22 @@ use super::escape::push_escaped;
 use super::value::{Kind, ValuePlan};
 use super::{Fault, PIECE, csv, json_limits};
 
-/// No piece is so short that it could be taken for `\N`, in any character set.
+/// The minimum size of a chunk, so that none can be mistaken for `\N` in any character set.
 const LEAST: usize = 9;
 
-/// A part of a field of CSV.
+/// A chunk of a CSV field.
 pub(super) enum Piece<'t> {
     Null,
     Plain(&'t [u8]),
-    /// CSV cannot carry it.
+    /// A chunk that CSV cannot represent.
     Awkward(&'t mut [u8]),
 }
 
-/// Where a letter begins, at [`PIECE`] or just behind it. In a text that is not of its character set: anywhere.
+/// A character boundary at or just after [`PIECE`]. For invalid text, the offset is arbitrary.
 fn letter_behind_piece(bytes: &[u8], charset: Charset, scratch: &mut Vec<u8>) -> usize {
     let begins_a_letter = |at: &usize| match bytes.split_at_checked(*at) {
         Some((_, [next, ..])) if charset.is_utf8() => next & 0xc0 != 0x80,
-        // In the other sets no byte tells by itself.
+        // In other multi-byte character sets, a single byte does not show where a character starts.
         Some((before, _)) if charset.max_char_bytes() > 1 => {
             scratch.clear();
             charset.decode(before, scratch).is_ok()
@@ -52,7 +52,7 @@ impl ValuePlan {
         })
     }
 
-    /// Hands what [`write_csv`](Self::write_csv) writes to `take`, in at least one piece.
+    /// Passes the output of [`write_csv`](Self::write_csv) to `take`, in one or more chunks.
     pub(super) fn pieces(
         &self,
         value: ColumnValue<'_>,
@@ -75,7 +75,7 @@ impl ValuePlan {
                 let mut taken = Ok(());
                 let written = document.write_in_pieces(PIECE, &mut |text| {
                     length = length.saturating_add(text.len());
-                    // Its text has control characters as escapes, so CSV carries it.
+                    // JSON text escapes control characters, so it is always safe for CSV.
                     taken = taken.and_then(|()| take(Piece::Plain(text)));
                 });
                 written.map_err(|_| Fault::Malformed).and(taken)?;
@@ -93,7 +93,7 @@ impl ValuePlan {
                         Err(fault) => return Err(fault),
                     })?;
                     if next.is_none() && length == 0 {
-                        // It was judged as a whole.
+                        // The value was not split, so its length is already checked.
                         return Ok(());
                     }
                     length = length.saturating_add(text.len());
@@ -103,7 +103,7 @@ impl ValuePlan {
         self.fits(length)
     }
 
-    /// As [`write`](Self::write), but what `out` has is handed to `write` before each piece of a text.
+    /// Like [`write`](Self::write), but flushes `out` to `write` before each chunk of text.
     pub(crate) fn write_in_pieces(
         &self,
         out: &mut Vec<u8>,
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn texts_of_every_character_set_are_cut_between_their_letters() {
-        // One letter of ASCII, and letters of each length that have no byte of it, or bytes that look like it.
+        // Each case has one ASCII character, and characters of each encoded length, some with bytes in the ASCII range.
         let sets: [(Charset, &[u8], &[u8]); 8] = [
             (Charset::Utf8mb4, b"a", "é€🎈".as_bytes()),
             (Charset::Utf16, b"\0a", b"\xd8\x3c\xdf\x88\x20\xac"),

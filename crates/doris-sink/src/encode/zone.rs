@@ -21,9 +21,9 @@ pub struct Zone(Option<Arc<Rules>>);
 struct Rules {
     name: String,
     zone: TimeZone,
-    /// The second before which each offset applies, in ascending order up to [`END`].
+    /// Pairs of (exclusive end time, UTC offset) in seconds, ascending up to [`END`].
     spans: Vec<(i64, i32)>,
-    /// The first span that reaches into each part of that range.
+    /// For each interval of 2^23 seconds, the index of the first span that overlaps it.
     index: Vec<usize>,
 }
 
@@ -105,7 +105,7 @@ impl Zone {
         self.0.as_ref().map_or(&[], |rules| &rules.spans)
     }
 
-    /// Whether it changes no value.
+    /// Whether the zone is equivalent to UTC.
     #[must_use]
     pub const fn is_utc(&self) -> bool {
         self.0.is_none()

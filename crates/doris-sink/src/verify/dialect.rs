@@ -7,12 +7,12 @@ use super::line_hash;
 use crate::error::SinkError;
 use crate::types::DorisType;
 
-/// How back ends print a DOUBLE.
+/// How BEs print a DOUBLE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Digits {
-    /// The shortest text that reads back: up to Doris 3.
+    /// The shortest text that round-trips (up to Doris 3).
     Shortest,
-    /// Sixteen digits, which neighbours may share: Doris 4.
+    /// Sixteen digits, so adjacent values may print the same (Doris 4).
     Sixteen,
 }
 
@@ -41,7 +41,7 @@ impl Digits {
         }
     }
 
-    /// With what the printed text has lost.
+    /// Prints `n`, then `~` and the rounding error of that text.
     fn exactly(self, n: f64) -> String {
         let text = self.print(n);
         let rest = n - text.parse().unwrap_or(n);
@@ -66,7 +66,7 @@ const DOUBLES: [f64; 13] = [
     5e-324,
 ];
 const FLOATS: [f32; 8] = [0.0, -0.0, 0.1, 718.71, -16_107_050.0, 1e-5, f32::MAX, f32::MIN_POSITIVE];
-/// Rounded to sixteen digits these are no DOUBLE any more.
+/// These values overflow a DOUBLE when they are rounded to sixteen digits.
 const GREATEST: [f64; 4] = [f64::MAX, f64::MAX.next_down(), f64::MIN, f64::MIN.next_up()];
 /// Values that must be printed as they are written.
 const PLAIN: [(DorisType, &[&str]); 8] = [
@@ -92,7 +92,7 @@ pub(super) fn printed(c: &str, ty: DorisType) -> String {
     }
 }
 
-/// A constant that a back end computes: a front end would print it in Java's way.
+/// A constant expression that a BE must evaluate. If the FE folded it, the result would have Java's formatting.
 fn unfolded(text: &str, ty: DorisType) -> String {
     printed(&format!("CAST(CONCAT('{text}',REPEAT('0',CAST(number AS INT))) AS {ty})"), ty)
 }
@@ -155,7 +155,7 @@ impl Dialect {
         self.hashes_lines
     }
 
-    /// `None`: the expression gives NULL.
+    /// The expected text of a DOUBLE. `None` if Doris returns NULL for it.
     pub(super) fn double(&self, n: f64) -> Option<String> {
         match GREATEST.iter().zip(&self.greatest).find(|(greatest, _)| **greatest == n) {
             Some((_, text)) => text.clone(),

@@ -55,7 +55,7 @@ impl SinkKey {
                 self.0.extend_from_slice(digits);
             }
             Some(text) => {
-                // UTF-8 has no byte 255, so 0 is free for the end.
+                // UTF-8 never contains 255, so adding 1 to each byte frees 0 for the terminator.
                 self.0.push(TEXT);
                 self.0.extend(text.iter().map(|b| b.saturating_add(1)));
                 self.0.push(0);

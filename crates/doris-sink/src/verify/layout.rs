@@ -28,7 +28,7 @@ pub struct LeftOut {
 #[derive(Clone, Debug)]
 struct Compared {
     name: String,
-    /// In the source table.
+    /// The column's ordinal in the source table.
     ordinal: usize,
     nullable: bool,
     printer: Printer,
@@ -66,7 +66,7 @@ impl Compared {
 /// The plan for comparing an upsert target with its source.
 #[derive(Clone, Debug)]
 pub struct Layout {
-    /// As statements name it.
+    /// The table's name, quoted for SQL.
     pub(super) table: String,
     /// In the source's order.
     columns: Vec<Compared>,
@@ -263,7 +263,7 @@ impl Layout {
         key
     }
 
-    /// The key that Doris has printed.
+    /// Parses a key from Doris' output.
     pub(super) fn read_key(&self, text: &[u8]) -> Option<SinkKey> {
         let (text, mut key) = (RowText(text.to_vec()), SinkKey::default());
         let mut fields = text.fields();
@@ -342,7 +342,7 @@ impl Layout {
     }
 }
 
-/// The type that DESC prints so.
+/// Parses a type as DESC prints it.
 pub(super) fn stored_type(described: &str) -> Option<DorisType> {
     if DorisType::Boolean.matches_described(described) { Some(DorisType::Boolean) } else { DorisType::parse(described) }
 }

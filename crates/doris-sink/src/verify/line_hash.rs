@@ -34,7 +34,7 @@ fn with_words(hash: u32, words: &[[u8; 4]]) -> u32 {
     })
 }
 
-/// Takes the `rest` of a text of this `length`.
+/// Hashes the trailing bytes `rest` and finalizes the hash. `length` is the total input length.
 #[inline]
 fn finish(hash: u32, rest: &[u8], length: usize) -> i32 {
     let (words, rest) = rest.as_chunks();
@@ -45,11 +45,11 @@ fn finish(hash: u32, rest: &[u8], length: usize) -> i32 {
     (hash ^ hash >> 16).cast_signed()
 }
 
-/// The hash of a text that comes in pieces.
+/// Computes [`line_hash`] incrementally.
 pub(crate) struct LineHasher {
     hash: u32,
     length: usize,
-    /// Less than a word.
+    /// Buffered bytes that do not yet fill a 32-bit word.
     rest: Vec<u8>,
 }
 
@@ -90,11 +90,11 @@ impl LoadSums {
     }
 }
 
-/// Sums the hashes of lines, eight at a time: each step of one hash has to wait for the one before.
+/// Sums the hashes of lines. It hashes eight lines in parallel, because the steps of one hash are sequential.
 #[derive(Debug, Default)]
 pub(crate) struct LineSums {
     sums: LoadSums,
-    /// The lines that wait, and where each ends.
+    /// The buffered lines, and their end offsets.
     text: Vec<u8>,
     ends: [usize; 8],
     waiting: usize,
@@ -130,7 +130,8 @@ impl LineSums {
     }
 }
 
-/// The hashes of as many bytes as all lines have, and how many these are.
+/// Hashes eight lines with SIMD, up to the last full block of the shortest. Returns the hash states and the number of
+/// bytes consumed from each line.
 #[inline(always)]
 #[allow(clippy::arithmetic_side_effects, reason = "lanes wrap around")]
 fn side_by_side<S: Simd>(simd: S, lines: &[&[u8]; 8]) -> ([u32; 8], usize) {
@@ -150,7 +151,7 @@ fn side_by_side<S: Simd>(simd: S, lines: &[&[u8]; 8]) -> ([u32; 8], usize) {
     (hash.to_array(), blocks * 16)
 }
 
-/// The first words of the blocks `at` of four lines, their second ones, and so on.
+/// Transposes block `at` of four lines: vector `i` holds word `i` of each line.
 #[inline(always)]
 fn turned<S: Simd>(simd: S, [a, b, c, d]: [&[u8]; 4], at: usize) -> [u32x4<S>; 4] {
     #[inline(always)]

@@ -40,9 +40,9 @@ pub struct LoadedRows {
 #[derive(Debug)]
 pub struct Session {
     client: Arc<DorisClient>,
-    /// With the time of its last statement.
+    /// The open connection, and the time of its last statement.
     connection: Option<(Connection, Instant)>,
-    /// Asked once for each connection: the cluster may have been upgraded.
+    /// Detected again for each connection, because the cluster may have been upgraded.
     dialect: Option<Dialect>,
 }
 
@@ -84,7 +84,7 @@ impl Session {
         Ok(self.dialect.insert(dialect).clone())
     }
 
-    /// A connection whose front end has replayed what the master has.
+    /// Returns a connection whose FE has caught up with the master.
     async fn synced(&mut self) -> Result<Connection, SinkError> {
         if let Some((mut connection, used)) = self.connection.take()
             && used.elapsed() < IDLE

@@ -78,7 +78,7 @@ impl<'t> FromIterator<Field<'t>> for RowText {
     }
 }
 
-/// The same of expressions, in Doris' SQL.
+/// The SQL expression that builds a [`RowText`] from these expressions.
 pub(super) fn framed(texts: impl Iterator<Item = String>) -> String {
     let fields: Vec<String> = texts.map(|x| format!("IFNULL(CONCAT(LENGTH({x}),':',{x}),'N')")).collect();
     format!("CONCAT({})", fields.join(","))

@@ -9,7 +9,7 @@ use crate::encode::{Conversion, Zone, unpadded, uuid};
 use crate::types::DorisType;
 
 const EPOCH: Date = Date { year: 1970, month: 1, day: 1 };
-/// The server's own limit of a value.
+/// MySQL's maximum size of a value.
 const MAX_INFLATED: usize = 1 << 30;
 
 /// How the values of one column are printed.
@@ -19,14 +19,14 @@ pub(super) struct Printer {
     /// Its type in Doris, which may be wider than needed.
     pub(super) stored: DorisType,
     pub(super) base64: bool,
-    /// Dates that Doris lacks are 1970-01-01, not NULL.
+    /// Whether invalid dates are stored as 1970-01-01 instead of NULL.
     pub(super) epoch: bool,
     pub(super) conversion: Option<Conversion>,
     pub(super) zone: Zone,
 }
 
 impl Printer {
-    /// Makes `out` the text. `None`: NULL, which also stands for a value that no load can carry.
+    /// Replaces `out` with the value's text. Returns `None` for NULL and for a value that cannot be loaded.
     pub(super) fn print(&self, value: ColumnValue<'_>, dialect: &Dialect, out: &mut Vec<u8>) -> Option<()> {
         out.clear();
         let mut push = |text: &str| out.extend_from_slice(text.as_bytes());
@@ -35,7 +35,7 @@ impl Printer {
             ColumnValue::Int(n) => push(itoa::Buffer::new().format(n)),
             ColumnValue::UInt(n) | ColumnValue::Bit(n) => push(itoa::Buffer::new().format(n)),
             ColumnValue::Year(n) => push(itoa::Buffer::new().format(n)),
-            // A DOUBLE has read the text that was sent.
+            // A DOUBLE column holds the parsed text of the FLOAT, not its widened value.
             ColumnValue::Float(n) if self.stored == DorisType::Double => {
                 push(&dialect.double(crate::encode::float_text(&mut zmij::Buffer::new(), n).parse().ok()?)?);
             }
@@ -90,7 +90,7 @@ impl Printer {
         match self.conversion {
             Some(Conversion::Text) => Self { conversion: None, ..self.clone() }.binary(text.as_bytes(), &mut out)?,
             Some(Conversion::Uuid) => return Some(text.replace('-', "")),
-            // It stands for the zero value, which has no zone.
+            // This is the substitute for a zero date, so no time zone applies.
             _ if self.epoch && text.starts_with("1970-01-01 00:00:00") => return Some(text.to_owned()),
             _ if matches!(self.source, ColumnType::Timestamp { .. } | ColumnType::OldTimestamp { .. }) => {
                 return self.zone.utc_text(text);

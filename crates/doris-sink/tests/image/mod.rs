@@ -1,5 +1,5 @@
-//! The short way from images to lines, and huge rows in pieces, against the general writer: the same bytes, keys and refusals, for sound images and damaged
-//! ones. Seeded; `MILLSTREAM_LONG` tries twenty times as many.
+//! Compares the fast path and the chunked encoder with the general encoder. Bytes, keys and errors must match for valid
+//! and corrupt row images. The tests are seeded, and `MILLSTREAM_LONG` runs twenty times as many cases.
 
 mod random;
 
@@ -97,7 +97,7 @@ impl Table {
         batch
     }
 
-    /// By the general writer, up to the first refusal.
+    /// Encodes the images with the general encoder, up to the first error.
     fn general(&self, encoder: &RowEncoder, images: &[(Op, Vec<u8>)], first: &RowMeta<'_>) -> (Batch, Option<String>) {
         let mut lines = Lines::default();
         let result = (0..).zip(images).try_for_each(|(n, (op, image))| {
@@ -158,8 +158,8 @@ impl Table {
         }
     }
 
-    /// Compares rows whose long values wait outside of the batch: one that lacks a third of its columns or none, and onto it the
-    /// others, with the first one's key.
+    /// Compares rows whose long values are stored outside the batch. The first row is full or lacks a third of its
+    /// columns. The others get its key and are merged into it.
     fn compare_references(&self, images: &[(Op, Vec<u8>)], first: &RowMeta<'_>) -> usize {
         let (mut whole, mut batch) = (Batch::new(Mode::Upsert), Batch::new(Mode::Upsert));
         let (mut encoder, mut long) = (self.encoder.clone(), Long(Vec::new()));
@@ -180,7 +180,7 @@ impl Table {
             assert_eq!(pushed.ok(), whole.push(&mut encoder, values.iter().copied(), &meta).ok());
         }
         let told = |body: &Body, text: Vec<u8>| {
-            // The order of a line's fields depends on who wrote it.
+            // The field order differs between the encoders.
             let fields = serde_json::from_slice::<serde_json::Value>(&text).ok();
             (body.rows, body.seq_range, body.columns.clone(), fields.ok_or(text))
         };
@@ -210,7 +210,7 @@ impl Table {
         );
     }
 
-    /// The sum of the rows' hashes, by the general writer's fields without their placeholders.
+    /// The expected sum of the row hashes, computed from the general encoder's fields with placeholders resolved.
     fn hashes(&self, images: &[(Op, Vec<u8>)], first: &RowMeta<'_>) -> i64 {
         let hashed =
             |name: &str| self.target.columns.iter().any(|column| column.name == name && is_hashed(column.doris_type));
@@ -225,7 +225,7 @@ impl Table {
         self.general(&self.csv, images, first).0.live().unwrap().map(|row| hash(row.line)).sum()
     }
 
-    /// Compares both ways. Gives the rows that were hashed, which only the short way does.
+    /// Compares both encoders. Returns the number of hashed rows, which are those that took the fast path.
     fn compare(&self, images: &[(Op, Vec<u8>)], first: &RowMeta<'_>) -> u64 {
         let (mut lines, mut encoder) =
             (Lines::default(), ImageEncoder::new(&self.encoder, &self.logged, Some(&self.ordinals)));
@@ -325,7 +325,7 @@ fn a_layout_finds_the_ends_of_images_and_takes_no_other_key_for_the_same() {
         let read = |(at, rest): (usize, Option<_>)| {
             (at, rest.map_or(ColumnValue::Null, |rest| schema.columns[at].read(rest).unwrap().0))
         };
-        // The values of a row end at an invalid one.
+        // Iteration stops at the first invalid value.
         let expected: Vec<_> = Row::of_image(&one, &schema).values().filter(|(at, _)| picked.contains(at)).collect();
         let picker = ColumnPicker::new(&schema, &picked).unwrap();
         let found: Vec<_> = picker.find(&one).take(expected.len()).map(read).collect();

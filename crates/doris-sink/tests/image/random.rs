@@ -14,7 +14,7 @@ pub(crate) fn number(rng: &mut Rng) -> u64 {
     if rng.u8(..4) == 0 { size.wrapping_neg() } else { size }
 }
 
-/// Up to `last`, often at an end, and seldom one more.
+/// A number from `first` to `last`. It is often one of the bounds, and occasionally `last + 1`.
 fn part(rng: &mut Rng, first: u64, last: u64) -> u64 {
     match rng.u8(..200) {
         0 => last + 1,
@@ -46,7 +46,7 @@ fn text(rng: &mut Rng, longest: usize) -> String {
     text
 }
 
-/// A value of a document in the small binary form.
+/// A random value in MySQL's small binary JSON format.
 fn json(rng: &mut Rng, ty: u8, depth: u8) -> Vec<u8> {
     match ty {
         0 | 2 => {

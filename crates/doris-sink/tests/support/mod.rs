@@ -1,5 +1,4 @@
-//! A server whose every answer is scripted, over real sockets. It reads HTTP by itself, so that it sees exactly what was
-//! sent.
+//! A scripted HTTP server on a real socket. It has its own parser, so tests see exactly what was sent.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -11,14 +10,14 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
-/// One request as it came.
+/// A received request.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Request {
     pub(crate) method: String,
     pub(crate) target: String,
     /// Names in lower case.
     pub(crate) headers: HashMap<String, String>,
-    /// As much as was read before the answer.
+    /// The part of the body that was read before the reply.
     pub(crate) body: Vec<u8>,
 }
 
@@ -37,11 +36,11 @@ pub(crate) enum Act {
     EarlyReply(String),
     /// Read the body, close without an answer.
     Lose,
-    /// Read so many bytes of the body, then close.
+    /// Read this many bytes of the body, then close.
     CutAt(usize),
     /// Read the body and never answer.
     Hang,
-    /// First wait.
+    /// Wait, then perform the inner action.
     Delay(Duration, Box<Self>),
 }
 
@@ -62,12 +61,12 @@ impl Drop for Server {
 }
 
 impl Server {
-    /// `script` gets each request, its body not read yet, and how many came before it.
+    /// Starts a server. `script` receives each request before its body is read, and the request's index.
     pub(crate) async fn start(script: impl Fn(&Request, usize) -> Act + Send + Sync + 'static) -> Self {
         Self::start_with(script, None).await
     }
 
-    /// The same over TLS, with the certificate of `tests/fixtures/tls`.
+    /// Like `start`, over TLS with the certificate in `tests/fixtures/tls`.
     pub(crate) async fn start_tls(script: impl Fn(&Request, usize) -> Act + Send + Sync + 'static) -> Self {
         let certificate = CertificateDer::from_pem_slice(include_bytes!("../fixtures/tls/server.pem")).unwrap();
         let key = PrivateKeyDer::from_pem_slice(include_bytes!("../fixtures/tls/server.key")).unwrap();

@@ -13,13 +13,13 @@ use super::window::Window;
 use crate::encode::Zone;
 use crate::encode::value::{Kind, Member, ValuePlan};
 
-/// A value that has its length before it.
+/// The layout of a length-prefixed value.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Counted {
     length_bytes: u8,
-    /// The bits of four bytes that are the length.
+    /// Extracts the length prefix from a 4-byte read.
     mask: u32,
-    /// The most that both source and target allow.
+    /// The maximum length that both source and target allow.
     longest: u32,
 }
 
@@ -44,10 +44,10 @@ impl Counted {
     }
 }
 
-/// Bytes of the largest image that goes the short way.
+/// The maximum size of a row image on the fast path, in bytes.
 pub(super) const MAX_IMAGE: usize = 16 << 10;
 
-/// How a column's value gets from an image into its line.
+/// How a column's value is converted from the row image to CSV.
 #[derive(Clone, Debug)]
 #[repr(u8)]
 pub(super) enum Field {
@@ -90,12 +90,12 @@ pub(super) enum Field {
         bytes: u8,
         labels: Box<[ShortLabel]>,
     },
-    /// By the general writer, or not at all.
+    /// No fast path. The general encoder handles the value if the target needs it.
     Other,
 }
 
 impl Field {
-    /// `column` is as the log has it, which need not be what `plan` was made for.
+    /// `column` is the definition in the binlog. It may differ from the one that `plan` was built for.
     pub(super) fn new(column: &Column, plan: &ValuePlan) -> Option<Self> {
         use ColumnType as T;
         let int = |unsigned: bool, bytes| if unsigned { Self::Unsigned { bytes } } else { Self::Signed { bytes } };
@@ -147,8 +147,8 @@ impl Field {
         })
     }
 
-    /// Writes the value at `from`; gives the places behind it in the image and in the line. `unchecked` becomes the place of the
-    /// line's first text that may not be UTF-8.
+    /// Encodes the value at `from`, and returns its end offsets in the image and in the line. `unchecked` is set to the
+    /// offset of the line's first text that needs UTF-8 validation.
     #[inline(always)]
     pub(super) fn write<S: Simd>(
         &self,

@@ -23,7 +23,7 @@ const STRING: u8 = 12;
 
 const MAX_DEPTH: u8 = 32;
 
-/// A document that is an object or an array.
+/// Prints a document whose root is an object or an array.
 #[inline(always)]
 pub(super) fn document<S: Simd>(
     simd: S,
@@ -32,7 +32,7 @@ pub(super) fn document<S: Simd>(
     out: &mut Window,
     at: usize,
 ) -> Option<usize> {
-    // Entries of a hostile document may all point at one large child.
+    // Limit the output: all entries of a malicious document may point to one large child.
     let limits = Limits { text_end: (at + 8 * bytes.len()).min(SIZE / 2) as u32, depth: MAX_DEPTH };
     match image.byte(bytes.start) {
         OBJECT => container::<S, true>(simd, image, bytes.start + 1..bytes.end, out, at, limits),
@@ -47,7 +47,7 @@ struct Limits {
     depth: u8,
 }
 
-/// A function of its own, as it calls itself, with the instructions that `simd` stands for.
+/// Prints an object or array. It is recursive and cannot be inlined, so it enables the `simd` target features itself.
 fn container<S: Simd, const IS_OBJECT: bool>(
     simd: S,
     image: &Window,
@@ -120,7 +120,7 @@ fn members<S: Simd, const IS_OBJECT: bool>(
     Some(out.put(if count > 0 { at - 2 } else { at }, if IS_OBJECT { *b"}" } else { *b"]" }))
 }
 
-/// Without its closing quote. `end` is that of its container.
+/// Prints a string without its closing quote. `end` is the end offset of its container.
 #[inline(always)]
 fn string<S: Simd>(
     simd: S,
@@ -136,7 +136,7 @@ fn string<S: Simd>(
         _ => None,
     };
     let at = out.put(at, *b"\"");
-    // With escapes it must not wrap around the window.
+    // The escaped string must not wrap around the window.
     if text.end > end || at > SIZE / 3 {
         None
     } else {

@@ -15,14 +15,14 @@ use crate::encode::{KeySpan, Op, RowMeta};
 use crate::table::{Meta, Mode};
 use crate::verify::LineSums;
 
-/// Where a thread writes its lines.
+/// The per-thread buffers for encoding a line.
 pub(super) struct Desk {
     image: Window,
     line: Window,
-    /// Where each *part* of the line begins, and where the last one ends. Part 0 is what stands before the columns; each of the
-    /// source's columns is one, with the separator before it; then come the sequence number and the computed columns.
+    /// The start offset of each *part* of the line, and the end of the last. Part 0 is the prefix before the columns.
+    /// Then come the source columns with their leading separators, the sequence number, and the computed columns.
     starts: Vec<usize>,
-    /// For the general writer.
+    /// The output buffer for values that fall back to the general encoder.
     value: Vec<u8>,
     scratch: Vec<u8>,
 }
@@ -54,13 +54,13 @@ impl Desk {
 #[derive(Debug)]
 struct Step {
     field: Field,
-    /// The column's place in the bitmap of NULLs.
+    /// The column's position in the NULL bitmap.
     null_byte: u16,
     null_bit: u8,
-    /// The target has the column, and takes NULL in it.
+    /// Whether the target has this column and allows NULL in it.
     takes_null: bool,
     ordinal: u16,
-    /// Its ordinal as the target knows it.
+    /// The column's ordinal in the target's schema.
     shown: Option<u16>,
 }
 
@@ -72,22 +72,22 @@ pub(super) struct LinePlan {
     steps: Vec<Step>,
     /// The target's columns in the order of a line: ordinal and part.
     columns: Vec<(usize, usize)>,
-    /// Runs of parts: all that are sent, in their order, and those of the hash.
+    /// Ranges of consecutive parts: those to send, in output order, and those to hash.
     sent: Vec<Range<usize>>,
     hashed: Vec<Range<usize>>,
-    /// Where the key of an upsert target begins and ends: a run in `sent`, and a part at or within its bounds.
+    /// The start and end of an upsert target's key, each as (index into `sent`, part index).
     key: Option<[(usize, usize); 2]>,
     /// The ordinals of the target's columns that are not in the image, ascending.
     pub(super) computed: Vec<usize>,
 }
 
-/// Parts that follow each other, as ranges.
+/// Groups consecutive part indexes into ranges.
 fn runs(parts: &[usize]) -> Vec<Range<usize>> {
     parts.chunk_by(|a, b| a + 1 == *b).filter_map(|run| Some(*run.first()?..run.last()? + 1)).collect()
 }
 
 impl LinePlan {
-    /// `shown` gives the target's ordinal of a column of `schema`. `None` unless these are in order.
+    /// `shown` maps each column of `schema` to its ordinal in the target. Returns `None` unless these are ascending.
     pub(super) fn new(
         schema: &Arc<TableSchema>,
         rows: &Arc<RowPlan>,
@@ -127,7 +127,7 @@ impl LinePlan {
         Some(Self { schema, rows, steps, columns, sent: sent_runs, key, hashed: runs(&hashed), computed })
     }
 
-    /// Writes what all lines of an event begin with, behind the byte that tells the operation. Gives its end.
+    /// Writes the prefix that all lines of an event share, after the operation byte. Returns its end offset.
     pub(super) fn begin(&self, desk: &mut Desk, meta: &RowMeta<'_>) -> Option<usize> {
         desk.starts.resize(self.steps.len() + 3, 0);
         let (out, mut at) = (&mut desk.line, 1);
@@ -157,7 +157,8 @@ impl LinePlan {
         Some(out.put(at, [COLUMN]))
     }
 
-    /// Writes the parts of a line behind what [`begin`](Self::begin) wrote. After `None` that is lost, too.
+    /// Writes the parts of a line after the prefix from [`begin`](Self::begin). After `None`, the prefix is invalid
+    /// too.
     #[inline(always)]
     pub(super) fn write<S: Simd>(
         &self,
@@ -199,7 +200,7 @@ impl LinePlan {
         *end = number::signed(out, at, meta.seq);
         // Separators and quotes are ASCII, so the line is UTF-8 if and only if each of its texts is.
         let is_text = unchecked == usize::MAX || simdutf8::basic::from_utf8(out.slice(unchecked..at)?).is_ok();
-        // A value that was begun in the first half and given up has not wrapped around.
+        // If the line ends in the first half of the window, no abandoned value can have wrapped around.
         (is_text && from == bytes.len() && *end < SIZE / 2).then_some(())
     }
 
@@ -216,7 +217,7 @@ impl LinePlan {
         Some(())
     }
 
-    /// Has the general writer put a value into `text`. Gives the place behind it in the image.
+    /// Encodes a value into `text` with the general encoder. Returns the value's end offset in the image.
     #[cold]
     fn general(
         &self,

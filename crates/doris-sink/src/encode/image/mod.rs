@@ -51,12 +51,12 @@ struct Table {
     line: Option<LinePlan>,
 }
 
-/// Lines, and what is known of all of them.
+/// Encoded lines and their metadata.
 #[derive(Debug, Default)]
 pub(crate) struct Encoded {
     pub(crate) text: Vec<u8>,
     pub(crate) to_json: Option<ToJson>,
-    /// Append: of those that went the short way.
+    /// For an append target, the checksum of the lines that took the fast path.
     pub(crate) sums: LineSums,
 }
 
@@ -84,7 +84,7 @@ impl ImageEncoder {
         &self.rows
     }
 
-    /// Appends a line for each image of an event, and tells `took` where it begins and where its key is.
+    /// Appends a line for each row image of an event, and passes the line's offset and key span to `on_line`.
     #[inline]
     pub(crate) fn encode<'i>(
         &mut self,
@@ -130,7 +130,7 @@ impl ImageEncoder {
         key.map_or_else(|| self.rows.waiting(&mut out.to_json, general), Ok)
     }
 
-    /// `begun`: how much of the desk's line is that of every row of this event.
+    /// Tries the fast path for one image. `begun` is the length of the event's shared prefix in the line buffer.
     fn short(
         &mut self,
         desk: &mut Desk,
@@ -152,7 +152,7 @@ fn write(line: &LinePlan, desk: &mut Desk, at: usize, image: &[u8], meta: &RowMe
     dispatch!(Level::new(), simd => line.write(simd, desk, at, image, meta))
 }
 
-/// Appends the line that is on the desk.
+/// Appends the buffered line to `out`.
 #[inline(always)]
 fn send(line: &LinePlan, rows: &mut RowEncoder, desk: &Desk, meta: &RowMeta<'_>, out: &mut Encoded) -> KeySpan {
     if rows.plan.mode == Mode::Append {
@@ -185,7 +185,7 @@ impl Table {
                 move |at| if self.shown.contains(&Some(at)) { shown.next() } else { Some((at, computed.next()?)) };
             rows.encode((0..).map_while(next), meta, out)
         };
-        // An image has all of its columns: its values end early at one that cannot be read.
+        // The image is a full one, so a missing column means that decoding stopped at a malformed value.
         encoded.map_err(|e| e.replacing(Fault::Absent, Fault::Malformed))
     }
 }

@@ -4,7 +4,8 @@ use super::window::Window;
 
 const BILLION: u64 = 1_000_000_000;
 
-/// The numbers below 1,000 with three digits; and without leading zeros, their length in the last byte.
+/// Two lookup tables for numbers below 1,000: zero-padded to three digits, and unpadded with the length in the last
+/// byte.
 #[allow(clippy::indexing_slicing, reason = "the compiler would see a wrong one")]
 static DIGITS: [[[u8; 4]; 1024]; 2] = {
     let (mut all, mut n) = ([[[0; 4]; 1024]; 2], 0);
@@ -74,7 +75,7 @@ fn large(out: &mut Window, at: usize, n: u64) -> usize {
     nine(out, at, (n % BILLION) as u32)
 }
 
-/// Without a branch, which would be guessed wrong half of the time.
+/// Writes a minus sign if `negative`. It is branch-free, because the sign is unpredictable.
 #[inline(always)]
 pub(super) fn sign(out: &mut Window, at: usize, negative: bool) -> usize {
     out.put(at, *b"-");
@@ -87,10 +88,11 @@ pub(super) fn signed(out: &mut Window, at: usize, n: i64) -> usize {
     unsigned(out, at, n.unsigned_abs())
 }
 
-/// A DOUBLE of the sizes that columns and JSON documents both show without an exponent.
+/// Writes a DOUBLE in the range that both columns and JSON documents print without an exponent.
 pub(super) fn double(out: &mut Window, at: usize, n: f64) -> Option<usize> {
     let size = n.abs();
-    // Prices and measures: no two numbers of up to 15 digits are the same DOUBLE, so such digits are the shortest.
+    // The fast path for up to three decimal places, as in prices. Decimals of up to 15 digits map to distinct DOUBLEs,
+    // so this is the shortest representation.
     if size < 1e12 {
         let thousandths = (size * 1e3 + 0.5) as i64;
         if thousandths as f64 / 1e3 == size {
@@ -105,7 +107,7 @@ pub(super) fn double(out: &mut Window, at: usize, n: f64) -> Option<usize> {
     (1e-4..1e15).contains(&size).then(|| out.put_slice(at, zmij::Buffer::new().format_finite(n).as_bytes()))?
 }
 
-/// A FLOAT whose text has no plus.
+/// Writes a FLOAT, unless its text would have a `+` in the exponent.
 pub(super) fn float(out: &mut Window, at: usize, n: f32) -> Option<usize> {
     (n.abs() < 1e9).then(|| out.put_slice(at, crate::encode::float_text(&mut zmij::Buffer::new(), n).as_bytes()))?
 }
@@ -119,7 +121,7 @@ pub(super) struct DecimalShape {
     /// Further groups of nine digits, before and after the point.
     whole: u8,
     fraction: u8,
-    /// The last group has 0 to 8 digits; the factor makes nine of them.
+    /// The last group has 0 to 8 digits, and is scaled up to nine.
     last_digits: u8,
     last_bytes: u8,
     last_factor: u32,
@@ -140,7 +142,7 @@ impl DecimalShape {
     pub(super) fn write(&self, image: &Window, from: usize, out: &mut Window, at: usize) -> Option<usize> {
         let negative = image.byte(from) < 0x80;
         let group = |from| u32::from_be_bytes(image.get(from)) ^ u32::from(negative).wrapping_neg();
-        // The greatest group tells in the end whether all are valid, and whether all are zero.
+        // Track the largest group, to check at the end whether all groups are valid and whether all are zero.
         let mut greatest = (group(from) ^ 1 << 31) >> (32 - 8 * self.first_bytes);
         if greatest >= self.first_limit {
             return None;

@@ -5,12 +5,12 @@ use super::window::Window;
 use crate::encode::Zone;
 use crate::encode::temporal::two;
 
-/// The fraction of a second of a column.
+/// The layout of a column's fractional seconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fraction {
     digits: u8,
     pub(super) bytes: u8,
-    /// Microseconds of one unit.
+    /// Microseconds per stored unit.
     unit: u16,
 }
 
@@ -32,7 +32,7 @@ impl Fraction {
     }
 }
 
-/// Three numbers below 100.
+/// Formats three two-digit numbers with a separator, as in `12:34:56`.
 #[inline(always)]
 fn triple([a, b, c]: [u32; 3], between: u8) -> [u8; 8] {
     let pair = |n| u64::from(u16::from_le_bytes(two(n)));
@@ -45,14 +45,14 @@ fn any_day(out: &mut Window, at: usize, [year, month, day]: [u32; 3]) -> usize {
     out.put(at, triple([year % 100, month, day], b'-'))
 }
 
-/// A day that every year has.
+/// Writes a date. Returns `None` for February 29 and for invalid dates.
 #[inline(always)]
 fn day(out: &mut Window, at: usize, date @ [year, month, day]: [u32; 3]) -> Option<usize> {
     const DAYS: [u8; 16] = [0, 31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31, 0, 0, 0];
     (year <= 9999 && day.wrapping_sub(1) < u32::from(*DAYS.get(month as usize)?)).then(|| any_day(out, at, date))
 }
 
-/// Hours, 6 bits of minutes, 6 of seconds.
+/// Writes a time that is packed as hours, 6 bits of minutes and 6 bits of seconds.
 #[inline(always)]
 fn clock(out: &mut Window, at: usize, packed: u32, hours: u32) -> Option<usize> {
     let parts @ [hour, minute, second] = [packed >> 12, packed >> 6 & 63, packed & 63];
@@ -78,7 +78,7 @@ pub(super) fn datetime(out: &mut Window, at: usize, packed: u64) -> Option<usize
     clock(out, at, packed as u32 & 0x1_ffff, 24)
 }
 
-/// Seconds since 1970, up to the year 2099: until then every fourth year is a leap year.
+/// Writes a Unix timestamp in UTC. It supports years up to 2099, in which every fourth year is a leap year.
 #[inline(always)]
 pub(super) fn utc(out: &mut Window, at: usize, seconds: u32) -> Option<usize> {
     if !(1..4_102_444_800).contains(&seconds) {
@@ -94,7 +94,7 @@ pub(super) fn utc(out: &mut Window, at: usize, seconds: u32) -> Option<usize> {
     Some(out.put(at, triple([clock / 3600, clock / 60 % 60, clock % 60], b':')))
 }
 
-/// The same in a time zone.
+/// Like `utc`, in the time zone `zone`.
 #[inline(always)]
 pub(super) fn local(out: &mut Window, at: usize, seconds: u32, zone: &Zone) -> Option<usize> {
     utc(out, at, seconds.checked_add_signed(zone.offset(seconds.into())).filter(|_| seconds > 0)?)

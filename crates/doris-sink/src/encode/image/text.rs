@@ -10,7 +10,7 @@ use millstream_binlog::Charset;
 use super::window::Window;
 use crate::encode::csv;
 
-/// Copies a text unless it may have a separator. Whether it is ASCII.
+/// Copies text and returns whether it is ASCII. Returns `None` if it may contain a CSV separator.
 #[inline(always)]
 pub(super) fn copy<S: Simd>(
     simd: S,
@@ -111,7 +111,7 @@ pub(super) fn hex<S: Simd>(simd: S, image: &Window, bytes: Range<usize>, out: &m
     end
 }
 
-/// A short label of an ENUM or a SET with a comma behind it, its own length in the last byte.
+/// A short ENUM or SET label followed by a comma. The last byte holds the label's length.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ShortLabel([u8; 32]);
 
@@ -123,7 +123,7 @@ impl ShortLabel {
         csv::check(text).ok().map(|()| Self(block))
     }
 
-    /// Gives the place of the comma.
+    /// Writes the label and returns the offset of the comma.
     #[inline(always)]
     pub(super) fn write(&self, out: &mut Window, at: usize) -> usize {
         out.put(at, self.0);

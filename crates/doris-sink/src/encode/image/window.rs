@@ -2,13 +2,13 @@
 
 use core::ops::Range;
 
-/// Places wrap around at this size, which is what spares the checks.
+/// Offsets wrap around at this size, which lets the compiler remove bounds checks.
 pub(super) const SIZE: usize = 1 << 16;
 /// The largest block.
 const BLOCK: usize = 64;
 
-/// A block may reach beyond its value: the next value overwrites the excess. Whoever fills a window looks once, at the end, whether
-/// it has wrapped around.
+/// A block may extend past its value, and the next value overwrites the excess. The caller checks for wraparound once,
+/// at the end.
 pub(super) struct Window([u8; SIZE + BLOCK]);
 
 impl Window {
@@ -33,13 +33,13 @@ impl Window {
         u64::from_le_bytes(self.get(at)) & u64::MAX >> (64 - 8 * bytes)
     }
 
-    /// The same, big endian.
+    /// An unsigned number of 1 to 8 bytes, big endian.
     #[inline(always)]
     pub(super) fn big(&self, at: usize, bytes: u8) -> u64 {
         u64::from_be_bytes(self.get(at)) >> (64 - 8 * bytes)
     }
 
-    /// Gives the place behind the block, as all writers here do.
+    /// Writes a block and returns its end offset, like all writers in this module.
     #[inline(always)]
     pub(super) fn put<const N: usize>(&mut self, at: usize, block: [u8; N]) -> usize {
         const { assert!(N <= BLOCK) };
@@ -55,7 +55,7 @@ impl Window {
         Some(at + bytes.len())
     }
 
-    /// `None` where the window has wrapped around.
+    /// Returns `None` if the window has wrapped around.
     #[inline(always)]
     pub(super) fn slice(&self, range: Range<usize>) -> Option<&[u8]> {
         self.0.first_chunk::<SIZE>()?.get(range)
