@@ -635,7 +635,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_change_of_a_key_stays() {
+    fn upsert_keeps_only_the_last_change_per_key() {
         let mut encoder = encoder(Mode::Upsert);
         let mut batch = Batch::new(Mode::Upsert);
         for (key, value, seq, op) in [
@@ -676,14 +676,14 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_of_one_small_row_takes_little() {
+    fn a_batch_of_one_small_row_uses_little_memory() {
         let (mut encoder, mut batch) = (encoder(Mode::Upsert), Batch::new(Mode::Upsert));
         push(&mut batch, &mut encoder, "a", 1, 1, Op::Create);
         assert!(batch.memory() < 1024, "{}", batch.memory());
     }
 
     #[test]
-    fn append_keeps_every_row_and_an_empty_batch_is_nothing() {
+    fn append_keeps_every_row_and_an_empty_batch_has_no_body() {
         let mut encoder = encoder(Mode::Append);
         let mut batch = Batch::new(Mode::Append);
         assert!(batch.is_empty());
@@ -728,7 +728,7 @@ mod tests {
 
     /// Conformance: E7
     #[test]
-    fn rows_with_some_columns_go_onto_theirs_or_into_loads_of_their_own() {
+    fn partial_rows_are_merged_or_sent_in_separate_loads() {
         let (mut encoder, target) = wide();
         let mut batch = Batch::new(Mode::Upsert);
         let mut push = |values: &[(usize, i64)], seq, op| push_some(&mut batch, &mut encoder, values, seq, op);
@@ -788,7 +788,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_batch_equals_a_map(changes in prop::collection::vec(("[ab\"\\\\é]{0,3}", any::<i16>(), any::<bool>(), 0_i64..1000), 1..200)) {
+        fn deduplication_matches_a_reference_map(changes in prop::collection::vec(("[ab\"\\\\é]{0,3}", any::<i16>(), any::<bool>(), 0_i64..1000), 1..200)) {
             let mut encoder = encoder(Mode::Upsert);
             let mut batch = Batch::new(Mode::Upsert);
             let mut expected = BTreeMap::new();

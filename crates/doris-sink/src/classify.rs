@@ -700,7 +700,7 @@ mod tests {
     }
 
     #[test]
-    fn a_taken_label_names_its_transaction() {
+    fn a_duplicate_label_reports_its_transaction_id() {
         let body = load(
             "Label Already Exists",
             r#""ExistingJobStatus":"PRECOMMITTED","#,
@@ -713,7 +713,7 @@ mod tests {
 
     /// Covers every known load error in each of the three message formats.
     #[test]
-    fn failed_loads() {
+    fn known_load_errors_are_classified() {
         enum Is {
             Retry(RetryCause),
             Fatal(FatalCause),
@@ -813,7 +813,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_a_row_decide_nothing() {
+    fn quoted_row_data_does_not_affect_classification() {
         for (row, _) in LOAD_TEXTS {
             let first = format!(r#""FirstErrorMsg":"{row}","#);
             let filtered = outcome(&load("Fail", &first, "[DATA_QUALITY_ERROR]too many filtered rows"));
@@ -826,7 +826,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_but_a_reply_is_no_success() {
+    fn an_invalid_reply_is_never_a_success() {
         let be = |status, body: &str| classify_load(parse_load(status, body.as_bytes()), 2, TwoPhase::Yes);
         let fe = |status, body: &str| classify_no_redirect(parse_load(status, body.as_bytes()));
         assert!(matches!(be(200, ""), LoadOutcome::Ambiguous { .. }));
@@ -861,7 +861,7 @@ mod tests {
     }
 
     #[test]
-    fn commits() {
+    fn commit_replies_are_classified() {
         fn name(outcome: &CommitOutcome) -> &'static str {
             match outcome {
                 CommitOutcome::Done => "done",
@@ -918,7 +918,7 @@ mod tests {
     }
 
     #[test]
-    fn aborts() {
+    fn abort_replies_are_classified() {
         fn name(outcome: &AbortOutcome) -> &'static str {
             match outcome {
                 AbortOutcome::Done => "done",

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dot_is_written_as_the_version_reads_it() {
+    fn dotted_column_names_are_quoted_per_version() {
         let header = "`id`,`a.b`,`x,``y`,`_ms_seq`";
         let parts = "`id`,`a`.`b`,`x,``y`,`_ms_seq`";
         for (version, want) in [("2.1.0", header), ("3.0.3", header), ("3.1.0", parts), ("4.0.1", parts)] {
@@ -263,7 +263,7 @@ mod tests {
 
     /// Names that FEs of 2.1, 3.0 and 4.0 accepted (`true`), and names that they rejected or could not load into.
     #[test]
-    fn each_version_takes_its_names() {
+    fn names_are_validated_per_version() {
         let taken = |version: &str, table: &TargetTable| named(version).refused_names(table).is_empty();
         let long = ["x".repeat(64), "x".repeat(65), "é".repeat(64), "x".repeat(256), "x".repeat(257)];
         #[rustfmt::skip]

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_field_of_sequence_numbers_is_named_where_the_table_has_them() {
+    fn only_upsert_loads_have_a_sequence_field() {
         for (header, field, now) in [
             ("`id`,`__DORIS_DELETE_SIGN__`,`_ms_seq`", Some("_ms_seq"), None),
             (" id , __doris_delete_sign__ , _ms_seq ", Some("_ms_seq"), None),

@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_operation_does_not_have_is_null() {
+    fn missing_images_and_metadata_are_null() {
         let mut out = Vec::new();
         let meta = RowMeta { op: Op::Read, gtid: None, ts_micros: None, ..META };
         encoder(InvalidDate::Fail).encode(None, Some(row(1, 1).into_iter().enumerate()), &meta, &mut out).unwrap();
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_the_key_and_leaves_nothing() {
+    fn an_error_names_the_key_and_leaves_the_buffer_unchanged() {
         let mut out = b"x".to_vec();
         let bad = row(1, 31).into_iter().enumerate();
         let error = encoder(InvalidDate::Fail).encode(Some(bad.clone()), None, &META, &mut out).unwrap_err();

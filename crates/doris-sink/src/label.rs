@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_else_parses() {
+    fn malformed_labels_are_rejected() {
         for text in [
             "",
             "ms1_",

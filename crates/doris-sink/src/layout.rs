@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn the_size_estimate_is_per_partition_and_gives_way_to_settings() {
+    fn the_size_estimate_is_per_partition_and_settings_override_it() {
         let estimate = |layout: &TableLayout| {
             let all = layout.properties(Mode::Append).into_iter().filter(|(key, _)| key == ESTIMATE);
             all.map(|(_, value)| value).collect::<String>()

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_form_of_a_reason_shows_the_row() {
+    fn row_data_is_redacted_in_every_message_format() {
         for (reason, want) in [
             (
                 "column(n) value is incorrect while strict mode is true, src value is SECRET. src line [SECRET]",

@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn both_legs_carry_every_load_header_but_columns() {
+    fn fe_and_be_requests_share_all_load_headers_except_columns() {
         let credentials = Credentials::new("root", "p@ss:%/é");
         let common = [
             "authorization: Basic cm9vdDpwQHNzOiUvw6k=",
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn the_second_phase_goes_by_id_or_label() {
+    fn commit_and_abort_headers_have_an_id_or_a_label() {
         let credentials = Credentials::new("root", "");
         let commit = txn_headers(&credentials, TxnOperation::Commit, TxnRef::Id(7));
         assert_eq!(

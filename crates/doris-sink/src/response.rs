@@ -347,7 +347,7 @@ mod tests {
 "#;
 
     #[test]
-    fn a_reply_is_read() {
+    fn a_load_reply_is_parsed() {
         let reply = parse_load(200, REPLY.as_bytes()).unwrap();
         assert_eq!(reply.txn_id, Some(18036));
         assert_eq!(reply.status, LoadStatus::Success);
@@ -356,14 +356,14 @@ mod tests {
     }
 
     #[test]
-    fn a_record_with_a_member_twice_is_read() {
+    fn a_reply_with_a_duplicate_field_is_parsed() {
         let record =
             REPLY.replace("\"LoadBytes\"", "\"cluster\":null,\"Db\":\"d\",\"Comment\":\"again\",\"LoadBytes\"");
         assert_eq!(parse_load(200, record.as_bytes()), parse_load(200, REPLY.as_bytes()));
     }
 
     #[test]
-    fn existing_jobs() {
+    fn the_status_of_an_existing_job_is_parsed() {
         for (text, expected) in [
             ("RUNNING", Existing::Running),
             ("PRECOMMITTED", Existing::PreCommitted),
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_status_nothing_is_a_success() {
+    fn a_reply_without_a_status_is_never_a_success() {
         type Check = fn(&NoReply) -> bool;
         let cases: [(u16, &str, Check); 9] = [
             (200, "", |r| matches!(r, NoReply::Unreadable { .. })),
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn the_three_dialects_are_one_message() {
+    fn all_three_error_formats_parse_to_the_same_message() {
         let text = "transaction [563067] is already visible, not pre-committed.";
         for (raw, code) in [
             (text.to_owned(), None),
@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn commits_and_lists() {
+    fn commit_replies_and_backend_lists_are_parsed() {
         let reply = parse_txn(200, br#"{"status":"Success","msg":"transaction [7] commit successfully."}"#).unwrap();
         assert!(reply.success);
         let reply =
@@ -445,7 +445,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_survived(body in prop::collection::vec(any::<u8>(), 0..400), cut in 0..REPLY.len()) {
+        fn arbitrary_and_truncated_replies_never_panic(body in prop::collection::vec(any::<u8>(), 0..400), cut in 0..REPLY.len()) {
             prop_assert!(parse_load(200, &body).is_err());
             prop_assert!(parse_txn(200, &body).is_err() && parse_frontend(200, &body).is_err());
             prop_assert!(excerpt(&body).chars().count() <= 501);

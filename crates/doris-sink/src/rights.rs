@@ -87,7 +87,7 @@ mod tests {
 
     /// Messages from Doris 2.1, 3.0 and 4.0.
     #[test]
-    fn refusals_name_their_right() {
+    fn access_errors_identify_the_missing_privilege() {
         #[rustfmt::skip]
         let table = [
             ("Access denied; you need (at least one of) the (Admin_priv,Load_priv) privilege(s) on database ods for this operation", Some(("LOAD_PRIV", Some("ods")))),

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_be_is_told_from_a_missing_one() {
+    fn a_dead_be_is_distinguished_from_a_missing_one() {
         let hdd = "[backendId=1, host=a, hdd disks count={ok=1,}, ssd disk count={}]";
         let dead = "[backendId=2, host=b, isAlive=false, exclude it]";
         for (backends, count, medium, never) in [

@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn append_tables_have_the_change_first_and_everything_nullable() {
+    fn append_tables_have_metadata_first_and_nullable_source_columns() {
         let target = TargetTable::plan(&schema(), "ods", "log", Mode::Append).unwrap();
         let sql = target.create_table_sql(None, None);
         assert!(sql.starts_with(
@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_name_every_column_and_a_way_out() {
+    fn plan_errors_list_every_column_with_a_fix() {
         let mut bad = schema();
         bad.columns[0].name = "_MS_seq".into();
         bad.columns[1].ty = ColumnType::Double;

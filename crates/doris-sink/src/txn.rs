@@ -371,7 +371,7 @@ mod tests {
 
     /// Covers every label state for one-phase and two-phase loads, with and without an earlier attempt.
     #[test]
-    fn facts_after_a_lost_reply() {
+    fn the_label_state_decides_the_step_after_a_lost_reply() {
         use TwoPhase::{No, Yes};
         let done = |id| Step::Done { txn_id: Some(id) };
         #[rustfmt::skip]
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn a_running_try_is_aborted_after_a_while() {
+    fn a_running_attempt_is_aborted_after_the_timeout() {
         let mut machine = sent(TwoPhase::Yes);
         let mut waited = Duration::ZERO;
         let step = loop {
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn retries_wait_longer_and_labels_wear_out() {
+    fn retries_back_off_and_stop_after_too_many_aborts() {
         let mut machine = sent(TwoPhase::Yes);
         let retry = |cause| LoadOutcome::Retry { cause, message: message("x") };
         let mut steps = 0;
@@ -468,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_failure_is_looked_into_and_is_never_fatal() {
+    fn an_unknown_failure_causes_a_label_lookup_and_is_never_fatal() {
         let mut machine = sent(TwoPhase::Yes);
         for _ in 0..MAX_ABORTS {
             assert_eq!(machine.on_outcome(LoadOutcome::UnknownFailure { message: message("new") }).1, Step::Inspect);
@@ -478,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn the_live_transaction_of_a_label_counts() {
+    fn a_live_transaction_takes_precedence_over_aborted_ones() {
         let row = |id, status| TxnRow { id, label: "l".into(), status: TxnStatus::parse(status) };
         assert_eq!(TxnFact::of(&[]), TxnFact::Unknown);
         assert_eq!(TxnFact::of(&[row(1, "ABORTED"), row(2, "PRECOMMITTED")]), TxnFact::PreCommitted(2));

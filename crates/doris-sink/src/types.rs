@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn wider_types_take_every_value() {
+    fn a_type_fits_wider_types() {
         let decimal = |precision, scale| DorisType::Decimal { precision, scale };
         #[rustfmt::skip]
         let table = [

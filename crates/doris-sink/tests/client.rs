@@ -135,7 +135,7 @@ async fn a_load_is_two_requests_and_the_fe_never_sees_a_body() {
 }
 
 #[tokio::test]
-async fn configured_backends_are_asked_directly_and_in_turn() {
+async fn configured_backends_are_used_directly_in_round_robin() {
     let one = Server::start(|_, _| {
         failed("[X]errCode = 2, detailMessage = current running txns on db 1 is 2, larger than limit 2")
     })
@@ -212,7 +212,7 @@ async fn a_load_of_too_few_rows_is_aborted_before_it_fails() {
 }
 
 #[tokio::test]
-async fn refused_rows_come_with_their_explanation() {
+async fn the_error_for_rejected_rows_includes_the_error_log() {
     let page = Server::start(|_, _| {
         ok("Reason: column_name[id], null value for not null column, src line [{\"id\":null}];\n")
     })
@@ -232,7 +232,7 @@ async fn refused_rows_come_with_their_explanation() {
 }
 
 #[tokio::test]
-async fn an_answer_in_the_middle_of_a_large_body_is_seen() {
+async fn an_early_reply_during_a_large_upload_is_received() {
     let body = Bytes::from(vec![b' '; 32 * 1024 * 1024]);
     let (_fe, be, client) = cluster(|_, _| {
         Act::EarlyReply(http("200 OK", "", &loaded(-1, "Fail", "", "[NOT_AUTHORIZED]no valid Basic authorization", 0)))
@@ -266,7 +266,7 @@ async fn a_server_that_never_answers_does_not_hang_a_load() {
 }
 
 #[tokio::test]
-async fn a_slow_front_end_is_waited_for() {
+async fn a_load_waits_for_a_slow_fe() {
     let be = Server::start(|_, _| success()).await;
     let to = be.address;
     let fe = Server::start(move |request, _| {
@@ -280,7 +280,7 @@ async fn a_slow_front_end_is_waited_for() {
 }
 
 #[tokio::test]
-async fn redirects_are_bounded_and_kept_within_the_rules() {
+async fn redirects_are_limited_and_validated() {
     // An FE that always redirects to itself.
     let fe =
         Server::start(|request, _| redirect(&format!("http://{}{}", request.header("host"), request.target))).await;
@@ -316,7 +316,7 @@ async fn redirects_are_bounded_and_kept_within_the_rules() {
 }
 
 #[tokio::test]
-async fn a_dead_front_end_is_left_for_the_next() {
+async fn a_dead_fe_causes_failover_to_the_next() {
     let (fe, _be, _) = cluster(|_, _| success()).await;
     let mut options = options(&fe);
     options.fe.insert(0, "http://127.0.0.1:1".to_owned());
@@ -325,7 +325,7 @@ async fn a_dead_front_end_is_left_for_the_next() {
 }
 
 #[tokio::test]
-async fn what_the_front_end_refuses_is_told() {
+async fn fe_errors_are_reported() {
     let fe = Server::start(|_, _| ok("{\"msg\":\"Unauthorized\",\"code\":401,\"data\":\"\",\"count\":0}")).await;
     let client = DorisClient::new(options(&fe)).unwrap();
     let error = load(&client).await.unwrap_err();
@@ -337,7 +337,7 @@ async fn what_the_front_end_refuses_is_told() {
 }
 
 #[tokio::test]
-async fn a_port_that_is_not_http_is_told_plainly() {
+async fn a_non_http_port_is_diagnosed() {
     // The greeting of a MySQL server.
     let fe = Server::start(|_, _| Act::EarlyReply("\u{4a}\0\0\0\u{a}5.7.99\0 not http".to_owned())).await;
     let error = DorisClient::new(options(&fe)).unwrap().probe().await.unwrap_err();
@@ -346,7 +346,7 @@ async fn a_port_that_is_not_http_is_told_plainly() {
 }
 
 #[tokio::test]
-async fn commits_go_by_id_and_may_be_repeated() {
+async fn commits_use_the_id_and_are_idempotent() {
     let (fe, be, client) = cluster(|_, index| match index {
         0 => Act::Lose,
         1 => ok("{\"status\":\"ANALYSIS_ERROR\",\"msg\":\"get tableList write lock timeout, tableList=(t)\"}"),
@@ -380,7 +380,7 @@ async fn commits_go_by_id_and_may_be_repeated() {
 }
 
 #[tokio::test]
-async fn aborts_go_by_id_or_label() {
+async fn aborts_use_the_id_or_the_label() {
     let (_fe, be, client) =
         cluster(|_, _| ok("{\"status\":\"Success\",\"msg\":\"transaction [7] abort successfully.\"}")).await;
     assert_eq!(client.abort("ods", 7).await.unwrap(), AbortOutcome::Done);
@@ -396,7 +396,7 @@ async fn aborts_go_by_id_or_label() {
 }
 
 #[tokio::test]
-async fn the_password_is_nowhere() {
+async fn errors_and_debug_output_omit_the_password() {
     let (fe, _be, client) = cluster(|_, _| Act::Lose).await;
     let mut options = options(&fe);
     options.give_up = Duration::from_millis(50);
@@ -424,7 +424,7 @@ async fn an_empty_load_is_never_sent() {
 }
 
 #[tokio::test]
-async fn https_is_verified_and_not_left() {
+async fn https_is_verified_and_never_downgraded() {
     let be = Server::start_tls(|_, _| success()).await;
     let plain = Server::start(|_, _| success()).await;
     let (secure_to, plain_to) = (be.address, plain.address);

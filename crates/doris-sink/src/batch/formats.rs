@@ -61,7 +61,7 @@ fn read(body: &Body, header: &str) -> Vec<Row> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(1000))]
     #[test]
-    fn a_load_is_csv_unless_it_cannot_be(
+    fn a_load_is_csv_unless_a_row_needs_json(
         mode in prop::sample::select(vec![Mode::Upsert, Mode::Upsert, Mode::Append]),
         key in prop::sample::select(vec![vec![0], vec![2], vec![2, 0]]),
         changes in prop::collection::vec(

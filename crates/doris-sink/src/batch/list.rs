@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_found_where_they_were_put() {
+    fn returned_indexes_locate_their_lines() {
         let line = |seq| Line {
             start: 0,
             end: 0,

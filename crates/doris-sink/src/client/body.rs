@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn stored_bytes_come_in_parts_as_often_as_they_are_wanted() {
+    fn a_stored_body_can_be_read_in_chunks_repeatedly() {
         let body = LoadBody::Stored(Arc::new(Numbers(600_001)));
         for _ in 0..2 {
             let parts: Vec<Bytes> = body.parts().map(Result::unwrap).collect();
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_of_sequence_numbers_is_renamed_wherever_a_part_ends() {
+    fn the_sequence_field_is_renamed_across_chunk_boundaries() {
         let lines = |key: &str| {
             let line = |n: usize| format!("{{\"a\":\"\\\"__DORIS_SEQUENCE_COL__\\\":\",{key}:{n}}}\n");
             (0..9_000).map(line).collect::<String>().into_bytes()
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_cannot_be_read_end_the_body() {
+    fn a_read_error_ends_the_body() {
         let mut parts = LoadBody::Stored(Arc::new(Numbers(2_000_000))).parts();
         assert_eq!(parts.by_ref().take_while(Result::is_ok).count(), 4);
         assert!(parts.next().is_none());

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn endpoints() {
+    fn endpoints_are_parsed_and_validated() {
         for (text, expected) in [
             ("http://fe:8031", Some(endpoint(false, "fe", 8031))),
             ("https://fe/", Some(endpoint(true, "fe", 8030))),
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn redirects() {
+    fn redirect_locations_are_resolved() {
         let fe = endpoint(false, "fe", 8030);
         let path = "/api/d/t/_stream_load";
         let be = || endpoint(false, "be", 8040);
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_sent_on_as_it_was_encoded() {
+    fn a_redirect_preserves_the_path_encoding() {
         let path = "/api/ods/a%2Bb%40%20/_stream_load";
         for (location, query) in [
             ("http://ms:pw@be:8040/api/ods/a+b@%20/_stream_load?", ""),
@@ -180,7 +180,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_location_is_survived_and_no_userinfo_stays(location in any::<String>(), password in "[ -~]{0,12}") {
+        fn arbitrary_locations_never_panic_or_keep_credentials(location in any::<String>(), password in "[ -~]{0,12}") {
             let fe = endpoint(false, "fe", 8030);
             let _unused = follow(&fe, "/api/d/t/_stream_load", &location);
             let with = format!("http://root:{password}@be:8040/api/d/t/_stream_load");

@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_asked_for_in_a_range() {
+    fn the_sequence_query_is_limited_to_its_range() {
         let all = Numbers { database: "d", table: "t", mode: Mode::Append, above: 7, up_to: i64::MAX };
         assert_eq!(all.select(0, None), "SELECT 0 AS n, MAX(`_ms_seq`) AS m FROM `d`.`t` WHERE `_ms_seq` > 7");
         let some = Numbers { mode: Mode::Upsert, up_to: 9, ..all };

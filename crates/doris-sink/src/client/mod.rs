@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn redirects_keep_tls_and_the_list_of_hosts() {
+    fn redirects_require_tls_and_an_allowed_host() {
         let at = |tls, host: &str| Endpoint { tls, host: host.into(), port: 8040 };
         let (plain, secret) = (at(false, "fe"), at(true, "fe"));
         let strict = client(|_| {});
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_checked_at_once() {
+    fn invalid_addresses_fail_client_creation() {
         let error = |change: fn(&mut ClientOptions)| {
             let mut options = ClientOptions::new(vec!["http://fe:8030".into()], "fe:9030", "root", "");
             change(&mut options);

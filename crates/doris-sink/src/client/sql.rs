@@ -341,7 +341,7 @@ mod tests {
 
     /// Uses statements in the FE's format, with unusual names and comments.
     #[test]
-    fn a_create_statement_is_read_whatever_its_names_are() {
+    fn create_table_with_unusual_names_is_parsed() {
         let sql = |options: &str, more: &str| {
             format!(
                 "CREATE TABLE `t` (\n  `i\"d` bigint NOT NULL COMMENT \"DUPLICATE KEY(`x`)\",\n  `b)'` int NULL COMMENT 'it''s \\' \"'\n\

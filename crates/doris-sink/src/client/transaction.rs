@@ -348,14 +348,14 @@ mod tests {
     }
 
     #[test]
-    fn the_remark_of_an_answer_names_the_transaction() {
+    fn the_transaction_id_is_parsed_from_the_ok_packet() {
         assert_eq!(txn_id("a{'label':'L', 'status':'PREPARE', 'txnId':'10013'}"), Some(10_013));
         assert_eq!(txn_id("{'label':'L', 'status':'PREPARE', 'txnId':''}"), None);
         assert_eq!(txn_id(""), None);
     }
 
     #[test]
-    fn the_position_is_one_row() {
+    fn the_position_insert_writes_one_row() {
         let row = PositionRow { pipeline: 255, epoch: 7, place: "it's" };
         let sql = insert_position("d", POSITIONS, &row, &rows(Mode::Append));
         assert_eq!(
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_of_statements() {
+    fn statement_errors_are_classified() {
         let fatal = |text: &str| match classify_statement(text) {
             StatementRefusal::Fatal { cause, .. } => Some(cause),
             _ => None,

@@ -53,7 +53,7 @@ fn a_copy_quotes_what_doris_prints_without_quoting() {
 }
 
 #[test]
-fn desc_settles_text_that_looks_like_another_column() {
+fn desc_disambiguates_text_that_looks_like_another_column() {
     let text = shown(
         "`a` b` int NOT NULL COMMENT \"x\\\",\n  `c` int NULL\",\n  `d` text NULL DEFAULT \"\" COMMENT \"\"",
         "UNIQUE KEY(`a` b`)\nDISTRIBUTED BY HASH(`a` b`) BUCKETS 1",
@@ -117,7 +117,7 @@ fn rebuilt(columns: &str, key_columns: usize, renames: &[(&str, &str)], caution:
 }
 
 #[test]
-fn a_rebuild_keeps_what_fits_and_names_the_rest() {
+fn a_rebuild_keeps_compatible_settings_and_reports_the_rest() {
     for (columns, keys, kept, lost) in [
         ("id int!, d date!, v text, n bigint!", 2, "`n` BIGINT NOT NULL DEFAULT '5',\n  INDEX `iv`", ""),
         ("id int!, d date!, v text, n int", 2, "`n` INT NULL DEFAULT '5'", ""),

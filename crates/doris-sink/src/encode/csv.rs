@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_byte_is_judged_at_every_place() {
+    fn every_byte_value_is_checked_at_every_offset() {
         for (length, byte) in (1..50).flat_map(|length| [0, 1, 2, 3, 0x7f, 0x80, 0x82, 0xf4].map(|byte| (length, byte)))
         {
             for at in 0..length {
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_may_not_look_like_null() {
+    fn text_equal_to_the_null_marker_is_rejected() {
         for (text, carried) in [("\\N", false), ("\\Nx", true), (" \\N", true), ("null", true), ("", true)] {
             assert_eq!((is_plain(text.as_bytes()), check(text.as_bytes()).is_ok()), (carried, carried), "{text}");
         }

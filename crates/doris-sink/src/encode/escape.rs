@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn every_position_in_a_word_is_looked_at() {
+    fn special_bytes_are_escaped_at_every_offset() {
         for bad in ['"', '\\', '\n', '\r', '\t', '\0', '\x1f', '\x01'] {
             for lead in 0..20 {
                 for tail in 0..20 {
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn large_values_take_little_more_room_than_they_need() {
+    fn large_values_leave_little_spare_capacity() {
         for (text, length) in [("x".repeat(1 << 20), 1 << 20), ("x\n\u{1}\u{1}".repeat(1 << 18), 15 << 18)] {
             let mut out = Vec::new();
             for n in 1..40 {
@@ -151,13 +151,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn plain_text_is_what_becomes_itself(text in "[ -~]{0,40}[\\x00-\\x7fé]{0,2}[ !#-\\[]{0,40}") {
+        fn text_is_plain_only_if_escaping_leaves_it_unchanged(text in "[ -~]{0,40}[\\x00-\\x7fé]{0,2}[ !#-\\[]{0,40}") {
             let quoted = format!("\"{text}\"");
             prop_assert_eq!(is_plain_json(text.as_bytes()), text.is_ascii() && escaped(&text) == quoted);
         }
 
         #[test]
-        fn strings_come_back(text in any::<String>()) {
+        fn strings_round_trip(text in any::<String>()) {
             prop_assert_eq!(serde_json::from_str::<String>(&escaped(&text)).unwrap(), text.as_str());
             prop_assert!(!escaped(&text).bytes().any(|b| b < 0x20), "one line");
         }

@@ -979,7 +979,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_line_carries_the_change() {
+    fn an_append_line_includes_the_change_metadata() {
         let mut encoder = encoder(&[0], Mode::Append, InvalidDate::Fail);
         let (text, key) = line(&mut encoder, &values(7, "x", 3), Op::Create);
         assert_eq!(
@@ -997,7 +997,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_says_where_it_comes_from_whatever_came_before() {
+    fn binlog_metadata_does_not_depend_on_the_previous_row() {
         let mut encoder = encoder(&[0], Mode::Append, InvalidDate::Fail);
         let first = meta(Op::Update);
         for meta in [

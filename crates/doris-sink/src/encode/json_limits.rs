@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_nesting_at_their_limits() {
+    fn name_length_and_nesting_limits_are_enforced() {
         let member = |name: &str, times| format!("{{\"{}\": 1}}", name.repeat(times));
         let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
         for (text, fits) in [

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn dates() {
+    fn only_valid_dates_are_written() {
         #[rustfmt::skip]
         let cases = [
             ((0, 0, 0), None), ((2024, 0, 1), None), ((2024, 1, 0), None), ((2023, 2, 29), None), ((1900, 2, 29), None),
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn moments() {
+    fn only_valid_datetimes_are_written() {
         let at = |hour, micros| DateTime {
             date: Date { year: 2026, month: 11, day: 30 },
             hour,
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn times() {
+    fn time_values_are_formatted() {
         let time = |negative, hours, micros| Time { negative, hours, minutes: 5, seconds: 6, micros };
         assert_eq!(text(|o| push_valid_time(o, time(true, 838, 7), 6)).as_deref(), Some("-838:05:06.000007"));
         assert_eq!(text(|o| push_valid_time(o, time(false, 4, 7), 0)).as_deref(), Some("04:05:06"));

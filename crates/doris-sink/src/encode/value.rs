@@ -784,7 +784,7 @@ mod tests {
     }
 
     #[test]
-    fn sixty_four_bits_can_be_quoted() {
+    fn integers_of_64_bits_can_be_quoted() {
         use ColumnType as M;
         let q = |ty, value| written(&column(ty, Charset::Binary), value, Quoting::SixtyFour).unwrap();
         assert_eq!(q(M::BigInt { unsigned: false }, ColumnValue::Int(-1)), "\"-1\"");
@@ -794,7 +794,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_faithful_form_is_an_error() {
+    fn unrepresentable_values_are_errors() {
         use ColumnType as M;
         use ColumnValue as V;
         let labels = || -> Arc<[String]> { ["a"].map(str::to_owned).into() };
@@ -835,7 +835,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn texts_and_floats_come_back(text_in in any::<String>(), double in any::<f64>(), float in any::<f32>()) {
+        fn strings_and_floats_round_trip(text_in in any::<String>(), double in any::<f64>(), float in any::<f32>()) {
             let varchar = column(ColumnType::Text { length_bytes: 4 }, Charset::Utf8mb4);
             let json = written(&varchar, text(text_in.as_bytes(), Charset::Utf8mb4), Quoting::Wide).unwrap();
             prop_assert_eq!(serde_json::from_str::<String>(&json).unwrap(), text_in);

@@ -144,7 +144,7 @@ mod tests {
     use crate::encode::{EncodeOptions, Quoting};
 
     #[test]
-    fn texts_of_every_character_set_are_cut_between_their_letters() {
+    fn text_is_split_at_character_boundaries_in_every_charset() {
         // Each case has one ASCII character, and characters of each encoded length, some with bytes in the ASCII range.
         let sets: [(Charset, &[u8], &[u8]); 8] = [
             (Charset::Utf8mb4, b"a", "é€🎈".as_bytes()),

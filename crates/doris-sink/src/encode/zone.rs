@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_offsets() {
+    fn zone_names_and_offsets_are_parsed() {
         for bad in ["CST", "SYSTEM", "", "+8", "+14:01", "-14:00", "+08:60", "+-8:00", "Etc/Unknown", "../UTC"] {
             assert!(bad.parse::<Zone>().is_err(), "{bad}");
         }

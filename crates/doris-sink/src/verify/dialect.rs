@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn doubles_are_printed_as_back_ends_do() {
+    fn doubles_match_the_backend_format() {
         for (n, shortest, sixteen) in [
             (0.0, "0~0", "0~0"),
             (-120.5, "-120.5~0", "-120.5~0"),

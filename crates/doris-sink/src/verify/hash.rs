@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hashes_are_the_published_ones() {
+    fn hashes_match_published_test_vectors() {
         assert_eq!(RowHash::from_hex(b"900150983cd24fb0d6963f7d28e17f72"), Some(RowHash::of(b"abc")));
         assert_eq!(Sums::of(RowHash::of(b"abc")).0, [1, 0x0900_1509_83cd_24fb, 0x0d69_63f7_d28e_17f7]);
     }

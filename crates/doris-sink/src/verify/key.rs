@@ -136,7 +136,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_have_no_more_parts_than_bytes(bytes in prop::collection::vec(prop_oneof![0..4_u8, any::<u8>()], 0..30)) {
+        fn decoding_arbitrary_bytes_yields_a_bounded_number_of_parts(bytes in prop::collection::vec(prop_oneof![0..4_u8, any::<u8>()], 0..30)) {
             prop_assert!(SinkKey(bytes.clone()).parts().count() <= bytes.len());
         }
     }

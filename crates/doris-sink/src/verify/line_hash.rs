@@ -169,13 +169,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hashes_are_the_published_ones() {
+    fn hashes_match_published_test_vectors() {
         assert_eq!((finish(1, b"", 0), finish(0, b"hello", 5)), (0x514e_28b7, 613_153_351));
         assert_eq!(line_hash(b"hello"), 1_321_743_225);
     }
 
     #[test]
-    fn side_by_side_and_in_pieces_they_are_the_same() {
+    fn simd_and_incremental_hashes_match_the_scalar_hash() {
         let mut rng = fastrand::Rng::with_seed(8);
         for count in 0..100 {
             let (mut sums, mut hashes) = (LineSums::default(), 0);

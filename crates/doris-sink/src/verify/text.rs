@@ -92,14 +92,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn fields_read_back(texts in prop::collection::vec(prop::option::of("[N?:0-9]{0,12}"), 0..6)) {
+        fn fields_round_trip(texts in prop::collection::vec(prop::option::of("[N?:0-9]{0,12}"), 0..6)) {
             let fields: Vec<_> = texts.iter().map(|t| t.as_ref().map_or(Field::Null, |t| Field::Text(t.as_bytes()))).collect();
             let text: RowText = fields.iter().copied().collect();
             prop_assert_eq!(text.fields().collect::<Vec<_>>(), fields);
         }
 
         #[test]
-        fn any_text_has_no_more_fields_than_bytes(text in "[N?:0-9+x]{0,40}") {
+        fn decoding_arbitrary_text_yields_a_bounded_number_of_fields(text in "[N?:0-9+x]{0,40}") {
             prop_assert!(RowText(text.clone().into_bytes()).fields().count() <= text.len());
         }
     }

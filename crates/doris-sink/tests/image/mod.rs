@@ -251,7 +251,7 @@ fn tables() -> u64 {
 }
 
 #[test]
-fn both_ways_write_and_refuse_the_same() {
+fn fast_and_general_encoders_give_the_same_output_and_errors() {
     let (mut rng, mut hashed) = (Rng::with_seed(21), 0);
     for _ in 0..tables() {
         let Some(table) = Table::random(&mut rng) else { continue };
@@ -272,7 +272,7 @@ fn both_ways_write_and_refuse_the_same() {
 }
 
 #[test]
-fn long_values_come_back_into_rows_that_were_put_onto_each_other() {
+fn references_to_long_values_resolve_in_merged_rows() {
     let (mut rng, mut with_long_values) = (Rng::with_seed(23), 0);
     for _ in 0..tables() {
         let Some(table) = Table::random(&mut rng).filter(|table| table.target.mode == Mode::Upsert) else { continue };
@@ -285,14 +285,14 @@ fn long_values_come_back_into_rows_that_were_put_onto_each_other() {
 }
 
 #[test]
-fn every_day_of_a_timestamp_is_the_same() {
+fn both_encoders_agree_on_every_timestamp_day() {
     let seconds = (86_400..u32::MAX).step_by(86_400).flat_map(|midnight| [midnight - 1, midnight]);
     let images: Vec<_> = seconds.map(|at| (Op::Create, [&[0][..], &at.to_be_bytes()].concat())).collect();
     assert_eq!(Table::of(vec![ColumnType::Timestamp { fsp: 0 }]).compare(&images, &META), images.len() as u64);
 }
 
 #[test]
-fn a_selected_zero_with_a_sign_is_hashed_without_it() {
+fn a_negative_zero_from_select_is_hashed_without_its_sign() {
     let mut encoder = Table::of(vec![ColumnType::Decimal { precision: 5, scale: 2 }]).encoder;
     let [signed, plain, other] = ["-0.00", "0.00", "-0.01"].map(|text| {
         encoder.encode_in_pieces(&[(0, ColumnValue::DecimalText(text.as_bytes()))], &META, &mut |_| ()).unwrap().sums
@@ -301,7 +301,7 @@ fn a_selected_zero_with_a_sign_is_hashed_without_it() {
 }
 
 #[test]
-fn a_line_that_outgrows_its_window_harms_neither_itself_nor_the_next() {
+fn a_line_larger_than_the_window_corrupts_no_output() {
     let labels = (0..8).map(|n| n.to_string().repeat(30)).collect();
     let set = ColumnType::Set { labels, bytes: 1 };
     for columns in (120..600).step_by(3) {
@@ -311,7 +311,7 @@ fn a_line_that_outgrows_its_window_harms_neither_itself_nor_the_next() {
 }
 
 #[test]
-fn a_layout_finds_the_ends_of_images_and_takes_no_other_key_for_the_same() {
+fn a_layout_finds_image_boundaries_and_never_equates_different_keys() {
     let (mut rng, mut alike) = (Rng::with_seed(22), 0);
     for _ in 0..tables() {
         let columns: Vec<Column> = (0..rng.usize(1..20)).map(|at| random::column(&mut rng, at)).collect();
