@@ -1,4 +1,4 @@
-//! Schema changes of tables with a shape.
+//! Schema changes of tables with filters and computed columns.
 
 use millstream_tests::server;
 
@@ -6,7 +6,7 @@ use super::{rows, run_and_verify, selected, shaped};
 use crate::schema_changes::bed::assert_says;
 
 #[test]
-fn expressions_follow_their_columns() {
+fn expressions_track_their_columns_through_schema_changes() {
     let tables = "CREATE TABLE t (id INT PRIMARY KEY, n DECIMAL(6,2), note VARCHAR(9), level DECIMAL(4,1));
         INSERT INTO t VALUES (1, 1.25, 'a', 0.4), (2, 2.50, 'b', 3), (3, 3, 'c', 0)";
     let sections = r#"[[table]]
@@ -24,7 +24,7 @@ fn expressions_follow_their_columns() {
         };
         equals("SELECT id, SHA2(n, 256), UPPER(note) FROM t WHERE level > 0");
 
-        // The names are swapped and the columns move; a name means the column that has it, if any.
+        // Swap the names and reorder the columns. A name in an expression refers to the column that now has it, if any.
         bed.sql(
             "ALTER TABLE t CHANGE n level DECIMAL(6,2), CHANGE level n DECIMAL(4,1) FIRST, CHANGE note memo VARCHAR(40);
              INSERT INTO t (id, level, memo, n) VALUES (4, 0, REPEAT('x', 40), 1), (5, 1, 'e', 0)",
@@ -36,7 +36,7 @@ fn expressions_follow_their_columns() {
         bed.sql("ALTER TABLE t MODIFY n DECIMAL(8,3)");
         equals("SELECT id, SHA2(n, 256), UPPER(memo) FROM t WHERE level > 0");
 
-        // Rounding takes the row 1 out of the filter, and the binlog has no change for it.
+        // After rounding, row 1 no longer matches the filter, but the binlog has no row event for that.
         bed.sql("UPDATE t SET level = 0.4 WHERE id = 1; ALTER TABLE t MODIFY level DECIMAL(4,0)");
         equals("SELECT id, SHA2(n, 256), UPPER(memo) FROM t WHERE level > 0");
         assert_eq!(rows(&bed, "t").len(), 3);

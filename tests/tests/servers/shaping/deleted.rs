@@ -1,4 +1,4 @@
-//! `keep_deleted`.
+//! Tests of `keep_deleted`, which marks rows as deleted instead of removing them.
 
 use millstream_tests::doris::Damage;
 use millstream_tests::server;
@@ -57,7 +57,7 @@ fn old_rows_are_marked_and_young_ones_deleted() {
         assert_eq!((&*keys(&bed), &rows(&bed, "t")[0]), ("1* 2 3* 6* 7* 8* 9*", &marked));
         assert_eq!(bed.old_tables(&bed.up, "t"), [""; 0]);
 
-        // Their values may not fit this type, so they stay in the old table.
+        // The marked rows may not fit the new type, so they stay in the old table.
         bed.sql("ALTER TABLE t MODIFY v DECIMAL(5,1)");
         run_and_verify(&bed);
         assert_eq!(keys(&bed), "2");
@@ -66,7 +66,7 @@ fn old_rows_are_marked_and_young_ones_deleted() {
 }
 
 #[test]
-fn a_partitioned_target_has_one_live_row_for_a_key_beside_its_marked_ones() {
+fn a_partitioned_target_keeps_marked_rows_and_one_live_row_per_key() {
     let tables = "CREATE TABLE t (id INT PRIMARY KEY, created DATE NOT NULL);
         INSERT INTO t VALUES (1, '2020-01-01'), (2, '2020-01-01'), (3, '2020-01-01')";
     let sections =

@@ -74,7 +74,7 @@ fn every_type_gives_the_same_value_by_snapshot_and_by_stream() {
     }
 }
 
-/// `EXPRESSIONS` sets their number, and `SEED` the seed.
+/// The environment variables `EXPRESSIONS` and `SEED` set the number of expressions and the seed.
 #[test]
 fn random_expressions_agree_with_mysql() {
     const PER_TABLE: usize = 500;

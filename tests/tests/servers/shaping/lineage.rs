@@ -1,4 +1,4 @@
-//! Masks, exclusions and filters stay with their columns, and add up.
+//! Masks, exclusions and filters still apply after renames and copies, and are cumulative.
 
 use millstream_tests::server;
 
@@ -33,7 +33,7 @@ fn leaks(bed: &Bed<'_>) -> Vec<String> {
 }
 
 #[test]
-fn settings_follow_renames_and_copies_until_the_user_ends_that() {
+fn settings_follow_renames_and_copies_until_explicitly_removed() {
     let Some(mut bed) = loaded(PROTECTED) else { return };
     bed.sql(
         "CREATE TABLE twin LIKE users; INSERT INTO twin SELECT * FROM users; RENAME TABLE users TO passing;
@@ -77,7 +77,7 @@ fn a_reused_name_and_its_retired_column_are_both_protected() {
 }
 
 #[test]
-fn what_may_be_a_hidden_column_after_a_binlog_gap_is_withheld() {
+fn a_possibly_protected_column_is_withheld_after_a_binlog_gap() {
     for how in ["--rebuild", "--truncate"] {
         let Some(bed) = loaded(PROTECTED) else { return };
         bed.sql(
@@ -126,7 +126,7 @@ fn status_reports_earlier_clear_text_until_its_advice_is_followed() {
 }
 
 #[test]
-fn a_route_adds_to_its_table_and_include_keeps_new_columns_out() {
+fn route_settings_add_to_table_settings_and_include_omits_new_columns() {
     let route = "[[route]]\nmatch = 'DB.users'\nto = 'UP.users'\nlast = true\nfilter = 'id < 4'\n\
                  columns.phone = 'left(phone, 3)'\ninclude = ['id', 'phone']";
     let Some(bed) = loaded(&format!("{PROTECTED}\n[[table]]\nmatch = 'DB.u*'\nfilter = 'v = 9'\n{route}")) else {

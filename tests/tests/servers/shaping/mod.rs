@@ -14,7 +14,7 @@ use millstream_tests::rig::PATIENCE;
 
 use crate::schema_changes::bed::{Bed, beds};
 
-/// Beds whose configuration ends with `sections`, in which `DB` stands for the database.
+/// Test fixtures whose configuration ends with `sections`, in which `DB` stands for the database.
 fn shaped<'a>(database: &'a str, tables: &'a str, sections: &'a str) -> impl Iterator<Item = Bed<'static>> + 'a {
     beds(database, tables).map(move |mut bed| {
         configure(&mut bed, sections);
@@ -41,12 +41,12 @@ fn rows(bed: &Bed<'_>, table: &str) -> Vec<String> {
     sorted(bed.rig.rows(&bed.up, table).into_iter().map(line))
 }
 
-/// The same for a query at the source.
+/// The rows of a query on the source, in the same format as `rows`.
 fn selected(bed: &Bed<'_>, query: &str) -> Vec<String> {
     sorted(bed.sql(query).into_iter().map(|row| row.join("|")))
 }
 
-/// The rows that the history of a table ends with. Fails if a change does not fit the one before it.
+/// Replays an append target and returns the final rows. Fails if a change is inconsistent with the previous one.
 fn replayed(bed: &Bed<'_>, table: &str) -> Vec<String> {
     let columns = format!("_ms_op {}", bed.columns(table));
     let mut state = BTreeMap::new();

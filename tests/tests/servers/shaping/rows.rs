@@ -144,7 +144,7 @@ fn an_overflow_a_dropped_input_and_a_partial_image_each_stop_one_table() {
 }
 
 #[test]
-fn mistakes_are_refused_before_anything_is_loaded() {
+fn invalid_settings_are_rejected_before_any_load() {
     for mut bed in shaped("sh_bad", ORDERS, "") {
         for (pattern, keys, expected) in [
             ("DB.t", "filter = \"state = 'a' AND\"", "table[0].filter: at the end: expected a value"),

@@ -37,7 +37,7 @@ fn assert_never_clear(bed: &Bed<'_>) {
 }
 
 #[test]
-fn a_replaced_value_takes_no_path_out_of_the_process() {
+fn a_masked_value_appears_in_no_target_file_or_output() {
     let tables = "CREATE TABLE t (id INT PRIMARY KEY, secret LONGTEXT, n INT); INSERT INTO t VALUES (1, 'S3CRET 1', 1), (2, 'S3CRET 2', 2);
         CREATE TABLE poison (id INT PRIMARY KEY, secret TEXT)";
     let sections = r#"delivery = "label"
@@ -87,7 +87,7 @@ fn a_replaced_value_takes_no_path_out_of_the_process() {
 }
 
 #[test]
-fn a_replaced_column_is_never_clear_under_another_name() {
+fn a_masked_column_is_never_exposed_under_another_name() {
     let create =
         |t| format!("CREATE TABLE {t} (id INT PRIMARY KEY, phone VARCHAR(20)); INSERT INTO {t} VALUES (1, 'S3CRET');");
     let tables = ["altered", "migrated", "restored"].map(create).concat()

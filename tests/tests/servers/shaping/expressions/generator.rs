@@ -263,7 +263,7 @@ const KINDS: &[Kind] = &[
             "CASE #I WHEN #I THEN #T WHEN 2 THEN #T END",
         ],
     },
-    // Texts that are only results, because MySQL gives them another collation.
+    // Strings that are never used as operands, because MySQL gives them another collation.
     Kind {
         letter: "R",
         leaves: &["s"],
