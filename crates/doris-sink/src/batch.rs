@@ -13,7 +13,7 @@ use hashbrown::HashTable;
 use millstream_binlog::ColumnValue;
 use rustc_hash::FxBuildHasher;
 
-use crate::encode::{EncodeError, Extent, Format, Handed, KeySpan, Op, Rest, RowEncoder, RowMeta, ToJson, auto};
+use crate::encode::{EncodeError, Extent, Format, KeySpan, Op, Rest, RowEncoder, RowMeta, Streamed, ToJson, auto};
 use crate::fields;
 use crate::table::Mode;
 use crate::verify::LoadSums;
@@ -25,7 +25,7 @@ const ROOM: usize = 4096;
 /// Pages grow by doubling up to this size. With thousands of tables, most batches have only a few rows.
 const SMALL: usize = 16 << 10;
 /// Appended rows of this size become a page of their own. Smaller pages would make a load's writes too small.
-const LEAST_MOVED: usize = 1024;
+const MIN_MOVED: usize = 1024;
 /// The maximum preallocated size of a page.
 const PAGE: usize = 256 << 10;
 
@@ -211,7 +211,7 @@ impl Batch {
         let mut buf = self.open(ROOM);
         let start = buf.len();
         let encoded =
-            encoder.waiting(&mut self.to_json, |encoder| encoder.encode_present(values.clone(), meta, &mut buf));
+            encoder.buffered(&mut self.to_json, |encoder| encoder.encode_present(values.clone(), meta, &mut buf));
         let end = buf.len();
         let page = self.close(buf);
         let (key, extent) = encoded?;
@@ -233,7 +233,8 @@ impl Batch {
         before: u64,
         write: &mut dyn FnMut(&[u8]),
     ) -> Result<Pushed, EncodeError> {
-        let Rest { line, key, extent, row } = encoder.handing_over(Handed::LongValues(before), values, meta, write)?;
+        let Rest { line, key, extent, row } =
+            encoder.encode_streaming(Streamed::LongValues(before), values, meta, write)?;
         self.to_json = self.to_json.take().or(row.to_json);
         let (page, start) = self.write(&line);
         let key = KeySpan { start: start.saturating_add(key.start), end: start.saturating_add(key.end) };
@@ -271,11 +272,11 @@ impl Batch {
                 line.shape = self.shape(columns);
                 pushed = match self.live_line(&line) {
                     Some(old) if old.deleted => {
-                        self.take_back(&line);
+                        self.discard_last(&line);
                         return None;
                     }
                     Some(old) => {
-                        line = self.put_onto(old, line);
+                        line = self.merge_partial(old, line);
                         Pushed::Onto
                     }
                     None => Pushed::Alone,
@@ -325,7 +326,7 @@ impl Batch {
     }
 
     /// Discards the last written line, which is not in `lines` yet.
-    fn take_back(&mut self, line: &Line) {
+    fn discard_last(&mut self, line: &Line) {
         if let Some(page) = self.pages.get_mut(index(line.page)) {
             page.truncate(line.start);
             self.bytes = self.bytes.saturating_sub(line.len());
@@ -336,7 +337,7 @@ impl Batch {
         let at = self.lines.push(line);
         self.seqs = widened(self.seqs, line.seq);
         if self.mode == Mode::Upsert {
-            self.collapse(at, &line);
+            self.deduplicate(at, &line);
         }
     }
 
@@ -356,7 +357,7 @@ impl Batch {
         self.to_json = self.to_json.take().or(rows.encoded.to_json);
         let (mut buf, mut lines) = (rows.encoded.text, rows.lines);
         let is_tight = buf.capacity() <= buf.len().saturating_add(buf.len() / 4);
-        let (page, offset) = if buf.len() >= SMALL || is_tight && buf.len() >= LEAST_MOVED {
+        let (page, offset) = if buf.len() >= SMALL || is_tight && buf.len() >= MIN_MOVED {
             if !is_tight {
                 buf.shrink_to_fit();
             }
@@ -381,7 +382,7 @@ impl Batch {
         self.by_key.reserve(new, Slot::spread);
         for at in self.lines.extend(lines) {
             if let Some(line) = self.lines.get(at).copied() {
-                self.collapse(at, &line);
+                self.deduplicate(at, &line);
             }
         }
     }
@@ -409,7 +410,7 @@ impl Batch {
     }
 
     /// Replaces `new`, the last written line, with a copy of `old` that is updated with the columns of `new`.
-    fn put_onto(&mut self, old: Line, new: Line) -> Line {
+    fn merge_partial(&mut self, old: Line, new: Line) -> Line {
         let mut line = Vec::new();
         let merged = if Format::of(self.text(&old)) == Format::Csv { auto::merged } else { fields::merged };
         let key_at = merged(self.text(&old), old.key_start.saturating_sub(old.start), self.text(&new), &mut line);
@@ -422,7 +423,7 @@ impl Batch {
             }
             _ => 0,
         };
-        self.take_back(&new);
+        self.discard_last(&new);
         let (page, start) = self.write(&line);
         let end = start.saturating_add(line.len());
         let key_start = start.saturating_add(key_at);
@@ -432,7 +433,7 @@ impl Batch {
 
     /// Deduplicates by key: only the newer of `line` (at index `at`) and the key's existing line stays live.
     #[inline]
-    fn collapse(&mut self, at: usize, line: &Line) {
+    fn deduplicate(&mut self, at: usize, line: &Line) {
         let Self { pages, lines, by_key, .. } = self;
         let key_of = |line: &Line| pages.get(index(line.page))?.get(line.key_start..line.key_end);
         let same = |slot: &Slot| slot.hash == line.hash && lines.get(index(slot.line)).and_then(key_of) == key_of(line);

@@ -430,7 +430,7 @@ pub fn classify_statement(text: &str) -> StatementRefusal {
 }
 
 /// Whether the FE rejected a dotted column name because its parts were quoted separately.
-pub(crate) fn refuses_parts(reply: &LoadReply) -> bool {
+pub(crate) fn rejects_dotted_name(reply: &LoadReply) -> bool {
     let text = reply.message.lower();
     reply.status == LoadStatus::Fail && text.contains("syntax error in line") && text.contains("encountered: .")
 }

@@ -81,16 +81,16 @@ impl Cluster {
     /// suggested fix.
     #[must_use]
     pub fn refused_names(self, table: &TargetTable) -> Vec<RefusedColumn> {
-        let beyond = needs_unicode(table);
+        let non_ascii = needs_unicode(table);
         let columns =
             table.columns.iter().filter(|column| matches!(column.source, Source::Column(n) if n != NO_ORDINAL));
 
-        let columns = columns.filter_map(|column| self.refused_column(&column.name, beyond));
-        self.refused_places(&table.database, &table.table).chain(columns).collect()
+        let columns = columns.filter_map(|column| self.refused_column(&column.name, non_ascii));
+        self.invalid_qualified_name(&table.database, &table.table).chain(columns).collect()
     }
 
     /// Validates a database name and a table name.
-    pub(crate) fn refused_places<'n>(
+    pub(crate) fn invalid_qualified_name<'n>(
         self,
         database: &'n str,
         table: &'n str,
@@ -108,10 +108,10 @@ impl Cluster {
 
     /// Validates a column name. `non_ascii` is whether the table has non-ASCII names. Those need
     /// `enable_unicode_name_support`, which makes some versions reject other names.
-    pub(crate) fn refused_column(self, name: &str, beyond: bool) -> Option<RefusedColumn> {
+    pub(crate) fn refused_column(self, name: &str, non_ascii: bool) -> Option<RefusedColumn> {
         Some(RefusedColumn {
             column: name.to_owned(),
-            reason: self.bad_column(name, beyond)?.into(),
+            reason: self.bad_column(name, non_ascii)?.into(),
             hint: "rename the column in the source, or exclude it in a [[table]] section",
         })
     }
@@ -142,7 +142,7 @@ impl Cluster {
         }
     }
 
-    fn bad_column(self, name: &str, beyond: bool) -> Option<&'static str> {
+    fn bad_column(self, name: &str, non_ascii: bool) -> Option<&'static str> {
         let lower = name.to_ascii_lowercase();
         // The engine adds `_ms_deleted_at` to the source's columns for `keep_deleted`.
         if lower.starts_with("_ms_") && name != "_ms_deleted_at" || lower.starts_with("__doris_") {
@@ -169,7 +169,7 @@ impl Cluster {
             return Some("before Doris 4.0, names that start with mv_ or mva_ are reserved for materialized views");
         }
         // Since 3.0.6, the setting only extends the set of valid names.
-        let strict = beyond && self.release.is_some_and(|release| release < (3, 0, 6));
+        let strict = non_ascii && self.release.is_some_and(|release| release < (3, 0, 6));
         let letter = |c: char| c.is_ascii_alphanumeric() || "_@".contains(c) || !c.is_ascii() && c.is_alphabetic();
         let angle = |c: char| self.is_before(3, 0) && "<>".contains(c);
         let first = |c: char| letter(c) || !strict && (c.is_ascii_whitespace() || c == '/') || angle(c);

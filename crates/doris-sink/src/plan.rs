@@ -25,7 +25,7 @@ impl TargetTable {
     /// primary key. The error lists every problem with a suggested fix.
     pub fn plan(schema: &TableSchema, database: &str, table: &str, mode: Mode) -> Result<Self, Refused> {
         let mut refused = Vec::new();
-        refused.extend(Cluster::default().refused_places(database, table));
+        refused.extend(Cluster::default().invalid_qualified_name(database, table));
         if mode == Mode::Upsert && schema.key.is_empty() {
             refused.push(RefusedColumn {
                 column: schema.table.clone(),

@@ -163,7 +163,7 @@ pub struct LoadMachine {
     versions_backoff: Backoff,
     /// Whether an earlier attempt has an unknown outcome. A PRECOMMITTED transaction with this label then belongs to
     /// it.
-    unclear: bool,
+    outcome_unknown: bool,
     aborts: u32,
     running_waited: Duration,
     too_many_versions: u32,
@@ -186,7 +186,7 @@ impl LoadMachine {
             backoff: Backoff::new(limits.retry_base, limits.retry_cap),
             versions_backoff: Backoff::new(slow, limits.retry_cap.saturating_mul(30)),
             limits,
-            unclear: false,
+            outcome_unknown: false,
             aborts: 0,
             running_waited: Duration::ZERO,
             too_many_versions: 0,
@@ -228,7 +228,7 @@ impl LoadMachine {
     fn precommitted(&self, txn_id: u64) -> Next {
         // Adopt the transaction only if this call has already sent the same bytes with this label. Otherwise another
         // sender created it.
-        if self.unclear && self.two_phase == TwoPhase::Yes {
+        if self.outcome_unknown && self.two_phase == TwoPhase::Yes {
             (NOW, Step::Done { txn_id: Some(txn_id) })
         } else {
             (NOW, Step::Abort(txn_id))
@@ -255,7 +255,7 @@ impl LoadMachine {
             LoadOutcome::Exists { existing: Existing::PreCommitted, txn_id: Some(txn_id) } => self.precommitted(txn_id),
             LoadOutcome::Exists { existing: Existing::Running, txn_id } => self.running(txn_id),
             LoadOutcome::Ambiguous { .. } | LoadOutcome::UnknownFailure { .. } => {
-                self.unclear = true;
+                self.outcome_unknown = true;
                 (self.wait(), Step::Inspect)
             }
             LoadOutcome::Exists { .. } => (self.wait(), Step::Inspect),
@@ -285,7 +285,7 @@ impl LoadMachine {
 
     /// Handles a connection failure. `reached` is whether any byte of the body may have reached a server.
     pub fn on_transport(&mut self, reached: bool) -> Next {
-        self.unclear |= reached;
+        self.outcome_unknown |= reached;
         if reached { (self.wait(), Step::Inspect) } else { self.resend() }
     }
 

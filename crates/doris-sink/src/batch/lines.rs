@@ -45,7 +45,7 @@ impl Lines {
     ) -> Result<(), EncodeError> {
         let start = self.encoded.text.len();
         let key = encoder
-            .waiting(&mut self.encoded.to_json, |encoder| encoder.encode(values, meta, &mut self.encoded.text))?;
+            .buffered(&mut self.encoded.to_json, |encoder| encoder.encode(values, meta, &mut self.encoded.text))?;
         self.creates |= matches!(meta.op, Op::Create | Op::Read);
         self.lines.push(line(&self.encoded.text, meta, start, key));
         Ok(())

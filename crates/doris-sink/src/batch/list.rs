@@ -7,7 +7,7 @@ use super::Line;
 /// Lines of a block. The first block grows by copying, which is costly for thousands of batches if blocks are large.
 const BLOCK: usize = 128;
 /// A list of at least this many lines becomes a block of its own instead of being copied.
-const LEAST_MOVED: usize = 16;
+const MIN_MOVED: usize = 16;
 
 /// The lines of a batch in insertion order. They are stored in blocks, so a long list grows without copying.
 ///
@@ -34,7 +34,7 @@ impl LineList {
     /// Returns the indexes of the lines.
     pub(super) fn extend(&mut self, lines: Vec<Line>) -> Range<usize> {
         self.len = self.len.saturating_add(lines.len());
-        let least = if self.blocks.is_empty() { 1 } else { LEAST_MOVED };
+        let least = if self.blocks.is_empty() { 1 } else { MIN_MOVED };
         if lines.len() >= least && lines.capacity() <= BLOCK {
             let first = self.blocks.len().saturating_mul(BLOCK);
             self.capacity = self.capacity.saturating_add(lines.capacity());
@@ -137,7 +137,7 @@ mod tests {
         assert_eq!(list.iter().position(|line| !line.live), Some(BLOCK));
         assert_eq!(list.capacity(), 3 * BLOCK);
 
-        let sizes = [0, 1, LEAST_MOVED - 1, LEAST_MOVED, 35, BLOCK, BLOCK + 1, 3 * BLOCK];
+        let sizes = [0, 1, MIN_MOVED - 1, MIN_MOVED, 35, BLOCK, BLOCK + 1, 3 * BLOCK];
         for pair in sizes.into_iter().flat_map(|first| sizes.map(|second| [first, second])) {
             let (mut list, mut indexes) = (LineList::default(), Vec::new());
             for size in pair.repeat(3) {

@@ -253,7 +253,7 @@ impl DorisClient {
             let before = self.newest_job(database, table).await?;
             if let Some(job) = before.as_ref().filter(|job| job.runs()) {
                 // Only one job can run per table. Wait for that of an earlier attempt or another client.
-                match self.job_ends(&what, (database, table), job, deadline).await {
+                match self.wait_for_job(&what, (database, table), job, deadline).await {
                     Err(error) if error.is_retryable() || error.fatal_cause().is_none() => return Err(error),
                     // The job finished or was cancelled. The table's definition shows whether work remains.
                     _ => how = Altered::ByJob,
@@ -299,7 +299,7 @@ impl DorisClient {
                     let at_once = answer.is_ok() && !job.runs();
                     // The job may belong to another client.
                     sent = answer.is_ok();
-                    self.job_ends(&what, (database, table), &job, deadline).await?;
+                    self.wait_for_job(&what, (database, table), &job, deadline).await?;
                     if at_once { Altered::AtOnce } else { Altered::ByJob }
                 }
             };
@@ -333,7 +333,7 @@ impl DorisClient {
     }
 
     /// Waits for the end of a job.
-    async fn job_ends(
+    async fn wait_for_job(
         &self,
         what: &str,
         (database, table): (&str, &str),

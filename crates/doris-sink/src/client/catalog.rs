@@ -90,8 +90,8 @@ impl DorisClient {
     pub async fn find_table(&self, database: &str, table: &str) -> Result<Option<FoundTable>, SinkError> {
         let what = "describing a table";
         let name = name(database, table);
-        let Some(columns) = self.sql.query_if_there(what, &format!("DESC {name}")).await? else { return Ok(None) };
-        let create = self.sql.query_if_there(what, &format!("SHOW CREATE TABLE {name}")).await?;
+        let Some(columns) = self.sql.query_if_exists(what, &format!("DESC {name}")).await? else { return Ok(None) };
+        let create = self.sql.query_if_exists(what, &format!("SHOW CREATE TABLE {name}")).await?;
         let Some(create) = create else { return Ok(None) };
         self.stored_names.note(database, table, create.text(0, "Table").unwrap_or(table));
         let outline = definition(&columns, &create).map(Definition::outline);

@@ -198,7 +198,7 @@ impl<'a> ClaimTable<'a> {
     async fn select(self, columns: &str, rest: &str) -> Result<Option<Vec<Claim>>, SinkError> {
         let what = format!("reading {}.{}", self.database, self.table);
         let sql = format!("SELECT {columns} FROM {} {rest}", name(self.database, self.table));
-        let Some(result) = self.client.sql.read_if_there(&what, &sql).await? else { return Ok(None) };
+        let Some(result) = self.client.sql.read_if_exists(&what, &sql).await? else { return Ok(None) };
         let claims = (0..result.len()).map(|row| Claim::read(&result, row)).collect::<Option<_>>();
         let text = "a row has an invalid pipeline ID".to_owned();
         claims.map(Some).ok_or_else(|| SinkError::new(Kind::Unexpected { what, text }))

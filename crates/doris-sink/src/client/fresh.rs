@@ -80,7 +80,7 @@ impl SqlPort {
     }
 
     /// Runs one query on a small table. Returns `None` if the table does not exist.
-    pub(super) async fn read_if_there(&self, what: &str, sql: &str) -> SqlResult<Option<ResultSet>> {
+    pub(super) async fn read_if_exists(&self, what: &str, sql: &str) -> SqlResult<Option<ResultSet>> {
         let mut session = self.fresh_session(what, Rows::Live, super::sql::READ_TIMEOUT).await?;
         let result = session.query_all(sql).await;
         session.close().await;

@@ -117,7 +117,7 @@ pub(crate) struct Connected {
 }
 
 /// Reads a PEM file of CA certificates. The size is limited, because the path may be an endless device.
-pub(crate) fn read_authorities(path: &std::path::Path) -> std::io::Result<Vec<u8>> {
+pub(crate) fn read_ca_file(path: &std::path::Path) -> std::io::Result<Vec<u8>> {
     let mut pem = Vec::new();
     std::fs::File::open(path)?.take(16 << 20).read_to_end(&mut pem)?;
     Ok(pem)
@@ -249,7 +249,7 @@ impl Connected {
             *all = headers;
         }
         let request = request.body(body).map_err(|source| failed(false, Box::new(source)))?;
-        let source = match tokio::time::timeout(timeout, Box::pin(converse(link, request))).await {
+        let source = match tokio::time::timeout(timeout, Box::pin(round_trip(link, request))).await {
             Ok(Ok((reply, link))) => {
                 let reply = Reply { body: secrets.hide_in_body(&reply.body), ..reply };
                 if let Some(pause) = account.filter(|_| denies_login(&reply.body)).and_then(|account| account.denied())
@@ -274,7 +274,7 @@ impl Connected {
 }
 
 /// Returns the reply, and the connection if it is still open.
-async fn converse(mut link: Link, request: Request<RequestBody>) -> Result<(Reply, Option<Link>), Source> {
+async fn round_trip(mut link: Link, request: Request<RequestBody>) -> Result<(Reply, Option<Link>), Source> {
     let sent = link.sender.send_request(request);
     let exchange = async move {
         let (head, body) = sent.await?.into_parts();

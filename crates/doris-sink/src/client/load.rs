@@ -14,19 +14,19 @@ use super::endpoint::{Endpoint, follow};
 use super::http::{Connected, Reply, SendError};
 use crate::classify::{
     AbortOutcome, CommitOutcome, FatalCause, LoadOutcome, classify_abort, classify_commit, classify_load,
-    classify_no_redirect, refuses_parts,
+    classify_no_redirect, rejects_dotted_name,
 };
 use crate::cluster::Cluster;
 use crate::columns::renamed;
 use crate::encode::Format;
 use crate::error::{Kind, SinkError};
 use crate::label::Label;
+use crate::privileges;
 use crate::request::{
     GroupCommit, LoadRequest, TwoPhase, TxnOperation, TxnRef, backend_txn_path, txn_headers, txn_path,
 };
 use crate::response::{Message, excerpt, parse_load, parse_txn};
 use crate::retry::Backoff;
-use crate::rights;
 use crate::txn::{Failure, Limits, LoadMachine, Step, TxnFact};
 
 /// The maximum number of consecutive redirects.
@@ -289,12 +289,12 @@ impl DorisClient {
                 Route::To(endpoint, target) => (endpoint, target),
                 Route::Outcome(outcome) => {
                     *last = note(&outcome);
-                    self.leave_frontend(frontend);
+                    self.skip_frontend(frontend);
                     return Ok(machine.on_outcome(outcome));
                 }
                 Route::Transport(error) => {
                     *last = error.to_string();
-                    self.leave_frontend(frontend);
+                    self.skip_frontend(frontend);
                     return Ok(machine.on_transport(false));
                 }
             };
@@ -325,7 +325,7 @@ impl DorisClient {
                     parsed.group_commit = false;
                     group.clone_from(&parsed.label);
                 }
-                if matches!(columns, Cow::Owned(_)) && parsed.as_ref().is_ok_and(refuses_parts) {
+                if matches!(columns, Cow::Owned(_)) && parsed.as_ref().is_ok_and(rejects_dotted_name) {
                     self.whole_names.store(true, Ordering::Relaxed);
                     return Ok((Duration::ZERO, Step::Send));
                 }
@@ -413,7 +413,8 @@ impl DorisClient {
 
     /// Adds the required GRANT statement to an error about a missing privilege.
     fn with_grant(&self, cause: FatalCause, text: String, database: &str) -> String {
-        let grant = rights::grant(&text, self.credentials.user(), Some(database)).filter(|_| cause == FatalCause::Auth);
+        let grant =
+            privileges::grant(&text, self.credentials.user(), Some(database)).filter(|_| cause == FatalCause::Auth);
         grant.map_or_else(|| text.clone(), |grant| format!("{text}; {grant}"))
     }
 
@@ -508,7 +509,7 @@ impl DorisClient {
                 let what = request_name(operation, txn, database);
                 return Err(SinkError::new(Kind::GaveUp { what, text }));
             }
-            self.leave_frontend(frontend);
+            self.skip_frontend(frontend);
             tracing::debug!(database, ?operation, ?txn, reason = %text, ?wait, "retrying the commit or abort");
             tell(&text);
             sleep(wait).await;

@@ -23,7 +23,7 @@ const KEY: &str = "k";
 const TABLES_AT_ONCE: usize = 50;
 
 /// The timeout for a query for sequence numbers.
-const PATIENCE: Duration = Duration::from_secs(600);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A range of sequence numbers to query in one target table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +85,7 @@ impl DorisClient {
     pub async fn mark(&self, database: &str, table: &str) -> Result<Option<String>, SinkError> {
         let what = "reading the pipeline's ownership mark";
         self.catch_up().await?;
-        match self.sql.query_if_there(what, &format!("DESC {}", name(database, table))).await {
+        match self.sql.query_if_exists(what, &format!("DESC {}", name(database, table))).await {
             Ok(columns) => {
                 let columns = columns.map(|columns| described(&columns)).unwrap_or_default();
                 Ok(columns.into_iter().map(|(column, _)| column.name).find(|name| name != KEY))
@@ -101,7 +101,7 @@ impl DorisClient {
     /// Fails if the SQL port is unreachable.
     pub async fn other_marks(&self, database: &str, prefix: &str, table: &str) -> Result<Vec<String>, SinkError> {
         let sql = format!("SHOW TABLES FROM {} LIKE {}", quote_name(database), literal(&format!("{prefix}%")));
-        let tables = match self.sql.query_if_there("reading the ownership marks of other pipelines", &sql).await {
+        let tables = match self.sql.query_if_exists("reading the ownership marks of other pipelines", &sql).await {
             Ok(tables) => tables,
             Err(error) if error.is_retryable() => return Err(error),
             Err(_) => None,
@@ -197,7 +197,7 @@ impl DorisClient {
             return Ok(found);
         }
         let what = "checking for rows newer than the checkpoint";
-        let mut session = self.sql.fresh_session(what, Rows::WithDeleted, PATIENCE).await?;
+        let mut session = self.sql.fresh_session(what, Rows::WithDeleted, QUERY_TIMEOUT).await?;
         let all: Vec<String> = ranges.iter().enumerate().map(|(no, (range, shard))| range.select(no, *shard)).collect();
         let mut left: Vec<&[String]> = all.chunks(TABLES_AT_ONCE).rev().collect();
         while let Some(some) = left.pop() {

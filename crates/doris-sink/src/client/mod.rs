@@ -8,21 +8,21 @@ mod claims;
 mod comments;
 mod compression;
 mod copy;
+mod diagnose;
 mod endpoint;
 mod fence;
 mod flexible;
 pub(crate) mod fresh;
+mod grants;
 mod group_commit;
 mod http;
 mod key_ranges;
 mod load;
 mod marks;
-mod mistake;
 mod names;
 mod options;
 mod pool;
 mod probe;
-mod proof;
 mod replace;
 mod replicas;
 mod shards;
@@ -47,6 +47,7 @@ pub use compression::Compression;
 pub use copy::{Copied, RowSet};
 pub use endpoint::Endpoint;
 pub use fence::{Admission, Fence, Scope, TableStatement};
+pub use grants::Right;
 pub use key_ranges::KeyRange;
 pub use load::{Load, LoadStyle, Loaded};
 pub use marks::{Numbers, mark_columns};
@@ -54,7 +55,6 @@ pub use names::NameSum;
 pub use options::ClientOptions;
 pub(crate) use pool::IDLE;
 pub use probe::Probe;
-pub use proof::Right;
 pub use shards::Shard;
 pub(crate) use shards::is_shard;
 pub use sweep::StaleRows;
@@ -136,7 +136,7 @@ impl DorisClient {
         let backends = endpoints(&options.be, BE_PORT, "be")?;
         let ca = match &options.ca_file {
             Some(path) => Some(
-                http::read_authorities(path)
+                http::read_ca_file(path)
                     .map_err(|e| SinkError::config(format!("sink.tls_ca: could not read {}: {e}", path.display())))?,
             ),
             None => None,
@@ -259,13 +259,13 @@ impl DorisClient {
         self.rng.lock().map_or_else(|poisoned| poisoned.into_inner().fork(), |mut rng| rng.fork())
     }
 
-    /// The current FE. [`leave_frontend`](Self::leave_frontend) advances to the next one.
+    /// The current FE. [`skip_frontend`](Self::skip_frontend) advances to the next one.
     fn frontend(&self) -> Result<&Endpoint, SinkError> {
         pick(&self.frontends, self.frontend.load(Ordering::Relaxed)).ok_or_else(|| SinkError::config("no FE"))
     }
 
     /// Continues with the FE after `failed`. Calls that fail concurrently on one FE advance by only one.
-    fn leave_frontend(&self, failed: &Endpoint) {
+    fn skip_frontend(&self, failed: &Endpoint) {
         let next = |now: usize| (pick(&self.frontends, now) == Some(failed)).then(|| now.wrapping_add(1));
         self.frontend.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok();
     }

@@ -35,7 +35,7 @@ const TABLES_AT_ONCE: usize = 50;
 
 /// Builds the checksum query for these tables. Each has its own SELECT, because the FE pushes down only equality
 /// conditions. With an IN list, it would describe every table.
-fn question(tables: &[(&str, &str)]) -> String {
+fn checksum_query(tables: &[(&str, &str)]) -> String {
     let select = |(database, table): &(&str, &str)| {
         format!(
             "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, COUNT(*) AS n, SUM(MURMUR_HASH3_32(COLUMN_NAME)) AS s \
@@ -95,7 +95,9 @@ impl DorisClient {
         let asked: Vec<_> = asked.map(|(database, table)| (database.as_str(), table.as_str())).collect();
         let mut found = HashMap::new();
         for some in asked.chunks(TABLES_AT_ONCE) {
-            found.extend(sums(&self.sql.query("checking the columns of the target tables", &question(some)).await?));
+            found.extend(sums(
+                &self.sql.query("checking the columns of the target tables", &checksum_query(some)).await?,
+            ));
         }
         Ok(stored.iter().map(|table| found.get(table).copied()).collect())
     }

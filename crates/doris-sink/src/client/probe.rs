@@ -3,8 +3,8 @@
 use http::Method;
 
 use super::DorisClient;
+use super::diagnose::{self, Role};
 use super::endpoint::Endpoint;
-use super::mistake::{self, Role};
 use crate::classify::FatalCause;
 use crate::error::{Kind, SinkError};
 use crate::request::BACKENDS_PATH;
@@ -30,7 +30,7 @@ impl DorisClient {
         let frontend = self.frontend()?;
         let found = self.backends_of(frontend, BACKENDS_PATH).await;
         if found.is_err() {
-            self.leave_frontend(frontend);
+            self.skip_frontend(frontend);
         }
         found
     }
@@ -80,7 +80,7 @@ impl DorisClient {
         self.probe_backends(&listed, &mut warnings).await?;
         warnings.extend(self.plain_backend());
         warnings.extend(self.unlisted_backend(&listed));
-        let version = mistake::unless(self.version(), self.mistake_in_sql()).await?;
+        let version = diagnose::with_diagnosis(self.version(), self.diagnose_sql()).await?;
         self.reject_mysql(version.as_deref()).await?;
         let kept = self.frontend_config(&["label_num_threshold", "streaming_label_keep_max_second"]).await?;
         for (name, value) in kept {
@@ -99,11 +99,14 @@ impl DorisClient {
     async fn probe_frontends(&self, warnings: &mut Vec<String>) -> Result<Vec<Backend>, SinkError> {
         let (mut listed, mut errors) = (None, Vec::new());
         for frontend in &self.frontends {
-            match mistake::unless(self.backends_of(frontend, BACKENDS_PATH), self.mistake_in(frontend, Role::Frontend))
-                .await
+            match diagnose::with_diagnosis(
+                self.backends_of(frontend, BACKENDS_PATH),
+                self.diagnose_http(frontend, Role::Frontend),
+            )
+            .await
             {
                 Ok(found) => listed = listed.or(Some(found)),
-                Err(error) if error.is_retryable() => errors.push(mistake::of_tls(error)),
+                Err(error) if error.is_retryable() => errors.push(diagnose::explain_tls_error(error)),
                 Err(error) => return Err(error),
             }
         }
@@ -119,9 +122,11 @@ impl DorisClient {
         let targets: Vec<Endpoint> = if self.backends.is_empty() { named.collect() } else { self.backends.clone() };
         let mut errors = Vec::new();
         for backend in &targets {
-            match mistake::unless(self.probe_backend(backend), self.mistake_in(backend, Role::Backend)).await {
+            match diagnose::with_diagnosis(self.probe_backend(backend), self.diagnose_http(backend, Role::Backend))
+                .await
+            {
                 Ok(()) => {}
-                Err(error) if error.is_retryable() => errors.push(mistake::of_tls(error)),
+                Err(error) if error.is_retryable() => errors.push(diagnose::explain_tls_error(error)),
                 Err(error) => return Err(error),
             }
         }

@@ -51,7 +51,7 @@ impl DorisClient {
     }
 
     async fn shown_replication(&self, object: &str, column: &str) -> Result<Option<Replication>, SinkError> {
-        let shown = self.sql.query_if_there("reading the replica setting", &format!("SHOW CREATE {object}")).await?;
+        let shown = self.sql.query_if_exists("reading the replica setting", &format!("SHOW CREATE {object}")).await?;
         Ok(shown.and_then(|shown| Replication::in_statement(shown.text(0, column)?)))
     }
 
@@ -64,7 +64,7 @@ impl DorisClient {
         loop {
             let frontend = self.frontend()?;
             match self.backends_of(frontend, "/api/backends").await {
-                Err(error) if error.is_retryable() && others.next().is_some() => self.leave_frontend(frontend),
+                Err(error) if error.is_retryable() && others.next().is_some() => self.skip_frontend(frontend),
                 listed => return listed,
             }
         }

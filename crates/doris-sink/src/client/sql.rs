@@ -12,8 +12,8 @@ use super::endpoint::split_host_port;
 use super::{ClientOptions, IDLE, SQL_PORT};
 use crate::classify::FatalCause;
 use crate::error::{Kind, SinkError};
+use crate::privileges;
 use crate::response::Message;
-use crate::rights;
 use crate::secrets::Secrets;
 use crate::sql_error::{SqlFailure, says_missing};
 use crate::table::{ExistingColumn, ExistingTable, FoundTable, Model, Partitions, quote_name};
@@ -53,7 +53,7 @@ pub(crate) struct SqlPort {
 pub(crate) type SqlResult<T> = Result<T, SinkError>;
 
 pub(super) fn is_missing(error: &Error) -> bool {
-    let error = error.server_error().filter(|error| !rights::is_denied(&error.message));
+    let error = error.server_error().filter(|error| !privileges::is_denied(&error.message));
     error.is_some_and(|error| matches!(error.code, 1049 | 1051 | 1109 | 1146) || says_missing(&error.message))
 }
 
@@ -113,10 +113,10 @@ impl SqlPort {
     }
 
     /// Like `connect`, with a custom read timeout.
-    async fn connect_for(&self, silence: Duration) -> Result<Connection, Error> {
+    async fn connect_for(&self, read_timeout: Duration) -> Result<Connection, Error> {
         let mut left = self.others.len();
         loop {
-            let options = self.server().1.clone().read_timeout(Some(silence));
+            let options = self.server().1.clone().read_timeout(Some(read_timeout));
             match Box::pin(Connection::connect(&options)).await {
                 Err(error) if left > 0 && error.is_retryable() => {
                     self.current.fetch_add(1, Ordering::Relaxed);
@@ -134,8 +134,8 @@ impl SqlPort {
     }
 
     /// A session for a transaction.
-    pub(crate) async fn session(&self, what: &str, silence: Duration) -> SqlResult<Connection> {
-        self.connect_for(silence).await.map_err(|error| self.error(what, error))
+    pub(crate) async fn session(&self, what: &str, read_timeout: Duration) -> SqlResult<Connection> {
+        self.connect_for(read_timeout).await.map_err(|error| self.error(what, error))
     }
 
     pub(crate) fn error(&self, what: &str, source: Error) -> SinkError {
@@ -150,8 +150,8 @@ impl SqlPort {
             let text = Message::parse(&error.message).to_string();
             let lower = text.to_lowercase();
             let refused = |cause, text| SinkError::new(Kind::Refused { what: what.clone(), cause, text });
-            if source.is_auth() || source.is_access_denied() || rights::is_denied(&text) {
-                let grant = rights::grant(&text, &self.user, database_of(sql));
+            if source.is_auth() || source.is_access_denied() || privileges::is_denied(&text) {
+                let grant = privileges::grant(&text, &self.user, database_of(sql));
                 let grant = grant.map(|grant| format!("; {grant}")).unwrap_or_default();
                 return refused(FatalCause::Auth, self.secrets.hide(&text) + &grant);
             }
@@ -202,8 +202,8 @@ impl SqlPort {
     ///
     /// Such names need a session setting, which every version has and every account may change. The setting is enabled
     /// only when needed, because it can make Doris reject other names.
-    pub(crate) async fn create(&self, what: &str, sql: &str, beyond: bool) -> SqlResult<()> {
-        let made = if beyond { self.run_with(UNICODE_NAMES, sql).await } else { self.run(sql).await };
+    pub(crate) async fn create(&self, what: &str, sql: &str, non_ascii: bool) -> SqlResult<()> {
+        let made = if non_ascii { self.run_with(UNICODE_NAMES, sql).await } else { self.run(sql).await };
         made.map(drop).map_err(|error| self.refused(sql, what, error))
     }
 
@@ -232,7 +232,7 @@ impl SqlPort {
     }
 
     /// Runs a query. Returns `None` if the database or table does not exist.
-    pub(crate) async fn query_if_there(&self, what: &str, sql: &str) -> SqlResult<Option<ResultSet>> {
+    pub(crate) async fn query_if_exists(&self, what: &str, sql: &str) -> SqlResult<Option<ResultSet>> {
         match self.run(sql).await {
             Ok(result) => Ok(Some(result)),
             Err(error) if is_missing(&error) => Ok(None),

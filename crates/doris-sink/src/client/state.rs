@@ -89,7 +89,7 @@ impl DorisClient {
             return Ok(None);
         }
         let sql = format!("SHOW TRANSACTION FROM {} WHERE {filter}", quote_name(database));
-        match self.sql.query_if_there(what, &sql).await {
+        match self.sql.query_if_exists(what, &sql).await {
             Ok(result) => Ok(Some(result.map(|result| txn_rows(&result)).unwrap_or_default())),
             Err(error) if error.is_auth() => {
                 tracing::debug!(database, %error, "looking up labels one at a time");
@@ -176,7 +176,7 @@ impl DorisClient {
                 }
                 Err(error) => failed = error,
             }
-            self.leave_frontend(frontend);
+            self.skip_frontend(frontend);
         }
         Err(failed)
     }

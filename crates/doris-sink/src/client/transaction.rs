@@ -27,7 +27,7 @@ use crate::table::{APPEND_SEQ, DELETE_SIGN, Mode, SEQUENCE_COL, STAGED_DELETE, T
 pub const POSITIONS: &str = "ms_positions";
 
 /// A binlog position or GTID set longer than this is omitted from [`POSITIONS`].
-const PLACE_LIMIT: usize = 64 * 1024;
+const POSITION_LIMIT: usize = 64 * 1024;
 
 /// The rows of one target that are waiting in its staging table.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,8 +92,8 @@ pub struct SqlTransaction {
 }
 
 /// Parses the transaction id from the info text of an OK packet: `{'label':'…', 'status':'PREPARE', 'txnId':'10013'}`.
-fn txn_id(remark: &str) -> Option<u64> {
-    remark.split_once("'txnId':'")?.1.split('\'').next()?.parse().ok()
+fn txn_id(info: &str) -> Option<u64> {
+    info.split_once("'txnId':'")?.1.split('\'').next()?.parse().ok()
 }
 
 fn range((first, last): (i64, i64)) -> String {
@@ -123,7 +123,7 @@ fn insert(database: &str, rows: &StagedRows, staged: &[String]) -> String {
 /// The statement that inserts exactly one position row. It selects from the staging table, because Doris treats a
 /// SELECT of constants as VALUES, which cannot share a transaction with INSERT … SELECT.
 fn insert_position(database: &str, positions: &str, row: &PositionRow<'_>, last: &StagedRows) -> String {
-    let place = if row.place.len() <= PLACE_LIMIT { literal(row.place) } else { "NULL".to_owned() };
+    let place = if row.place.len() <= POSITION_LIMIT { literal(row.place) } else { "NULL".to_owned() };
     format!(
         "INSERT INTO {} (`pipeline`, `epoch`, `place`, `seq`) SELECT '{:016x}', {}, {place}, MAX({}) FROM {} WHERE {}",
         name(database, positions),
@@ -173,9 +173,9 @@ impl DorisClient {
         last: &StagedRows,
     ) -> Result<Begun, SinkError> {
         let what = || format!("beginning transaction {label} in {database}");
-        let silence = self.options.load_timeout.max(Duration::from_secs(60));
-        let mut session = self.sql.session(&what(), silence).await?;
-        let seconds = silence.as_secs();
+        let read_timeout = self.options.load_timeout.max(Duration::from_secs(60));
+        let mut session = self.sql.session(&what(), read_timeout).await?;
+        let seconds = read_timeout.as_secs();
         let begin = [
             // Invalid rows must fail the insert, and an abandoned session must not hold the label for hours.
             format!("SET enable_insert_strict = true, insert_timeout = {seconds}, query_timeout = {seconds}"),
@@ -209,7 +209,7 @@ impl DorisClient {
     pub async fn shown_epoch(&self, database: &str, pipeline: u64) -> Result<Option<u64>, SinkError> {
         let positions = name(database, &self.positions);
         let sql = format!("SELECT MAX(`epoch`) FROM {positions} WHERE `pipeline` = '{pipeline:016x}'");
-        let result = self.sql.read_if_there("reading the last committed epoch", &sql).await?;
+        let result = self.sql.read_if_exists("reading the last committed epoch", &sql).await?;
         Ok(result.and_then(|result| result.scalar()?.parse().ok()))
     }
 
@@ -276,7 +276,7 @@ impl SqlTransaction {
     pub async fn insert(&mut self, client: &DorisClient, rows: &StagedRows) -> Result<u64, SinkError> {
         let what = format!("moving rows to {}.{}", self.database, rows.table);
         let describe = format!("DESC {}", name(&self.database, &rows.staging));
-        let Some(staging) = client.sql.query_if_there(&what, &describe).await? else { return Ok(0) };
+        let Some(staging) = client.sql.query_if_exists(&what, &describe).await? else { return Ok(0) };
         let columns: Vec<String> = described(&staging).into_iter().map(|(column, _)| column.name).collect();
         match self.session.execute(&insert(&self.database, rows, &columns)).await {
             Ok(ok) => Ok(ok.affected_rows),
@@ -363,7 +363,7 @@ mod tests {
             "INSERT INTO `d`.`ms_positions` (`pipeline`, `epoch`, `place`, `seq`) SELECT '00000000000000ff', 7, 'it''s', \
              MAX(`_ms_seq`) FROM `d`.`ms_stage_1` WHERE `_ms_seq` >= 5 AND `_ms_seq` <= 9"
         );
-        let long = "x".repeat(PLACE_LIMIT + 1);
+        let long = "x".repeat(POSITION_LIMIT + 1);
         assert!(
             insert_position("d", POSITIONS, &PositionRow { place: &long, ..row }, &rows(Mode::Append))
                 .contains(", NULL, MAX")

@@ -122,7 +122,7 @@ impl Converting<'_> {
     fn label(&mut self, out: &mut Vec<u8>) {
         let follows = core::mem::replace(&mut self.follows, true);
         out.extend((!follows).then_some(b'{'));
-        self.labels.get(self.field).into_iter().for_each(|label| label.push_behind(out, follows));
+        self.labels.get(self.field).into_iter().for_each(|label| label.push_separated(out, follows));
     }
 
     fn begin_string(&mut self, out: &mut Vec<u8>) {

@@ -28,7 +28,7 @@ pub(crate) const LARGE: usize = 16 << 10;
 /// small values.
 const SPARE: (usize, usize) = (4 << 10, 4 << 20);
 /// The free capacity required after a value. With less, the next field would cause a reallocation.
-const BEHIND: usize = 512;
+const MIN_HEADROOM: usize = 512;
 
 /// Reserves capacity for a large value of `n` bytes. Letting the vector double would waste memory until the load
 /// finishes.
@@ -40,7 +40,7 @@ pub(crate) fn make_room(out: &mut Vec<u8>, n: usize) {
 }
 
 fn reserve(out: &mut Vec<u8>, n: usize) {
-    if out.capacity().saturating_sub(out.len()) < n.saturating_add(BEHIND) {
+    if out.capacity().saturating_sub(out.len()) < n.saturating_add(MIN_HEADROOM) {
         out.reserve_exact(n.saturating_add((out.len() / 4).clamp(SPARE.0, SPARE.1)));
     }
 }

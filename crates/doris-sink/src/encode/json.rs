@@ -105,7 +105,7 @@ impl Scratch {
 
     /// Recovers from a field that CSV cannot represent by inserting placeholders, if they are allowed.
     #[cold]
-    fn carry(&mut self, fault: Fault, out: &mut [u8], start: usize) -> Result<(), Fault> {
+    fn use_placeholders(&mut self, fault: Fault, out: &mut [u8], start: usize) -> Result<(), Fault> {
         if fault != Fault::NotCsv {
             return Err(fault);
         }
@@ -150,9 +150,9 @@ pub(super) struct RowPlan {
 }
 
 /// An estimate of how many bytes a value grows by when it is converted to text.
-const WIDER: usize = 8;
+const TEXT_OVERHEAD: usize = 8;
 /// An estimate of the size of a change's metadata (GTID, file, time and numbers), in bytes.
-const OWN_VALUES: usize = 130;
+const METADATA_BYTES: usize = 130;
 
 impl RowEncoder {
     /// Creates an encoder from `schema` to `target`. [`TargetTable::plan`] must have built `target` from the same
@@ -219,7 +219,7 @@ impl RowEncoder {
 
     /// Runs `encode` for a row that will be buffered in a batch. Sets `to_json` if the row has placeholders.
     #[inline]
-    pub(crate) fn waiting<T>(&mut self, to_json: &mut Option<ToJson>, encode: impl FnOnce(&mut Self) -> T) -> T {
+    pub(crate) fn buffered<T>(&mut self, to_json: &mut Option<ToJson>, encode: impl FnOnce(&mut Self) -> T) -> T {
         self.scratch.placeholders = self.plan.to_json.as_ref().map(|_| false);
         let encoded = encode(self);
         if self.scratch.placeholders.take() == Some(true) && to_json.is_none() {
@@ -290,7 +290,7 @@ impl RowEncoder {
             Err((_, Fault::Absent)) if !self.plan.csv || self.scratch.placeholders.is_some() => {
                 out.truncate(start);
                 let present: Vec<(usize, ColumnValue<'a>)> = values.clone().collect();
-                let write = if self.plan.csv { RowPlan::some_csv } else { RowPlan::some };
+                let write = if self.plan.csv { RowPlan::partial_csv } else { RowPlan::partial_json };
                 write(&self.plan, &present, meta, out, &mut self.scratch)
             }
             written => written.map(|span| (span, Extent::Whole)),
@@ -320,7 +320,7 @@ impl RowEncoder {
             if key.first() == Some(&ordinal) {
                 span.start = out.len().wrapping_add(follows.into());
             }
-            column.label.push_behind(out, core::mem::replace(&mut follows, true));
+            column.label.push_separated(out, core::mem::replace(&mut follows, true));
             column.value.write_field(out, field);
             if key.last() == Some(&ordinal) {
                 span.end = out.len();
@@ -414,9 +414,9 @@ impl RowPlan {
         let own = self.change_labels.iter().chain(&self.origin_labels).map(|(_, label)| label.len());
         let labels = self.columns.iter().map(|column| column.label.len()).chain(own);
         let labels = labels.chain([self.delete_label.len(), self.sequence_label.len()]).fold(0, usize::saturating_add);
-        let values = self.columns.len().saturating_mul(WIDER).saturating_add(self.shard_field.len());
+        let values = self.columns.len().saturating_mul(TEXT_OVERHEAD).saturating_add(self.shard_field.len());
         values.saturating_add(if self.csv { 0 } else { labels }).saturating_add(if self.mode == Mode::Append {
-            OWN_VALUES
+            METADATA_BYTES
         } else {
             0
         })
@@ -472,7 +472,7 @@ impl RowPlan {
     }
 
     /// Encodes a partial row as JSON: first the key, then the other columns that are present.
-    fn some(
+    fn partial_json(
         &self,
         present: &[(usize, ColumnValue<'_>)],
         meta: &RowMeta<'_>,
@@ -487,7 +487,7 @@ impl RowPlan {
             let (Some(plan), Some(value)) = (self.columns.get(ordinal), value_of(ordinal)) else {
                 return Err((ordinal, Fault::Absent));
             };
-            plan.label.push_behind(out, part > 0);
+            plan.label.push_separated(out, part > 0);
             plan.value.write(out, &mut scratch.text, value).map_err(|fault| (ordinal, fault))?;
         }
         let span = KeySpan { start, end: out.len() };
@@ -501,7 +501,7 @@ impl RowPlan {
             plan.label.push(out);
             match value {
                 Some(value) => plan.value.write(out, &mut scratch.text, value).map_err(|fault| (ordinal, fault))?,
-                None => plan.value.write_anything::<false>(out),
+                None => plan.value.write_dummy::<false>(out),
             }
         }
         self.hidden(meta, out);
@@ -509,7 +509,7 @@ impl RowPlan {
     }
 
     /// Encodes a partial row as CSV, with a placeholder for each missing column.
-    fn some_csv(
+    fn partial_csv(
         &self,
         present: &[(usize, ColumnValue<'_>)],
         meta: &RowMeta<'_>,
@@ -536,7 +536,7 @@ impl RowPlan {
                 None if is_key => return Err((ordinal, Fault::Absent)),
                 None if delete => {
                     out.push(csv::COLUMN);
-                    plan.value.write_anything::<true>(out);
+                    plan.value.write_dummy::<true>(out);
                 }
                 None => out.extend_from_slice(&[csv::COLUMN, ABSENT]),
             }
@@ -651,7 +651,7 @@ impl RowPlan {
         }
         out.push(b'{');
         for (i, (which, label)) in self.change_labels.iter().enumerate() {
-            label.push_behind(out, i > 0);
+            label.push_separated(out, i > 0);
             write_meta(out, *which, meta, &self.rules.zone);
         }
         out.extend_from_slice(origin);
@@ -699,9 +699,9 @@ impl RowPlan {
             out.push(csv::COLUMN);
             let start = out.len();
             let Err(fault) = plan.value.write_csv(out, &mut scratch.text, value) else { return Ok(()) };
-            return scratch.carry(fault, out, start);
+            return scratch.use_placeholders(fault, out, start);
         }
-        plan.label.push_behind(out, behind_another);
+        plan.label.push_separated(out, behind_another);
         plan.value.write(out, &mut scratch.text, value)
     }
 
@@ -756,7 +756,7 @@ fn shard_field(shard: &str, mode: Mode, format: Format) -> Box<[u8]> {
         return [&[csv::COLUMN], shard.as_bytes()].concat().into();
     }
     let mut field = Vec::new();
-    Label::new(SHARD).push_behind(&mut field, mode == Mode::Append);
+    Label::new(SHARD).push_separated(&mut field, mode == Mode::Append);
     push_json_string(&mut field, shard);
     field.extend((mode == Mode::Upsert).then_some(b','));
     field.into()

@@ -39,7 +39,7 @@ impl Label {
 
     /// Appends the prefix. The comma is omitted unless `another` field precedes it.
     #[inline]
-    pub(super) fn push_behind(&self, out: &mut Vec<u8>, another: bool) {
+    pub(super) fn push_separated(&self, out: &mut Vec<u8>, another: bool) {
         if another {
             self.push(out);
         } else {
@@ -58,8 +58,8 @@ mod tests {
             let label = Label::new(&"x".repeat(n));
             let mut out = b"{1".to_vec();
             label.push(&mut out);
-            label.push_behind(&mut out, false);
-            label.push_behind(&mut out, true);
+            label.push_separated(&mut out, false);
+            label.push_separated(&mut out, true);
             let name = format!("\"{}\":", "x".repeat(n));
             assert_eq!(String::from_utf8(out).unwrap(), format!("{{1,{name}{name},{name}"));
             assert_eq!(label.len(), name.len() + 1);

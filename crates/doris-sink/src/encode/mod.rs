@@ -35,7 +35,7 @@ pub use zone::{UnknownZone, Zone};
 pub(crate) use float::float_text;
 pub(crate) use image::Encoded;
 pub(crate) use json::key_text;
-pub(crate) use pieces::{Handed, Rest};
+pub(crate) use pieces::{Rest, Streamed};
 
 pub(crate) use error::Fault;
 pub(crate) use escape::push_json_string;

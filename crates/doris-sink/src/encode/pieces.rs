@@ -37,7 +37,7 @@ pub(crate) struct Rest {
 
 /// Which parts of a row are written out in chunks.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Handed {
+pub(crate) enum Streamed {
     Line,
     /// Only long values; the line keeps [references](super::reference) to them. Holds the number of bytes written so
     /// far.
@@ -47,7 +47,7 @@ pub(crate) enum Handed {
 struct Writer<'w> {
     plan: &'w RowPlan,
     write: &'w mut dyn FnMut(&[u8]),
-    handed: Handed,
+    streamed: Streamed,
     /// Output that has not been flushed yet.
     line: Vec<u8>,
     hasher: Option<LineHasher>,
@@ -61,8 +61,8 @@ impl Writer<'_> {
 
     /// Appends a value. It is flushed in chunks unless `whole` is set.
     fn column(&mut self, column: &ColumnPlan, value: ColumnValue<'_>, whole: bool) -> Result<(), Fault> {
-        let (mut quote, mut awkward) = (&b""[..], false);
-        let (mut start, before) = (self.line.len(), self.handed);
+        let (mut quote, mut needs_json) = (&b""[..], false);
+        let (mut start, before) = (self.line.len(), self.streamed);
         self.hash(if column.hashed { &[csv::COLUMN] } else { &[] });
         // Hash the value in the form that Doris stores.
         let value = match value {
@@ -73,7 +73,7 @@ impl Writer<'_> {
             let text: &[u8] = match &piece {
                 Piece::Null => csv::NULL,
                 Piece::Plain(text) => text,
-                Piece::Awkward(text) => text,
+                Piece::NeedsJson(text) => text,
             };
             self.hash(if column.hashed { text } else { &[] });
             if quote.is_empty() && !self.plan.csv && !matches!(piece, Piece::Null) && column.value.is_quoted() {
@@ -85,22 +85,22 @@ impl Writer<'_> {
                 Piece::Null if self.plan.csv => csv::NULL,
                 Piece::Null => b"null",
                 Piece::Plain(text) => text,
-                Piece::Awkward(text) if self.plan.csv => {
+                Piece::NeedsJson(text) if self.plan.csv => {
                     self.need_json(Fault::NotCsv)?;
                     put_placeholders(text);
-                    awkward = true;
+                    needs_json = true;
                     text
                 }
-                Piece::Awkward(text) => text,
+                Piece::NeedsJson(text) => text,
             };
             self.text(text, (!whole).then_some(start));
             Ok(())
         })?;
-        if let Handed::LongValues(from) = before
-            && self.handed != before
+        if let Streamed::LongValues(from) = before
+            && self.streamed != before
         {
-            let to = self.hand_over(start);
-            push_reference(&mut self.line, from..to, awkward);
+            let to = self.flush_from(start);
+            push_reference(&mut self.line, from..to, needs_json);
         }
         self.line.extend_from_slice(quote);
         Ok(())
@@ -129,21 +129,21 @@ impl Writer<'_> {
             } else {
                 push_escaped(&mut self.line, part)
             }
-            let from = start.and_then(|start| match self.handed {
-                Handed::Line => Some(0),
-                Handed::LongValues(_) => (self.line.len().saturating_sub(start) >= LONG).then_some(start),
+            let from = start.and_then(|start| match self.streamed {
+                Streamed::Line => Some(0),
+                Streamed::LongValues(_) => (self.line.len().saturating_sub(start) >= LONG).then_some(start),
             });
             if let Some(from) = from {
-                self.hand_over(from);
+                self.flush_from(from);
             }
         }
     }
 
     /// Flushes the line from offset `from`. Returns the total size of the long values so far.
-    fn hand_over(&mut self, from: usize) -> u64 {
+    fn flush_from(&mut self, from: usize) -> u64 {
         let end = self.line.drain(from..);
         (self.write)(end.as_slice());
-        let Handed::LongValues(bytes) = &mut self.handed else { return 0 };
+        let Streamed::LongValues(bytes) = &mut self.streamed else { return 0 };
         *bytes = bytes.saturating_add(u64::try_from(end.len()).unwrap_or(u64::MAX));
         *bytes
     }
@@ -160,41 +160,41 @@ impl RowEncoder {
         meta: &RowMeta<'_>,
         write: &mut dyn FnMut(&[u8]),
     ) -> Result<PiecedRow, EncodeError> {
-        let rest = self.handing_over(Handed::Line, values, meta, write)?;
+        let rest = self.encode_streaming(Streamed::Line, values, meta, write)?;
         write(&rest.line);
         Ok(rest.row)
     }
 
     /// Encodes a row in chunks. With [`Streamed::LongValues`], any row but a delete may be partial, as for
     /// [`encode_present`](Self::encode_present).
-    pub(crate) fn handing_over(
+    pub(crate) fn encode_streaming(
         &mut self,
-        handed: Handed,
+        streamed: Streamed,
         values: &[(usize, ColumnValue<'_>)],
         meta: &RowMeta<'_>,
         write: &mut dyn FnMut(&[u8]),
     ) -> Result<Rest, EncodeError> {
         // Written chunks cannot be undone, so replace bad values first.
         let replaced = self.plan.without_bad_values(values, meta)?;
-        self.pieces(handed, replaced.as_deref().unwrap_or(values), meta, write)
+        self.pieces(streamed, replaced.as_deref().unwrap_or(values), meta, write)
             .map_err(|(ordinal, fault)| self.plan.error(ordinal, values.iter().copied(), fault))
     }
 
     fn pieces(
         &mut self,
-        handed: Handed,
+        streamed: Streamed,
         values: &[(usize, ColumnValue<'_>)],
         meta: &RowMeta<'_>,
         write: &mut dyn FnMut(&[u8]),
     ) -> Result<Rest, (usize, Fault)> {
         let (mut line, mut to_json, mut key) = (Vec::new(), None, Vec::new());
-        self.waiting(&mut to_json, |encoder| encoder.begin_line(meta, &mut line))?;
+        self.buffered(&mut to_json, |encoder| encoder.begin_line(meta, &mut line))?;
         let plan = &*self.plan;
         let hasher = (plan.mode == Mode::Append).then(LineHasher::new);
-        let (mut out, mut key_end) = (Writer { plan, write, handed, line, hasher, to_json }, 0);
+        let (mut out, mut key_end) = (Writer { plan, write, streamed, line, hasher, to_json }, 0);
         out.hash(&hashed_head(plan, meta));
         let (mut follows, mut present, mut lacks) = (plan.mode == Mode::Append, Vec::new(), false);
-        let may_lack = handed != Handed::Line && plan.mode == Mode::Upsert && meta.op != Op::Delete;
+        let may_lack = streamed != Streamed::Line && plan.mode == Mode::Upsert && meta.op != Op::Delete;
         for (ordinal, column) in plan.csv_order().filter_map(|ordinal| Some((ordinal, plan.columns.get(ordinal)?))) {
             let is_key = plan.mode == Mode::Upsert && plan.key.contains(&ordinal);
             let found = values.binary_search_by_key(&ordinal, |(at, _)| *at).ok().and_then(|at| values.get(at));
@@ -210,7 +210,7 @@ impl RowEncoder {
             if plan.csv {
                 out.line.push(csv::COLUMN)
             } else {
-                column.label.push_behind(&mut out.line, follows)
+                column.label.push_separated(&mut out.line, follows)
             }
             follows = true;
             out.column(column, *value, is_key).map_err(|fault| (ordinal, fault))?;

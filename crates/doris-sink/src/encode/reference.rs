@@ -17,10 +17,10 @@ pub(super) const LONG: usize = 256;
 const BUFFER: usize = 64 << 10;
 
 /// Appends a reference. If the value `needs_json`, the reference gets a placeholder, so the load is converted to JSON.
-pub(super) fn push_reference(line: &mut Vec<u8>, place: Range<u64>, awkward: bool) {
+pub(super) fn push_reference(line: &mut Vec<u8>, place: Range<u64>, needs_json: bool) {
     line.push(MARK);
     line.extend_from_slice(format!("{}-{}", place.start, place.end).as_bytes());
-    line.extend(awkward.then_some(FOR_COLUMN));
+    line.extend(needs_json.then_some(FOR_COLUMN));
     line.push(MARK);
 }
 

@@ -433,7 +433,7 @@ impl ValuePlan {
     }
 
     /// Appends a valid dummy value, for a missing column of a deleted row.
-    pub(crate) fn write_anything<const CSV: bool>(&self, out: &mut Vec<u8>) {
+    pub(crate) fn write_dummy<const CSV: bool>(&self, out: &mut Vec<u8>) {
         let (text, is_quoted) = match &self.kind {
             _ if self.nullable => return push_null::<CSV>(out),
             Kind::Int { quoted } | Kind::Bit { quoted } => ("0", *quoted),

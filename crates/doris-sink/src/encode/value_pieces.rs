@@ -7,18 +7,18 @@ use super::value::{Kind, ValuePlan};
 use super::{Fault, PIECE, csv, json_limits};
 
 /// The minimum size of a chunk, so that none can be mistaken for `\N` in any character set.
-const LEAST: usize = 9;
+const MIN_PIECE: usize = 9;
 
 /// A chunk of a CSV field.
 pub(super) enum Piece<'t> {
     Null,
     Plain(&'t [u8]),
     /// A chunk that CSV cannot represent.
-    Awkward(&'t mut [u8]),
+    NeedsJson(&'t mut [u8]),
 }
 
 /// A character boundary at or just after [`PIECE`]. For invalid text, the offset is arbitrary.
-fn letter_behind_piece(bytes: &[u8], charset: Charset, scratch: &mut Vec<u8>) -> usize {
+fn next_split_point(bytes: &[u8], charset: Charset, scratch: &mut Vec<u8>) -> usize {
     let begins_a_letter = |at: &usize| match bytes.split_at_checked(*at) {
         Some((_, [next, ..])) if charset.is_utf8() => next & 0xc0 != 0x80,
         // In other multi-byte character sets, a single byte does not show where a character starts.
@@ -35,9 +35,9 @@ impl ValuePlan {
     /// The first piece of a value, and the rest.
     fn split<'a>(&self, value: ColumnValue<'a>, scratch: &mut Vec<u8>) -> Option<[ColumnValue<'a>; 2]> {
         let cut = |bytes: &'a [u8], at| {
-            bytes.split_at_checked(at).filter(|(_, rest)| rest.len() >= LEAST).map(<[_; 2]>::from)
+            bytes.split_at_checked(at).filter(|(_, rest)| rest.len() >= MIN_PIECE).map(<[_; 2]>::from)
         };
-        let mut text = |bytes, charset| cut(bytes, letter_behind_piece(bytes, charset, scratch));
+        let mut text = |bytes, charset| cut(bytes, next_split_point(bytes, charset, scratch));
         Some(match (value, &self.kind) {
             (ColumnValue::Bytes(bytes), Kind::Binary { pad: 0 }) => cut(bytes, PIECE)?.map(ColumnValue::Bytes),
             (ColumnValue::Bytes(bytes), Kind::Utf8 { padded: false }) => {
@@ -89,7 +89,7 @@ impl ValuePlan {
                     take(match self.write_csv(&mut text, &mut scratch, piece) {
                         Ok(()) if text == csv::NULL => Piece::Null,
                         Ok(()) => Piece::Plain(&text),
-                        Err(Fault::NotCsv) => Piece::Awkward(&mut text),
+                        Err(Fault::NotCsv) => Piece::NeedsJson(&mut text),
                         Err(fault) => return Err(fault),
                     })?;
                     if next.is_none() && length == 0 {
@@ -122,7 +122,7 @@ impl ValuePlan {
             let text = match piece {
                 Piece::Null => return Err(Fault::Mismatch),
                 Piece::Plain(text) => text,
-                Piece::Awkward(text) => text,
+                Piece::NeedsJson(text) => text,
             };
             for part in text.chunks(PIECE) {
                 write(out);

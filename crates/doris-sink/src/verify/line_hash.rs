@@ -115,7 +115,7 @@ impl LineSums {
     fn flush(&mut self) {
         let mut start = 0;
         let lines = self.ends.map(|end| self.text.get(core::mem::replace(&mut start, end)..end).unwrap_or_default());
-        let (hashes, done) = dispatch!(Level::new(), simd => side_by_side(simd, &lines));
+        let (hashes, done) = dispatch!(Level::new(), simd => hash_in_parallel(simd, &lines));
         for (line, hash) in lines.iter().zip(hashes).take(self.waiting) {
             let hashes = finish(hash, line.get(done..).unwrap_or_default(), line.len()).into();
             self.sums = self.sums.plus(LoadSums { rows: 1, hashes });
@@ -134,13 +134,13 @@ impl LineSums {
 /// bytes consumed from each line.
 #[inline(always)]
 #[allow(clippy::arithmetic_side_effects, reason = "lanes wrap around")]
-fn side_by_side<S: Simd>(simd: S, lines: &[&[u8]; 8]) -> ([u32; 8], usize) {
+fn hash_in_parallel<S: Simd>(simd: S, lines: &[&[u8]; 8]) -> ([u32; 8], usize) {
     let shortest = lines.iter().map(|line| line.len()).min().filter(|_| cfg!(target_endian = "little"));
     let blocks = shortest.unwrap_or(0) / 16;
     let [a, b, c, d, e, f, g, h] = *lines;
     let mut hash = u32x8::splat(simd, SEED);
     for at in 0..blocks {
-        let (low, high) = (turned(simd, [a, b, c, d], at), turned(simd, [e, f, g, h], at));
+        let (low, high) = (transpose(simd, [a, b, c, d], at), transpose(simd, [e, f, g, h], at));
         for (low, high) in low.into_iter().zip(high) {
             let word = low.combine(high) * FACTORS[0];
             hash ^= (word << 15 | word >> 17) * FACTORS[1];
@@ -153,7 +153,7 @@ fn side_by_side<S: Simd>(simd: S, lines: &[&[u8]; 8]) -> ([u32; 8], usize) {
 
 /// Transposes block `at` of four lines: vector `i` holds word `i` of each line.
 #[inline(always)]
-fn turned<S: Simd>(simd: S, [a, b, c, d]: [&[u8]; 4], at: usize) -> [u32x4<S>; 4] {
+fn transpose<S: Simd>(simd: S, [a, b, c, d]: [&[u8]; 4], at: usize) -> [u32x4<S>; 4] {
     #[inline(always)]
     fn block<S: Simd>(simd: S, line: &[u8], at: usize) -> u32x4<S> {
         u8x16::load_array_ref(simd, line.as_chunks().0.get(at).unwrap_or(&[0; 16])).bitcast()

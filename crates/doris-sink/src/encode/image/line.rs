@@ -16,7 +16,7 @@ use crate::table::{Meta, Mode};
 use crate::verify::LineSums;
 
 /// The per-thread buffers for encoding a line.
-pub(super) struct Desk {
+pub(super) struct Buffers {
     image: Window,
     line: Window,
     /// The start offset of each *part* of the line, and the end of the last. Part 0 is the prefix before the columns.
@@ -27,7 +27,7 @@ pub(super) struct Desk {
     scratch: Vec<u8>,
 }
 
-impl Desk {
+impl Buffers {
     pub(super) fn new() -> Box<Self> {
         Box::new(Self {
             image: Window::new(),
@@ -128,9 +128,9 @@ impl LinePlan {
     }
 
     /// Writes the prefix that all lines of an event share, after the operation byte. Returns its end offset.
-    pub(super) fn begin(&self, desk: &mut Desk, meta: &RowMeta<'_>) -> Option<usize> {
-        desk.starts.resize(self.steps.len() + 3, 0);
-        let (out, mut at) = (&mut desk.line, 1);
+    pub(super) fn begin(&self, buffers: &mut Buffers, meta: &RowMeta<'_>) -> Option<usize> {
+        buffers.starts.resize(self.steps.len() + 3, 0);
+        let (out, mut at) = (&mut buffers.line, 1);
         if let Some(shard) = &self.rows.rules.shard {
             at = out.put(at, [COLUMN]);
             at = out.put_slice(at, shard.as_bytes())?;
@@ -163,7 +163,7 @@ impl LinePlan {
     pub(super) fn write<S: Simd>(
         &self,
         simd: S,
-        desk: &mut Desk,
+        buffers: &mut Buffers,
         mut at: usize,
         bytes: &[u8],
         meta: &RowMeta<'_>,
@@ -171,7 +171,7 @@ impl LinePlan {
         if bytes.len() > MAX_IMAGE {
             return None;
         }
-        let Desk { image, line: out, starts, value, scratch } = desk;
+        let Buffers { image, line: out, starts, value, scratch } = buffers;
         image.put_slice(0, bytes)?;
         if self.rows.mode == Mode::Upsert {
             out.put(0, [b'0' + u8::from(meta.op == Op::Delete)]);
@@ -205,8 +205,8 @@ impl LinePlan {
     }
 
     /// Adds the computed columns to the parts that [`write`](Self::write) wrote.
-    pub(super) fn complete(&self, desk: &mut Desk, values: &[(usize, ColumnValue<'_>)]) -> Option<()> {
-        let Desk { line: out, starts, value: text, scratch, .. } = desk;
+    pub(super) fn complete(&self, buffers: &mut Buffers, values: &[(usize, ColumnValue<'_>)]) -> Option<()> {
+        let Buffers { line: out, starts, value: text, scratch, .. } = buffers;
         let mut at = starts.last().copied().filter(|_| values.len() == self.computed.len())?;
         for (shown, (_, value)) in self.computed.iter().zip(values) {
             self.write_value(*shown, *value, text, scratch)?;
@@ -255,19 +255,19 @@ impl LinePlan {
 
     /// Appends the line that was written.
     #[inline(always)]
-    pub(super) fn send(&self, desk: &Desk, out: &mut Vec<u8>) -> KeySpan {
+    pub(super) fn send(&self, buffers: &Buffers, out: &mut Vec<u8>) -> KeySpan {
         let mut span = KeySpan { start: out.len(), end: out.len() };
         let [first, last] = self.key.unwrap_or([(usize::MAX, 0); 2]);
         for (number, run) in self.sent.iter().enumerate() {
-            let Some(place) = desk.place(run) else { break };
-            let moved = |part: usize| desk.starts.get(part).map_or(0, |at| out.len() + at - place.start);
+            let Some(place) = buffers.place(run) else { break };
+            let moved = |part: usize| buffers.starts.get(part).map_or(0, |at| out.len() + at - place.start);
             if number == first.0 {
                 span.start = moved(first.1);
             }
             if number == last.0 {
                 span.end = moved(last.1);
             }
-            out.extend_from_slice(desk.line.slice(place).unwrap_or_default());
+            out.extend_from_slice(buffers.line.slice(place).unwrap_or_default());
         }
         out.push(LINE);
         span
@@ -275,14 +275,14 @@ impl LinePlan {
 
     /// The columns of the line that was written, with their ordinals.
     #[inline]
-    pub(super) fn fields<'d>(&self, desk: &'d Desk) -> impl Iterator<Item = (usize, &'d [u8])> {
-        let field = |part: usize| desk.line.slice(desk.place(&(part..part + 1))?)?.get(1..);
+    pub(super) fn fields<'d>(&self, buffers: &'d Buffers) -> impl Iterator<Item = (usize, &'d [u8])> {
+        let field = |part: usize| buffers.line.slice(buffers.place(&(part..part + 1))?)?.get(1..);
         self.columns.iter().map(move |(ordinal, part)| (*ordinal, field(*part).unwrap_or_default()))
     }
 
     /// Adds the line that was written to the sums of an append target.
     #[inline(always)]
-    pub(super) fn hash(&self, desk: &Desk, sums: &mut LineSums) {
-        sums.add(|text| desk.copy(&self.hashed, text));
+    pub(super) fn hash(&self, buffers: &Buffers, sums: &mut LineSums) {
+        sums.add(|text| buffers.copy(&self.hashed, text));
     }
 }

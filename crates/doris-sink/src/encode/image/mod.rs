@@ -27,10 +27,10 @@ use millstream_binlog::{ColumnValue, Row, TableSchema};
 use super::{EncodeError, Fault, KeySpan, Op, RowEncoder, RowMeta, ToJson};
 use crate::table::Mode;
 use crate::verify::LineSums;
-use line::{Desk, LinePlan};
+use line::{Buffers, LinePlan};
 
 thread_local! {
-    static DESK: Cell<Option<Box<Desk>>> = const { Cell::new(None) };
+    static BUFFERS: Cell<Option<Box<Buffers>>> = const { Cell::new(None) };
 }
 
 /// A fast encoder for full binlog row images, used with [`Lines::push_images`](crate::Lines::push_images). It produces
@@ -91,22 +91,22 @@ impl ImageEncoder {
         images: impl Iterator<Item = (Op, &'i [u8])>,
         mut meta: RowMeta<'_>,
         out: &mut Encoded,
-        mut took: impl FnMut(&[u8], &RowMeta<'_>, usize, KeySpan),
+        mut on_line: impl FnMut(&[u8], &RowMeta<'_>, usize, KeySpan),
     ) -> Result<(), EncodeError> {
-        let (mut desk, mut begun) = (DESK.take().unwrap_or_else(Desk::new), None);
+        let (mut buffers, mut prefix_len) = (BUFFERS.take().unwrap_or_else(Buffers::new), None);
         for (op, image) in images {
             meta.op = op;
             let start = out.text.len();
-            let key = match self.short(&mut desk, &mut begun, image, &meta, out) {
+            let key = match self.fast_path(&mut buffers, &mut prefix_len, image, &meta, out) {
                 Some(key) => key,
                 None => self
                     .rows
-                    .waiting(&mut out.to_json, |rows| self.table.general(rows, image, &[], &meta, &mut out.text))?,
+                    .buffered(&mut out.to_json, |rows| self.table.general(rows, image, &[], &meta, &mut out.text))?,
             };
-            took(&out.text, &meta, start, key);
+            on_line(&out.text, &meta, start, key);
             (meta.seq, meta.row) = (meta.seq.saturating_add(1), meta.row.saturating_add(1));
         }
-        DESK.set(Some(desk));
+        BUFFERS.set(Some(buffers));
         Ok(())
     }
 
@@ -118,50 +118,50 @@ impl ImageEncoder {
         meta: &RowMeta<'_>,
         out: &mut Encoded,
     ) -> Result<KeySpan, EncodeError> {
-        let mut desk = DESK.take().unwrap_or_else(Desk::new);
+        let mut buffers = BUFFERS.take().unwrap_or_else(Buffers::new);
         let key = self.table.line.as_ref().and_then(|line| {
-            let at = line.begin(&mut desk, meta)?;
-            write(line, &mut desk, at, image, meta)?;
-            line.complete(&mut desk, computed)?;
-            Some(send(line, &mut self.rows, &desk, meta, out))
+            let at = line.begin(&mut buffers, meta)?;
+            write(line, &mut buffers, at, image, meta)?;
+            line.complete(&mut buffers, computed)?;
+            Some(send(line, &mut self.rows, &buffers, meta, out))
         });
-        DESK.set(Some(desk));
+        BUFFERS.set(Some(buffers));
         let general = |rows: &mut RowEncoder| self.table.general(rows, image, computed, meta, &mut out.text);
-        key.map_or_else(|| self.rows.waiting(&mut out.to_json, general), Ok)
+        key.map_or_else(|| self.rows.buffered(&mut out.to_json, general), Ok)
     }
 
-    /// Tries the fast path for one image. `begun` is the length of the event's shared prefix in the line buffer.
-    fn short(
+    /// Tries the fast path for one image. `prefix_len` is the length of the event's shared prefix in the line buffer.
+    fn fast_path(
         &mut self,
-        desk: &mut Desk,
-        begun: &mut Option<usize>,
+        buffers: &mut Buffers,
+        prefix_len: &mut Option<usize>,
         image: &[u8],
         meta: &RowMeta<'_>,
         out: &mut Encoded,
     ) -> Option<KeySpan> {
         let line = self.table.line.as_ref()?;
-        let at = begun.take().or_else(|| line.computed.is_empty().then(|| line.begin(desk, meta))?)?;
-        write(line, desk, at, image, meta)?;
-        *begun = Some(at);
-        Some(send(line, &mut self.rows, desk, meta, out))
+        let at = prefix_len.take().or_else(|| line.computed.is_empty().then(|| line.begin(buffers, meta))?)?;
+        write(line, buffers, at, image, meta)?;
+        *prefix_len = Some(at);
+        Some(send(line, &mut self.rows, buffers, meta, out))
     }
 }
 
 #[inline(always)]
-fn write(line: &LinePlan, desk: &mut Desk, at: usize, image: &[u8], meta: &RowMeta<'_>) -> Option<()> {
-    dispatch!(Level::new(), simd => line.write(simd, desk, at, image, meta))
+fn write(line: &LinePlan, buffers: &mut Buffers, at: usize, image: &[u8], meta: &RowMeta<'_>) -> Option<()> {
+    dispatch!(Level::new(), simd => line.write(simd, buffers, at, image, meta))
 }
 
 /// Appends the buffered line to `out`.
 #[inline(always)]
-fn send(line: &LinePlan, rows: &mut RowEncoder, desk: &Desk, meta: &RowMeta<'_>, out: &mut Encoded) -> KeySpan {
+fn send(line: &LinePlan, rows: &mut RowEncoder, buffers: &Buffers, meta: &RowMeta<'_>, out: &mut Encoded) -> KeySpan {
     if rows.plan.mode == Mode::Append {
-        line.hash(desk, &mut out.sums);
+        line.hash(buffers, &mut out.sums);
     }
     if rows.plan.csv {
-        line.send(desk, &mut out.text)
+        line.send(buffers, &mut out.text)
     } else {
-        rows.encode_fields(line.fields(desk), meta, &mut out.text)
+        rows.encode_fields(line.fields(buffers), meta, &mut out.text)
     }
 }
 

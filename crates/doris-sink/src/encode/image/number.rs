@@ -107,7 +107,7 @@ pub(super) fn double(out: &mut Window, at: usize, n: f64) -> Option<usize> {
     (1e-4..1e15).contains(&size).then(|| out.put_slice(at, zmij::Buffer::new().format_finite(n).as_bytes()))?
 }
 
-/// Writes a FLOAT, unless its text would have a `+` in the exponent.
+/// Writes a FLOAT with a magnitude below 1e9, whose text never contains a `+`.
 pub(super) fn float(out: &mut Window, at: usize, n: f32) -> Option<usize> {
     (n.abs() < 1e9).then(|| out.put_slice(at, crate::encode::float_text(&mut zmij::Buffer::new(), n).as_bytes()))?
 }

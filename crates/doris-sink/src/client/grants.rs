@@ -3,7 +3,7 @@
 use super::DorisClient;
 use super::catalog::name;
 use crate::error::SinkError;
-use crate::rights;
+use crate::privileges;
 
 /// A privilege on a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl DorisClient {
             let Err(error) = self.sql.query("checking privileges", &right.statement(database, &table)).await else {
                 continue;
             };
-            match rights::missing(&error.to_string()) {
+            match privileges::missing(&error.to_string()) {
                 // Count only the tested privilege: CREATE TABLE LIKE also needs CREATE.
                 Some(found) if found.right == right.name() => missing.push(right.name()),
                 Some(_) => {}

@@ -13,7 +13,7 @@ pub(crate) struct Missing<'a> {
 }
 
 /// Maps words in error messages to privileges. ADMIN implies all others, so it is chosen only if no other is named.
-const RIGHTS: [(&str, &str); 6] = [
+const PRIVILEGES: [(&str, &str); 6] = [
     ("select", "SELECT_PRIV"),
     ("load", "LOAD_PRIV"),
     ("create", "CREATE_PRIV"),
@@ -46,10 +46,10 @@ fn between<'a>(text: &'a str, from: &str, to: &str) -> Option<&'a str> {
 pub(crate) fn missing(text: &str) -> Option<Missing<'_>> {
     let named = |words: &str| {
         let words = words.to_ascii_lowercase();
-        RIGHTS.iter().find(|(word, _)| words.contains(word)).map(|(_, right)| *right)
+        PRIVILEGES.iter().find(|(word, _)| words.contains(word)).map(|(_, right)| *right)
     };
-    if let Some(rights) = between(text, "(at least one of) the ", "privilege") {
-        return Some(Missing { right: named(rights)?, database: between(text, " on database ", " for ") });
+    if let Some(privileges) = between(text, "(at least one of) the ", "privilege") {
+        return Some(Missing { right: named(privileges)?, database: between(text, " on database ", " for ") });
     }
     if let Some((command, rest)) = text.split_once(" command denied to user ") {
         let command = command.rsplit_once('=').map_or(command, |(_, command)| command);
@@ -58,8 +58,8 @@ pub(crate) fn missing(text: &str) -> Option<Missing<'_>> {
         let right = if command.trim_start().starts_with("SHOW") { None } else { named(command) };
         return Some(Missing { right: right.unwrap_or("SELECT_PRIV"), database });
     }
-    if let Some(rights) = between(text, "does not have privilege for [", "]") {
-        return Some(Missing { right: named(rights)?, database: between(text, "].[", "]") });
+    if let Some(privileges) = between(text, "does not have privilege for [", "]") {
+        return Some(Missing { right: named(privileges)?, database: between(text, "].[", "]") });
     }
     // The account cannot create the database, or cannot see it.
     let database = between(text, "' to database '", "'")?;

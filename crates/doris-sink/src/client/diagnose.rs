@@ -13,9 +13,9 @@ use super::{DorisClient, SQL_PORT};
 use crate::error::SinkError;
 
 /// After this long without a reply, the server is probed with other protocols.
-const SUSPICIOUS: Duration = Duration::from_millis(700);
+const PROBE_DELAY: Duration = Duration::from_millis(700);
 /// The timeout for one protocol probe.
-const PATIENCE: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Whether a server is an FE or a BE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,20 +25,20 @@ pub(super) enum Role {
 }
 
 /// Returns the result of `work`, or the configuration error that explains why it fails or hangs.
-pub(super) async fn unless<T>(
+pub(super) async fn with_diagnosis<T>(
     work: impl Future<Output = Result<T, SinkError>>,
-    mistake: impl Future<Output = Option<String>>,
+    diagnosis: impl Future<Output = Option<String>>,
 ) -> Result<T, SinkError> {
-    let (mut work, mut mistake) = (Box::pin(work), Box::pin(mistake));
+    let (mut work, mut diagnosis) = (Box::pin(work), Box::pin(diagnosis));
     let result = tokio::select! {
         result = &mut work => result,
-        found = async { sleep(SUSPICIOUS).await; (&mut mistake).await } => match found {
+        found = async { sleep(PROBE_DELAY).await; (&mut diagnosis).await } => match found {
             Some(text) => return Err(SinkError::config(text)),
             None => return work.await,
         },
     };
     match result {
-        Err(error) if !error.is_auth() => Err(mistake.await.map_or(error, SinkError::config)),
+        Err(error) if !error.is_auth() => Err(diagnosis.await.map_or(error, SinkError::config)),
         result => result,
     }
 }
@@ -49,12 +49,12 @@ impl DorisClient {
     }
 
     async fn answer(&self, server: &Endpoint) -> Option<Reply> {
-        timeout(PATIENCE, self.health(server)).await.ok()?.ok()
+        timeout(PROBE_TIMEOUT, self.health(server)).await.ok()?.ok()
     }
 
     async fn speaks_tls(&self, server: &Endpoint) -> bool {
         let server = Endpoint { tls: true, ..server.clone() };
-        match timeout(PATIENCE, self.transport.connect(&server)).await {
+        match timeout(PROBE_TIMEOUT, self.transport.connect(&server)).await {
             Ok(Ok(_)) => true,
             Ok(Err(e)) => matches!(tls_error(&e.into_sink_error()), Some(rustls::Error::InvalidCertificate(_))),
             Err(_) => false,
@@ -62,7 +62,7 @@ impl DorisClient {
     }
 
     /// Diagnoses a wrong port or scheme in an entry of `sink.fe` or `sink.be`.
-    pub(super) async fn mistake_in(&self, server: &Endpoint, wanted: Role) -> Option<String> {
+    pub(super) async fn diagnose_http(&self, server: &Endpoint, wanted: Role) -> Option<String> {
         let key = if wanted == Role::Frontend { "sink.fe" } else { "sink.be" };
         let plain = Endpoint { tls: false, ..server.clone() };
         match self.answer(&plain).await.as_ref().and_then(role) {
@@ -97,7 +97,7 @@ impl DorisClient {
     }
 
     /// Diagnoses `sink.sql`. It reports a problem only if every address is wrong.
-    pub(super) async fn mistake_in_sql(&self) -> Option<String> {
+    pub(super) async fn diagnose_sql(&self) -> Option<String> {
         let mut found = Vec::new();
         for entry in self.options.sql.split(',') {
             let server = Endpoint::parse(entry.trim(), SQL_PORT)?;
@@ -127,7 +127,7 @@ fn tls_error(error: &SinkError) -> Option<&rustls::Error> {
 }
 
 /// Turns a TLS failure into a configuration error with a suggested fix. Other errors are unchanged.
-pub(super) fn of_tls(error: SinkError) -> SinkError {
+pub(super) fn explain_tls_error(error: SinkError) -> SinkError {
     let Some(tls) = tls_error(&error) else { return error };
     let way_out = match tls {
         rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
