@@ -1,4 +1,6 @@
-//! Apache Doris Stream Load with labels and two-phase commit.
+#![doc = include_str!("../README.md")]
+//!
+//! # Architecture
 //!
 //! A row reaches Doris in four steps:
 //!
