@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use millstream_tests::doris::{Fault, Op};
 
-use super::pipeline::{Pipeline, REJECTED, assert_in_no_file, variants};
+use super::pipeline::{Pipeline, REJECTED, assert_in_no_file, long, variants};
 use crate::operations::http::request;
 
 const SETTINGS: &str = "on_bad_value = \"null\"\nstring_limit = \"2KiB\"\n";
@@ -219,4 +219,65 @@ fn wrong_recovery_settings_are_reported_together() {
     for key in ["on_bad_value", "max_bad_values", "retry_max_delay", "freshness_database"] {
         assert!(output.contains(&format!("sink.{key}")), "{output}");
     }
+}
+
+#[test]
+fn failed_keep_deleted_and_a_not_null_column_in_doris_quarantine() {
+    let Some(mut p) = long(Pipeline::mysql) else { return };
+    (p.rig.appends, p.rig.sink) = (false, SETTINGS.to_owned());
+    p.tail = "[[table]]\nmatch = \"$db.a\"\nkeep_deleted = \"CAST(n AS TINYINT) = 0\"".to_owned();
+    p.sql("UPDATE a SET n = 1000; CREATE TABLE required (id INT PRIMARY KEY, v TEXT NOT NULL)");
+    p.rig.sim().create_database(&p.expand("up_$db"));
+    let create = "CREATE TABLE up_$db.required (id INT NOT NULL, v STRING NOT NULL) UNIQUE KEY(id) \
+                  DISTRIBUTED BY HASH(id) BUCKETS 1 PROPERTIES ('replication_num' = '1', \
+                  'enable_unique_key_merge_on_write' = 'true', 'function_column.sequence_type' = 'bigint')";
+    p.rig.sql(&p.expand(create)).unwrap();
+    p.go_live();
+    p.sql(&format!("DELETE FROM a; INSERT INTO required VALUES (1, {TOO_LONG})"));
+    assert!(p.quarantined("a", 1)["reason"].to_string().contains("keep_deleted"));
+    p.quarantined("required", 1);
+    p.write(&["b"]);
+    p.catch_up(&["b"]);
+    assert_eq!(p.query("SELECT id FROM up_$db.a WHERE _ms_deleted_at IS NULL"), ["1", "2"]);
+    assert_eq!(p.query("SELECT COUNT(*) FROM up_$db.required"), ["0"]);
+}
+
+/// Doris has NULL in that column, so the row cannot be found by its parent's value.
+#[test]
+fn bad_value_in_a_cascading_foreign_key_leaves_no_orphan_on_mariadb_10_11() {
+    let Some(mut p) = long(Pipeline::mariadb) else { return };
+    (p.rig.appends, p.rig.sink) = (false, SETTINGS.to_owned());
+    p.sql("ALTER TABLE b ADD day DATE UNIQUE");
+    p.sql("ALTER TABLE a ADD day DATE, ADD FOREIGN KEY (day) REFERENCES b (day) ON DELETE CASCADE");
+    p.go_live();
+    p.sql(
+        "SET sql_mode = ALLOW_INVALID_DATES; INSERT INTO b (id, day) VALUES (3, '2024-02-30'); \
+         INSERT INTO a (id, day) VALUES (3, '2024-02-30')",
+    );
+    p.catch_up(&[]);
+    assert_eq!(p.query("SELECT day FROM up_$db.a WHERE id = 3"), ["NULL"]);
+    p.sql("DELETE FROM b WHERE id = 3");
+    p.catch_up(&[]);
+    assert_eq!(p.query("SELECT id FROM up_$db.a"), ["1", "2"]);
+}
+
+#[test]
+fn flood_that_cannot_be_recorded_quarantines_within_the_memory_budget_on_mariadb_10_11() {
+    /// `memory`, and the overhead that `big.rs` allows for it.
+    const LIMIT: u64 = (16 + 64 + 40) << 20;
+    let Some(mut p) = long(Pipeline::mariadb).filter(|_| millstream_tests::paths::has_proc()) else { return };
+    (p.rig.appends, p.rig.top) = (false, "memory = \"16MiB\"".to_owned());
+    p.rig.sink = format!("{SETTINGS}max_bad_values = 10000000");
+    let columns = String::from_iter((0..50).map(|n| format!(", day_{n} DATE NOT NULL DEFAULT '2024-02-30'")));
+    p.sql(&format!("SET sql_mode = ALLOW_INVALID_DATES; CREATE TABLE flooded (id INT PRIMARY KEY{columns})"));
+    p.go_live();
+    p.fault("$db.ms_errors", Fault::TabletError { err: -235, above_rows: 0 });
+    // A million records would need about 300 MiB.
+    p.sql("SET sql_mode = ALLOW_INVALID_DATES; INSERT INTO flooded (id) SELECT seq FROM seq_1_to_20000");
+    p.advice("flooded", "resumes");
+    p.write(&["b"]);
+    p.catch_up(&["b"]);
+    assert_eq!(p.query("SELECT COUNT(*) FROM up_$db.flooded"), ["0"]);
+    let peak = p.detach().peak_rss();
+    assert!((1..=LIMIT).contains(&peak), "{} MiB", peak >> 20);
 }

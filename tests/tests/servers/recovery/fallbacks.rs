@@ -1,6 +1,11 @@
 //! Where a replay would not be exact, `status` says why, other tables continue, and the advised resync works.
 
-use super::pipeline::{Pipeline, REJECTED};
+use millstream_tests::doris::Fault;
+use millstream_tests::server::{Flavor, REPL_PASSWORD, Server, ServerOptions, or_skip};
+use redb::{ReadableTable as _, TableDefinition};
+
+use super::pipeline::{Pipeline, REJECTED, gtids, long, own_server};
+use super::slices::stall_in_a_replay;
 
 #[track_caller]
 pub(super) fn assert_needs_resync(p: &Pipeline<'_>, table: &str, why: &str) {
@@ -124,4 +129,127 @@ fn small_upsert_target_is_rebuilt_after_three_rejected_replays() {
     p.start();
     let advice = p.advice("a", "3 replays have failed");
     assert!(advice.contains("rebuilds this target automatically"), "{advice}");
+}
+
+/// Asserts that `b` continues, and that the advised resync recovers `a`.
+#[track_caller]
+fn assert_only_a_needs_resync(p: &Pipeline<'_>, why: &str) {
+    p.write(&["a", "b"]);
+    p.assert_exact(&["b"]);
+    assert_needs_resync(p, "a", why);
+    p.catch_up(&[]);
+    p.expect("verify", 0, "");
+}
+
+#[test]
+fn online_migration_in_the_gap_needs_a_resync() {
+    let Some(p) = long(Pipeline::mysql) else { return };
+    p.go_live();
+    p.quarantine(&["a"]);
+    p.sql("CREATE TABLE _a_gho LIKE a; ALTER TABLE _a_gho ADD w INT; INSERT INTO _a_gho SELECT *, NULL FROM a");
+    p.sql("RENAME TABLE a TO _a_del, _a_gho TO a; DROP TABLE _a_del");
+    assert_only_a_needs_resync(&p, "renamed, replaced");
+    p.assert_exact(&["a"]);
+}
+
+#[test]
+fn filter_expression_exclude_or_target_that_is_added_in_the_gap_needs_a_resync() {
+    for (section, setting, why, rows) in [
+        ("table", "filter = \"id > 2\"", "settings have changed", "1000 1 NULL, 1001 1 NULL"),
+        ("table", "columns.w = \"n + 1\"", "settings have changed", "1 0 x 1, 1000 1 NULL 2, 1001 1 NULL 2, 2 0 x 1"),
+        ("table", "exclude = [\"v\"]", "settings have changed", "1 0, 1000 1, 1001 1, 2 0"),
+        ("route", "to = \"up_$db.copy\"", "another target", "1 0 x, 1000 1 NULL, 1001 1 NULL, 2 0 x"),
+    ] {
+        let Some(mut p) = long(Pipeline::mysql) else { return };
+        p.go_live();
+        p.quarantine(&["a"]);
+        p.kill();
+        p.retry();
+        p.tail = format!("[[{section}]]\nmatch = \"$db.a\"\n{setting}");
+        p.start();
+        assert_only_a_needs_resync(&p, why);
+        assert_eq!(p.query("SELECT * FROM up_$db.a").join(", "), rows, "{setting}");
+    }
+}
+
+#[test]
+fn quarantine_during_a_sweep_needs_a_resync() {
+    let Some(p) = long(Pipeline::mysql) else { return };
+    p.go_live();
+    p.sql("SET sql_log_bin = 0; DELETE FROM a WHERE id = 1");
+    p.fault("up_$db.a", REJECTED);
+    p.expect("resync --sweep $db.a", 0, "");
+    p.quarantined("a", 1);
+    p.clear_faults();
+    p.write(&["b"]);
+    p.assert_exact(&["b"]);
+    assert_needs_resync(&p, "a", "a sweep");
+    p.catch_up(&[]);
+    p.rig.assert_upsert_equal(&p.server.endpoint(), p.database, &["a"]);
+}
+
+#[test]
+fn quarantine_during_a_schema_change_needs_a_resync() {
+    let Some(mut p) = long(Pipeline::mysql) else { return };
+    p.rig.sink = "string_limit = \"2KiB\"".to_owned();
+    p.go_live();
+    p.fault("$db.a", Fault::HeavyJob { ms: 600_000 });
+    p.sql("ALTER TABLE a MODIFY n BIGINT");
+    p.assert_blocked("$db.a", "its table is being changed");
+    p.sql("UPDATE a SET v = REPEAT('x', 3000); UPDATE a SET v = 'corrected'");
+    p.quarantined("a", 2);
+    p.clear_faults();
+    p.rig.sim().advance(std::time::Duration::from_secs(600));
+    assert_only_a_needs_resync(&p, "a schema change");
+}
+
+#[test]
+fn quarantine_without_a_stored_resume_point_needs_a_resync() {
+    let Some(p) = long(Pipeline::mysql) else { return };
+    p.go_live();
+    p.quarantine(&["a"]);
+    p.kill();
+    // Earlier releases write a table's notes without this field.
+    let state = redb::Database::open(p.rig.home.path().join("state/millstream.redb")).unwrap();
+    let write = state.begin_write().unwrap();
+    let mut values = write.open_table(TableDefinition::<&str, &str>::new("values")).unwrap();
+    let without_point = values.iter().unwrap().map(Result::unwrap).find_map(|(key, value)| {
+        let mut notes: serde_json::Value = serde_json::from_str(value.value()).ok()?;
+        notes.as_object_mut()?.remove("stops")?;
+        Some((key.value().to_owned(), notes.to_string()))
+    });
+    let (key, notes) = without_point.expect("a resume point");
+    values.insert(&*key, &*notes).unwrap();
+    drop(values);
+    write.commit().unwrap();
+    drop(state);
+    p.start();
+    assert_only_a_needs_resync(&p, "its exact position is not known");
+}
+
+#[test]
+fn failover_before_or_during_a_replay_needs_a_resync_on_mariadb_10_11() {
+    for (is_replaying, why) in [(false, "failover"), (true, "no longer has those binlogs")] {
+        let Some(primary) = long(|| own_server(Flavor::Mariadb1011)) else { return };
+        let options = ServerOptions::new().flavor(Flavor::Mariadb1011).flag("--log-slave-updates");
+        let (Some(replica), Some(mut p)) = (or_skip(Server::start(options)), Pipeline::on(&primary)) else { return };
+        replica.sql(&format!(
+            "FLUSH BINARY LOGS; CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {}, MASTER_USER = 'repl', \
+             MASTER_PASSWORD = '{REPL_PASSWORD}', MASTER_USE_GTID = slave_pos; START SLAVE",
+            primary.port()
+        ));
+        if is_replaying {
+            stall_in_a_replay(&mut p);
+        } else {
+            p.go_live();
+            p.quarantine(&["a"]);
+        }
+        assert_eq!(replica.value(&format!("SELECT MASTER_GTID_WAIT('{}', 120)", gtids(&primary))), "0");
+        p.kill();
+        primary.kill().unwrap();
+        replica.sql("STOP SLAVE; RESET SLAVE ALL");
+        (p.server, p.rig.source_url) = (&replica, replica.url("repl"));
+        p.start();
+        assert_only_a_needs_resync(&p, why);
+    }
 }

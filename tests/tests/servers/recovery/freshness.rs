@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use millstream_tests::doris::{Fault, Op, Port};
+use millstream_tests::doris::{Fault, Knob, Op, Port, TxnState};
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::PATIENCE;
-use millstream_tests::server::{self, Server};
+use millstream_tests::server::{self, Flavor, Server};
+use millstream_tests::wait;
 
-use super::pipeline::{Pipeline, REJECTED, gtids, own_server, replicate, variants, wait_for_replica};
+use super::gate::Gate;
+use super::pipeline::{Pipeline, REJECTED, gtids, long, own_server, replicate, variants, wait_for_replica};
 
 const PUBLISHED: &str = "freshness_database = \"up_$db\"\n";
 const UNKNOWN: &str = "1970-01-01 00:00:00.000000";
@@ -249,4 +251,173 @@ fn watermark_is_never_ahead_during_random_faults() {
             p.rig.assert_exact(&p.server.endpoint(), p.database, &["a", "b"]);
         }
     }
+}
+
+/// Runs the pipeline to its end until it has published a time for all tables.
+fn publish_a_watermark(p: &Pipeline<'_>) {
+    p.until("a watermark", || {
+        p.expect("run --until current", 0, "");
+        *watermark(p, "*") > *UNKNOWN
+    });
+}
+
+#[test]
+fn published_time_stops_only_for_tables_with_unfinished_work_or_a_gap() {
+    let Some(mut p) = long(Pipeline::mysql) else { return };
+    p.create(&["refilled", "rebuilt", "swept", "migrated", "exchanged"]);
+    p.sql("CREATE DATABASE $db_other; CREATE TABLE $db_other.t LIKE a; INSERT INTO $db_other.t (id) VALUES (7)");
+    p.sql("ALTER TABLE exchanged PARTITION BY HASH (id) PARTITIONS 1");
+    p.rig.sink = PUBLISHED.to_owned();
+    publish_a_watermark(&p);
+    p.go_live();
+    p.sql("ALTER TABLE exchanged EXCHANGE PARTITION p0 WITH TABLE $db_other.t");
+    p.expect("wait --timeout 100s up_$db.exchanged", 0, "");
+    p.assert_blocked("log_$db.exchanged", "its history has a gap");
+
+    p.fault("FROM `up_$db`.`migrated`", Fault::SlowSelect { before_ms: 600_000, after_ms: 0 });
+    p.sql("CREATE TABLE _migrated_gho LIKE migrated; ALTER TABLE _migrated_gho ADD w INT");
+    p.sql("INSERT INTO _migrated_gho SELECT *, NULL FROM migrated WHERE id = 1");
+    p.sql("RENAME TABLE migrated TO _migrated_del, _migrated_gho TO migrated");
+    p.assert_blocked("up_$db.migrated", "it is being compared with the source");
+
+    p.expect("pause snapshots", 0, "");
+    p.expect("resync --sweep $db.swept", 0, "");
+    p.sql("ALTER TABLE refilled ADD twice INT AS (id * 2) STORED; ALTER TABLE rebuilt MODIFY id BIGINT");
+    p.catch_up(&["b"]);
+    p.fault("$db.a", Fault::HeavyJob { ms: 600_000 });
+    p.sql("ALTER TABLE a MODIFY n BIGINT");
+    let stopped = now(p.server);
+    for target in ["up_$db.b", "up_$db.exchanged", "log_$db.migrated", "log_$db.refilled"] {
+        p.until(target, || watermark(&p, target) > stopped);
+    }
+    let held = ["up_$db.a", "up_$db.refilled", "up_$db.rebuilt", "up_$db.swept", "up_$db.migrated"];
+    for target in held.into_iter().chain(["log_$db.exchanged", "*"]) {
+        let time = watermark(&p, target);
+        assert!(!time.is_empty() && time < stopped, "{target}: {time}, stopped at {stopped}");
+    }
+
+    p.clear_faults();
+    p.rig.sim().advance(Duration::from_secs(600));
+    p.expect("resume", 0, "");
+    p.expect("resync --rebuild $db.exchanged", 0, "");
+    p.until("a time for all tables", || watermark(&p, "*") > stopped);
+    p.rig.assert_upsert_equal(&p.server.endpoint(), p.database, &["a", "refilled", "rebuilt", "swept", "migrated"]);
+}
+
+#[test]
+fn pending_and_refused_shards_block_only_their_merged_table() {
+    let Some(mut p) = long(Pipeline::mysql) else { return };
+    p.create(&["shard_1"]);
+    p.merge_shards();
+    p.sql("CREATE DATABASE $db_other; CREATE TABLE $db_other.t LIKE a; INSERT INTO $db_other.t (id) VALUES (7)");
+    p.go_live();
+    p.expect("pause snapshots", 0, "");
+    p.sql("RENAME TABLE $db_other.t TO shard_2");
+    p.catch_up(&["b"]);
+    p.assert_blocked("$db.shard_1", "shard_2): its snapshot is not complete");
+    p.expect("resume", 0, "");
+    p.catch_up(&["shard_1"]);
+    assert_eq!(p.query("SELECT id FROM up_$db.merged"), ["1", "2", "7"]);
+
+    p.sql("CREATE TABLE shard_3 (n INT); INSERT INTO shard_3 VALUES (1)");
+    p.catch_up(&["b"]);
+    p.assert_blocked("$db.shard_1", "shard_3): its source table is not replicated");
+    p.sql("DROP TABLE shard_3");
+    p.catch_up(&["shard_1"]);
+}
+
+#[test]
+fn delayed_write_of_a_killed_process_does_not_mark_an_emptied_table_complete() {
+    let Some(mut p) = long(Pipeline::mysql) else { return };
+    (p.rig.appends, p.rig.sink) = (false, PUBLISHED.to_owned());
+    let sim = p.rig.sim();
+    p.start();
+    p.until("a watermark", || *watermark(&p, "*") > *UNKNOWN);
+    sim.clear_requests();
+    sim.set(Knob::once(Fault::LateBegin { ms: 500_000 }).table("ms_freshness"));
+    p.until("a delayed write", || sim.knobs_fired() > 0);
+    let request = sim.requests().into_iter().rfind(|request| request.path.contains("ms_freshness")).unwrap();
+    p.write(&["a"]);
+    p.catch_up(&[]);
+    p.kill();
+
+    p.expect("resync --truncate $db.a", 0, "");
+    p.fault("$db.a", Fault::NotMaster { op: Op::Load, text: None });
+    p.start();
+    p.until("the empty table", || p.query("SELECT COUNT(*) FROM up_$db.a") == ["0"]);
+    p.kill();
+    let has_arrived = || {
+        let transactions = sim.transactions(&p.expand("up_$db"));
+        transactions.iter().any(|txn| Some(&*txn.label) == request.header("label") && txn.state == TxnState::Visible)
+    };
+    assert!(!has_arrived());
+    sim.advance(Duration::from_secs(500));
+    p.until("the delayed write", has_arrived);
+    assert_eq!(["up_$db.a", "*"].map(|target| watermark(&p, target)), [UNKNOWN; 2]);
+    assert!(*watermark(&p, "up_$db.b") > *UNKNOWN);
+
+    p.clear_faults();
+    publish_a_watermark(&p);
+    p.rig.assert_upsert_equal(&p.server.endpoint(), p.database, &["a"]);
+}
+
+#[test]
+fn ten_thousand_tables_advance_in_one_load_without_queries_on_mariadb_10_11() {
+    const TABLES: u64 = 10_000;
+    let Some(server) = long(|| own_server(Flavor::Mariadb1011)) else { return };
+    let Some(mut p) = Pipeline::on(&server) else { return };
+    (p.rig.appends, p.rig.sink) = (false, PUBLISHED.to_owned());
+    server.sql("SET GLOBAL innodb_file_per_table = OFF, GLOBAL sync_frm = OFF");
+    for first in (0..TABLES).step_by(100) {
+        p.sql(
+            &Vec::from_iter((first..first + 100).map(|n| format!("CREATE TABLE idle_{n} (id INT PRIMARY KEY)")))
+                .join("; "),
+        );
+    }
+    let mut engine = p.spawn("run");
+    engine.wait_within("the snapshot", 10 * PATIENCE, || *watermark(&p, "*") > *UNKNOWN);
+    p.adopt(engine);
+
+    let (sim, database) = (p.rig.sim(), p.expand("up_$db"));
+    let questions = || server.sql("SHOW GLOBAL STATUS LIKE 'Questions'")[0][1].parse::<u64>().unwrap();
+    let (asked, last_load) = (questions(), sim.transactions(&database).iter().map(|txn| txn.id).max());
+    sim.take_statements();
+    sim.clear_requests();
+    for _ in 0..2 {
+        let earlier = watermark(&p, "*");
+        p.until("a later watermark", || watermark(&p, "*") > earlier);
+    }
+    p.kill();
+    let loads = sim
+        .transactions(&database)
+        .into_iter()
+        .filter(|txn| Some(txn.id) > last_load && txn.state == TxnState::Visible);
+    // Without a new probe, only the summary row is written.
+    let rows = Vec::from_iter(loads.map(|txn| txn.loaded_rows).filter(|rows| *rows > 1));
+    assert!(!rows.is_empty() && rows.iter().all(|rows| *rows == TABLES + 3), "{rows:?}");
+    let requests = [questions() - asked, sim.take_statements().len() as u64, sim.requests().len() as u64];
+    assert!(requests.iter().all(|count| *count < TABLES / 10), "{requests:?}");
+}
+
+#[test]
+fn unpublished_load_of_an_earlier_slice_blocks_its_table() {
+    let Some(mut p) = long(Pipeline::mysql) else { return };
+    let gate = Gate::insert(&mut p);
+    p.go_live();
+    p.quarantine(&["a"]);
+    gate.stall_replay_here(&p);
+    p.write(&["b"]);
+    p.catch_up(&["b"]);
+    p.fault("$db.a", Fault::PublishDelay { ms: None });
+    p.expect("retry --max-delay 2s $db.a", 0, "resumes");
+    p.logs("is paused");
+    p.write(&["b"]);
+    // A postponed slice leaves no trace, and is correct too.
+    let has_ended = wait::within(Duration::from_secs(20), || p.log().contains("resumed targets has ended"));
+    let goal = gtids(p.server);
+    p.catch_up(&["b"]);
+    assert_eq!(p.query("SELECT id FROM up_$db.a"), ["1", "2"]);
+    p.assert_blocked(&format!("--until {goal} $db.a"), if has_ended { "not visible yet" } else { ".a): " });
+    p.clear_faults();
+    p.assert_resumed();
 }

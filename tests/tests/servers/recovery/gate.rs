@@ -34,7 +34,16 @@ impl Gate {
         let id = fastrand::i32(1_000_000..);
         pipeline.sql(&format!("INSERT INTO b (id, v) VALUES ({id}, '{marker}')"));
         pipeline.catch_up(&["b"]);
+        self.stall_after(marker);
+    }
+
+    /// The next stream that reads a transaction with this text gets nothing more.
+    pub(super) fn stall_after(&self, marker: String) {
         self.0.lock().unwrap().push(marker);
+    }
+
+    pub(super) fn remove_stalls(&self) {
+        self.0.lock().unwrap().clear();
     }
 
     /// The number of stalls that no stream has reached yet.

@@ -105,3 +105,25 @@ fn rejected_row_that_quotes_a_denied_login_is_no_outage() {
     let reason = p.quarantined("a", 2)["reason"].to_string();
     assert!(!reason.contains("sink.user"), "{reason}");
 }
+
+#[test]
+fn last_password_is_used_while_its_file_is_missing() {
+    let Some(mut p) = Pipeline::mysql() else { return };
+    let (dir, sides) = (DirGuard::temp().unwrap(), ["source", "sink"]);
+    let file = dir.path().join("password");
+    let setting = format!("password_file = {file:?}");
+    log_in_with(&mut p, &setting, &setting);
+    std::fs::write(&file, "first").unwrap();
+    sides.iter().for_each(|side| set_password(&p, side, "first"));
+    p.go_live();
+    // After a rotation, the password from the start is no valid substitute.
+    for (column, content) in [("rotated", Some(SECRET)), ("missing", None)] {
+        content.map_or_else(|| std::fs::remove_file(&file), |text| std::fs::write(&file, text)).unwrap();
+        sides.iter().for_each(|side| set_password(&p, side, SECRET));
+        // A schema change also needs a login at the SQL port of Doris.
+        p.sql(&format!("ALTER TABLE a ADD {column} INT"));
+        p.assert_resumed();
+    }
+    p.kill();
+    p.expect("run", 2, "source.password_file");
+}

@@ -18,6 +18,20 @@ pub(super) fn variants<T, const N: usize>(cases: [T; N]) -> impl Iterator<Item =
     cases.into_iter().take(if std::env::var_os("MILLSTREAM_LONG").is_some() { N } else { 1 })
 }
 
+/// Without `MILLSTREAM_LONG`, reports the test as skipped.
+pub(super) fn is_long_or_skip() -> bool {
+    let is_long = std::env::var_os("MILLSTREAM_LONG").is_some();
+    if !is_long {
+        millstream_test_runner::skip("needs MILLSTREAM_LONG=1");
+    }
+    is_long
+}
+
+/// Creates the fixture of a test that runs only with `MILLSTREAM_LONG`.
+pub(super) fn long<T>(new: impl FnOnce() -> Option<T>) -> Option<T> {
+    is_long_or_skip().then(new).flatten()
+}
+
 pub(super) fn own_server(flavor: Flavor) -> Option<Server> {
     server::or_skip(Server::start(ServerOptions::new().flavor(flavor)))
 }
@@ -73,7 +87,10 @@ impl<'s> Pipeline<'s> {
     }
 
     pub(super) fn on(server: &'s Server) -> Option<Self> {
-        let database = server::database();
+        Self::named(server, server::database())
+    }
+
+    pub(super) fn named(server: &'s Server, database: &'static str) -> Option<Self> {
         server.sql(&format!("CREATE DATABASE {database} CHARACTER SET utf8mb4"));
         let mut rig = Rig::simulated(server, &[&format!("{database}.*")])?;
         rig.flush = "{ interval = \"50ms\" }".to_owned();
@@ -160,6 +177,11 @@ impl<'s> Pipeline<'s> {
         if let Some(mut engine) = self.engine.take() {
             assert_eq!(engine.kill9().unwrap().code, 137, "{}", engine.stderr());
         }
+    }
+
+    /// Hands the running process to the caller.
+    pub(super) fn detach(&self) -> Engine {
+        self.engine.take().unwrap()
     }
 
     pub(super) fn log(&self) -> String {

@@ -8,10 +8,10 @@ use millstream_tests::workload::Workload;
 
 use super::pipeline::{Pipeline, REJECTED, variants};
 
-const SMALL_BATCHES: &str = "{ interval = \"50ms\", bytes = \"64KiB\" }";
+pub(super) const SMALL_BATCHES: &str = "{ interval = \"50ms\", bytes = \"64KiB\" }";
 
 /// Inserts a value that exceeds a `string_limit` of 2 KiB, and waits for the quarantine.
-fn quarantine_for_a_value(p: &Pipeline<'_>, table: &str) {
+pub(super) fn quarantine_for_a_value(p: &Pipeline<'_>, table: &str) {
     // Encoders report a bad row when they are drained. Filling a batch forces that, even while an epoch cannot close.
     p.sql(&format!("INSERT INTO {table} VALUES (3, 0, REPEAT('x', 3000))"));
     p.sql("INSERT INTO b WITH RECURSIVE s(i) AS (SELECT 3 UNION SELECT i + 1 FROM s WHERE i < 900) SELECT i, 0, REPEAT('x', 2000) FROM s");

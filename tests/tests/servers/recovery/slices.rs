@@ -1,17 +1,26 @@
 //! A replay that is interrupted: by the end of a slice, a kill, a takeover or a failover.
 
+use millstream_tests::doris::Fault;
 use millstream_tests::engine::Home;
 use millstream_tests::rig::PATIENCE;
 use millstream_tests::server::{self, Flavor};
 use redb::{ReadableDatabase as _, TableDefinition};
 
 use super::gate::Gate;
-use super::pipeline::{Pipeline, REJECTED, own_server, replicate, variants, wait_for_replica};
+use super::pipeline::{Pipeline, REJECTED, long, own_server, replicate, variants, wait_for_replica};
 use crate::standby::store::Store;
 
 const SHORT_SLICES: &str = "retry_max_delay = \"1s\"";
 
-fn stored_format(p: &Pipeline<'_>) -> String {
+fn keep_state_in(p: &mut Pipeline<'_>, store: &Store) {
+    p.tail = format!(
+        "url = \"s3://states/shop\"\nendpoint = \"http://127.0.0.1:{}\"\nlease = \"3s\"\n\
+         access_key = \"test\"\nsecret_key = \"test-secret\"",
+        store.port
+    );
+}
+
+pub(super) fn stored_format(p: &Pipeline<'_>) -> String {
     let state = redb::Database::open(p.rig.home.path().join("state/millstream.redb")).unwrap();
     let values = state.begin_read().unwrap().open_table(TableDefinition::<&str, &str>::new("values")).unwrap();
     values.get("format").unwrap().unwrap().value().to_owned()
@@ -112,11 +121,7 @@ fn five_slices_let_other_tables_advance_and_survive_a_takeover_and_a_failover() 
     let gate = Gate::insert(&mut p);
     p.rig.source_url += &format!(",127.0.0.1:{}", replica.port());
     p.rig.sink = SHORT_SLICES.to_owned();
-    p.tail = format!(
-        "url = \"s3://states/shop\"\nendpoint = \"http://127.0.0.1:{}\"\nlease = \"3s\"\n\
-         access_key = \"test\"\nsecret_key = \"test-secret\"",
-        store.port
-    );
+    keep_state_in(&mut p, &store);
     p.go_live();
     p.quarantine(&["a"]);
     for _ in 0..4 {
@@ -209,4 +214,91 @@ fn schema_changes_in_the_gap_span_slices_and_a_kill() {
         p.write(&["a", "b"]);
         p.assert_exact(&["a", "b"]);
     }
+}
+
+#[test]
+fn state_keeps_format_4_through_other_writes_until_the_replay_ends() {
+    let Some(mut p) = Pipeline::mysql() else { return };
+    let gate = Gate::insert(&mut p);
+    p.go_live();
+    p.quarantine(&["a"]);
+    gate.stall_replay_here(&p);
+    p.sql("ALTER TABLE a ADD w INT");
+    p.write(&["a"]);
+    p.sql("UPDATE b SET v = 'second stall' WHERE id = 1");
+    p.write(&["a", "b"]);
+    p.catch_up(&["b"]);
+    p.kill();
+    gate.stall_after("second stall".to_owned());
+    p.expect("retry --max-delay 1h $db.a", 0, "resumes");
+    assert_ne!(stored_format(&p), "4");
+    for (stalls, rows) in [(1, 6), (0, 10)] {
+        p.start();
+        p.until("the stall", || gate.remaining() == stalls && p.query("SELECT id FROM log_$db.a").len() == rows);
+        p.kill();
+        assert_eq!(stored_format(&p), "4");
+        p.expect("resync --rebuild $db.b", 0, "");
+        assert_eq!(stored_format(&p), "4");
+    }
+    p.expect("run --until current", 0, "");
+    assert_eq!(stored_format(&p), "3");
+    p.rig.assert_exact(&p.server.endpoint(), p.database, &["a", "b"]);
+}
+
+/// There are several stalls, because the pipeline reconnects and passes one after a long silence.
+fn slice_ends_despite(mut p: Pipeline<'_>, fault: Fault, max_delay: &str) {
+    let gate = Gate::insert(&mut p);
+    p.go_live();
+    p.quarantine(&["a"]);
+    (0..5).for_each(|_| gate.stall_replay_here(&p));
+    p.fault("$db.a", fault);
+    p.expect(&format!("retry --max-delay {max_delay} $db.a"), 0, "resumes");
+    p.until("the first stall", || gate.remaining() < 5);
+    p.write(&["a", "b"]);
+    p.assert_exact(&["b"]);
+    assert!(gate.remaining() > 0, "b has waited for the whole replay");
+    gate.remove_stalls();
+    p.clear_faults();
+    p.expect("retry $db.a", 0, "");
+    p.assert_resumed();
+}
+
+#[test]
+fn rejected_load_ends_a_slice_early() {
+    let Some(p) = long(Pipeline::mysql) else { return };
+    slice_ends_despite(p, REJECTED, "1h");
+}
+
+#[test]
+fn slice_ends_although_its_load_is_stuck() {
+    let Some(p) = long(Pipeline::mysql) else { return };
+    slice_ends_despite(p, Fault::TabletError { err: -235, above_rows: 0 }, "1s");
+}
+
+#[test]
+fn slice_ends_although_its_load_is_not_published() {
+    let Some(p) = long(Pipeline::mysql) else { return };
+    slice_ends_despite(p, Fault::PublishDelay { ms: None }, "1s");
+}
+
+#[test]
+fn standby_finishes_the_replay_of_a_frozen_process_after_a_failover() {
+    let Some(primary) = long(|| own_server(server::mysql())) else { return };
+    let Some(replica) = own_server(server::mysql()) else { return };
+    replicate(&replica, primary.port());
+    let (Some(mut p), store) = (Pipeline::on(&primary), Store::start()) else { return };
+    p.rig.source_url += &format!(",127.0.0.1:{}", replica.port());
+    keep_state_in(&mut p, &store);
+    stall_in_a_replay(&mut p);
+    let (mut frozen, _its_home) = (p.detach(), std::mem::replace(&mut p.rig.home, Home::new().unwrap()));
+    frozen.signal("STOP").unwrap();
+    wait_for_replica(&replica, &primary);
+    primary.kill().unwrap();
+    replica.sql("STOP REPLICA; RESET REPLICA ALL");
+    p.server = &replica;
+    p.start();
+    let logged = frozen.stderr().len();
+    frozen.signal("CONT").unwrap();
+    frozen.wait_for_log("the lost lease", PATIENCE, |log| log.split_at(logged).1.contains("standby"));
+    p.assert_resumed();
 }

@@ -1,0 +1,159 @@
+//! Client certificates that are replaced while the pipeline runs.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::{fs, io};
+
+use millstream_tests::guard::DirGuard;
+use millstream_tests::proxy::Proxy;
+use millstream_tests::server::{Server, ServerOptions, fixture, or_skip};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::WebPkiClientVerifier;
+use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::TlsAcceptor;
+
+use super::pipeline::{Pipeline, is_long_or_skip};
+
+/// Starts a TLS proxy that accepts only client certificates that were issued by `ca`.
+fn https(p: &Pipeline<'_>, plain: SocketAddr, ca: &str) -> SocketAddr {
+    let certificate = |name| CertificateDer::from_pem_file(fixture(name)).unwrap();
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(certificate(ca)).unwrap();
+    let key = PrivateKeyDer::from_pem_file(fixture("server.key")).unwrap();
+    let config = rustls::ServerConfig::builder()
+        .with_client_cert_verifier(WebPkiClientVerifier::builder(roots.into()).build().unwrap())
+        .with_single_cert(vec![certificate("server.pem")], key);
+    let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
+    let listener = p.rig.runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+    let address = listener.local_addr().unwrap();
+    p.rig.runtime.spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(serve(acceptor.clone(), stream, plain));
+        }
+    });
+    address
+}
+
+async fn serve(acceptor: TlsAcceptor, stream: TcpStream, plain: SocketAddr) -> io::Result<u64> {
+    match acceptor.accept(stream).into_fallible().await {
+        Ok(mut tls) => Ok(tokio::io::copy_bidirectional(&mut tls, &mut TcpStream::connect(plain).await?).await?.0),
+        // A close with unread bytes is a reset, which may overtake the alert.
+        Err((_, mut stream)) => tokio::io::copy(&mut stream, &mut tokio::io::sink()).await,
+    }
+}
+
+/// The files that are already replaced when the server stops accepting the old certificate.
+#[derive(Clone, Copy)]
+enum Replaced {
+    Both,
+    OnlyTheCertificate,
+    Neither,
+}
+
+/// `revoke` makes the server accept only the new certificate, and closes its connections.
+fn survives_renewal(p: &Pipeline<'_>, replaced: Replaced, revoke: impl FnOnce()) {
+    let install = |name: &str, extensions: &[&str]| {
+        for extension in extensions {
+            fs::copy(fixture(&format!("{name}.{extension}")), p.rig.home.path().join(format!("own.{extension}")))
+                .unwrap();
+        }
+    };
+    install("client", &["pem", "key"]);
+    p.go_live();
+    let (early, late) = ["pem", "key"].split_at(match replaced {
+        Replaced::Both => 2,
+        Replaced::OnlyTheCertificate => 1,
+        Replaced::Neither => 0,
+    });
+    let logged = p.log().len();
+    install("renewed", early);
+    revoke();
+    p.write(&["a", "b"]);
+    if !late.is_empty() {
+        p.until("a failed login", || {
+            let reports = p.log().split_off(logged) + &p.status().to_string();
+            ["does not match", "Access denied", "UnknownCA"].iter().any(|text| reports.contains(text))
+        });
+        install("renewed", late);
+    }
+    p.until("the new row", || p.query("SELECT id FROM up_$db.a").len() == 3);
+    p.assert_resumed();
+}
+
+fn renew_for_the_source(replaced: Replaced) {
+    let dir = DirGuard::temp().unwrap();
+    let trusted = dir.path().join("trusted.pem");
+    let issuers = ["ca.pem", "client-ca.pem", "renewed.pem"].map(|name| fs::read(fixture(name)).unwrap());
+    fs::write(&trusted, issuers.concat()).unwrap();
+    let options = ServerOptions::new()
+        .flag(format!("--ssl-ca={}", trusted.display()))
+        .flag(format!("--ssl-cert={}", fixture("server.pem").display()))
+        .flag(format!("--ssl-key={}", fixture("server.key").display()));
+    let Some(server) = or_skip(Server::start(options)) else { return };
+    let Some(mut p) = Pipeline::on(&server) else { return };
+    let link = Proxy::to_port(server.port()).unwrap();
+    p.edits.push((format!("127.0.0.1:{}", server.port()), format!("127.0.0.1:{}", link.port())));
+    p.rig.source = "ssl_cert = \"own.pem\"\nssl_key = \"own.key\"".to_owned();
+    p.sql("ALTER USER repl REQUIRE SUBJECT '/CN=millstream'");
+    survives_renewal(&p, replaced, || {
+        p.sql("ALTER USER repl REQUIRE SUBJECT '/CN=renewed'");
+        assert!(link.cut_now() > 0);
+    });
+}
+
+fn renew_for_doris(replaced: Replaced) {
+    let Some(mut p) = Pipeline::mysql() else { return };
+    let plain = [p.rig.cluster.fe_url.trim_start_matches("http://").parse().unwrap(), p.rig.sim().be_addrs()[0]];
+    let links = plain.map(|address| Proxy::start(https(&p, address, "client-ca.pem")).unwrap());
+    let [fe, be] = links.each_ref().map(|link| format!("https://127.0.0.1:{}", link.port()));
+    p.edits.push((p.rig.cluster.fe_url.clone(), fe));
+    p.rig.sink =
+        format!("be = [{be:?}]\ntls_ca = {:?}\ntls_cert = \"own.pem\"\ntls_key = \"own.key\"", fixture("ca.pem"));
+    survives_renewal(&p, replaced, || {
+        for (link, address) in links.iter().zip(plain) {
+            link.retarget(https(&p, address, "renewed.pem"));
+            link.cut_now();
+        }
+    });
+}
+
+#[test]
+fn source_gets_the_renewed_certificate() {
+    if is_long_or_skip() {
+        renew_for_the_source(Replaced::Both);
+    }
+}
+
+#[test]
+fn source_login_is_retried_until_the_key_is_replaced_too() {
+    renew_for_the_source(Replaced::OnlyTheCertificate);
+}
+
+#[test]
+fn source_login_is_retried_until_a_rejected_certificate_is_replaced() {
+    if is_long_or_skip() {
+        renew_for_the_source(Replaced::Neither);
+    }
+}
+
+#[test]
+fn doris_gets_the_renewed_certificate() {
+    if is_long_or_skip() {
+        renew_for_doris(Replaced::Both);
+    }
+}
+
+#[test]
+fn doris_login_is_retried_until_the_key_is_replaced_too() {
+    if is_long_or_skip() {
+        renew_for_doris(Replaced::OnlyTheCertificate);
+    }
+}
+
+#[test]
+fn doris_login_is_retried_until_a_rejected_certificate_is_replaced() {
+    if is_long_or_skip() {
+        renew_for_doris(Replaced::Neither);
+    }
+}

@@ -1,0 +1,108 @@
+//! A target is quarantined while the outcome of its loads is unknown, and its replay then crashes at each failpoint.
+
+use std::sync::Arc;
+
+use millstream_engine::pipeline::RunOptions;
+use millstream_engine::pipeline::hooks::{Action, Point};
+use millstream_tests::doris::{Fault, Op};
+use millstream_tests::rig::PATIENCE;
+
+use super::pipeline::{Pipeline, long, variants};
+use super::resuming::{SMALL_BATCHES, quarantine_for_a_value};
+use crate::hooks::script::{Run, Script};
+
+const POINTS: [Point; 8] = [
+    Point::AfterCommit,
+    Point::BeforeLoad,
+    Point::AfterLoad,
+    Point::BeforeRecord,
+    Point::AfterRecord,
+    Point::BeforeCommit,
+    Point::BeforeMark,
+    Point::AfterMark,
+];
+
+fn go_live(p: &mut Pipeline<'_>, settings: &str) {
+    p.rig.sink = p.expand(&format!("string_limit = \"2KiB\"\n{settings}"));
+    p.rig.flush = SMALL_BATCHES.to_owned();
+    p.go_live();
+}
+
+/// Quarantines `table`, crashes its replay at the first `point` from its first load on, and restarts.
+fn quarantine_and_crash(p: &mut Pipeline<'_>, table: &str, point: Point) {
+    eprintln!("crashing at {point:?}");
+    quarantine_for_a_value(p, table);
+    p.write(&[table, "b"]);
+    p.kill();
+    p.clear_faults();
+    p.rig.sink = p.rig.sink.replace("2KiB", "4KiB");
+    p.expect(&format!("retry $db.{table}"), 0, "resumes");
+
+    let (script, is_replaying) = (Arc::<Script>::default(), std::cell::Cell::new(false));
+    let gate = script.gate(move |seen| {
+        is_replaying.update(|before| before || seen.point == Point::BeforeLoad && seen.table != "b");
+        is_replaying.get() && seen.point == point && seen.table != "b"
+    });
+    let run = Run::scripted(&p.rig, RunOptions::default(), script);
+    run.script.reached(gate);
+    run.script.open(gate, Action::Die);
+    assert!(run.finish_within(PATIENCE).unwrap().is_err());
+    p.go_live();
+}
+
+#[test]
+fn quarantine_between_two_commits_repeats_no_row() {
+    for point in variants(POINTS) {
+        let Some(mut p) = Pipeline::mysql() else { return };
+        go_live(&mut p, "");
+        p.fault("log_$db.a", Fault::SlowReply { op: Op::Commit, ms: 600_000 });
+        p.sql(
+            "SET cte_max_recursion_depth = 3000; INSERT INTO a WITH RECURSIVE s(i) AS \
+             (SELECT 2001 UNION SELECT i + 1 FROM s WHERE i < 4500) SELECT i, 0, REPEAT('x', 2000) FROM s",
+        );
+        let loaded = || p.query("SELECT id FROM log_$db.a WHERE id > 2000").len();
+        p.until("the first commit", || loaded() > 0);
+        assert!(loaded() < 2500, "the transaction needs several loads");
+        quarantine_and_crash(&mut p, "a", point);
+        p.assert_resumed();
+    }
+}
+
+#[test]
+fn quarantine_with_an_unanswered_label_load_repeats_no_row() {
+    for point in POINTS {
+        let Some(mut p) = long(Pipeline::mysql) else { return };
+        go_live(&mut p, "delivery = \"label\"");
+        p.fault("$db.a", Fault::SlowReply { op: Op::Load, ms: 600_000 });
+        p.write(&["a"]);
+        p.until("two unanswered loads", || p.rig.sim().knobs_fired() >= 2);
+        quarantine_and_crash(&mut p, "a", point);
+        p.assert_resumed();
+    }
+}
+
+#[test]
+fn quarantine_with_a_shared_load_in_flight_repeats_no_row() {
+    for point in POINTS {
+        let Some(mut p) = long(Pipeline::mysql) else { return };
+        let shards = ["shard_1", "shard_2"];
+        p.create(&shards);
+        p.rig.appends = false;
+        go_live(
+            &mut p,
+            "[[route]]\nmatch = \"*.shard_*\"\nto = \"log_$db.merged\"\nshard = \"{table}\"\nmode = \"append\"",
+        );
+        p.fault("$db.merged", Fault::SlowReply { op: Op::Commit, ms: 600_000 });
+        p.write(&shards);
+        p.until("an unanswered commit", || p.rig.sim().knobs_fired() > 0);
+        quarantine_and_crash(&mut p, "shard_1", point);
+        let history =
+            |shard| p.query(&format!("SELECT _ms_op, id FROM log_$db.merged WHERE _ms_shard = '{shard}'")).join(", ");
+        assert_eq!(
+            history("shard_1"),
+            "c -1000, c -1001, c 1000, c 1001, c 3, d -1000, d -1001, r 1, r 2, u 1000, u 1001"
+        );
+        assert_eq!(history("shard_2"), "c -1000, c 1000, d -1000, r 1, r 2, u 1000");
+        p.expect("verify", 0, "");
+    }
+}
