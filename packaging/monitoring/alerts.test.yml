@@ -124,7 +124,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: critical }
-            exp_annotations: { summary: "The owner of bad has stopped writing the state, and no standby has taken over" }
+            exp_annotations: { summary: "The active process of bad has stopped writing the state, and no standby has taken over" }
       - { alertname: MillstreamNothingCommitted, eval_time: 30m, exp_alerts: [] }
   - interval: 1m
     input_series:

@@ -78,4 +78,4 @@ groups:
         expr: min by (pipeline) (millstream_owner_silence_seconds) > 120
         labels: { severity: critical }
         annotations:
-          summary: "The owner of {{ $labels.pipeline }} has stopped writing the state, and no standby has taken over"
+          summary: "The active process of {{ $labels.pipeline }} has stopped writing the state, and no standby has taken over"

@@ -303,7 +303,7 @@ fn old_state_is_detected_from_rows_without_marks() {
         let output = p.command(&["run", "--until", "current"]);
         assert!(output.exit.success(), "{}", output.stderr);
         assert_eq!(
-            output.stderr.matches("cannot record which process owns the pipeline").count(),
+            output.stderr.matches("cannot record which process runs the pipeline").count(),
             1,
             "{}",
             output.stderr

@@ -83,7 +83,7 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL port is unreachable.
     pub async fn mark(&self, database: &str, table: &str) -> Result<Option<String>, SinkError> {
-        let what = "reading the pipeline's ownership mark";
+        let what = "reading the pipeline's marker table";
         self.catch_up().await?;
         match self.sql.query_if_exists(what, &format!("DESC {}", name(database, table))).await {
             Ok(columns) => {
@@ -101,7 +101,7 @@ impl DorisClient {
     /// Fails if the SQL port is unreachable.
     pub async fn other_marks(&self, database: &str, prefix: &str, table: &str) -> Result<Vec<String>, SinkError> {
         let sql = format!("SHOW TABLES FROM {} LIKE {}", quote_name(database), literal(&format!("{prefix}%")));
-        let tables = match self.sql.query_if_exists("reading the ownership marks of other pipelines", &sql).await {
+        let tables = match self.sql.query_if_exists("reading the marker tables of other pipelines", &sql).await {
             Ok(tables) => tables,
             Err(error) if error.is_retryable() => return Err(error),
             Err(_) => None,
@@ -170,7 +170,7 @@ impl DorisClient {
     /// read the current mark.
     pub async fn replace_mark(&self, database: &str, table: &str, seen: &str, mark: &str) -> Result<(), SinkError> {
         let (name, seen, mark) = (name(database, table), quote_name(seen), quote_name(mark));
-        let what = format!("updating the ownership mark in {database}.{table}");
+        let what = format!("updating the marker table {database}.{table}");
         self.sql.query(&what, &format!("ALTER TABLE {name} RENAME COLUMN {seen} {mark}")).await.map(drop)
     }
 

@@ -89,7 +89,7 @@ pub(super) fn copy(head: &Head) -> Result<(Store<MemoryBackend>, Ownership), Str
 fn nobody_owns<R>(holder: &Holder<R>) -> Result<(), String> {
     let Holder::Remote(head) = holder else { return Ok(()) };
     copy(head)?.1.owner.map_or(Ok(()), |owner| {
-        Err(format!("the pipeline is not running here. Its owner is {owner}; run the command on that host"))
+        Err(format!("the pipeline is not running here. Its active process is {owner}; run the command on that host"))
     })
 }
 

@@ -128,7 +128,7 @@ fn ownership(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
         owner.as_deref().map(|owner| (owner, 1.0)),
     )?;
     out.gauge("era", "A number that increases at every start of the pipeline.", Some(of.detail.era.into()))?;
-    out.gauge("owner_silence_seconds", "Time since the owner last wrote the state.", seconds(silent_ms))?;
+    out.gauge("owner_silence_seconds", "Time since the active process last wrote the state.", seconds(silent_ms))?;
     out.gauge("state_write_seconds", "Duration of the last write of the state.", seconds(state_write_ms))?;
     out.gauge("standbys", "Standbys that are ready to take over.", standbys.as_ref().map(|all| all.len() as f64))
 }

@@ -233,7 +233,7 @@ function figures({ lag_seconds: lag, backlog_bytes: backlog, last_commit: commit
     "Last commit": commit ? `${age(commit)} ago` : "none yet",
     Source: linkState(source),
     Doris: doris && linkState(doris),
-    Owner: owner,
+    "Active process": owner,
     Standbys: standbys && String(standbys.length || "none"),
     "Free disk": disk && bytes(disk.free_bytes),
   };

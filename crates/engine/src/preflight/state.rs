@@ -61,7 +61,7 @@ fn in_store(config: &Config, remote: &RemoteState) -> Result<(Findings, Option<S
     found.warnings.extend(warning);
     found.problems.extend(files::state_directory(&std::path::absolute(&config.state_dir).unwrap_or_default()).err());
     let fate = match &owner {
-        Some(owner) => format!("owned by {owner}; another process would wait as a standby"),
+        Some(owner) => format!("in use by {owner}; another process would wait as a standby"),
         None => if state.is_some() { "will be resumed" } else { "a new pipeline" }.to_owned(),
     };
     found.lines.push(format!("state    {} ({fate})", head.place));

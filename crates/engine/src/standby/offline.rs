@@ -48,7 +48,7 @@ pub(crate) fn borrow<T>(head: &Head, work: impl FnOnce(Lease) -> Result<T, Strin
         std::thread::sleep(header.lease().div_f32(30.0));
         if let Some(now) = read(seen.as_ref())?.filter(|now| now.header.write != header.write) {
             return Err(format!(
-                "{} owns the pipeline: run the command on that host, or stop all processes of the pipeline first",
+                "{} is the active process: run the command on that host, or stop all processes of the pipeline first",
                 now.header.writer.name
             ));
         }

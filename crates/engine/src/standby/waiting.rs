@@ -160,10 +160,10 @@ impl Member {
         let standbys = Some(offer.iter().map(|own| own.name.clone()).chain(self.standby_names()).collect());
         self.offer.send_if_modified(|told| core::mem::replace(told, offer) != *told);
         let owner = watch.seen.as_ref().filter(|seen| !seen.header.free).map(|seen| seen.header.writer.name.clone());
-        let doing = owner.as_ref().map(|owner| format!("{owner} owns this pipeline"));
+        let doing = owner.as_ref().map(|owner| format!("{owner} runs this pipeline"));
         if let Some(doing) = doing.as_ref().filter(|_| owner != watch.told) {
             tracing::info!("waiting as a standby: {doing}");
-            tracing::debug!(era = watch.shown.map(|(_, era)| era), "read the owner's state");
+            tracing::debug!(era = watch.shown.map(|(_, era)| era), "read the active process's state");
         }
         watch.told.clone_from(&owner);
         self.board.enter(Phase::Standby, doing);

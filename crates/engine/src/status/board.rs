@@ -300,7 +300,7 @@ impl Board {
         let Ownership { role, owner, .. } = &self.notes().overview.ownership;
         (*role == Some(Role::Waiting)).then(|| match owner {
             Some(owner) => {
-                format!("this process is a standby. The pipeline's owner is {owner}; run the command on that host")
+                format!("this process is a standby. The active process is {owner}; run the command on that host")
             }
             None => "this process does not own the pipeline yet. Run `millstream status -c FILE` to see why".to_owned(),
         })

@@ -41,7 +41,7 @@ impl Ownership {
         let this = if matches!(self.role, Some(Role::Active | Role::Alone)) { " (this process)" } else { "" };
         let silence = span(self.silent_ms.unwrap_or(0) as f64 / 1e3);
         let owner =
-            self.owner.as_ref().map(|owner| format!("owner    {owner}{this}; last wrote the state {silence} ago"));
+            self.owner.as_ref().map(|owner| format!("active   {owner}{this}; last wrote the state {silence} ago"));
         let names = |all: &Vec<String>| if all.is_empty() { "none".to_owned() } else { all.join(", ") };
         owner.into_iter().chain(self.standbys.as_ref().map(|all| format!("standby  {}", names(all))))
     }

@@ -82,7 +82,7 @@ fn commands_name_the_owner_and_restarts_skip_needless_lease_waits() {
     site.flows();
     let name = format!("(pid {})", owner.engine().pid());
     standby.start();
-    standby.logs(&format!("{name} owns this pipeline"));
+    standby.logs(&format!("{name} runs this pipeline"));
     for command in [&["pause"][..], &["set", "workers=1"], &["resync", "--all", "--truncate"], &["verify"]] {
         standby.says(command, 2, &name);
     }
@@ -93,7 +93,7 @@ fn commands_name_the_owner_and_restarts_skip_needless_lease_waits() {
     // A second engine with the same directory.
     let mut first = owner.engine.take().unwrap();
     owner.start();
-    owner.logs("owns this pipeline");
+    owner.logs("runs this pipeline");
     first.sigterm().unwrap();
     owner.logs("which released its lease");
     owner.becomes("alone", "running");

@@ -45,7 +45,7 @@ fn state_moves_to_a_store_and_back_with_its_pending_loads() {
     first.config = both;
     second.start();
     site.flows();
-    moves(&first, &["--back"], 2, "owns the pipeline");
+    moves(&first, &["--back"], 2, "is the active process");
     wait::until("an empty load log", || !site.store.inside().objects.keys().any(|path| path.contains("/loads/")));
     killed_before_its_loads(&site, &mut second);
     moves(&first, &["--back"], 0, "Remove state.url");

@@ -239,7 +239,7 @@ impl Layout {
             tracing::warn!(
                 databases = unmarked.iter().cloned().collect::<Vec<_>>().join(", "),
                 "the Doris user cannot create or alter tables in these databases, so millstream cannot record which \
-                 process owns the pipeline. A second process that uses a copy of the state directory is detected only \
+                 process runs the pipeline. A second process that uses a copy of the state directory is detected only \
                  at the next start, not while both run"
             );
         }

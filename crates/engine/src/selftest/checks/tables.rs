@@ -44,7 +44,7 @@ pub(super) const CHECKS: &[Check] = &[
     ),
     Check::new(
         "tables.ownership",
-        "only one of two processes can replace an ownership mark",
+        "only one of two processes can update a marker table",
         "a second process with a copy of the state is not detected",
         |cx| Box::pin(ownership(cx)),
     ),

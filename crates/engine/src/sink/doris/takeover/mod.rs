@@ -117,7 +117,7 @@ fn superseded(database: &str, mark: Option<&Mark>) -> RunError {
     if mark.and_then(retired_in).is_some() {
         return retired();
     }
-    tracing::debug!(database, era = ?mark.map(|mark| mark.era), "found the ownership mark of another process");
+    tracing::debug!(database, era = ?mark.map(|mark| mark.era), "found the marker of another process");
     StopReason::TakenOver.stopped(format!(
         "another millstream process has taken this pipeline over, using another copy of the state directory \
          (detected in Doris database {database}). This process is stopping. Run only one of them"
@@ -349,7 +349,7 @@ impl Marks {
                 if error.is_retryable() {
                     return Err(unanswered(error));
                 }
-                tracing::debug!(database, reason = %error, "could not write the ownership mark");
+                tracing::debug!(database, reason = %error, "could not write the marker table");
                 return Ok(false);
             }
             // A delayed write from an earlier start of this state is not a takeover.
