@@ -66,7 +66,7 @@ pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRo
     let runtime = runtime::runtime_with(threads)?;
     let ended = runtime.block_on(async {
         tokio::spawn(survive_hangups()?);
-        tokio::spawn(end_by_force(Signals::listen()?, config.operation().shutdown_timeout));
+        tokio::spawn(force_exit(Signals::listen()?, config.operation().shutdown_timeout));
         Box::pin(pipeline::check_and_run(&mut config, &options, terminal)).await
     });
     // Do not wait for a pending DNS lookup.
@@ -135,7 +135,7 @@ fn failure(e: &RunError) -> Failure {
 }
 
 /// Forces an exit on a second signal, or when the shutdown timeout expires. Durability does not depend on a clean exit.
-async fn end_by_force(mut signals: Signals, timeout: Duration) {
+async fn force_exit(mut signals: Signals, timeout: Duration) {
     signals.next().await;
     let why = match tokio::time::timeout(timeout.saturating_sub(Duration::from_millis(100)), signals.next()).await {
         Ok(()) => "stopped immediately after a second signal",

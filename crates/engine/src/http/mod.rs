@@ -20,7 +20,7 @@ use crate::control::{Connections, Observer};
 use crate::text::one_line;
 
 /// How long a connection may last.
-const PATIENCE: Duration = Duration::from_secs(30);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay before retrying to bind a port that is in use.
 const REBIND: Duration = Duration::from_secs(5);
 
@@ -79,7 +79,7 @@ async fn converse(stream: TcpStream, observer: Observer) {
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).keep_alive(false).max_buf_size(64 << 10);
     // Errors are ignored: a disconnect affects only that client.
-    tokio::time::timeout(PATIENCE, builder.serve_connection(TokioIo::new(stream), service)).await.ok();
+    tokio::time::timeout(CONNECTION_TIMEOUT, builder.serve_connection(TokioIo::new(stream), service)).await.ok();
 }
 
 async fn respond(method: &Method, path: &str, observer: &Observer) -> Response<Full<Bytes>> {

@@ -46,7 +46,7 @@ pub(crate) async fn statements(connection: &mut Connection) -> Result<Vec<String
     }
     let rows = connection.query_all(PRIVILEGED).await?;
     let accounts: Vec<&str> =
-        (0..rows.len()).filter_map(|row| rows.text(row, "account")).filter(|a| !is_the_servers_own(a)).collect();
+        (0..rows.len()).filter_map(|row| rows.text(row, "account")).filter(|a| !is_system_account(a)).collect();
     if !accounts.is_empty() {
         let others = match accounts.len().saturating_sub(NAMED) {
             0 => String::new(),
@@ -63,7 +63,7 @@ pub(crate) async fn statements(connection: &mut Connection) -> Result<Vec<String
 }
 
 /// Whether this is a built-in system account.
-fn is_the_servers_own(account: &str) -> bool {
+fn is_system_account(account: &str) -> bool {
     ["'root'@", "'mysql.", "'mariadb.sys'@"].iter().any(|own| account.starts_with(own))
 }
 
@@ -174,7 +174,7 @@ mod tests {
             ("'app'@'%'", false),
             ("'rooty'@'%'", false),
         ] {
-            assert_eq!(is_the_servers_own(account), own, "{account}");
+            assert_eq!(is_system_account(account), own, "{account}");
         }
     }
 }

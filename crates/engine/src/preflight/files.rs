@@ -13,7 +13,7 @@ use crate::error::RESYNC_HINT;
 /// Checks that the state directory is writable. `dir` is absolute and need not exist.
 pub(super) fn state_directory(dir: &Path) -> Result<(), String> {
     let there = dir.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(dir);
-    takes_files(there).map_err(|e| {
+    check_writable(there).map_err(|e| {
         format!(
             "state.dir: the state cannot be written to {}: {}: {e}; choose a directory that has free space and is \
              writable by this user",
@@ -42,7 +42,7 @@ fn writable_length(path: &Path) -> io::Result<u64> {
     if !path.is_file() {
         // The sink check reports a path that is not a file or has no parent directory.
         let parent = path.parent().filter(|parent| parent.is_dir() && !path.exists());
-        return parent.map_or(Ok(()), takes_files).map(|()| 0);
+        return parent.map_or(Ok(()), check_writable).map(|()| 0);
     }
     let file = File::options().read(true).write(true).open(path)?;
     if matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
@@ -52,7 +52,7 @@ fn writable_length(path: &Path) -> io::Result<u64> {
     Ok(file.metadata()?.len())
 }
 
-fn takes_files(dir: &Path) -> io::Result<()> {
+fn check_writable(dir: &Path) -> io::Result<()> {
     if !dir.is_dir() {
         return Err(io::ErrorKind::NotADirectory.into());
     }

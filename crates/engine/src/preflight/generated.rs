@@ -9,11 +9,11 @@ use crate::schema::hidden;
 
 /// From this version on, MariaDB logs updated and deleted rows without their generated columns, virtual and stored,
 /// regardless of `binlog_row_image`. (10.11 logs them, 11.8 does not; the versions between are untested.)
-const LEFT_OUT_SINCE: (u16, u16, u16) = (11, 0, 0);
+const OMITTED_SINCE: (u16, u16, u16) = (11, 0, 0);
 
 /// The names of a table's columns that this server omits, apart from those of the key.
 pub(crate) fn unlogged_columns(version: ServerVersion, table: &crate::schema::catalog::CatalogTable) -> Vec<String> {
-    let omits = version.is_at_least(Flavor::MariaDb, LEFT_OUT_SINCE);
+    let omits = version.is_at_least(Flavor::MariaDb, OMITTED_SINCE);
     let columns = table.schema.columns.iter().zip(&table.defaults).enumerate();
     let unlogged = columns.filter(|(i, (_, default))| {
         omits && matches!(default, ColumnDefault::Generated { .. }) && !table.schema.key.contains(i)
@@ -23,7 +23,7 @@ pub(crate) fn unlogged_columns(version: ServerVersion, table: &crate::schema::ca
 
 /// One warning for each captured table with such columns, unless they are excluded.
 pub(crate) fn warnings(version: ServerVersion, rules: &TableRules, catalog: &Catalog) -> Vec<String> {
-    if !version.is_at_least(Flavor::MariaDb, LEFT_OUT_SINCE) {
+    if !version.is_at_least(Flavor::MariaDb, OMITTED_SINCE) {
         return Vec::new();
     }
     let mut told = Vec::new();

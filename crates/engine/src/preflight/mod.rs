@@ -633,9 +633,9 @@ fn images(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findin
         "{}, then reconnect the clients that write, because their sessions keep the old value",
         found.full_images
     );
-    let in_one_piece = |plan: &&Plan| catalog.tables.get(plan.table).is_some_and(|t| t.whole);
+    let is_full_scan = |plan: &&Plan| catalog.tables.get(plan.table).is_some_and(|t| t.whole);
     let whole = |plan: &&Plan| {
-        matches!(config.sink, Sink::Jsonl(_)) || plan.target.mode == TableMode::Append || in_one_piece(plan)
+        matches!(config.sink, Sink::Jsonl(_)) || plan.target.mode == TableMode::Append || is_full_scan(plan)
     };
     if config.skips_backfill() {
         found.problems.push(format!(
@@ -699,7 +699,7 @@ async fn replication_grants(
     let tried = if version.is_mariadb() {
         // Listing replicas needs another privilege on this server, so test a dump. Skip it if the pipeline is running:
         // a dump with the same server ID would disconnect its stream.
-        dump_nothing(config, address, end.filter(|_| !found.running)).await
+        probe_dump(config, address, end.filter(|_| !found.running)).await
     } else {
         // Listing replicas requires the same privilege as a binlog dump.
         connection.execute(statement(Ask::Replicas, version)).await.map(drop)
@@ -715,7 +715,7 @@ async fn replication_grants(
 }
 
 /// Requests a non-blocking binlog dump from `end`, to test the privilege.
-async fn dump_nothing(config: &Config, address: &Address, end: Option<(String, u64)>) -> Result<(), Error> {
+async fn probe_dump(config: &Config, address: &Address, end: Option<(String, u64)>) -> Result<(), Error> {
     let Some((file, position)) = end else { return Ok(()) };
     let connection = crate::connect::connect(&config.source.connect_options_to(address)).await?;
     let start = DumpStart::Position { file, position };

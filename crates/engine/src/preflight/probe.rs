@@ -15,30 +15,30 @@ use crate::preflight::retention;
 use crate::status::{Board, Side, Time};
 
 /// Cache lifetimes of the binlog end position and of the other results.
-const END_HOLDS: Duration = Duration::from_secs(1);
-const SETTINGS_HOLD: Duration = Duration::from_secs(60);
+const END_TTL: Duration = Duration::from_secs(1);
+const SETTINGS_TTL: Duration = Duration::from_secs(60);
 /// Timeouts for connecting and for the queries.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(4);
-const PATIENCE: Duration = Duration::from_secs(30);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Serves probe requests: queries the host in `source` and writes the results to the board.
-pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOptions>>, mut wishes: ProbeRequests) {
+pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOptions>>, mut requests: ProbeRequests) {
     let (mut asked, mut settings_asked) = (None, None);
     let mut oldest = OldestBinlog::default();
     let is_old = |at: Option<Instant>, holds| at.is_none_or(|at| at.elapsed() >= holds);
-    while let Some(done) = wishes.recv().await {
-        let settings = is_old(settings_asked, SETTINGS_HOLD);
+    while let Some(done) = requests.recv().await {
+        let settings = is_old(settings_asked, SETTINGS_TTL);
         let wanted = settings
             || board.summary().lag_seconds != Some(0.0)
             || !board.snapshots(|all| all.without_size()).is_empty();
-        let options = source.borrow().clone().filter(|_| wanted && is_old(asked, END_HOLDS));
+        let options = source.borrow().clone().filter(|_| wanted && is_old(asked, END_TTL));
         if let Some(options) = options {
             if probe(&board, &options, settings).await.is_none() {
                 board.source_log(|log| log.files.clear());
             } else if settings {
                 settings_asked = Some(Instant::now());
                 let files = board.source_log(|log| log.files.clone());
-                let age = timeout(CONNECT_PATIENCE, oldest.age(&options, &files)).await.ok().flatten();
+                let age = timeout(CONNECT_TIMEOUT, oldest.age(&options, &files)).await.ok().flatten();
                 board.source_log(|log| log.retention_seconds = log.retention_seconds.into_iter().chain(age).min());
             }
             asked = Some(Instant::now());
@@ -48,17 +48,17 @@ pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOp
 }
 
 async fn probe(board: &Board, options: &ConnectOptions, settings: bool) -> Option<()> {
-    let connected = timeout(CONNECT_PATIENCE, Box::pin(connect(options))).await;
+    let connected = timeout(CONNECT_TIMEOUT, Box::pin(connect(options))).await;
     // While the stream is being read, it is the better indicator of the source's availability.
     if board.is_stream_blocked() {
         match &connected {
-            Err(_) => board.away(Side::Source, CONNECT_PATIENCE, "a new connection timed out"),
+            Err(_) => board.away(Side::Source, CONNECT_TIMEOUT, "a new connection timed out"),
             Ok(Err(e)) if e.server_error().is_none() => board.away(Side::Source, Duration::ZERO, &chain(e)),
             Ok(_) => board.connected(Side::Source),
         }
     }
     let mut connection = connected.ok()?.ok()?;
-    let answered = timeout(PATIENCE, ask(board, &mut connection, settings)).await.ok()?;
+    let answered = timeout(QUERY_TIMEOUT, ask(board, &mut connection, settings)).await.ok()?;
     connection.close().await;
     answered.inspect_err(|e| tracing::debug!(reason = %e, "cannot query the source's binlog status")).ok()
 }

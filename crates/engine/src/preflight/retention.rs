@@ -27,26 +27,26 @@ const HOURS: &str = "SELECT value AS hours FROM mysql.rds_configuration WHERE na
 
 /// A server's binlog retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kept {
+enum Retention {
     /// Binlogs are never purged automatically.
-    ForEver,
+    Unlimited,
     /// The retention in seconds, and the name of its setting.
     For(u64, &'static str),
     /// Binlogs are purged once no replica known to the managed service needs them. Holds advice on changing that.
-    AsShortAsCan(&'static str),
+    Minimal(&'static str),
     /// The account lacks the privilege to query it.
     Unknown,
 }
 
 const SET_HOURS: &str = "CALL mysql.rds_set_configuration('binlog retention hours', 168)";
 
-async fn kept(connection: &mut Connection, facts: &Facts) -> Result<Kept, Error> {
+async fn kept(connection: &mut Connection, facts: &Facts) -> Result<Retention, Error> {
     if !matches!(facts.managed(), Some(Managed::Rds | Managed::Aurora)) {
         return Ok(by_variables(facts));
     }
     match connection.query_all(HOURS).await {
         Ok(answer) => Ok(by_hours(answer.text(0, "hours"))),
-        Err(e) if e.server_error().is_some() => Ok(Kept::Unknown),
+        Err(e) if e.server_error().is_some() => Ok(Retention::Unknown),
         Err(e) => Err(e),
     }
 }
@@ -55,9 +55,9 @@ async fn kept(connection: &mut Connection, facts: &Facts) -> Result<Kept, Error>
 pub(super) async fn seconds(connection: &mut Connection) -> Result<Option<u64>, Error> {
     let facts = Facts::read(connection).await?;
     Ok(match kept(connection, &facts).await? {
-        Kept::For(seconds, _) => Some(seconds),
-        Kept::AsShortAsCan(_) => Some(0),
-        Kept::ForEver | Kept::Unknown => None,
+        Retention::For(seconds, _) => Some(seconds),
+        Retention::Minimal(_) => Some(0),
+        Retention::Unlimited | Retention::Unknown => None,
     })
 }
 
@@ -89,10 +89,10 @@ pub(super) async fn sizes(
     Ok(sizes)
 }
 
-fn by_hours(hours: Option<&str>) -> Kept {
+fn by_hours(hours: Option<&str>) -> Retention {
     match hours.and_then(|hours| hours.trim().parse::<u64>().ok()) {
-        Some(hours @ 1..) => Kept::For(hours.saturating_mul(3600), "binlog retention hours"),
-        _ => Kept::AsShortAsCan(SET_HOURS),
+        Some(hours @ 1..) => Retention::For(hours.saturating_mul(3600), "binlog retention hours"),
+        _ => Retention::Minimal(SET_HOURS),
     }
 }
 
@@ -133,13 +133,13 @@ impl fmt::Display for Estimate {
     }
 }
 
-fn by_variables(facts: &Facts) -> Kept {
+fn by_variables(facts: &Facts) -> Retention {
     if facts.setting("binlog_expire_logs_auto_purge").eq_ignore_ascii_case("OFF") {
-        return Kept::ForEver;
+        return Retention::Unlimited;
     }
     let seconds = facts.setting("binlog_expire_logs_seconds").parse::<u64>().unwrap_or(0);
     if seconds > 0 {
-        return Kept::For(seconds, "binlog_expire_logs_seconds");
+        return Retention::For(seconds, "binlog_expire_logs_seconds");
     }
     // MariaDB takes fractions of a day.
     let days = facts.setting("expire_logs_days");
@@ -150,35 +150,35 @@ fn by_variables(facts: &Facts) -> Kept {
     match whole.saturating_add(part) {
         // On Azure, 0 does not mean unlimited retention.
         0 if facts.managed() == Some(Managed::Azure) => {
-            Kept::AsShortAsCan("set the server parameter binlog_expire_logs_seconds = 604800")
+            Retention::Minimal("set the server parameter binlog_expire_logs_seconds = 604800")
         }
-        0 => Kept::ForEver,
-        seconds => Kept::For(seconds, "expire_logs_days"),
+        0 => Retention::Unlimited,
+        seconds => Retention::For(seconds, "expire_logs_days"),
     }
 }
 
-fn describe(facts: &Facts, kept: Kept, account: &Account, snapshot: Option<Estimate>) -> Vec<String> {
+fn describe(facts: &Facts, kept: Retention, account: &Account, snapshot: Option<Estimate>) -> Vec<String> {
     let mut told = Vec::new();
     match (kept, snapshot) {
-        (Kept::For(seconds, name), Some(snapshot)) if seconds < snapshot.seconds => told.push(format!(
+        (Retention::For(seconds, name), Some(snapshot)) if seconds < snapshot.seconds => told.push(format!(
             "the source keeps binlogs for only {seconds} s ({name}), but the snapshot may take longer ({snapshot}). \
              If binlogs are purged before they are read, the run stops with an error. Increase the retention, at \
              least until the snapshot is complete"
         )),
-        (Kept::For(seconds, name), _) if seconds < DAY => told.push(format!(
+        (Retention::For(seconds, name), _) if seconds < DAY => told.push(format!(
             "the source keeps binlogs for only {seconds} s ({name}): after a longer pause, this pipeline needs a new \
              snapshot"
         )),
-        (Kept::AsShortAsCan(way), _) => told.push(format!(
+        (Retention::Minimal(way), _) => told.push(format!(
             "the source purges binlogs as soon as the managed service no longer needs them. If this pipeline has not \
              read them by then, it needs a new snapshot. To keep them for a week: {way}"
         )),
-        (Kept::Unknown, _) => told.push(format!(
+        (Retention::Unknown, _) => told.push(format!(
             "cannot read the source's binlog retention. Run GRANT SELECT ON mysql.rds_configuration TO {account}, or \
              check it with CALL mysql.rds_show_configuration. By default, binlogs are purged as soon as possible. To \
              keep them for a week: {SET_HOURS}"
         )),
-        (Kept::For(..) | Kept::ForEver, _) => {}
+        (Retention::For(..) | Retention::Unlimited, _) => {}
     }
     for name in ["binlog_space_limit", "max_binlog_total_size"] {
         let limit = facts.setting(name).parse::<u64>().unwrap_or(0);
@@ -249,14 +249,14 @@ mod tests {
 
     #[test]
     fn managed_services_use_their_own_retention_rules() {
-        assert_eq!(by_hours(Some("24")), Kept::For(86_400, "binlog retention hours"));
+        assert_eq!(by_hours(Some("24")), Retention::For(86_400, "binlog retention hours"));
         let azure = facts("8.0.40-azure", &[("binlog_expire_logs_seconds", "0")]);
         let own = facts("8.0.40", &[("binlog_expire_logs_seconds", "0")]);
-        assert_eq!(by_variables(&own), Kept::ForEver);
+        assert_eq!(by_variables(&own), Retention::Unlimited);
         for (kept, want) in [
             (by_hours(None), "CALL mysql.rds_set_configuration('binlog retention hours', 168)"),
             (by_variables(&azure), "binlog_expire_logs_seconds = 604800"),
-            (Kept::Unknown, "GRANT SELECT ON mysql.rds_configuration TO 'u'@'%'"),
+            (Retention::Unknown, "GRANT SELECT ON mysql.rds_configuration TO 'u'@'%'"),
         ] {
             let told = describe(&own, kept, &Account::named("'u'@'%'"), None);
             assert!(told.len() == 1 && told[0].contains(want), "{told:?}");

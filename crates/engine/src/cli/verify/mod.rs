@@ -28,7 +28,7 @@ use progress::Meter;
 const CONTINUOUS: (u64, Duration) = (5000, Duration::from_secs(60));
 const POLL: Duration = Duration::from_millis(100);
 /// How long to wait for a pipeline that is restarting.
-const PATIENCE: Duration = Duration::from_secs(600);
+const RESTART_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// `millstream verify`.
 #[derive(Debug, Args)]
@@ -184,7 +184,7 @@ async fn follow(dir: &Path, id: u64, joined: bool) -> Result<(), String> {
                     "another process has taken over the pipeline; run `millstream verify` on its host".to_owned()
                 );
             }
-            Err(problem) if answered.elapsed() > PATIENCE => return Err(problem),
+            Err(problem) if answered.elapsed() > RESTART_TIMEOUT => return Err(problem),
             Err(problem) => meter.show(&problem),
         }
         tokio::select! {
