@@ -129,7 +129,8 @@ impl TablePreparer {
         let mut notes = renewal.map(DetachedTable::next_notes).unwrap_or_default();
         let (before, has_gap) = renewal.map_or((&[][..], false), |renewal| (&*renewal.columns, renewal.has_gap));
         protection::reload((&self.config, self.case), (before, &table.schema), (ancestry, has_gap), &mut notes);
-        if renewal.is_none() {
+        // An earlier table of this name has missed what the other shards renamed since.
+        if renewal.is_none_or(|renewal| renewal.gone) {
             siblings.protect(&self.config, self.case, &table.schema, &mut notes);
         }
         follow_configuration(&self.config, self.case, (database, name), &mut notes);

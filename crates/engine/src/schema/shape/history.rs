@@ -160,7 +160,12 @@ impl ColumnHistory {
     /// Follows the replaced column `name` into a new shard that lacks it. `others` are the histories of the shards that
     /// have or had it, and `before` are their columns.
     pub(crate) fn inherit(&mut self, name: &String, others: &[&Self], before: &[String], now: &TableSchema) {
-        let known: Vec<String> = others.iter().flat_map(|other| other.secrets(name)).cloned().collect();
+        let known: Vec<String> = others
+            .iter()
+            .flat_map(|other| other.secrets(name))
+            .chain(self.secret.get(&name.to_lowercase()).into_iter().flatten())
+            .cloned()
+            .collect();
         let secrets = renamed_after_gap((core::slice::from_ref(name), &known), before, now);
         self.secret.extend((!secrets.is_empty()).then(|| (name.to_lowercase(), secrets)));
         let is_present = |new: &&str| now.columns.iter().any(|c| c.name.to_lowercase() == new.to_lowercase());
