@@ -13,6 +13,7 @@ use crate::planner::exposure::newly_hidden;
 use crate::planner::reshape::{Reshaped, settings_differ};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
+use crate::schema::shape::DELETED_AT;
 use crate::sink::evolve::plan::{Plan, Read};
 use crate::topology::{AllCommitted, TableEvent, TargetPlan, impossible};
 
@@ -92,6 +93,12 @@ pub(super) fn end_histories(
         // A rebuild must not take these for columns that a user has added.
         let renamed = section.rename.iter().flat_map(|(from, to)| [from, to]);
         renewal.notes.supersede(renamed.chain(section.columns.iter().map(|(name, _)| name)).cloned());
+    }
+    // The marks of deleted rows stay when `keep_deleted` is removed.
+    let [kept, keeps] = [old, new].map(|config| config.keeps_deleted((&renewal.database, &renewal.table), case));
+    if kept != keeps {
+        renewal.notes.kept_columns.retain(|name| name != DELETED_AT);
+        renewal.notes.kept_columns.extend(kept.then(|| DELETED_AT.to_owned()));
     }
     let is_unmasked =
         !newly_hidden([new, old], case, (&renewal.database, &renewal.table), &renewal.notes, &renewal.columns)
