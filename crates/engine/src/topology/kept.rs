@@ -59,13 +59,24 @@ impl Topology {
         step: Option<&Step>,
         dated: Option<String>,
     ) -> Result<(), RunError> {
-        let (name, Destination { name: table, rebuild, .. }) =
+        let (name, Destination { name: table, rebuild, mode, .. }) =
             (self.source_of(no)?.clone(), self.destination(no)?.clone());
         let is_behind = |(other, d): (TargetNo, &Destination)| {
             other != no && d.mode == TableMode::Upsert && (d.is_changing() || d.is_quarantined())
         };
+        let is_old_history = |(other, d): (TargetNo, &Destination)| {
+            other != no && d.mode == TableMode::Append && (d.is_changing() || d.is_quarantined())
+        };
+        // A swept or emptied history starts again with its snapshot.
+        let closes_gaps = mode == TableMode::Append
+            && rebuild.is_none()
+            && matches!(step, Some(Step::Sweep | Step::Reset))
+            && !self.targets_of(self.source(&name)?).any(is_old_history);
         let is_last = rebuild.is_none() && !self.targets_of(self.source(&name)?).any(is_behind);
         let notes = &mut self.source_mut(&name)?.notes;
+        if closes_gaps {
+            (notes.history_lacks_rows, notes.gaps) = (false, Vec::new());
+        }
         notes.keep_old_table(&table.database, dated);
         match step {
             Some(Step::Empty) if is_last => notes.keeps_rows = false,

@@ -82,16 +82,6 @@ impl Topology {
         self.end_retry(no, now)?;
         let destination = self.destination_mut(no)?;
         (destination.state, destination.sweep) = (DestinationState::Open, None);
-        let is_history = destination.mode == TableMode::Append;
-        let name = self.source_of(no)?.clone();
-        let mut histories = self.targets_of(self.source(&name)?).filter(|(_, other)| other.mode == TableMode::Append);
-        let is_last = !histories.any(|(_, other)| other.is_changing() || other.is_quarantined());
-        drop(histories);
-        // A swept history starts again with its snapshot.
-        if is_history && is_last {
-            let notes = &mut self.source_mut(&name)?.notes;
-            (notes.history_lacks_rows, notes.gaps) = (false, Vec::new());
-        }
         self.advance(no, true)
     }
 }
