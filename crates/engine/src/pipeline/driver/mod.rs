@@ -312,7 +312,7 @@ impl<B: Backend> Driver<'_, B> {
             self.deliver().await?;
             self.report_commits();
             self.make_changes().await?;
-            if self.is_finished().await? {
+            if self.is_finished().await? && !Replay::postpone(self) {
                 self.check_before_stop().await;
                 self.report_snapshots(now, true)?;
                 Replay::restart(self)?;

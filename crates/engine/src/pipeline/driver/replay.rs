@@ -53,7 +53,7 @@ impl Replay {
     pub(super) fn tick<B: Backend>(driver: &mut Driver<'_, B>, now: Instant) -> Result<(), RunError> {
         if let Some(since) = driver.replay.restarting {
             let is_overdue = now.duration_since(since) > FLUSH_TIME && !driver.dispatcher.is_inside();
-            return if is_overdue { Self::restart(driver) } else { Ok(()) };
+            return if is_overdue && !Self::postpone(driver) { Self::restart(driver) } else { Ok(()) };
         }
         let restarts = match driver.dispatcher.replay_head() {
             _ if driver.ending => false,
@@ -87,6 +87,10 @@ impl Replay {
         let is_current = driver.read_as_of().is_some_and(|as_of| Time::now().since(as_of) < CURRENT);
         let mut request = ResumeRequest::default();
         for stop in topology.due_replays(if is_current { now } else { now.saturating_sub(MAX_WAIT) }) {
+            // The other tables run for as long as the slice did.
+            if stop.slice.is_some_and(|length| driver.replay.began.elapsed() < length) {
+                continue;
+            }
             // A table has one schema, so its targets must pass a statement together.
             request.targets.extend(topology.resumable_of(topology.source_of(stop.target)?).map(|stop| stop.target));
             request.max_delay = request.max_delay.max(stop.slice);
@@ -148,6 +152,19 @@ impl Replay {
     /// Whether a run with a goal has a replay to wait for.
     pub(super) fn is_pending<B: Backend>(driver: &Driver<'_, B>) -> bool {
         driver.dispatcher.replay_head().is_some() || driver.replay.requested == Some(0)
+    }
+
+    /// Cancels the restart for a new replay if a load has meanwhile failed to become visible. The request stays stored.
+    pub(super) fn postpone<B: Backend>(driver: &mut Driver<'_, B>) -> bool {
+        let is_stopping = *driver.stop.borrow() || driver.stopped.is_some();
+        let postpones = driver.replay.restarting.is_some()
+            && !is_stopping
+            && driver.dispatcher.replay_head().is_none()
+            && !driver.sink.unpublished().is_empty();
+        if postpones {
+            (driver.ending, driver.replay.restarting) = (false, None);
+        }
+        postpones
     }
 
     /// Returns the error that restarts the attempt, if it is ending for that.
