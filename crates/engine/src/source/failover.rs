@@ -130,6 +130,9 @@ impl Hosts {
         match self.hosts.get_mut(self.at) {
             Some(host) if several && why.kind() != RunErrorKind::Away => {
                 let text = format!("cannot replicate from {}: {why}", host.address);
+                if host.refused.is_none() {
+                    tracing::warn!("{text}");
+                }
                 host.refused = Some(why.reason().unwrap_or(StopReason::OtherSource).stopped(text.clone()));
                 self.next();
                 RunError::away(text)
