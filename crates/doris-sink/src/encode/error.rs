@@ -154,6 +154,12 @@ impl EncodeError {
     pub fn is_too_long(&self) -> bool {
         matches!(self.0.fault, Fault::TooLong { .. })
     }
+
+    /// Whether a partial row image is the cause.
+    #[doc(hidden)]
+    pub fn is_partial_image(&self) -> bool {
+        matches!(self.0.fault, Fault::Absent | Fault::Deleted)
+    }
 }
 
 impl fmt::Display for EncodeError {

@@ -481,11 +481,8 @@ impl Batcher {
 
     /// Fails a target because a row cannot be represented in Doris.
     fn refused_row(&mut self, target: usize, e: &EncodeError, place: &str, txn: Option<TxnId>) {
-        self.fail(
-            target,
-            Failure { why: StopReason::ValueRefused, text: self.refusal(e, place), cause: Cause::Source },
-            txn,
-        );
+        let why = if e.is_partial_image() { StopReason::PartialRows } else { StopReason::ValueRefused };
+        self.fail(target, Failure { why, text: self.refusal(e, place), cause: Cause::Source }, txn);
     }
 
     /// Whether full rows of a target may be encoded in the encoder pool ([`encode`](Self::encode)). Its loads can then exceed their limit
