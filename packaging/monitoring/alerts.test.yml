@@ -76,12 +76,16 @@ tests:
       - { series: 'millstream_source_log_retention_seconds{pipeline="bad"}', values: 3600x30 }
       - { series: 'millstream_replication_lag_seconds{pipeline="roomy"}', values: 2000x30 }
       - { series: 'millstream_source_log_retention_seconds{pipeline="roomy"}', values: 86400x30 }
+      - { series: 'millstream_resume_age_seconds{pipeline="stuck"}', values: 2000x30 }
+      - { series: 'millstream_source_log_retention_seconds{pipeline="stuck"}', values: 3600x30 }
     alert_rule_test:
       - alertname: MillstreamLogRetention
         eval_time: 30m
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: critical }
             exp_annotations: { summary: "The source may soon purge binlogs that bad still needs" }
+          - exp_labels: { pipeline: stuck, severity: critical }
+            exp_annotations: { summary: "The source may soon purge binlogs that stuck still needs" }
   - interval: 1m
     input_series:
       - { series: 'millstream_state_disk_free_bytes{pipeline="bad"}', values: 5x30 }

@@ -56,7 +56,9 @@ groups:
         annotations:
           summary: "{{ $labels.pipeline }} wrote NULL for values that Doris cannot store; see the table ms_errors"
       - alert: MillstreamLogRetention
-        expr: (millstream_replication_lag_seconds > 60) > millstream_source_log_retention_seconds / 2
+        expr: >-
+          (millstream_replication_lag_seconds > 60) > millstream_source_log_retention_seconds / 2
+          or (millstream_resume_age_seconds > 60) > millstream_source_log_retention_seconds / 2
         for: 1m
         labels: { severity: critical }
         annotations:

@@ -141,6 +141,11 @@ fn delivery(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     out.family(Gauge, "away_seconds", "How long the server has been unavailable; otherwise 0.", "side", away)?;
     out.gauge("replication_lag_seconds", "Age of the data visible in Doris; 0 when caught up.", of.lag_seconds)?;
     out.gauge(
+        "resume_age_seconds",
+        "Age of the oldest position from which a quarantined target can resume; otherwise 0.",
+        Some(of.detail.resume_age_seconds.unwrap_or(0.0)),
+    )?;
+    out.gauge(
         "backlog_bytes",
         "Binlog bytes that are not yet committed in Doris.",
         of.backlog_bytes.map(|n| n as f64),

@@ -109,6 +109,19 @@ impl Overview {
             let text = format!("the lag is more than half of the binlog retention ({})", span(kept as f64));
             all.push(finding("warning", text, "Increase the retention before needed binlogs are purged."));
         }
+        if self
+            .detail
+            .resume_age_seconds
+            .zip(self.log_retention_seconds)
+            .is_some_and(|(age, kept)| age > kept as f64 / 2.0)
+        {
+            let text = "a quarantined target is behind by more than half of the binlog retention".to_owned();
+            all.push(finding(
+                "warning",
+                text,
+                "Resume it soon, or increase the retention. Otherwise its table must be read again.",
+            ));
+        }
         if let Some(why) = &self.detail.throttled {
             all.push(Finding { label: "waiting", text: format!("table reads are throttled: {why}"), fix: None });
         }

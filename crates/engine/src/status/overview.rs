@@ -211,6 +211,9 @@ pub(crate) struct Tables {
     /// The total of [`Table::bad_values`].
     #[serde(default)]
     pub(crate) bad_values: u64,
+    /// The age of the oldest binlog position from which a quarantined target can resume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) resume_age_seconds: Option<f64>,
     /// Sorted by name.
     pub(crate) tables: Vec<Table>,
 }
@@ -243,8 +246,10 @@ impl Tables {
 
     /// Shows a quarantined target with its table.
     pub(crate) fn quarantine(&mut self, quarantined: QuarantinedTarget) {
-        let Some(table) = self.find(&quarantined.target.source) else { return };
         let age = quarantined.as_of.map(|as_of| Time::now().since(Time(as_of as f64)));
+        self.resume_age_seconds =
+            self.resume_age_seconds.into_iter().chain(age.filter(|_| quarantined.can_resume)).reduce(f64::max);
+        let Some(table) = self.find(&quarantined.target.source) else { return };
         table.lag_seconds = table.lag_seconds.into_iter().chain(age).reduce(f64::max);
         table.quarantine.push(Problem::quarantine(quarantined));
         if table.state != "requested" && table.state != "refused" {

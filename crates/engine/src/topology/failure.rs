@@ -121,6 +121,7 @@ impl Topology {
                 way_out: self.way_out(no, (&name, self.source(&name)?), &target.reason),
                 target,
                 as_of: None,
+                can_resume: self.resumable(no).is_some(),
             }
             .log();
         }

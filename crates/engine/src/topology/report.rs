@@ -17,6 +17,8 @@ pub(crate) struct QuarantinedTarget {
     pub(crate) target: Quarantined,
     /// The source time up to which it is current, in Unix seconds.
     pub(crate) as_of: Option<u64>,
+    /// Whether it can resume from the binlog.
+    pub(crate) can_resume: bool,
     /// What to do, with the exact command.
     pub(crate) way_out: String,
 }
@@ -40,9 +42,9 @@ impl Topology {
     pub(crate) fn quarantined(&self) -> Vec<QuarantinedTarget> {
         let mut all = Vec::new();
         for (name, source) in &self.sources {
-            let mut add = |target: &QualifiedName, at: &TargetOffset, reason: &str, way_out, as_of| {
+            let mut add = |target: &QualifiedName, at: &TargetOffset, reason: &str, way_out, (as_of, can_resume)| {
                 let target = Quarantined::new(name.to_string(), target.to_string(), at, reason.to_owned());
-                all.push(QuarantinedTarget { target, as_of, way_out });
+                all.push(QuarantinedTarget { target, as_of, can_resume, way_out });
             };
             for (no, destination) in self.targets_of(source) {
                 let Some(why) = destination.quarantine() else { continue };
@@ -52,7 +54,7 @@ impl Topology {
                     &why.at,
                     &why.reason,
                     self.way_out(no, (name, source), &why.reason),
-                    Some(as_of),
+                    (Some(as_of), self.resumable(no).is_some()),
                 );
             }
             if let (CaptureState::Refused { .. }, Some(reason), Some(renewal)) =
@@ -67,7 +69,7 @@ impl Topology {
                     let at = renewal.detached(&target).map(|detached| detached.at.clone()).unwrap_or_default();
                     let since =
                         renewal.detached(&target).and_then(|detached| Some(detached.quarantine.as_ref()?.since));
-                    add(&target, &at, &StopReason::Statement.marked(reason), way_out.clone(), since);
+                    add(&target, &at, &StopReason::Statement.marked(reason), way_out.clone(), (since, false));
                 }
             }
         }
