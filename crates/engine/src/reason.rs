@@ -159,8 +159,8 @@ reasons! {
         "The state in `state.dir` was created with a different `name` than the one in the configuration."
         "Use another `state.dir`, or change `name` back.";
     StateDirectory "E0304" "the state directory cannot be used"
-        "The disk is full, the directory belongs to another user, or another process is using it."
-        "Free some disk space, correct the directory's owner, or stop the other process. Then start millstream again. \
+        "The disk is full, the directory was deleted or moved, it belongs to another user, or another process is using it."
+        "Free some disk space, restore the directory, correct its owner, or stop the other process. Then start millstream again. \
          No data is lost.";
     StateDamaged "E0305" "the state is damaged"
         "The disk lost data, or a file in the state directory was edited."

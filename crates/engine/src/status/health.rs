@@ -70,7 +70,12 @@ impl Overview {
         }
         for (name, link) in self.links().filter(|(_, link)| link.state == LinkState::Away) {
             let text = format!("{name} is unavailable: {}", link.reason.as_deref().unwrap_or("it does not answer"));
-            all.push(finding("problem", text, "Restore the server. Replication then resumes automatically."));
+            let fix = if text.contains("source.server_id") {
+                "Give each pipeline and replica its own server ID."
+            } else {
+                "Restore the server. Replication then resumes automatically."
+            };
+            all.push(finding("problem", text, fix));
         }
         all.extend(self.stall().map(|stall| Finding { label: "problem", text: stall.to_owned(), fix: None }));
         if self.paused.is_any() {
