@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use millstream_doris_sink::client::RowSet;
 use millstream_doris_sink::client::Shard;
 use millstream_doris_sink::merged::{SHARD, shard_name_problem};
 use millstream_doris_sink::{DorisClient, SinkError};
@@ -99,7 +100,15 @@ async fn fate(
             unfit = unfit.saturating_add(1);
             found.warnings.extend((unfit <= NAMED).then(|| format!("{} will be quarantined: {why}", source(planned))));
             found.predictions.set(names, Action::Rejected, Some(format!("rejects a shard: {why}")));
-        } else if has_rows && client.count_shard(shard).await? > 0 {
+        } else if has_rows
+            && client
+                .has_any(RowSet::new(
+                    (shard.database, shard.table),
+                    millstream_doris_sink::Mode::Upsert,
+                    Some(shard.name),
+                ))
+                .await?
+        {
             filled = filled.saturating_add(1);
             let decided = shard_rows(config, &planned.spec, shard);
             match &decided {
