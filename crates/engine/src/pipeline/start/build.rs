@@ -94,7 +94,7 @@ pub(crate) async fn build<'r, B: Backend>(
         hooks,
         marks,
         (&state, store.metadata(MetadataKey::Unpublished)?.unwrap_or_default()),
-        &targets,
+        (&targets, dispatcher.topology()),
         era,
     )
     .await?;
@@ -288,7 +288,7 @@ async fn sink(
     hooks: &Hooks,
     marks: Option<Marks>,
     (state, unpublished): (&StoredState, Vec<(TargetNo, String, String)>),
-    targets: &[StoredTarget],
+    (targets, topology): (&[StoredTarget], &Topology),
     era: u32,
 ) -> Result<Sink, RunError> {
     let keep = state.record.as_ref().and_then(|r| r.output_bytes).unwrap_or(0);
@@ -322,6 +322,10 @@ async fn sink(
         (config::Sink::Doris(_), Some(marks)) => {
             let labels = sink::Labels::of(state, targets, era);
             sink::sweep(marks.client(), &labels, &[]).await?;
+            // A target that may resume needs its unpublished loads then.
+            let targets = Vec::from_iter(
+                targets.iter().chain(state.targets.iter().filter(|t| topology.resumable(t.target).is_some())),
+            );
             let mut last = BTreeMap::from_iter(
                 unpublished
                     .into_iter()
