@@ -93,6 +93,24 @@ fn random_alters_in_any_order_with_kills_only_ever_grow_the_table() {
 }
 
 #[test]
+fn a_shard_that_reuses_a_name_follows_the_renames_that_it_has_missed() {
+    let Some(mut bed) = Shards::new("reusing", 2) else { return };
+    bed.sections =
+        "[[table]]\nmatch = \"reusing.t_*\"\nexclude = [\"card\"]\ncolumns.mail = \"left(mail, 1)\"".to_owned();
+    bed.sql(
+        "ALTER TABLE t_0 ADD card VARCHAR(9), ADD mail VARCHAR(9); UPDATE t_0 SET card = 'secret', mail = 'secret'",
+    );
+    bed.run();
+    bed.sql("DROP TABLE t_1; ALTER TABLE t_0 RENAME COLUMN card TO pan, RENAME COLUMN mail TO email");
+    bed.run();
+    bed.sql(&format!("CREATE TABLE t_1 {COLUMNS}; ALTER TABLE t_1 ADD pan VARCHAR(9), ADD email VARCHAR(9); INSERT INTO t_1 SELECT * FROM t_0"));
+    bed.run();
+    let merged = [&bed.up, &bed.log].map(|database| bed.merged(database));
+    assert!(!format!("{merged:?}").contains("secret"), "{merged:?}");
+    assert_eq!(merged[0]["t_1"][0]["email"].as_deref(), Some("s"));
+}
+
+#[test]
 fn a_new_shard_does_not_leak_a_hidden_column_under_another_name() {
     let Some(mut bed) = Shards::new("hiding", 3) else { return };
     bed.sections =
