@@ -132,6 +132,7 @@ impl From<Status> for Tables {
             ..Table::default()
         };
         Self {
+            resume_age_seconds: None,
             cascades: None,
             bad_values: 0,
             throttled: None,

@@ -1,6 +1,7 @@
 //! A scratch table. It is planned, created and loaded like the target of a source table.
 
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, TableSchema};
+use millstream_doris_sink::flexible;
 use millstream_doris_sink::table::{ExistingTable, quote_name};
 use millstream_doris_sink::{
     Batch, Conversion, EncodeOptions, Format, Mode, Op, RowEncoder, RowMeta, TargetTable, ValueRules,
@@ -131,7 +132,7 @@ impl<'c> Table<'c> {
         EncodeOptions { string_limit: self.cx.setup.string_limit, ..EncodeOptions::default() }
     }
 
-    /// Encodes changes that all have the same columns.
+    /// Encodes changes into one load. Partial rows with different columns become a flexible update.
     pub(super) fn encode(&self, encoding: Encoding, changes: &[Change<'_>]) -> Result<Payload, Problem> {
         let (schema, plan, options) = (&self.schema, &self.plan, self.options());
         let (format, auto) = match encoding {
@@ -147,12 +148,18 @@ impl<'c> Table<'c> {
             let meta = RowMeta { seq: *seq, op: *op, gtid, file: "binlog.000001", pos: 1 << 32, row, ts_micros };
             batch.push(&mut encoder, values.iter().copied(), &meta)?;
         }
-        let Ok([body]) = <[_; 1]>::try_from(batch.bodies()) else {
+        let mut bodies = batch.bodies();
+        let is_flexible = bodies.len() > 1;
+        if is_flexible {
+            flexible::join(&mut bodies);
+        }
+        let Ok([body]) = <[_; 1]>::try_from(bodies) else {
             return Err(Problem::Wrong("the rows of this check do not form one load".to_owned()));
         };
         Ok(Payload {
             table: plan.table.clone(),
             columns: match &body.columns {
+                Some(_) if is_flexible => flexible::columns_header(plan),
                 Some(ordinals) => plan.some_columns_header(ordinals),
                 None => encoder.columns_header(plan),
             },

@@ -15,7 +15,6 @@ use millstream_binlog::Position;
 
 use super::{CaptureState, Destination, DestinationState, TableAction, TargetPlan, Topology};
 use crate::checkpoint::{Step, Sweep};
-use crate::delivery::TableMode;
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 

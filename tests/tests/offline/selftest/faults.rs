@@ -50,6 +50,8 @@ fn faults() -> Vec<(&'static str, Fault, &'static str)> {
         ("upsert.sequence", misread(Body, "9223372036854775805", "9223372036854775806"), "1|old"),
         ("upsert.partial", misread(Header, "partial_columns: true", "partial_columns: false"), "upsert.partial"),
         ("upsert.missing_key", misread(Header, "behavior: ERROR", "behavior: APPEND"), "accepted a partial update"),
+        ("upsert.flexible", Fault::FlexibleResetsColumns, "after a flexible update"),
+        ("upsert.bulk", misread(Body, "777777", "4"), "4|old"),
         ("upsert.copy", misread(Statement, "COALESCE(`at`, ", "COALESCE("), "part of a copy"),
         ("upsert.sweep", misread(Statement, "` <= 3", "` < 3"), "after a sweep"),
         ("alter.add", misread(Statement, "-7", "-8"), "after adding columns"),

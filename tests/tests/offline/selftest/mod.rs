@@ -89,8 +89,8 @@ fn assert_ok(report: &Report) {
 #[tokio::test(start_paused = true)]
 async fn every_version_passes_with_the_documented_privileges() {
     for (profile, unsupported) in [
-        (Profile::V2_1, &["alter.rename.upsert", "atomic.transaction"][..]),
-        (Profile::V3_0, &["alter.rename.upsert"]),
+        (Profile::V2_1, &["upsert.flexible", "alter.rename.upsert", "atomic.transaction"][..]),
+        (Profile::V3_0, &["upsert.flexible", "alter.rename.upsert"]),
         // The simulator rejects such a name, because there is no evidence of what Doris 3.1 does.
         (Profile::V3_1, &["types.dotted_name"]),
         (Profile::V4_0, &[]),

@@ -2,14 +2,17 @@
 
 use millstream_binlog::ColumnType;
 use millstream_binlog::ColumnValue::{Int, Null};
+use millstream_doris_sink::client::LoadBody;
 use millstream_doris_sink::client::StaleRows;
 use millstream_doris_sink::client::{Copied, RowSet};
+use millstream_doris_sink::flexible;
 use millstream_doris_sink::table::APPEND_SEQ;
 use millstream_doris_sink::{Mode, Op};
 
 use crate::selftest::check::Check;
 use crate::selftest::context::Context;
 use crate::selftest::table::{Change, Encoding, INT, SHORT_TEXT, Table, column, text};
+use crate::selftest::verdict::Problem;
 use crate::selftest::verdict::{Verdict, expect, expect_rejection};
 
 pub(super) const CHECKS: &[Check] = &[
@@ -36,6 +39,18 @@ pub(super) const CHECKS: &[Check] = &[
         "a partial update of a missing key is rejected",
         "rows with made-up NULLs can appear, unless the source has binlog_row_image = FULL",
         |cx| Box::pin(missing_key(cx)),
+    ),
+    Check::new(
+        "upsert.flexible",
+        "each row of a flexible update changes its own columns and keeps the others",
+        "updates are lost or erase other columns, unless the source has binlog_row_image = FULL",
+        |cx| Box::pin(flexible_update(cx)),
+    ),
+    Check::new(
+        "upsert.bulk",
+        "of several changes of a key in one load, the one with the highest sequence number wins",
+        "bulk loads leave old or deleted rows, unless sink.flush.bulk_bytes = 0",
+        |cx| Box::pin(bulk(cx)),
     ),
     Check::new(
         "upsert.sweep",
@@ -100,6 +115,42 @@ async fn missing_key(cx: &Context<'_>) -> Verdict {
     let missing = table.load(&[Change::simple(Op::Update, 3, 2, "c")]).await;
     expect_rejection(missing, "Doris accepted a partial update of a key that is not in the table")?;
     table.expect("the rows after the rejected update", &["1|b|7"]).await
+}
+
+async fn flexible_update(cx: &Context<'_>) -> Verdict {
+    cx.client.expect_partial_rows(true);
+    let table = Table::with(cx, Mode::Upsert, &[column("v", SHORT_TEXT), column("n", INT)]).await?;
+    if !flexible::is_supported(&table.plan, cx.setup.cluster) {
+        return Err(Problem::Unsupported("each set of updated columns is a separate load".to_owned()));
+    }
+    table.load(&[1, 2].map(|id| Change::new(Op::Create, id, [Int(id), text("a"), Int(7)]))).await?;
+    let set = |seq, id, ordinal, value| Change { op: Op::Update, seq, values: vec![(0, Int(id)), (ordinal, value)] };
+    table.load(&[set(10, 1, 2, Int(8)), set(11, 2, 1, Null)]).await?;
+    table.expect("the rows after a flexible update", &["1|a|8", "2|NULL|7"]).await?;
+    table.load(&[set(9, 1, 2, Int(0)), set(12, 2, 1, text("b"))]).await?;
+    table.expect("the rows after an older change arrived late", &["1|a|8", "2|b|7"]).await
+}
+
+/// A bulk load joins batches without removing their duplicate keys.
+async fn bulk(cx: &Context<'_>) -> Verdict {
+    let table = Table::simple(cx, Mode::Upsert).await?;
+    let first = [
+        (Op::Create, 1, 1, "old"),
+        (Op::Create, 2, 2, "old"),
+        (Op::Delete, 3, 3, "old"),
+        (Op::Update, 777_777, 4, "new"),
+    ];
+    let second =
+        [(Op::Update, 5, 1, "new"), (Op::Delete, 6, 2, "new"), (Op::Create, 7, 3, "new"), (Op::Update, 8, 4, "old")];
+    let [first, second] = [first, second]
+        .map(|rows| table.encode(Encoding::Auto, &rows.map(|(op, seq, id, v)| Change::simple(op, seq, id, v))));
+    let (mut load, second) = (first?, second?);
+    if let (LoadBody::Memory(parts), LoadBody::Memory(more)) = (&load.body, &second.body) {
+        load.body = Vec::from_iter(parts.iter().chain(more.iter()).cloned()).into();
+    }
+    load.rows = load.rows.saturating_add(second.rows);
+    cx.deliver(&load).await?;
+    table.expect("the rows after a load with duplicate keys", &["1|new", "3|new", "4|new"]).await
 }
 
 async fn sweep(cx: &Context<'_>) -> Verdict {
