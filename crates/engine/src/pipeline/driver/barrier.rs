@@ -59,7 +59,8 @@ impl<B: Backend> Driver<'_, B> {
         {
             self.lifecycle().apply(TableEvent::Passed(here))?;
         }
-        // Do not pause for a barrier while loads are late. The stream continues until Doris accepts them.
+        // Do not pause for a barrier while loads from earlier epochs are outstanding. The stream continues until Doris
+        // accepts them.
         let wants_barrier = self.lifecycle().wants_barrier() && !self.dispatcher.delivery().has_late();
         self.pausing = !self.ending
             && (self.dispatcher.is_held() || wants_barrier || self.dispatcher.topology().is_altering_atomic());
@@ -78,7 +79,7 @@ impl<B: Backend> Driver<'_, B> {
         )
     }
 
-    /// Makes the changes that wait for a pause, and begins background work that is due.
+    /// Applies the table changes that wait for a barrier, and starts background work that is due.
     pub(super) async fn make_changes(&mut self) -> Result<(), RunError> {
         let may_change = !self.dispatcher.topology().is_altering_atomic() && self.dispatcher.is_ready_for_held();
         let proof = self.settled().or_else(|| AllCommitted::when(self.pausing && self.dispatcher.awaits_only_others()));

@@ -30,7 +30,7 @@ const NAMED: usize = 8;
 const SILENT: &str = "no response";
 
 impl CommitState {
-    /// Records that a load with these parts is committed.
+    /// Records that a load is committed, so the targets in its `parts` no longer count as rejected.
     pub(super) fn accepted(&mut self, target: &OpenLoad, parts: impl Iterator<Item = LoadId>) {
         if !self.refused.is_empty()
             && parts.filter_map(|part| self.refused.remove(&part.target)).count() > 0
@@ -40,7 +40,7 @@ impl CommitState {
         }
     }
 
-    /// Why a target's rows do not arrive.
+    /// The status message for a target whose loads Doris does not accept. `None` for other targets.
     pub(super) fn why_stuck(&self, target: &OpenLoad) -> Option<String> {
         let reason = self.stuck.get(&target.no)?.as_deref().unwrap_or(SILENT);
         Some(format!("Doris does not take loads of {}: {reason}", target.name()))
@@ -83,7 +83,7 @@ impl<B: Backend> Driver<'_, B> {
         self.handle_blocked_statement(&stuck, now)
     }
 
-    /// Logs a table's rejected loads at first and then at growing intervals, and notes them for `status`.
+    /// Logs a table's rejected loads at once and then at growing intervals, and records the reason for `status`.
     fn report_stuck(&mut self, stuck: &[Stuck], now: Instant) {
         let target = |stuck: &Stuck| self.dispatcher.target_of(stuck.load);
         let is_new = |stuck: &Stuck| target(stuck).is_some_and(|t| !self.commits.refused.contains_key(&t.no));
@@ -197,8 +197,9 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// Whether the stream waits at a statement for this target alone. Other tables then get no rows, so they cannot show that Doris
-    /// works. The target is given up only if it recovers automatically.
+    /// Whether this target alone blocks the stream at a DDL statement, and may be quarantined for that. Other tables
+    /// then load nothing, so their commits cannot prove that Doris works. Only a target that is retried automatically
+    /// qualifies.
     fn holds_up_others(&self, no: TargetNo) -> bool {
         let lane = |no| self.dispatcher.delivery().lane(no);
         self.dispatcher.is_held()
@@ -207,7 +208,7 @@ impl<B: Backend> Driver<'_, B> {
             && self.dispatcher.topology().may_retry(no)
     }
 
-    /// Whether only late loads remain.
+    /// Whether all undelivered rows belong to late targets, which are those that an epoch was closed without.
     pub(crate) fn is_only_late(&self) -> bool {
         let dispatcher = &self.dispatcher;
         let lanes = dispatcher.delivery().late_lanes();

@@ -1,4 +1,5 @@
-//! Connects the tracking of foreign key cascades to the source's catalog, the state and the rounds.
+//! Connects the tracking of foreign key cascades to the source's catalog, the state and the repair rounds, which fix
+//! the affected child rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,13 +22,14 @@ use crate::snapshot::reader;
 use crate::status::CascadeStatus;
 use crate::verify::link::Stream;
 
-/// A migration creates many tables in a row. They share one warning, which is logged when none has come for this long.
+/// A migration creates many tables in a row. They share one warning, which is logged when no table has been created for
+/// this long.
 const QUIET: Duration = Duration::from_secs(2);
 
-/// Definitions, and the end of the binlog after they were read.
+/// The tables' foreign key definitions, and the end of the binlog after they were read.
 type Definitions = (BTreeMap<QualifiedName, Definition>, Position);
 
-/// Definitions, and whether the server writes cascades to the binlog.
+/// The foreign key definitions, and whether the server writes cascades to the binlog.
 type Answer = Result<(Definitions, bool), RunError>;
 
 #[derive(Default)]
@@ -36,7 +38,7 @@ pub(super) struct CascadeState {
     /// The unreplicated cascades that a warning covers. Some may not be logged yet.
     reported: Option<Unfollowed>,
     unreported: Option<(Unfollowed, Instant)>,
-    /// When the run reached its goal, in the time of [`Cascades::now`].
+    /// When the run met its stop condition, on the clock of [`Cascades::now`].
     goal_since: Option<u64>,
 }
 
@@ -95,7 +97,8 @@ pub(crate) async fn start(
 }
 
 impl<B: Backend> Driver<'_, B> {
-    /// Runs at every turn of the loop, before tables are changed.
+    /// Advances the repair of rows that cascades have changed. Runs in every iteration of the main loop, before table
+    /// changes are applied.
     pub(super) fn serve_cascades(&mut self) -> Result<(), RunError> {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         self.dispatcher.cascades_mut().set_time(crate::pipeline::driver::millis(now));
@@ -113,14 +116,15 @@ impl<B: Backend> Driver<'_, B> {
         if has_ended { self.save_suspects(false) } else { Ok(()) }
     }
 
-    /// Stores the suspects if they have changed. They must be durable no later than the checkpoint that passes their
-    /// parent changes, and before a repair becomes visible that removes a trace.
+    /// Saves the suspects (parent key values whose child rows may need a repair) if they have changed. They must be
+    /// durable no later than the checkpoint that covers the parent change, and before a repair overwrites the only copy
+    /// of such a value in Doris.
     pub(super) fn save_suspects(&mut self, at_once: bool) -> Result<(), RunError> {
         let Some(suspects) = self.dispatcher.cascades_mut().take_unsaved() else { return Ok(()) };
         Ok(self.store.set_suspects(self.era, &suspects, at_once)?)
     }
 
-    /// A stop does not wait for the rounds, so it names the tables that stay stale until the next start.
+    /// Logs the tables that stay stale until the next start, because a shutdown does not wait for cascade repairs.
     pub(super) fn warn_of_pending_cascades(&self) {
         let tables: Vec<String> =
             self.dispatcher.cascades().suspect_tables().into_iter().take(20).map(ToString::to_string).collect();
@@ -132,13 +136,13 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Starts to read the definitions that the stream waits for.
+    /// Starts to read the foreign key definitions that the stream waits for.
     pub(super) fn ask_for_foreign_keys(&mut self) {
         let cascades = self.dispatcher.cascades();
         let Some(scope) = cascades.scope().filter(|_| cascades.is_waiting() && !self.cascades.is_reading()) else {
             return;
         };
-        // Preflight has warned about the tables of the start.
+        // Preflight has already warned about the tables that existed at startup.
         self.cascades.reported.get_or_insert_with(|| cascades.unfollowed());
         let (scope, (tables, known), preparer) = (scope.clone(), cascades.question(), Arc::clone(&self.preparer));
         self.cascades.reading.spawn(async move {
@@ -171,7 +175,7 @@ impl<B: Backend> Driver<'_, B> {
         !cascades.is_waiting() && cascades.oldest(None).is_none_or(|oldest| oldest > since)
     }
 
-    /// `None` if no cascade can reach a table that follows them.
+    /// The cascade status. `None` if no cascade can affect a table for which cascades are replicated.
     pub(super) fn cascade_status(&self) -> Option<CascadeStatus> {
         let cascades = self.dispatcher.cascades();
         let age = |oldest: u64| Duration::from_millis(cascades.now().saturating_sub(oldest)).as_secs_f64();

@@ -44,7 +44,7 @@ pub(super) struct ChunkScheduler {
     pub(super) whole: BTreeSet<GroupId>,
     /// Tables whose schema changed during a read: when that was first seen, when to retry, and the source's error.
     pub(super) altered: BTreeMap<GroupId, (Instant, Instant, String)>,
-    /// Rows per chunk where held changes forced smaller ones.
+    /// The reduced chunk size in rows, for tables that had too many held changes or a lock conflict.
     pub(super) rows: BTreeMap<GroupId, u64>,
     /// The in-memory size of a row, measured from each table's last chunk.
     pub(super) row_bytes: BTreeMap<GroupId, usize>,
@@ -84,7 +84,7 @@ impl ChunkScheduler {
         }
     }
 
-    /// Forgets the open chunks of a group, and returns them.
+    /// Stops tracking the open chunks of a target group, and returns them.
     pub(super) fn abandon_all(&mut self, group: GroupId) -> Vec<ChunkId> {
         let chunks: Vec<ChunkId> = self.tables.extract_if(.., |_, id| *id == group).map(|(chunk, _)| chunk).collect();
         self.pending.retain(|chunk, _| !chunks.contains(chunk));
@@ -135,7 +135,7 @@ impl<B: Backend> Driver<'_, B> {
         }
         match outcome {
             Outcome::Cut { id, .. } | Outcome::Failed { id: Some(id), .. } if self.dispatcher.group(id).is_none() => {}
-            // Its table has been altered or detached meanwhile.
+            // The chunk's table has been altered or detached meanwhile.
             Outcome::Failed { chunk: Some(chunk), error, .. }
                 if !self.chunks.tables.contains_key(&chunk)
                     && !error.is_transient()
@@ -172,7 +172,7 @@ impl<B: Backend> Driver<'_, B> {
             Outcome::Failed { chunk, id, error } => {
                 let table = id.or_else(|| self.chunks.tables.get(&chunk?).copied());
                 if let Some(id) = id {
-                    // The ranges stay as they are; one reader walks them.
+                    // The split failed, so a single reader reads the range chunk by chunk.
                     self.chunks.cutting.remove(&id);
                     self.chunks.whole.insert(id);
                 }
@@ -309,7 +309,8 @@ impl<B: Backend> Driver<'_, B> {
             let pending = self.chunks.pending.values().fold(0usize, |sum, b| sum.saturating_add(*b));
             let whole = self.chunks.in_one_piece.count();
             let running = self.workers.running().saturating_add(1).saturating_add(whole);
-            // A single row may be larger than a chunk should be; the next ones may be like it.
+            // A single row can exceed the chunk size limit, so expect the next chunks to be as large as the recent
+            // ones.
             let size = self.chunks.size.max(self.limits.chunk_bytes);
             let need = pending.saturating_add(running.saturating_mul(size));
             if need > self.limits.chunks && running > 1 || pending > self.limits.chunks {

@@ -31,8 +31,8 @@ const LATE_LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 /// Loads and commits in flight.
 pub(super) struct CommitState {
     pub(super) committing: FxHashSet<LoadId>,
-    /// The last step found only commits that are in flight. The next one visits every load, so it waits for an answer
-    /// or a change of the epoch, but at most for a second.
+    /// All commits of the epoch are in flight. A delivery step iterates over every load, so the next step is delayed
+    /// until the sink responds or the epoch changes, but for at most a second.
     pub(super) awaits_commits: bool,
     /// The column check for the closed epoch's tables is running. The checkpoint waits for it.
     pub(super) looking: bool,
@@ -44,7 +44,8 @@ pub(super) struct CommitState {
     pub(super) refused: BTreeMap<TargetNo, Retrying>,
     /// When the stream paused for the pending statement.
     pub(super) held_since: Option<Instant>,
-    /// The staged rows of the epoch whose checkpoint is written, until their transaction begins.
+    /// The epoch's rows in staging tables. Set from the checkpoint write until the transaction that publishes them
+    /// begins.
     pub(super) group: Option<Group>,
     pub(super) uploading_bytes: usize,
     /// Partial update loads, which wait until the epoch before theirs is committed.
@@ -178,7 +179,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// Closes the filling epoch, between transactions, if that is due.
+    /// Closes the current epoch if it is due. Call this between transactions.
     pub(super) fn close_epoch(&mut self, now: Instant) -> Result<(), RunError> {
         let clock = self.commits.clock(now);
         let drains = self.dispatcher.outputs().bulk.is_active() && self.lifecycle().wants_barrier();
@@ -197,7 +198,8 @@ impl<B: Backend> Driver<'_, B> {
         }
         self.dispatcher.outputs().check_lines(self.sink.lines_written())?;
         self.dispatcher.drain_encoders()?;
-        // The encoders may have rejected a row just now. Its quarantine must be durable before a checkpoint passes the row.
+        // The encoders may have rejected a row just now. The target's quarantine must be durable before a checkpoint
+        // passes the row.
         self.lifecycle().apply_found()?;
         self.observe_strain(clock);
         let overflow = self.dispatcher.select_throttled(&self.commits.schedule, close, clock);
@@ -225,7 +227,7 @@ impl<B: Backend> Driver<'_, B> {
     /// Warns of loads that wait long for their commit, and ends the attempt before Doris discards them.
     pub(super) fn check_precommit_age(&mut self, now: Instant) -> Result<(), RunError> {
         let clock = self.commits.clock(now);
-        // The check visits every load, and its limits are minutes.
+        // Check only once per second: the check iterates over every load, and the age limits are many minutes.
         if core::mem::replace(&mut self.commits.precommit_checked, clock / 1000) == clock / 1000 {
             return Ok(());
         }

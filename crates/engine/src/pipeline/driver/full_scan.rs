@@ -42,7 +42,7 @@ struct Reading {
     /// `db.table`.
     name: String,
     reader: FullScanReader,
-    /// The binlog position of its snapshot, once the scan has begun.
+    /// The binlog position of the scan's consistent snapshot, once the scan has begun.
     hw: Option<Position>,
     /// Rows reserved from the rate limiter and not yet received.
     asked: Option<u64>,
@@ -238,7 +238,7 @@ impl<B: Backend> Driver<'_, B> {
                 at = at.saturating_add(1);
                 continue;
             };
-            // False if its targets were quarantined, or the scan must restart.
+            // False if the table's targets were quarantined, or the scan must restart.
             let mut goes_on = self.dispatcher.merge().reads_whole(reading.id);
             if goes_on && let Some(piece) = reading.piece.take() {
                 self.dispatcher.emit_scan_rows(reading.id, &piece.rows, hw)?;

@@ -10,7 +10,7 @@ use crate::checkpoint::Backend;
 use crate::pipeline::driver::Driver;
 
 const TICK: Duration = Duration::from_millis(50);
-/// The number of regular ticks after any activity. They close its epoch and detect that the source is idle.
+/// The number of regular ticks after any activity. They close the last epoch and detect that the source is idle.
 const SETTLING: u32 = 2;
 /// The longest idle wait. A healthy source sends a heartbeat sooner, and a silent one must be reported.
 const REST: Duration = Duration::from_millis(1250);
@@ -18,12 +18,13 @@ const REST: Duration = Duration::from_millis(1250);
 /// How the loop waits for its next tick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TickWait {
-    /// It has events to process, so it needs no timer.
+    /// Events are waiting to be processed, so no timer is needed.
     No,
     Tick,
-    /// It has processed live traffic, and needs no tick for this long. More traffic brings one, without a wake-up of its own.
+    /// The loop has processed live traffic, and needs no tick for this long. If more events arrive, a tick that is due
+    /// runs with them, without a separate wake-up.
     Traffic(Duration),
-    /// It is idle.
+    /// The pipeline is idle.
     Rest,
 }
 
@@ -94,7 +95,8 @@ impl<B: Backend> Driver<'_, B> {
             && dispatcher.outputs().active().all(|(_, target)| target.is_at_rest())
     }
 
-    /// Whether all events are processed, all closed epochs are delivered, and only the next close waits for a time.
+    /// Whether all events are processed, all closed epochs are delivered, and a timer is needed only to close the next
+    /// epoch.
     fn is_settled(&self) -> bool {
         let (dispatcher, stream) = (&self.dispatcher, &self.stream);
         let read =

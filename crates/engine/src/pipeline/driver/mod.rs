@@ -80,7 +80,7 @@ pub(crate) enum StopCondition {
     None,
     /// When every table is live and these transactions are visible.
     Reached(SourceOffset),
-    /// When every table is live and everything up to there is visible.
+    /// When every table is live and everything up to this binlog position is visible.
     Position(Position),
     /// When every table is live.
     Live,
@@ -89,23 +89,23 @@ pub(crate) enum StopCondition {
 /// Limits of one attempt.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    /// Bytes of read-ahead events.
+    /// The memory limit for binlog events that are read ahead, in bytes.
     pub(crate) packets: usize,
-    /// Bytes of held changes.
+    /// The memory limit for changes that are held until their snapshot chunk is emitted, in bytes.
     pub(crate) held: usize,
-    /// Bytes of rows that wait for their high watermark, running readers included.
+    /// The memory limit for snapshot rows that are being read or wait for their high watermark, in bytes.
     pub(crate) chunks: usize,
-    /// Bytes of batches and bodies.
+    /// The memory limit for open batches and for load bodies that are being uploaded, in bytes.
     pub(crate) output: usize,
-    /// Bytes of rows of prepared XA transactions; the excess is spilled.
+    /// The memory limit for rows in prepared XA transactions, in bytes. The excess is spilled.
     pub(crate) xa: usize,
-    /// Bytes of cached collation weights.
+    /// The memory limit for cached collation weights, in bytes.
     pub(crate) weights: usize,
-    /// Rows of a chunk.
+    /// The maximum number of rows in a snapshot chunk.
     pub(crate) chunk_rows: u64,
-    /// Bytes of a chunk.
+    /// The size limit of a snapshot chunk, in bytes.
     pub(crate) chunk_bytes: usize,
-    /// How long the source may be unreachable before another of its hosts is tried; `None`: there is no other.
+    /// How long the source may be unreachable before its next host is tried. `None` if there is only one host.
     pub(crate) failover_after: Option<Duration>,
 }
 
@@ -180,7 +180,8 @@ pub(crate) struct Driver<'r, B> {
     /// The run is ending: nothing new is read, the epoch is closed.
     ending: bool,
     stop_seen: Option<Instant>,
-    /// The error of an event that cannot be applied, and since when. The run ends with it once everything before it is delivered.
+    /// The error from an event that cannot be applied, and when it occurred. The run ends with this error once all
+    /// earlier events are delivered.
     stopped: Option<(RunError, Instant)>,
     /// A table change is waiting for a barrier. No event is processed, and no chunk is started or emitted.
     pausing: bool,
@@ -286,7 +287,7 @@ pub(crate) fn stream_decoder() -> EventDecoder {
 }
 
 impl<B: Backend> Driver<'_, B> {
-    /// Runs until the goal, a stop, or an error.
+    /// Runs the main loop until the stop condition is met, a stop is requested, or an error occurs.
     async fn turn(&mut self) -> Result<(), RunError> {
         self.store.clear_metadata(MetadataKey::LastStop)?;
         self.report_tables(Instant::now())?;
@@ -340,7 +341,7 @@ impl<B: Backend> Driver<'_, B> {
         let has_events = may_read && has_backlog && !self.dispatcher.is_waiting();
         let (wait, mut ticked) = (if has_events { TickWait::No } else { self.next_wait(ticks) }, false);
         if matches!(wait, TickWait::Traffic(_)) {
-            // No tick will report what has just happened.
+            // Update the status now, because no tick follows soon.
             self.pulse(Instant::now());
         }
         tokio::select! {
@@ -365,7 +366,7 @@ impl<B: Backend> Driver<'_, B> {
             () = core::future::ready(()), if has_events => self.events()?,
             batch = source::next_batch(&mut self.stream.source), if wants_batch => {
                 if wait == TickWait::Rest {
-                    // The source had nothing until now: the age of these events counts from here.
+                    // The source was idle until now. Record that, so that the lag is measured from this moment.
                     self.pulse(Instant::now());
                 }
                 self.batch(batch).await?;

@@ -1,4 +1,5 @@
-//! Restarts the attempt when quarantined targets are to resume, and limits how long their replay delays other tables.
+//! Restarts the attempt so that quarantined targets can resume by replaying the binlog. The replay delays other tables,
+//! so it runs in time slices of limited length.
 
 use std::time::Duration;
 
@@ -20,15 +21,16 @@ use crate::topology::{Cause, Destination, Failure, TableEvent};
 
 /// How long a restart waits for the last epoch. Recovery finishes the rest.
 const FLUSH_TIME: Duration = Duration::from_secs(10);
-/// An automatic replay starts only while the stream is less than this many seconds behind, or after the longest wait.
+/// An automatic replay starts only while the lag is below `CURRENT` seconds, or once it is overdue by `MAX_WAIT`
+/// seconds.
 const CURRENT: f64 = 10.0;
 const MAX_WAIT: u64 = 1800;
 
 pub(super) struct Replay {
     began: Instant,
-    /// The Unix time from which the stored request is due, if there is one.
+    /// The Unix time from which the stored resume request is due, if there is one.
     pub(super) requested: Option<u64>,
-    /// Since when the attempt is ending for a restart.
+    /// When the attempt began to shut down for a restart.
     pub(super) restarting: Option<Instant>,
 }
 
@@ -37,7 +39,8 @@ impl Replay {
         Self { began, requested: None, restarting: None }
     }
 
-    /// Reads the stored request. A new process retries every target, because its settings may have been corrected.
+    /// Reads the stored resume request. A new process retries every resumable target, because the configuration may
+    /// have been corrected.
     pub(super) fn start<B: Backend>(driver: &mut Driver<'_, B>) -> Result<(), RunError> {
         if !core::mem::replace(&mut driver.session.has_retried, true)
             && driver.preparer.config.retry_quarantined().is_some()
@@ -87,18 +90,19 @@ impl Replay {
         let is_current = driver.read_as_of().is_some_and(|as_of| Time::now().since(as_of) < CURRENT);
         let mut request = ResumeRequest::default();
         for stop in topology.due_replays(if is_current { now } else { now.saturating_sub(MAX_WAIT) }) {
-            // The other tables run for as long as the slice did.
+            // Before the next time slice of the replay, the other tables run for as long as the last slice took.
             if stop.slice.is_some_and(|length| driver.replay.began.elapsed() < length) {
                 continue;
             }
-            // A table has one schema, so its targets must pass a statement together.
+            // A table has only one current schema, so its targets must replay a DDL statement together.
             request.targets.extend(topology.resumable_of(topology.source_of(stop.target)?).map(|stop| stop.target));
             request.max_delay = request.max_delay.max(stop.slice);
         }
         Ok(add_request(driver.store, request)? || driver.replay.requested.is_some())
     }
 
-    /// Lengthens the running slice. Returns `false` if there is none for these tables.
+    /// Extends the current time slice of the replay to `max_delay`. Returns `false` if none of these tables is
+    /// replaying.
     pub(super) fn extend<B: Backend>(
         driver: &mut Driver<'_, B>,
         tables: &[String],
@@ -130,7 +134,7 @@ impl Replay {
             .collect()
     }
 
-    /// Whether a quarantine would leave each of these targets a resume point.
+    /// Whether all of these targets can be quarantined now and resume from the binlog later.
     fn may_pause<B: Backend>(driver: &Driver<'_, B>, targets: &[TargetNo]) -> bool {
         let topology = driver.dispatcher.topology();
         topology.may_quarantine(targets, Cause::Decision)
@@ -141,7 +145,7 @@ impl Replay {
         let (targets, dispatcher) = (Self::targets(driver), &driver.dispatcher);
         targets.is_empty()
             || dispatcher.replay_head().is_some_and(|head| now.duration_since(driver.replay.began) >= head.max_delay)
-                // Each slice makes progress, however long it takes to reach its first transaction.
+                // A time slice never ends before its first transaction, so that the replay always makes progress.
                 && dispatcher.activity().times().is_some()
                 && matches!(driver.goal, StopCondition::None)
                 && dispatcher.targets().count() > targets.len()
@@ -149,7 +153,7 @@ impl Replay {
                 && Self::may_pause(driver, &targets)
     }
 
-    /// Whether a run with a goal has a replay to wait for.
+    /// Whether a replay is running or due. A run with a stop condition waits for it.
     pub(super) fn is_pending<B: Backend>(driver: &Driver<'_, B>) -> bool {
         driver.dispatcher.replay_head().is_some() || driver.replay.requested == Some(0)
     }
@@ -167,7 +171,7 @@ impl Replay {
         postpones
     }
 
-    /// Returns the error that restarts the attempt, if it is ending for that.
+    /// If the attempt is ending to start or pause a replay, returns the error that triggers the restart.
     pub(super) fn restart<B: Backend>(driver: &mut Driver<'_, B>) -> Result<(), RunError> {
         if driver.replay.restarting.is_none() || *driver.stop.borrow() || driver.stopped.is_some() {
             return Ok(());

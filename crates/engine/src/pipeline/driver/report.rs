@@ -25,11 +25,12 @@ const HEARTBEAT: Duration = Duration::from_millis(2500);
 const DRAINED: Duration = Duration::from_millis(40);
 /// A stream that is silent for this long is reported as an outage.
 const SILENCE: Duration = Duration::from_secs(7);
-/// How often the rows of snapshots are counted, and how often that count is kept for the next start.
+/// How often snapshot row counts are updated (`COUNT`), and how often they are saved for the next start (`KEEP`).
 const COUNT: Duration = Duration::from_secs(1);
 const KEEP: Duration = Duration::from_secs(10);
 
-/// For how many seconds a transaction that arrived late shows that an idle source is behind its origin.
+/// For how many seconds an idle source is still assumed to lag behind its primary by the replication delay of its last
+/// transaction.
 const TRANSIT_HOLDS: f64 = 10.0;
 
 /// The main loop's state for status reports.
@@ -40,14 +41,15 @@ pub(super) struct Reporter {
     clock_ahead: f64,
     /// The last time at which the stream was fully caught up.
     idle_at: Option<Time>,
-    /// When the stream last delivered data, and when the loop was last not waiting for it.
+    /// When the stream last delivered data (`heard`), and when the loop was last too busy to read the stream (`busy`).
     heard: Instant,
     busy: Instant,
-    /// Tables that are being read, each with its name, its count when that began, and the rows that earlier runs read.
+    /// Tables with a running snapshot. Each has its name, its row counter when the snapshot began, and the number of
+    /// rows that earlier runs read.
     reading: BTreeMap<usize, (TableKey, u64, u64)>,
     /// The tables in `reading` that have produced rows, with their row counts.
     begun: BTreeMap<usize, (TableKey, u64)>,
-    /// The count of each table when it was last live.
+    /// Each table's snapshot row counter at the time when it last became live.
     read_before: BTreeMap<usize, u64>,
     counted: Option<Instant>,
     kept: Instant,
@@ -112,7 +114,8 @@ impl Reporter {
         }
     }
 
-    /// Converts a source time to the local clock. A session can set any time for its statements.
+    /// Converts a source time to the local clock. The result is capped at the present, because a session can set any
+    /// timestamp for its statements.
     fn local(&self, micros: u64) -> Time {
         Time((Time::from_micros(micros).0 - self.clock_ahead).min(Time::now().0))
     }
@@ -141,13 +144,13 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Notes the end of the closed epoch, if it is over.
+    /// Advances the targets' freshness once the closed epoch is committed.
     pub(super) fn report_commits(&mut self) {
         let delivery = self.dispatcher.delivery();
         if delivery.is_idle() {
             let freshness = &mut self.reporter.freshness;
             let without = self.dispatcher.outputs().active().map(|(_, t)| t).filter(|t| {
-                // A late load that has arrived since the close is committed by the next epoch.
+                // A delayed load that Doris accepted after the epoch was closed is committed only with the next epoch.
                 let was_late = t.last.ahead.is_some() && freshness.behind_since(t.no).is_some();
                 t.held || delivery.is_late(t.no) || was_late
             });
@@ -159,7 +162,7 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Updates the board, except for the per-table status.
+    /// Updates the shared status data, except for the per-table status.
     pub(super) fn pulse(&mut self, now: Instant) {
         let at_end = self.report_source(now);
         match self.sink.outage(now) {
@@ -215,7 +218,7 @@ impl<B: Backend> Driver<'_, B> {
         at_end
     }
 
-    /// Counts the rows of tables that are being read, when that is due or `asked` for.
+    /// Updates the row counts of running snapshots, if an update is due or `asked` is set.
     pub(super) fn report_snapshots(&mut self, now: Instant, asked: bool) -> Result<(), RunError> {
         let Self { dispatcher, reporter, store, session, .. } = self;
         let due = asked || reporter.counted.is_none_or(|at| now.saturating_duration_since(at) >= COUNT);
@@ -261,7 +264,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// Brings all of the board up to date.
+    /// Updates all shared status data, including the per-table status.
     pub(super) fn report_tables(&mut self, now: Instant) -> Result<(), RunError> {
         self.pulse(now);
         self.report_snapshots(now, true)?;

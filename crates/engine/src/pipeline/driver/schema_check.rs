@@ -21,7 +21,8 @@ impl<B: Backend> Driver<'_, B> {
         let watched = tables.filter_map(|t| {
             let Writer::Doris { plan, .. } = &t.writer else { return None };
             let matter = TableRole::Target(t.lane());
-            // No shard knows all columns of its table, so that is described the first time.
+            // A shard does not know all columns of its merged table. An empty list makes the first check read them from
+            // Doris.
             let columns = if t.shared_lane.is_some() { &[] } else { plan.columns.as_slice() };
             let made_with = || NameSum::of(columns.iter().map(|column| column.name.as_str()));
             let names = self.sink.expected(matter).unwrap_or_else(made_with);
@@ -46,7 +47,7 @@ impl<B: Backend> Driver<'_, B> {
 
     fn looked_at(&mut self, lane: TargetNo, changed: &Changed) -> Result<(), RunError> {
         let own = self.dispatcher.numbered(lane).filter(|t| t.shared_lane.is_none());
-        // A shard whose loads are held may still wait for its columns.
+        // Skip a shard whose loads are held back, because its new columns may not have been added yet.
         let is_loaded = |t: &&OpenLoad| {
             t.shared_lane == Some(lane) && (!t.gate.holds_loads() || self.dispatcher.delivery().has_uncommitted(t.no))
         };

@@ -36,7 +36,7 @@ pub(super) struct StreamState {
     max_delay: Duration,
     /// The transactions that were last reported as missing from the binlog.
     unlogged: GtidSet,
-    /// Events of the current batch that are not processed yet, and its share of the budget.
+    /// The unprocessed events of the current batch, and the batch's share of the memory budget.
     pub(super) backlog: Events,
     pub(super) memory: Option<OwnedSemaphorePermit>,
 }
@@ -72,7 +72,7 @@ impl<B: Backend> Driver<'_, B> {
                 "the source is now a different server ({uuid} instead of {})",
                 self.plan.server_uuid
             ))),
-            // The start decides whether anything that is committed is affected.
+            // The next attempt checks at startup whether the changed binlog affects committed data.
             Some(Err(StreamEnd::BinlogChanged(how))) => Err(RunError::away(how)),
             Some(Err(StreamEnd::Read(e))) => self.source_lost(&e.to_string(), Duration::ZERO),
             Some(Err(StreamEnd::Wire(e))) => self.lost(e).await,
@@ -96,7 +96,8 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Restarts the attempt if the source's host should no longer be used. The start then checks the host that it reaches.
+    /// Restarts the attempt if the source's host should no longer be used. The next attempt checks the host that it
+    /// connects to.
     pub(super) fn check_monitor(&mut self) -> Result<(), RunError> {
         match self.monitor.take().filter(|_| !self.ending) {
             None => Ok(()),
@@ -121,7 +122,8 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Warns if `gtid_purged` has transactions that a connected stream never had, as the next start would stop for them.
+    /// Warns if `gtid_purged` contains transactions that the connected stream never received. They would make the next
+    /// start fail.
     fn warn_of_unlogged(&mut self, mut purged: GtidSet) {
         let Some(passed) = self.dispatcher.merge().judged().gtids() else { return };
         purged.subtract(passed);
@@ -135,7 +137,8 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Checks for unlogged transactions when the user stops the run, which must not wait long for it.
+    /// Checks for transactions that are missing from the binlog when the user stops the run. A short timeout keeps the
+    /// shutdown fast.
     pub(super) async fn check_before_stop(&mut self) {
         if self.stop_seen.is_some() && self.dispatcher.merge().judged().gtids().is_some() {
             let seen = tokio::time::timeout(Duration::from_millis(500), look(&self.plan.connect)).await.ok().flatten();

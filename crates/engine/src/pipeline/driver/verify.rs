@@ -73,7 +73,7 @@ impl<B: Backend> Driver<'_, B> {
         })
     }
 
-    /// Whether a run that has reached its end position has no sweep left to wait for.
+    /// Whether a run that has reached its end position has no `verify` pass left to wait for.
     pub(super) fn is_last_sweep_over(&mut self) -> bool {
         self.preparer.config.operation().last_sweep.is_none_or(|id| self.verifier.last_sweep(id, &self.dispatcher))
     }

@@ -39,21 +39,21 @@ struct Progress {
     /// The next watermark, and when its loads were known to be committed.
     committed: Option<(Instant, Arc<Watermark>)>,
     visible: Option<Arc<Watermark>>,
-    /// Why it does not advance, unless it is just behind.
+    /// Why the watermark cannot advance. `None` if the target is current or merely lagging.
     hold: Option<Hold>,
 }
 
 #[derive(Clone, Copy)]
 struct Hold {
     why: &'static str,
-    /// Readers see a table that lacks rows, so no earlier watermark holds.
+    /// Readers see a table that lacks rows, so no earlier watermark is valid.
     is_incomplete: bool,
 }
 
 pub(super) struct WatermarkTracker {
     prober: Prober,
     marks: Watermarks,
-    /// By Doris table and source table.
+    /// The progress of each target, keyed by Doris table and source table.
     targets: BTreeMap<(QualifiedName, QualifiedName), Progress>,
     refreshed: Option<Instant>,
     published: Option<Instant>,
@@ -141,7 +141,8 @@ impl WatermarkTracker {
         }
     }
 
-    /// Call this between transactions, after the stream's table events are applied.
+    /// Records which probed source positions the stream has passed. Call this between transactions, after the stream's
+    /// table events are applied.
     pub(super) fn pass(&mut self, dispatcher: &Dispatcher) {
         while let Some(probe) = self.prober.next() {
             self.marks.add(probe);
@@ -215,7 +216,7 @@ impl WatermarkTracker {
         }
     }
 
-    /// Publishes the final watermarks of a run that has reached its goal.
+    /// Publishes the final watermarks of a run that has met its stop condition.
     pub(super) async fn finish(&mut self, view: View<'_>) {
         let last_write = async {
             self.writer.join_next().await;

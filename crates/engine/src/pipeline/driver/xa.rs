@@ -23,8 +23,8 @@ const LIST_EVERY: Duration = Duration::from_millis(250);
 const XA_WARN_AFTER: u64 = 3600;
 const LOOK_FOR_OLD_EVERY: Duration = Duration::from_secs(1);
 
-/// How long a chunk waits for XA transactions that it may have seen. One that is in the middle of its XA COMMIT is in the binlog by then;
-/// others stay prepared.
+/// How long a chunk waits for XA transactions that it may have seen. An XA COMMIT that was in progress reaches the
+/// binlog within this time, so the remaining transactions are still prepared.
 const UNLOGGED_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Chunks whose SELECT may have seen XA transactions whose commit was not in the binlog yet
@@ -38,7 +38,7 @@ pub(crate) struct Unlogged {
 
 struct Waiting {
     hw: Position,
-    /// Since when the stream has passed `hw`.
+    /// When the stream passed the high watermark `hw`.
     since: Option<Instant>,
     seen: BTreeSet<Xid>,
 }
@@ -71,8 +71,9 @@ impl XaTimers {
 }
 
 impl<B: Backend> Driver<'_, B> {
-    /// Between transactions: releases chunks once the binlog has every commit that they may have seen. What is still prepared when the
-    /// stream has passed HW was prepared below it, so its table is known.
+    /// Between transactions: releases chunks once the binlog has every commit that they may have seen. Once the stream
+    /// has passed the high watermark, it has read the XA PREPARE of each such transaction, so the affected tables are
+    /// known.
     pub(crate) fn release_xa_chunks(&mut self, now: Instant) {
         let mut given_up = Vec::new();
         let Self { dispatcher, chunks: scheduler, xa, .. } = self;
@@ -110,7 +111,8 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Requests the list of prepared transactions while a table needs it, once the stream has passed the start fence (P0).
+    /// Requests the list of prepared XA transactions if a snapshot needs it, but only after the stream has passed the
+    /// position from which chunks may be read.
     pub(crate) fn ask_for_xa(&mut self, now: Instant) {
         if now < self.xa.list_at || !self.dispatcher.xa_tracker().wants_list() {
             return;
@@ -152,7 +154,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// Looks for transactions that stay prepared.
+    /// Warns about XA transactions that have been prepared for too long.
     pub(crate) fn report_xa(&mut self, now: Instant) {
         if now < self.xa.old_at || self.dispatcher.xa_tracker().undecided().next().is_none() {
             return;

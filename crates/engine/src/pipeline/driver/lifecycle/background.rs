@@ -28,7 +28,7 @@ use crate::topology::{Described, Description, SourceTable, TableEvent};
 const PAUSE: Duration = Duration::from_secs(1);
 /// The longest pause between attempts to add a table. Each attempt pauses the stream.
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
-/// Tables that are described at the same time.
+/// The maximum number of tables whose schemas are read concurrently.
 const CONCURRENT_DESCRIPTIONS: usize = 2;
 
 pub(crate) enum Finished {
@@ -48,9 +48,9 @@ pub(crate) struct Answer {
 
 #[derive(Default)]
 pub(crate) struct Background {
-    /// Tables to describe, each with its ticket and the earliest start time.
+    /// Tables whose schema must be read, each with its request number (ticket) and the earliest start time.
     waiting: VecDeque<(QualifiedName, u64, Instant)>,
-    /// Tables whose next description is delayed because the last attempt failed.
+    /// Tables whose next schema read is delayed because the last attempt failed.
     postponed: BTreeMap<QualifiedName, Instant>,
     /// Why these tables could not be added.
     pub(crate) not_added: BTreeMap<QualifiedName, Retrying>,
@@ -65,7 +65,7 @@ pub(crate) struct Background {
     pub(crate) clear_text: crate::pipeline::clear_text::ClearTextSearch,
     /// Background work may be ready to start.
     pub(crate) is_due: bool,
-    /// A table is about to be emptied, and the ownership marks were not renewed for that yet.
+    /// A table is about to be emptied, and the marker tables have not been updated for that yet.
     pub(super) will_empty: bool,
 }
 
@@ -78,7 +78,7 @@ async fn next_of(tasks: &mut JoinSet<Finished>) -> Finished {
 }
 
 impl Background {
-    /// Whether MEMORY tables are watched, which can end while the topology is idle.
+    /// Whether the task that watches MEMORY tables is running. It can finish even while no table change is pending.
     pub(crate) fn is_watching(&self) -> bool {
         !self.watching.is_empty()
     }

@@ -1,5 +1,5 @@
-//! Claims in a running pipeline: acquires those of new tables, releases those of tables that are gone, and keeps steps
-//! from removing another pipeline's data. Rows of other tables never wait for the background work.
+//! Manages claims while the pipeline runs: claims the targets of new tables, releases claims that are no longer needed,
+//! and keeps schema change steps from removing another pipeline's data. The background work never delays other tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +23,8 @@ use crate::sink::open_load::OpenLoad;
 use crate::sink::schedule::{Turns, millis};
 use crate::topology::{Description, NotCreated, Outcome, TableEvent};
 
-/// The time between two reads of the claims. It starts shorter where pipelines may be starting together.
+/// The interval between reads of `ms_claims`. It starts at `FIRST_INTERVAL` if other pipelines may be starting at the
+/// same time.
 const INTERVAL: Duration = Duration::from_secs(60);
 const FIRST_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -32,10 +33,11 @@ const WAITING_INTERVAL: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
 pub(crate) struct ClaimKeeper {
-    /// Since the last search for claims to release, no table has gone.
+    /// No search for unused claims is pending.
     is_tidy: bool,
     releasing: JoinSet<()>,
-    /// Returns the waiting tables that are free now.
+    /// The task that reads the claims again. It returns the waiting tables whose targets no other pipeline claims any
+    /// more.
     refreshing: JoinSet<Result<Vec<QualifiedName>, RunError>>,
     /// When the last refresh began, and the time until the next one.
     schedule: Option<(Instant, Duration)>,
@@ -85,7 +87,7 @@ async fn other_writer(
     ledger.sharer(&ledger.claimant.slot(&preparer.config, source, target)).await
 }
 
-/// Those of the merged `tables` that other pipelines load too.
+/// Returns the merged `tables` into which other pipelines also load.
 pub(super) async fn shared(
     preparer: &TablePreparer,
     tables: Vec<QualifiedName>,
@@ -97,7 +99,8 @@ pub(super) async fn shared(
     Ok(tables.into_iter().filter(|table| ledger.is_shared(table)).collect())
 }
 
-/// The outcome of a step that would remove another pipeline's data.
+/// Returns the outcome that rejects a schema change step if it would remove another pipeline's data. `None` if the step
+/// may run.
 pub(super) async fn forbidden(
     preparer: &TablePreparer,
     source: &QualifiedName,
@@ -152,7 +155,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             return Err(self.restart_in(acquired.least_era, "a new target had another owner"));
         }
         if let Sink::Doris(sink) = &mut *self.sink {
-            // A retirement stops the pipeline through the marks.
+            // `millstream retire` stops a pipeline through its marker tables, so each database with a claim needs one.
             let won = wanted.iter().filter(|wanted| ledger.has_won(wanted));
             sink.mark(self.store, self.era, &won.map(|wanted| wanted.sink.database.to_string()).collect()).await?;
         }
@@ -173,7 +176,8 @@ impl<B: Backend> Lifecycle<'_, B> {
         }
     }
 
-    /// Runs at every tick: takes the results of the background work, and starts what is due.
+    /// Runs at every tick: handles the results of the background tasks, and refreshes or releases claims when that is
+    /// due.
     pub(crate) fn keep_claims(&mut self, now: Instant) -> Result<(), RunError> {
         let Some(ledger) = self.preparer.claims.clone() else {
             self.background.claims.is_tidy = true;
@@ -204,7 +208,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         }
         self.release_claims(&ledger)?;
         if self.background.claims.schedule.is_none() {
-            // The start has read the owners.
+            // The claims were already read at startup.
             self.share_loads(&ledger, now);
         }
 
@@ -241,7 +245,8 @@ impl<B: Backend> Lifecycle<'_, B> {
         self.commits.schedule.share(ledger.pipelines(), self.dispatcher.targets().filter_map(of_target));
     }
 
-    /// Claims are released only while no table changes, as a table that is gone may still be swept.
+    /// Releases unused claims. Waits until no table change is pending, because the rows of a dropped or renamed table
+    /// may still have to be deleted.
     fn release_claims(&mut self, ledger: &Arc<Ledger>) -> Result<(), RunError> {
         let (keeper, topology) = (&mut self.background.claims, self.dispatcher.topology());
         keeper.releasing.try_join_next();
@@ -253,7 +258,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         let needed: BTreeSet<_> = routes(topology).map(slot).collect();
         let writes = ledger.give_up(|slot| needed.contains(slot));
         if let (Sink::Doris(sink), false) = (&*self.sink, writes.is_empty()) {
-            // No start may find a target in the state whose claim is about to be released.
+            // Flush the state first, so that a restart cannot find a stored target whose claim was released.
             self.store.flush()?;
             let (ledger, unseen) = (Arc::clone(ledger), sink.unseen());
             keeper.releasing.spawn(async move { ledger.release(writes, unseen).await });

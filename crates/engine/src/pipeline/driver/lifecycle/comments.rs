@@ -24,7 +24,7 @@ use crate::sink::open_load::Writer;
 
 /// The most targets that one task handles.
 const AT_ONCE: usize = 1000;
-/// How long the source, or Doris for one target, may take.
+/// The timeout for reading the source's comments, and for updating one target in Doris.
 const TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 
@@ -42,7 +42,7 @@ impl CommentCopier {
         self.due.insert(target);
     }
 
-    /// Whether a first attempt is due or running.
+    /// Whether comments are queued or being copied. Postponed retries do not count.
     pub(crate) fn is_busy(&self) -> bool {
         !self.due.is_empty() || !self.running.is_empty()
     }
@@ -126,7 +126,7 @@ async fn copy_all(preparer: Arc<TablePreparer>, client: Arc<DorisClient>, jobs: 
 }
 
 impl<B: Backend> Lifecycle<'_, B> {
-    /// Runs at every tick: stores what has been copied, and starts what is due.
+    /// Runs at every tick: records which comments were copied, and starts a task for the queued targets.
     pub(crate) fn copy_comments(&mut self, now: Instant) -> Result<(), RunError> {
         let copier = &mut self.background.comments;
         copier.due.extend(self.dispatcher.take_altered_targets());
@@ -149,8 +149,9 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(())
     }
 
-    /// `None` for a target that is being altered: it is due again when that has ended. A merged table keeps the
-    /// comments that it was created with, since its shards may disagree.
+    /// Builds the job that copies a target's comments. Returns `None` for a target that is being altered, which is
+    /// queued again afterwards, and for a merged table, which keeps its original comments because its shards may
+    /// disagree.
     fn comment_job(&self, no: TargetNo) -> Option<Job> {
         let destination =
             self.dispatcher.topology().destination(no).ok().filter(|d| !d.is_held() && d.shard.is_none())?;

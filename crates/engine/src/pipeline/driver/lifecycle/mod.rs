@@ -76,7 +76,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         self.apply_found()
     }
 
-    /// Applies the events that the stream and the output have found.
+    /// Applies the table events that were queued while processing the binlog and encoding rows.
     pub(super) fn apply_found(&mut self) -> Result<(), RunError> {
         while let Some((event, txn)) = self.dispatcher.next_event() {
             self.apply_one(event).map_err(|e| e.in_transaction(txn))?;
@@ -165,7 +165,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(())
     }
 
-    /// Claims and prepares the new destinations of a table. Returns whether they keep rows from before.
+    /// Claims and prepares a table's new targets in Doris. Returns whether they keep existing rows.
     async fn create(
         &mut self,
         description: Description,
@@ -200,7 +200,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok((TableSpec::new(&self.preparer.config, self.preparer.case, table, &notes)?, notes))
     }
 
-    /// Builds the output of a target for the rows of `table`.
+    /// Builds a target's encoder and batch for the rows of `table`.
     fn output(&self, no: TargetNo, table: &TableSpec, state: TargetState) -> Result<OpenLoad, RunError> {
         let target = output(
             &self.preparer.config,

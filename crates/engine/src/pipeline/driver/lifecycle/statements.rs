@@ -30,12 +30,12 @@ use crate::sink::evolve::plan::{Change, Plan, Read, Standing};
 use crate::sink::open_load::{OpenLoad, Writer};
 use crate::topology::{AllCommitted, TableEvent, TargetPlan};
 
-/// A table after a statement.
+/// A table's definition after a DDL statement.
 struct Evolved {
     table: TableSpec,
     version: TableVersion,
     notes: TableNotes,
-    /// How each target applies it, or why it needs a decision.
+    /// Each target's plan for applying the statement, or the reason why it needs manual action.
     plans: Vec<(TargetNo, Result<Plan, String>)>,
 }
 
@@ -51,7 +51,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             time: held.time().unwrap_or_else(crate::sink::shaper::now),
         };
         for changed in &held.tables {
-            // Its targets may have been quarantined or released while the statement waited.
+            // The table's targets may have been quarantined or released while the statement waited.
             match (&changed.follow, self.dispatcher.served(&changed.name)) {
                 (Follow::Replace | Follow::Drop, _) => self.replace(changed, proof).await?,
                 (_, None) => {}
@@ -162,7 +162,8 @@ impl<B: Backend> Lifecycle<'_, B> {
         else {
             return Ok(false);
         };
-        // A restart before the statement goes back to the earlier schema, but not to the earlier notes.
+        // The notes must be unchanged: a restart from a position before the statement restores the earlier schema, but
+        // not the earlier notes.
         let is_idle = evolution.rows == Rows::Same
             && notes == known
             && plans.iter().all(|(_, plan)| plan.as_ref().is_ok_and(Plan::is_idle));
@@ -171,7 +172,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         }
         self.dispatcher.drain_encoders()?;
         let moved = evolution.schema.columns.iter().map(|column| &column.name).ne(&before.column_names());
-        // The plans may be about a target that is to be quarantined.
+        // After an encoding failure, the plans may include a target that is about to be quarantined.
         if self.dispatcher.outputs().has_failed() || moved && !self.seal_old_rows(index)? {
             return Ok(false);
         }
@@ -189,7 +190,8 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(true)
     }
 
-    /// Sends the rows that have their columns in the old order or spelling. `false`: they have to wait for the end of the epoch.
+    /// Sends the batched rows that were encoded with the old column order or names. Returns `false` if they must wait
+    /// for the end of the epoch.
     fn seal_old_rows(&mut self, table: usize) -> Result<bool, RunError> {
         for index in self.dispatcher.of_table(table) {
             let waits =
@@ -246,7 +248,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             );
         }
         let version = table.version(config, case, self.collations).map_err(|e| e.to_string())?;
-        // As without `sink.keyless`, the table waits for a statement that gives it a key again.
+        // An upsert target needs a key, so the table waits for a statement that adds one, regardless of `sink.keyless`.
         let mut modes =
             self.dispatcher.of_table(index).into_iter().filter_map(|index| Some(self.dispatcher.target(index)?.mode));
         if schema.key.is_empty() && modes.any(|mode| mode == TableMode::Upsert) {
@@ -296,7 +298,8 @@ impl<B: Backend> Lifecycle<'_, B> {
             rebuilding: target.table != target.visible,
         };
         let mut plan = change.plan(&standing, notes)?;
-        // The rows of a full table scan that is still to come are numbered below the marker.
+        // Omit the truncation marker row while a full table scan is pending, because the scan's rows would have lower
+        // sequence numbers than the marker.
         plan.steps.retain(|step| !matches!(step, Step::Mark(_)) || !change.whole || merge.is_live(target.group));
         Ok(plan)
     }
@@ -347,7 +350,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         self.groups_of(table).into_iter().filter(is_read).collect()
     }
 
-    /// The full table scans of these groups were interrupted. None of them can complete before its targets are emptied.
+    /// Aborts the full table scans of these groups. Their targets must be emptied before a new scan can complete.
     pub(crate) fn interrupt_scans(&mut self, groups: &[GroupId], why: &str) -> Result<(), RunError> {
         for &group in groups {
             tracing::warn!(

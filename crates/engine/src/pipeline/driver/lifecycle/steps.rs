@@ -1,4 +1,4 @@
-//! Decides when a destination's next schema change step starts, and when its rebuilt table is ready to be swapped in.
+//! Decides when a target's next schema change step starts, and when its rebuilt table is ready to be swapped in.
 
 use tokio::time::{Instant, timeout};
 
@@ -21,12 +21,13 @@ use std::time::Duration;
 
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether a copy has more rows to go. It can be given up here, because its swap has not begun.
+/// Whether a table copy in Doris has rows left to copy. It can still be abandoned, because the table swap has not
+/// begun.
 const fn has_copied_a_part(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::CopiedRange(_) | Outcome::Carried(0..))
 }
 
-/// Whether a destination's next step removes rows that an older copy of the state would count on.
+/// Whether a target's next step removes rows that an older copy of the state directory would expect to exist.
 fn empties(destination: &Destination) -> bool {
     destination
         .altering()
@@ -34,7 +35,7 @@ fn empties(destination: &Destination) -> bool {
 }
 
 impl<B: Backend> Lifecycle<'_, B> {
-    /// Reacts to a change of a destination's state.
+    /// Updates the background work and the output after a target's state has changed.
     pub(super) fn advance(&mut self, no: TargetNo) -> Result<(), RunError> {
         let (index, topology) = (self.index_of(no)?, self.dispatcher.topology());
         let (gate, destination) = (topology.gate(no), topology.destination(no)?);
@@ -50,7 +51,8 @@ impl<B: Backend> Lifecycle<'_, B> {
         if let Some(client) = &self.preparer.client {
             client.forget_columns(&destination.name.database, &table);
             if destination.altering().is_none() && self.target(no)?.partial_updates {
-                // Finds out before the next flush whether it accepts flexible updates. After an error, the first partial load does.
+                // Check before the next flush whether the table accepts flexible partial updates. If this fails, the
+                // first partial load checks again.
                 let (client, database, table) = (Arc::clone(client), destination.name.database.clone(), table.clone());
                 tokio::spawn(async move { client.find_table(&database, &table).await.is_ok() });
             }
@@ -95,12 +97,12 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(())
     }
 
-    /// Begins the catalog queries and the steps that are due.
+    /// Starts the catalog queries and schema change steps that are due.
     pub(crate) async fn begin_work(&mut self, settled: Option<AllCommitted>) -> Result<(), RunError> {
         let now = Instant::now();
         self.background.is_due = false;
         self.begin_descriptions(now)?;
-        // Wait until no epoch is in flight, because it would expect the old ownership marks.
+        // Wait until no epoch is in flight, because it would expect the marker tables to be unchanged.
         if self.background.will_empty && self.dispatcher.delivery().is_idle() {
             self.sink.will_empty(self.store).await?;
             self.background.will_empty = false;
@@ -137,7 +139,8 @@ impl<B: Backend> Lifecycle<'_, B> {
                 if let Some(reset) = reset {
                     reset.await?;
                 }
-                // The step does not wait for the source: comments are copied later, and a size is optional.
+                // The step continues if the source does not respond: comments are copied later, and the size estimate
+                // is optional.
                 if work.may_create()
                     && let Ok(Ok(all)) =
                         timeout(SOURCE_TIMEOUT, preparer.annotations(&[(&source.database, &source.table)], true)).await
@@ -157,7 +160,8 @@ impl<B: Backend> Lifecycle<'_, B> {
         })
     }
 
-    /// `None`: JSON Lines have no table to change.
+    /// Collects the inputs for a target's next schema change step. Returns `None` for the JSON Lines sink, which has no
+    /// table to change.
     fn work(&self, no: TargetNo) -> Result<Option<(Work, ColumnNames)>, RunError> {
         let (target, topology) = (self.target(no)?, self.dispatcher.topology());
         let destination = topology.destination(no)?;
