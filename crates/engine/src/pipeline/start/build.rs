@@ -53,7 +53,7 @@ use crate::source::failover::FAILOVER_AFTER;
 use crate::source::monitor::Monitor;
 use crate::topology::{TableEvent, Topology};
 
-/// Builds the loop from what the start has found and stored.
+/// Builds the main loop from the results of the earlier startup steps.
 pub(crate) async fn build<'r, B: Backend>(
     mut known: Known,
     (layout, new): (Layout, BTreeSet<TargetNo>),
@@ -162,7 +162,7 @@ struct Stream<'l> {
 }
 
 impl Stream<'_> {
-    /// The dispatcher continues to count in `report`.
+    /// Builds the dispatcher, which takes over the counters in `report`.
     async fn dispatcher(
         self,
         Known { control, facts, fence, state, doris, config, .. }: &mut Known,
@@ -181,7 +181,7 @@ impl Stream<'_> {
         let mut last_epoch = state.record.as_ref().map_or(0, |r| r.epoch);
         if let (config::Sink::Doris(config::Doris { atomic: Some(database), .. }), Some(client)) = (&config.sink, doris)
         {
-            // An epoch that is visible already would count as published.
+            // Do not reuse an epoch number that is visible in Doris, or the new epoch would count as already published.
             let shown = client.shown_epoch(database, state.pipeline).await.map_err(sink::unanswered)?;
             last_epoch = last_epoch.max(shown.unwrap_or(0));
         }
@@ -237,9 +237,8 @@ fn stop_condition(
     Ok(goal)
 }
 
-/// Shares of the memory budget: an eighth for packets, a quarter for held changes, an eighth for chunk rows, and three
-/// eighths for batches and bodies; an eighth is left for weights of key text, rows of prepared XA
-/// transactions, and what buffers cost beyond their content.
+/// Divides the memory budget: 1/8 for binlog read-ahead, 1/4 for held changes, 1/8 for chunk rows, and 3/8 for batches
+/// and load bodies. The last 1/8 covers collation weights, rows of prepared XA transactions, and buffer overhead.
 fn limits(config: &Config, workers: usize) -> Limits {
     let memory = usize::try_from(config.memory).unwrap_or(usize::MAX);
     let eighth = memory / 8;
@@ -322,7 +321,8 @@ async fn sink(
         (config::Sink::Doris(_), Some(marks)) => {
             let labels = sink::Labels::of(state, targets, era);
             sink::sweep(marks.client(), &labels, &[]).await?;
-            // A target that may resume needs its unpublished loads then.
+            // Include resumable quarantined targets: when they resume, they must know which committed loads are not
+            // visible yet.
             let targets = Vec::from_iter(
                 targets.iter().chain(state.targets.iter().filter(|t| topology.resumable(t.target).is_some())),
             );

@@ -67,11 +67,12 @@ impl Stored {
 pub(super) enum Continuation {
     /// The stored positions are valid on this server.
     Same(History),
-    /// They are valid in this form.
+    /// The stored positions had to be translated for this server.
     Relocated(Box<Relocation>),
 }
 
-/// The outer error is an outage or a denied request. The inner one says why this server cannot be used.
+/// Checks whether the pipeline can continue from this server. The outer error is an outage or a denied request. The
+/// inner error says why the server cannot be used.
 pub(super) async fn check(
     server: &mut Candidate<'_>,
     stored: &Stored,
@@ -148,8 +149,8 @@ async fn by_gtids(
     Ok(Ok(Continuation::Relocated(Box::new(translate::in_other_binlog(Relocation { history, ..at.clone() }, facts)))))
 }
 
-/// Removes the accepted transactions that the server lacks from all positions, and adds those that it has purged.
-/// `None` if there are neither.
+/// Applies `millstream accept` to all positions: removes accepted transactions that the server lacks, and adds accepted
+/// ones that it has purged. Returns `None` if there are neither.
 fn with_accepted(stored: &Stored, facts: &SourceFacts) -> Option<Relocation> {
     let mut accepted = GtidSet::new();
     stored.accepted.iter().filter_map(|text| text.parse().ok()).for_each(|set| accepted.union(&set));

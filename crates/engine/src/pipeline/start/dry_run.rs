@@ -41,7 +41,8 @@ pub async fn check(config: &Config) -> Result<Checked, Refused> {
     Ok(checked)
 }
 
-/// What changed shape settings will do, according to a running process that has sent no copy of its state.
+/// Asks the running process what a restart with the changed shape settings would do. Used if that process did not send
+/// a copy of its state.
 fn describe_restart(config: &Config) -> Result<Vec<String>, RunError> {
     Ok(match exchange(&config.state_dir, &Command::Reshape { settings: config.shaping().clone() }) {
         Ok(Some(Answer::Reshape(planned))) => planned.map_err(|e| StopReason::TableRefused.refused(e))?,
@@ -53,7 +54,7 @@ fn describe_restart(config: &Config) -> Result<Vec<String>, RunError> {
     })
 }
 
-/// `store` is a copy.
+/// Simulates a start. `store` is an in-memory copy of the state, so writes to it have no lasting effect.
 async fn dry_run(config: &Config, store: &mut Store<MemoryBackend>, checked: &mut Checked) -> Result<(), RunError> {
     let config = &config.clone().with_default_hash_version(store.semantics()?.1);
     let mut hosts = Hosts::new(&config.source);
@@ -79,7 +80,7 @@ async fn dry_run(config: &Config, store: &mut Store<MemoryBackend>, checked: &mu
     Ok(())
 }
 
-/// Takes the steps of a start that change nothing. With the options to connect, it also checks the source's binlog.
+/// Runs the read-only startup steps, and fills `predictions`. If `connect` is given, also checks the source's binlog.
 async fn predict(
     config: &Config,
     (control, connect, facts): (&mut Connection, Option<&ConnectOptions>, &mut SourceFacts),

@@ -1,4 +1,5 @@
-//! Applies the events of a start to its topology, and collects the writes that result. The loop gets the same topology.
+//! Applies table events to the topology at startup, and collects the resulting state writes. The topology is then
+//! passed to the main loop.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ pub(crate) struct Executor {
     /// The committed state of each target, and the position of targets without an explicit one.
     committed: BTreeMap<TargetNo, TargetState>,
     stream: TargetOffset,
-    /// For the targets of a checkpoint that is not recovered yet.
+    /// The resume points of targets that have loads in the last checkpoint, until that checkpoint is recovered.
     points: BTreeMap<TargetNo, ResumePoint>,
     era: u32,
     writes: Vec<TableWrite>,
@@ -44,7 +45,7 @@ impl Executor {
     pub(crate) fn read_positions(&mut self, state: &StoredState) {
         self.committed = state.targets.iter().map(|t| (t.target, t.state.clone())).collect();
         self.points.clear();
-        // A checkpoint is written before its commits.
+        // A checkpoint is written before its loads are committed, so only the previous positions are certain.
         for record in state.record.iter().filter(|record| !record.committed) {
             for change in &record.targets {
                 let ahead = change.previous.ahead.clone().unwrap_or_else(|| record.previous.clone());
@@ -87,7 +88,7 @@ impl Executor {
         !self.topology.gate(target).takes_rows()
     }
 
-    /// Quarantines a target for a cause inside Doris, unless the run is to stop for it.
+    /// Quarantines a target because of a problem in Doris. Returns an error if the run must stop instead.
     pub(crate) fn fail(&mut self, target: TargetNo, why: StopReason, reason: &str) -> Result<(), RunError> {
         self.apply(TableEvent::Failed(target, Failure { why, text: reason.to_owned(), cause: Cause::Destination }))
     }
@@ -100,7 +101,8 @@ impl Executor {
         let (now, sequence) = (unix_seconds(), first_number(self.era));
         let resume_point = &|no| self.points.get(&no).cloned();
         let context = Context { now, sequence, committed, resume_point, policy: &|_| SchemaPolicy::default() };
-        // Nothing is attached yet, and `Started` asks again for the other actions.
+        // Only state writes matter here. No target is attached yet, and the `Started` event produces the other actions
+        // again.
         for action in self.topology.apply(event, &context)? {
             if let TableAction::Persist(write) = action {
                 self.writes.push(write);
@@ -109,12 +111,12 @@ impl Executor {
         Ok(())
     }
 
-    /// The writes so far, for a caller that stores them itself.
+    /// Takes the collected state writes, for a caller that saves them itself.
     pub(crate) fn take_writes(&mut self) -> Vec<TableWrite> {
         core::mem::take(&mut self.writes)
     }
 
-    /// Stores the writes so far. Returns whether there were any.
+    /// Saves the collected state writes. Returns whether there were any.
     pub(crate) fn persist<B: Backend>(&mut self, store: &mut Store<B>) -> Result<bool, RunError> {
         let writes = self.take_writes();
         writes.iter().try_for_each(|write| store.write_table(self.era, write))?;

@@ -125,7 +125,7 @@ async fn with_cluster_defaults(config: &Config, client: Option<&DorisClient>) ->
     Ok(config)
 }
 
-/// jsonl: a file that a new pipeline writes to must be empty, as what it holds is not this pipeline's.
+/// Checks that a new pipeline's JSON Lines file is empty, because existing lines cannot be its own output.
 fn output_is_new(config: &Config) -> Result<(), RunError> {
     let config::Sink::Jsonl(config::Jsonl { path: Some(path), .. }) = &config.sink else { return Ok(()) };
     if std::fs::metadata(path).is_ok_and(|m| m.len() > 0) {

@@ -1,7 +1,7 @@
 //! Determines the tables and targets of a run, takes ownership of them, and finds each target's position.
 //!
-//! The order matters: fence other processes, check the existing claims, recover the last epoch, and only then change
-//! tables in Doris.
+//! The order matters: stop other processes from writing, check the existing claims, recover the last epoch, and only
+//! then change tables in Doris.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub(crate) struct Layout {
     pub(crate) claims: Option<Arc<Ledger>>,
     pub(crate) survey: Survey,
     pub(crate) executor: Executor,
-    /// The writes that remove what the configuration no longer has.
+    /// The state writes that remove tables and targets which are no longer configured.
     pub(crate) removal: Vec<TableWrite>,
     /// The position of each target that receives rows.
     pub(crate) recovered: BTreeMap<TargetNo, TargetState>,
@@ -46,7 +46,7 @@ pub(crate) struct Layout {
     pub(crate) unfit: Vec<(TargetNo, String)>,
 }
 
-/// Takes the pipeline over, settles its last epoch, and prepares the targets.
+/// Takes ownership of the pipeline, recovers its last epoch, and prepares the targets.
 pub(crate) async fn lay_out<B: Backend>(
     known: &mut Known,
     options: &RunOptions,
@@ -69,7 +69,7 @@ pub(crate) async fn lay_out<B: Backend>(
             (store.next_era()?, None, Found::default())
         }
     };
-    // Read again: until the era was raised, a predecessor could still write its checkpoint.
+    // Read the state again: until the era was raised, the previous process could still write a checkpoint.
     if let Some(now) = store.read()? {
         *state = now;
     }
@@ -177,7 +177,8 @@ impl Layout {
             nothing_is_lost(client, (&plan.routing.targets, pending), &config.state_dir).await?;
         }
         self.executor.recovered(&state.stream, &self.recovered);
-        // Whatever removes the rows of a shard or of a dropped table waits for its last load, and knows only those of this run.
+        // The rows of a shard or a dropped table may be removed only after its last load is visible. The removal knows
+        // only this run's loads, so wait for the earlier run's loads here.
         let swept = state.targets.iter().filter(|t| pending.shard(t).is_some() || plan.missing.contains(&t.source));
         let databases: BTreeMap<_, _> = swept.map(|t| (t.target, &t.sink.0)).collect();
         let loads = state.record.iter().flat_map(|record| &record.loads);
@@ -221,7 +222,7 @@ impl Layout {
         Ok(least_era.max(store.metadata(MetadataKey::LeastEra)?.unwrap_or(0)))
     }
 
-    /// Chooses the era in which this run loads, and marks the Doris databases with it.
+    /// Chooses the era in which this run loads, and writes it to the marker table in each Doris database.
     async fn mark<B: Backend>(
         &mut self,
         Known { facts, config, .. }: &mut Known,

@@ -1,4 +1,4 @@
-//! Releases the tables that the source no longer has, where the binlog will not say what became of them.
+//! Handles source tables that no longer exist, when the stream will not deliver their DROP or RENAME statement.
 
 use millstream_wire::Connection;
 
@@ -17,7 +17,7 @@ pub(super) async fn remove_rows(known: &mut Known, layout: &Layout, table: &Qual
     let (settings, topology) = ((&known.config, known.facts.case), layout.executor.topology());
     let mut new = layout.survey.plan.appeared.clone();
     new.retain(|name| !topology.is_idle(&name.into()));
-    // The start has waited for the loads of the last checkpoint.
+    // There is no last load to wait for: recovery has already waited for the loads of the last checkpoint.
     let removal = Removal::plan(settings, topology, (table, Fate::Unknown(&new)), |_| None);
     if removal.is_empty() || !is_absent(&mut known.control, table).await? {
         return Ok(false);
@@ -26,7 +26,8 @@ pub(super) async fn remove_rows(known: &mut Known, layout: &Layout, table: &Qual
     Ok(removal.empties)
 }
 
-/// The catalog also lacks a table on which the user has no privilege. A query tells the two apart.
+/// Whether a table really does not exist. The catalog also omits tables on which the user has no privilege, so this
+/// queries the table.
 async fn is_absent(source: &mut Connection, table: &QualifiedName) -> Result<bool, RunError> {
     let query = format!("SELECT 1 FROM {}.{} LIMIT 0", quoted(&table.database), quoted(&table.table));
     let Err(error) = source.query_all(&query).await else { return Ok(false) };

@@ -54,13 +54,13 @@ pub(crate) struct RetryState {
     goal: Option<StopCondition>,
     /// The counters of all attempts so far.
     pub(crate) total: Report,
-    /// How fast targets are loaded.
+    /// The load throttle of each target.
     paces: Throttles,
     /// Targets that got partial row images, although the server's default is FULL.
     partial_updates: BTreeSet<TargetNo>,
     /// How far this process has got in taking ownership of the pipeline.
     hold: Hold,
-    /// The warning that no ownership mark can be written was logged.
+    /// Whether the warning that a marker table cannot be written was logged.
     told: bool,
 }
 
@@ -78,7 +78,8 @@ impl RetryState {
     }
 }
 
-/// One attempt: from the last durable checkpoint to the goal, a stop, the session's barrier, or an error.
+/// Runs one attempt from the last checkpoint. It ends at the stop condition, on a stop request, before a transaction
+/// that cannot be replicated, or with an error.
 pub(crate) async fn run_once<B: Backend>(
     config: &Config,
     options: &RunOptions,
@@ -105,7 +106,8 @@ pub(crate) async fn run_once<B: Backend>(
     let driver = Box::pin(build(known, (layout, new), offset, (store, options, stop), session, carried)).await?;
     let Ended { result, report, paces, partial_updates } = Box::pin(driver.run()).await;
     (carried.total, carried.paces, carried.partial_updates) = (report, paces, partial_updates);
-    // A new owner of its tables makes the loads of a retired pipeline fail.
+    // Loads also fail if this pipeline was retired and another one now owns its tables. Check the claims to report that
+    // cause.
     let is_of_table = |e: &RunError| matches!(e.reason(), Some(StopReason::LoadRefused | StopReason::TargetChanged));
     if let Some(claims) = claims.filter(|_| result.as_ref().is_err_and(is_of_table)) {
         Box::pin(claims.look_everywhere()).await?;

@@ -114,7 +114,7 @@ pub(crate) async fn find_offset<B: Backend>(
             }
             Err(Unfit::Behind(e)) => return Err(hosts.wait_for(e)),
             Err(Unfit::Other(e)) => {
-                // The error has no reason while other hosts remain to be tried.
+                // The error has no `StopReason` while other hosts remain to be tried.
                 let error = hosts.refuse(e);
                 if error.reason() != Some(StopReason::LogPurged) || !config.recovery().rebuilds_if_purged {
                     return Err(error);

@@ -18,7 +18,8 @@ use crate::sink;
 use crate::sink::doris::takeover::{Found, Hold, Marks, Search};
 use crate::source::identity::SourceFacts;
 
-/// Takes the pipeline over, for this process or for another attempt of it. `partial_row_images`: the source may log partial row images.
+/// Takes ownership of the pipeline. Every attempt calls this. `partial_row_images`: the source may log partial row
+/// images.
 pub(crate) async fn own<B: Backend>(
     config: &Config,
     store: &mut Store<B>,
@@ -51,8 +52,8 @@ pub(crate) async fn own<B: Backend>(
     Ok((era, Some(marks), found))
 }
 
-/// The Doris databases that need this process' mark: those of `targets`, and of tables that are about to be captured
-/// again. After `resync --all --rebuild`, every table is one of the latter.
+/// The Doris databases that need a marker table for this process: those of `targets`, and of tables that are about to
+/// be captured again. After `resync --all --rebuild`, every table is one of the latter.
 pub(super) fn databases(
     (config, case): (&Config, NameCase),
     targets: &[StoredTarget],

@@ -1,7 +1,7 @@
 //! Saves what must be durable before the first event: new tables and targets, changed settings, and the start position.
 //!
-//! The last checkpoint is settled first, or a restart would recover it over the targets' new positions. One write then
-//! stores the settings with every transition.
+//! The last checkpoint is marked as committed first. Otherwise a restart would recover it again and overwrite the
+//! targets' new positions. A single write then saves the settings together with all table state changes.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -53,7 +53,8 @@ pub(crate) async fn persist<B: Backend>(
             .stopped(format!("cannot clean up {}: {e}", config.state_dir.display()))
             .with_source(e)
     })?;
-    // First, so that no history of another binlog is stored with this source.
+    // Save the binlog history before the source, so that a crash cannot pair this source with the history of another
+    // binlog.
     if store.metadata(MetadataKey::History)?.as_ref() != Some(&offset.history) {
         store.set_metadata(MetadataKey::History, &offset.history)?;
     }
@@ -108,7 +109,8 @@ fn store_tables<B: Backend>(
     let Layout { era, survey, executor, removal, recovered, unfit, .. } = layout;
     let Survey { plan, pending, former, .. } = &*survey;
     let reshaped = survey.reshaped(config, store)?;
-    // The tables may hold more than the state says. One that is read by a full scan is emptied where that matters.
+    // With at-least-once delivery, targets may contain rows beyond the checkpoint. Targets of full table scans are
+    // exempt, because an interrupted scan empties them.
     let whole: HashSet<_> = plan.tables.iter().filter(|t| t.is_whole()).map(|t| name(&t.schema)).collect();
     let holds_more = |t: &StoredTarget| {
         is_early(config) && !whole.contains(&(&*t.source.0, &*t.source.1)) && !pending.begins_empty(t)
@@ -116,7 +118,8 @@ fn store_tables<B: Backend>(
     for target in plan.routing.targets.iter().filter(|t| holds_more(t)) {
         recovered.entry(target.target).and_modify(|state| state.may_hold_more = true);
     }
-    // The loads of a released target were not recovered, so it must be gone before the checkpoint counts as committed.
+    // The loads of a released target were not recovered, so it must be removed from the state before the checkpoint
+    // counts as committed.
     if past != StartMode::Dropped {
         store.write_tables(*era, &core::mem::take(removal), Vec::new())?;
     }

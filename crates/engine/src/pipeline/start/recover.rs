@@ -40,7 +40,7 @@ pub(crate) async fn recover(
     let mut targets: BTreeMap<TargetNo, TargetState> = included.map(|t| (t.target, t.state.clone())).collect();
     let Some(record) = state.record.as_ref().filter(|r| !r.committed) else { return Ok(targets) };
     let record = &without(record, executor);
-    // The loads of a dropped table cannot be checked, so it is quarantined.
+    // The loads of a dropped table cannot be checked, so its target is quarantined.
     let mut exists = BTreeMap::new();
     for change in &record.targets {
         let Some(target) = state.targets.iter().find(|t| t.target == change.target) else { continue };
@@ -100,7 +100,7 @@ pub(crate) async fn recover(
             } else if let Err(e) = sink::finish(client, &stored.sink.0, &stored.sink.1, txn).await {
                 tracing::warn!(reason = %e, "commit failed; reading transaction states again");
                 again = true;
-                // Later loads of its table must not overtake it.
+                // Later loads into the same table must not be committed before this one.
                 break;
             }
         }
@@ -123,7 +123,7 @@ async fn resend(
     let mut resent = record.clone();
     let (mut last, mut abandoned) = (BTreeMap::new(), BTreeSet::new());
     let mut loads: Vec<_> = resent.loads.iter_mut().filter(|l| l.txn == LoadRecord::AHEAD && !l.staged).collect();
-    // Late targets come last: the others show whether Doris works.
+    // Targets with delayed loads from earlier epochs come last, so that the other loads first show whether Doris works.
     let late: BTreeSet<TargetNo> = loads.iter().filter(|l| l.id.epoch < record.epoch).map(|l| l.id.target).collect();
     loads.sort_by_key(|load| late.contains(&load.id.target));
     // The shards of a merged table share loads. Each is sent once.
@@ -214,7 +214,8 @@ async fn finish_ahead(
     Ok(label)
 }
 
-/// Whether an append target shows the rows of a load. Other pipelines may use the same numbers in a merged table.
+/// Whether an append target shows the rows of a load. Other pipelines may use the same sequence numbers in a merged
+/// table.
 async fn has_rows(
     client: &DorisClient,
     (target, pending): (&StoredTarget, &PendingChanges),

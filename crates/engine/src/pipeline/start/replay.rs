@@ -1,6 +1,7 @@
 //! Rewinds the stream for quarantined targets that resume, and moves it forward again when they stop.
 //!
-//! A resumed target is like a late one after a crash: the stream starts at its position, and the others are ahead.
+//! The stream restarts at the resumed target's position, as it does for a lagging target after a crash. The other
+//! targets skip the changes that they already have.
 
 use std::collections::BTreeMap;
 
@@ -62,7 +63,8 @@ async fn judge<B: Backend>(
     Ok(verdict.await.unwrap_or_else(|error| Verdict::Later(chain(&error))))
 }
 
-/// Carries out the stored request. `stored` is valid on this server. Returns whether the start must begin again.
+/// Rewinds the stream for the stored resume request. The `stored` positions must be valid on this server. Returns
+/// whether startup must be repeated.
 pub(super) async fn begin<B: Backend>(
     known: &mut Known,
     layout: &mut Layout,
@@ -70,7 +72,8 @@ pub(super) async fn begin<B: Backend>(
     stored: &Stored,
 ) -> Result<bool, RunError> {
     let Some(mut request) = store.metadata::<ResumeRequest>(MetadataKey::Resume)? else { return Ok(false) };
-    // A changed configuration is applied first, since it may make points unusable. The loop then restarts.
+    // A changed configuration is applied first, because it may invalidate resume points. The main loop then restarts
+    // the attempt for the replay.
     let survey = &layout.survey;
     let is_reconfigured =
         survey.former.is_some() || survey.new_targets().next().is_some() || !survey.plan.routing.released.is_empty();
@@ -84,7 +87,7 @@ pub(super) async fn begin<B: Backend>(
         let table = topology.destination(no)?.name.clone();
         let why = match judge(known, layout, store, &stop, request.is_manual).await? {
             Verdict::Resume(state) => {
-                // The point's XA state belongs to its own position, which may be before `state`.
+                // The resume point's XA state belongs to its own position, which may be before `state`.
                 let from = stop.point.progress.offset();
                 let read_from = stop
                     .point
@@ -152,7 +155,8 @@ pub(super) fn end<B: Backend>(
     }
     if !begin.is_superset(&head.offset) || !known.state.stream.passed.is_superset(&head.offset) {
         let mut to = Stored::read(store, &known.state, begin, &layout.recovered)?.positions;
-        // Targets that were added during the replay have no position of their own, and start at the head.
+        // Targets that were added during the replay have no position of their own, and start where the stream was
+        // before the rewind.
         to.targets.values_mut().for_each(|state| drop(state.ahead.take_if(|at| !at.passed.is_superset(&head.offset))));
         to.stream = TargetOffset::boundary(begin.clone());
         to.stream.passed.union(&head.offset);
@@ -164,15 +168,15 @@ pub(super) fn end<B: Backend>(
     Ok(true)
 }
 
-/// The resumed targets that have not reached the head.
+/// The resumed targets that have not yet reached `head`, the stream's position before the rewind.
 fn behind(layout: &Layout, begin: &SourceOffset, head: &ReplayHead) -> impl Iterator<Item = TargetNo> {
     let is_behind =
         move |state: &TargetState| !state.ahead.as_ref().map_or(begin, |at| &at.passed).is_superset(&head.offset);
     head.targets.iter().copied().filter(move |no| layout.recovered.get(no).is_some_and(is_behind))
 }
 
-/// The source cannot serve a replay in progress: quarantines its targets, so that the others continue. Returns whether
-/// there was one.
+/// Abandons a replay whose binlogs the source cannot provide. Quarantines the replaying targets, so that the others
+/// continue. Returns whether the state has changed.
 pub(super) fn abandon<B: Backend>(
     layout: &mut Layout,
     store: &mut Store<B>,
@@ -189,7 +193,8 @@ pub(super) fn abandon<B: Backend>(
     layout.executor.persist(store)
 }
 
-/// Gives up the resume points before a schema change which needed no step in Doris. This start forgets earlier schemas.
+/// Discards resume points that precede a schema change which needed no DDL in Doris. A replay from them would need the
+/// earlier schema, which this start deletes.
 pub(super) fn forget_outdated_points<B: Backend>(layout: &mut Layout, store: &Store<B>) -> Result<(), RunError> {
     let points = layout.executor.topology().all_resumable().map(|stop| (stop.target, stop.point.progress.offset()));
     for (no, at) in Vec::from_iter(points) {

@@ -19,8 +19,8 @@ use crate::topology::{AllCommitted, TableEvent, TargetPlan, impossible};
 
 const CAUSE: &str = "a change of the configuration";
 
-/// Passes the changes to the topology, once the last checkpoint is settled. `recovered` has the positions of the targets
-/// that get rows, before and afterwards.
+/// Passes the shape changes to the topology. The last checkpoint must already be marked as committed. `recovered` holds
+/// the positions of the targets that receive rows, and is updated.
 pub(super) fn apply(
     tables: Vec<(&TableSpec, Vec<Reshaped>)>,
     era: u32,
@@ -29,7 +29,7 @@ pub(super) fn apply(
 ) -> Result<(), RunError> {
     let proof = AllCommitted::when(true).ok_or_else(|| impossible("the last checkpoint is not settled"))?;
     for (table, changed) in tables {
-        // An automatic retry would load the new shape without the checks that it has had here.
+        // An automatic retry would load rows in the new shape without the checks that a shape change requires.
         for target in changed.iter().filter(|target| target.plan.is_none()) {
             executor.apply(TableEvent::RetryCancelled(target.no))?;
         }
@@ -61,7 +61,7 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
     }
 }
 
-/// The plan of a target that has something to do, with its new position.
+/// Returns a target's plan, and updates its position in `recovered`. `None` if the target needs no work.
 fn place(
     target: Reshaped,
     era: u32,
@@ -77,8 +77,9 @@ fn place(
     Some(Ok(TargetPlan { state: state.clone(), reread: plan.read != Read::No, steps: plan.steps, sweep }))
 }
 
-/// The history of a table that is not captured at present would continue when the table returns. Without a schema its
-/// shapes cannot be compared, so any change of its settings stops it.
+/// Quarantines the append targets of a currently uncaptured table if its shape settings have changed. They would
+/// otherwise continue when the table is captured again. Shapes cannot be compared without a schema, so any change
+/// counts.
 pub(super) fn end_histories(
     [old, new]: [&Config; 2],
     case: NameCase,
@@ -90,11 +91,11 @@ pub(super) fn end_histories(
     let mut renewal = renewal.clone();
     renewal.notes.outdated.extend(renewal.targets.clone());
     for section in old.shapes().of_table((&renewal.database, &renewal.table), case) {
-        // A rebuild must not take these for columns that a user has added.
+        // A rebuild must not mistake renamed or computed columns for columns that a user has added.
         let renamed = section.rename.iter().flat_map(|(from, to)| [from, to]);
         renewal.notes.supersede(renamed.chain(section.columns.iter().map(|(name, _)| name)).cloned());
     }
-    // The marks of deleted rows stay when `keep_deleted` is removed.
+    // The column with the deletion time stays when `keep_deleted` is removed.
     let [kept, keeps] = [old, new].map(|config| config.keeps_deleted((&renewal.database, &renewal.table), case));
     if kept != keeps {
         renewal.notes.kept_columns.retain(|name| name != DELETED_AT);

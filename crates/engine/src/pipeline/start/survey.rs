@@ -1,4 +1,4 @@
-//! The steps of a start that change nothing outside the topology. `check` takes the same steps.
+//! The startup steps that change nothing but the in-memory topology. `millstream check` runs the same steps.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -24,9 +24,9 @@ use crate::topology::{Cause, Destination, Failure, TableEvent, Topology, impossi
 /// The plan of a start, and its inputs.
 pub(crate) struct Survey {
     pub(crate) plan: StartPlan,
-    /// Includes the planner's updates to the notes.
+    /// The stored pending changes, including the planner's updates to the table notes.
     pub(crate) pending: PendingChanges,
-    /// The notes before planning.
+    /// The table notes as they were before planning.
     pub(crate) stored_notes: BTreeMap<TableKey, TableNotes>,
     /// The configuration of the last run, if stored targets may need a change.
     pub(crate) former: Option<Config>,
@@ -40,7 +40,7 @@ async fn read_catalog(
     (state, past): (&StoredState, StartMode),
 ) -> Result<Catalog, RunError> {
     let (stored, left_out) = (state.tables.iter().map(|t| name(&t.schema)).collect::<HashSet<_>>(), state.left_out());
-    // A problem of these tables fails the start.
+    // The start fails if a required table cannot be replicated.
     let is_required = |database: &str, table: &str| match past {
         StartMode::New => true,
         StartMode::Kept => {
@@ -101,11 +101,11 @@ impl Survey {
         self.plan.routing.targets.iter().filter(|target| !self.continued.contains(&target.target))
     }
 
-    /// Removes what the configuration no longer has from the topology. Returns the writes for that, which wait until
-    /// nothing can reject the start any more.
+    /// Removes tables and targets that are no longer configured from the topology. Returns the state writes, which the
+    /// caller saves only after all startup checks have passed.
     ///
     /// # Errors
-    /// A run needs all targets of an atomic database.
+    /// A target in an atomic database is quarantined. A run needs all targets of such a database.
     pub(super) fn unroute(&self, executor: &mut Executor) -> Result<Vec<TableWrite>, RunError> {
         let StartPlan { routing, forgotten, .. } = &self.plan;
         if !forgotten.is_empty() || !routing.released.is_empty() {
@@ -136,7 +136,7 @@ impl Survey {
         Ok(())
     }
 
-    /// What changed settings mean for the targets that `store` has.
+    /// Plans how changed shape settings are applied to the stored targets.
     pub(super) fn reshaped<B: Backend>(
         &self,
         config: &Config,
@@ -147,7 +147,7 @@ impl Survey {
         reshape::plan([former, config], (&state, &store.pending_changes()?), (&self.plan, &self.pending.notes))
     }
 
-    /// Whether the table of a target is about to be changed or emptied, and is checked then.
+    /// Whether a target's Doris table is about to be altered or emptied. Its definition is then checked in that step.
     pub(super) fn is_changing(&self, target: &StoredTarget) -> bool {
         self.pending.altering.contains_key(&target.target) || self.pending.begins_empty(target)
     }
@@ -166,7 +166,7 @@ impl Survey {
         let due: Vec<&StoredTarget> = self.plan.routing.targets.iter().filter(is_due).collect();
         let unfit = match &self.former {
             None => unfit_targets((config, client), (&self.plan.tables, &self.pending), &due).await?,
-            // They still have the shape of the last run.
+            // The Doris tables still have the shape of the last run.
             Some(former) => {
                 let pending = PendingChanges { notes: self.stored_notes.clone(), ..self.pending.clone() };
                 let sources: BTreeSet<(&str, &str)> = due.iter().map(|t| (&*t.source.0, &*t.source.1)).collect();

@@ -1,4 +1,4 @@
-//! Finds out what became of the tables of rebuilds while no process ran.
+//! Detects table swaps, and drops of replaced tables, that happened in Doris but are not in the state.
 
 use millstream_doris_sink::client::DorisClient;
 
@@ -28,7 +28,7 @@ pub(super) async fn complete(client: &DorisClient, executor: &mut Executor) -> R
     Ok(())
 }
 
-/// Removes the old tables that the user has dropped from the notes.
+/// Updates the notes' lists of kept old tables: removes the tables that the user has since dropped in Doris.
 pub(super) async fn forget_dropped(client: &DorisClient, pending: &mut PendingChanges) -> Result<(), RunError> {
     for notes in pending.notes.values_mut() {
         for old in core::mem::take(&mut notes.old_tables) {

@@ -16,11 +16,11 @@ use crate::source::ScanError;
 use crate::source::identity::{SourceFacts, Unfit};
 use crate::source::mariadb::{NotFound, Search, Server, Wanted};
 
-/// How often, and after which pause, a server that is behind is asked again.
+/// The number of polls of a server that is behind, and the pause between them.
 const TRIES: u32 = 30;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Every position between transactions.
+/// All stored positions that are transaction boundaries.
 pub(super) fn offsets(of: &mut Relocation) -> impl Iterator<Item = &mut SourceOffset> {
     let targets = of.targets.values_mut().filter_map(|state| state.ahead.as_mut()).map(|ahead| &mut ahead.passed);
     let tables = of.notes.values_mut().filter_map(|notes| notes.since.as_mut());
@@ -33,10 +33,10 @@ fn partial_starts(of: &mut Relocation) -> impl Iterator<Item = &mut Position> {
     partial.filter_map(|partial| if let TxnId::At(start) = &mut partial.txn { Some(start) } else { None })
 }
 
-/// Replaces what is only valid in the binlog that was read before, even if the server is the same.
+/// Resets the file positions that are valid only in the previously read binlog. The server itself may be the same.
 pub(super) fn in_other_binlog(mut to: Relocation, facts: &SourceFacts) -> Relocation {
     to.source = SourceState::followed(None, &facts.server_uuid, &facts.end);
-    // The catalog was not ahead of the end of this binlog.
+    // A schema that was read from the catalog cannot be newer than the current end of this binlog.
     for place in to.notes.values_mut().filter_map(|notes| notes.from_catalog.as_mut()) {
         (place.server, place.file, place.offset) =
             (facts.server_uuid.clone(), facts.end.file.to_string(), facts.end.offset);
@@ -60,7 +60,7 @@ pub(super) async fn to_mariadb(
 
     to.notes.values_mut().for_each(|notes| drop(notes.since.take_if(|since| stored.stream.passed.is_superset(since))));
     let known: BTreeMap<&Position, &GtidsAt> = stored.history.gtids.iter().map(|at| (&at.position, at)).collect();
-    // By position, and whether it is the start of a partial transaction.
+    // The positions to translate, each with whether it is the start of a partly delivered transaction.
     let mut needed: Vec<(Position, bool)> =
         offsets(&mut to).filter_map(|at| Some((at.place()?.position.clone(), false))).collect();
     needed.extend(partial_starts(&mut to).map(|start| (start.clone(), true)));
@@ -107,7 +107,7 @@ pub(super) async fn to_mariadb(
     let mut gtids: BTreeMap<Position, GtidsAt> = BTreeMap::new();
     for ((old, is_start), place) in &new {
         let Some(old) = known.get(old) else { continue };
-        // What the new server never had must not be looked for at the next failover.
+        // Omit accepted GTIDs, which the new server never had, so that the next failover does not search for them.
         let state: MariaGtidList = old
             .state
             .parse::<MariaGtidList>()

@@ -12,19 +12,19 @@ use crate::pipeline::clock::unix_seconds;
 use crate::reason::StopReason;
 use crate::topology::Destination;
 
-/// The seconds after which a request that Doris has not seen can no longer arrive: a load's timeout.
+/// A load's timeout in seconds. After this time, a request that Doris has not seen can no longer arrive.
 const REQUEST_LIFETIME: u64 = 600;
 
 pub(super) enum Verdict {
     Resume(Box<TargetState>),
-    /// It cannot be decided yet.
+    /// Whether the target can resume is not known yet, for the given reason.
     Later(String),
     Never(String),
 }
 
-/// The state of a load after it was aborted, if it was still open.
+/// Aborts a load if it is still open, and returns its final transaction status.
 async fn final_status(client: &DorisClient, database: &str, load: &LoadRecord) -> Result<TxnStatus, SinkError> {
-    // A shard's part has no label until it joins a load.
+    // A shard's batch has no label until it is combined into a load for the merged table.
     let Ok(label) = load.label.parse::<Label>() else { return Ok(TxnStatus::Aborted) };
     for _ in 0..20 {
         match client.label_status(database, label).await? {
@@ -36,7 +36,8 @@ async fn final_status(client: &DorisClient, database: &str, load: &LoadRecord) -
     Ok(TxnStatus::Committed)
 }
 
-/// `had_rows`: a checkpoint has listed a load of the target. The last checkpoint must be recovered.
+/// Decides whether a quarantined target can resume, and from which position. `had_rows` says that some checkpoint has
+/// listed a load for the target. The last checkpoint must already be recovered.
 pub(super) async fn settle(
     client: &DorisClient,
     destination: &Destination,
