@@ -35,16 +35,16 @@ use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
 use crate::topology::Description;
 
-/// Why a table is not prepared.
+/// Why a table could not be prepared for capture.
 #[derive(Debug)]
 pub(crate) enum PrepareError {
     /// The table is missing from the catalog. Unless the binlog drops it by this position, a privilege is missing.
     Gone(Position),
-    /// It is a view or a sequence, and has no rows to replicate.
+    /// The object is a view or a sequence, and has no rows to replicate.
     NoTable,
-    /// It has no key, and `sink.keyless` skips it.
+    /// The table has no key, and `sink.keyless` skips it.
     Skipped,
-    /// It cannot be captured, and why.
+    /// The table cannot be captured, for the given reason.
     Refused(String),
     /// A temporary failure: the source or the sink is unreachable, or the table is being altered.
     Later(String),
@@ -82,8 +82,8 @@ pub(crate) struct TablePreparer {
 }
 
 impl TablePreparer {
-    /// Reads a table's schema, finds its routes, and tries to read it. `renewal`: a table of its name was captured before.
-    /// `siblings`: the other shards, if it is one.
+    /// Reads a table's schema, finds its routes, and runs a test query. `renewal` is the stored state of an earlier
+    /// captured table with this name. `siblings` are the other shards, if the table is a shard.
     pub(crate) async fn describe(
         &self,
         name: &QualifiedName,
@@ -129,7 +129,8 @@ impl TablePreparer {
         let mut notes = renewal.map(DetachedTable::next_notes).unwrap_or_default();
         let (before, has_gap) = renewal.map_or((&[][..], false), |renewal| (&*renewal.columns, renewal.has_gap));
         protection::reload((&self.config, self.case), (before, &table.schema), (ancestry, has_gap), &mut notes);
-        // An earlier table of this name has missed what the other shards renamed since.
+        // The notes of a dropped or renamed table with this name lack the column renames that the other shards have
+        // made since.
         if renewal.is_none_or(|renewal| renewal.gone) {
             siblings.protect(&self.config, self.case, &table.schema, &mut notes);
         }
@@ -182,8 +183,9 @@ impl TablePreparer {
         Ok((Description { table: table.stored(), notes, fence, routes, excluded: table.excluded_names() }, collations))
     }
 
-    /// Returns `notes` with the extra key columns of upsert targets that a user has created. A table that was a target before counts only
-    /// if it is partitioned and empty, which is how a user replaces one. Its key may just be an outdated one.
+    /// Returns `notes` with the extra key columns of user-created upsert targets. A former target counts as
+    /// user-created only if it is partitioned and empty, as it is after a user has recreated it. Otherwise its key may
+    /// just be outdated.
     async fn adopt_keys(
         &self,
         table: &TableSpec,
@@ -214,7 +216,7 @@ impl TablePreparer {
         Ok(notes)
     }
 
-    /// Looks up the objects that a statement names in the catalog.
+    /// Queries the source's catalog for the objects that a binlog statement refers to.
     pub(crate) async fn answer(&self, question: &Question) -> Result<Facts, PrepareError> {
         let mut connection = self.connection().await?;
         let mut facts = reach::answer(&mut connection, question).await?;
@@ -263,7 +265,7 @@ impl TablePreparer {
         })
     }
 
-    /// The comments of tables, and their `sizes` if wanted.
+    /// Reads the comments of `tables` from the source and, if `sizes` is set, their estimated sizes.
     pub(crate) async fn annotations(&self, tables: &[(&str, &str)], sizes: bool) -> Result<Annotations, PrepareError> {
         let mut connection = self.connection().await?;
         let annotations = annotations::read(&mut connection, tables, sizes).await?;
@@ -290,8 +292,9 @@ impl TablePreparer {
         Err(PrepareError::Later(format!("the source is now a different server ({uuid})")))
     }
 
-    /// Creates, compares, empties or keeps the new destinations of a table that is about to be added. This happens last, because the table
-    /// may still change. Returns the lowest era whose sequence numbers are above those that they hold, and whether they keep rows.
+    /// Creates or checks the new Doris tables of a table that is being added, and applies `sink.on_existing`. This is
+    /// the last step, because the source table may change until then. Returns the lowest era whose sequence numbers
+    /// exceed those of the existing rows, and whether existing rows are kept.
     pub(crate) async fn make_targets(
         &self,
         Description { table, notes, .. }: Description,

@@ -16,7 +16,8 @@ use crate::sink::doris::claims::{Claimant, History, Ledger, Obstacle, Slot, Want
 use crate::source::liveness;
 use crate::topology::Topology;
 
-/// Every Doris table that a source table writes to or may return to, with the number of its target if it is captured.
+/// Lists each source table with its Doris tables, including detached ones that it may write to again. Only the targets
+/// of captured tables have a target number.
 pub(super) fn routes(
     topology: &Topology,
 ) -> impl Iterator<Item = (Option<TargetNo>, &QualifiedName, QualifiedName, TableMode)> {
@@ -27,7 +28,8 @@ pub(super) fn routes(
     })
 }
 
-/// Stores the databases of claims before these are written, so that a later start finds those that it must release.
+/// Saves the names of the databases in which claims are about to be written, so that a later start can find and release
+/// these claims. Returns all saved names.
 pub(super) fn remember<B: Backend>(store: &mut Store<B>, wanted: &[Wanted]) -> Result<BTreeSet<String>, RunError> {
     let mut databases: BTreeSet<String> = store.metadata(MetadataKey::ClaimDatabases)?.unwrap_or_default();
     let before = databases.len();
@@ -39,7 +41,7 @@ pub(super) fn remember<B: Backend>(store: &mut Store<B>, wanted: &[Wanted]) -> R
     Ok(databases)
 }
 
-/// The claims of a start.
+/// The claims that are checked and acquired at startup.
 pub(super) struct StartClaims {
     ledger: Arc<Ledger>,
     least_era: u32,
@@ -51,8 +53,8 @@ pub(super) struct StartClaims {
 }
 
 impl StartClaims {
-    /// Checks the claims of the stored targets. That comes before any of their loads is committed. Each of the
-    /// `routes` says whether the state has it, and has its source table, its Doris table and its mode.
+    /// Checks the claims on the stored targets. This must precede any commit of their loads. Each of the `routes` is a
+    /// tuple: whether the target is in the state, source table, Doris table, mode.
     pub(super) async fn resume<B: Backend>(
         (config, client, claimant): (&Config, &Arc<DorisClient>, Claimant),
         store: &mut Store<B>,
@@ -81,8 +83,8 @@ impl StartClaims {
         Ok(Self { ledger, least_era, client: Arc::clone(client), new, unstored })
     }
 
-    /// Claims the other targets. Returns the predecessors that own some: pipelines with the same name, server and source
-    /// table, whose state was lost.
+    /// Claims the new targets. Returns the predecessors that still own some of them. A predecessor is a pipeline with
+    /// the same name, server and source table, whose state was lost.
     async fn acquire(&mut self) -> Result<BTreeSet<u64>, RunError> {
         self.new.retain(|wanted| !self.ledger.has_won(wanted));
         let mut acquired = self.ledger.acquire(&self.new).await?;
@@ -96,7 +98,7 @@ impl StartClaims {
         acquired.refusal().map_or(Ok(predecessors), Err)
     }
 
-    /// Retires predecessors, and claims what they had.
+    /// Retires the predecessor pipelines, and claims the targets that they owned.
     async fn succeed(&mut self, predecessors: BTreeSet<u64>) -> Result<(), RunError> {
         for pipeline in predecessors {
             tracing::info!(
@@ -112,8 +114,8 @@ impl StartClaims {
         Err(RunError::away("another new pipeline with the same name has claimed the targets"))
     }
 
-    /// Claims the other targets, and then lets `prepare` create, check or empty them. Raises the lowest era that it returns above those of
-    /// earlier owners.
+    /// Claims the new targets, then calls `prepare` to create, check or empty them. The minimum era that `prepare`
+    /// returns is raised above the eras of the targets' earlier owners.
     pub(super) async fn claim_and_prepare<T>(
         &mut self,
         (config, source): (&Config, &ConnectOptions),
@@ -141,7 +143,7 @@ impl StartClaims {
         prepared.map(|(least_era, rest)| (least_era.max(self.least_era), rest))
     }
 
-    /// Returns the ledger, set to the era that the start has chosen.
+    /// Returns the pipeline's set of claims, updated with the era that the start has chosen.
     pub(super) fn into_ledger(self, era: u32) -> Arc<Ledger> {
         self.ledger.set_era(era);
         self.ledger

@@ -1,6 +1,7 @@
-//! Searches Doris for the clear text of columns that are hidden now, so that `status` can report it.
+//! Searches Doris for clear text in columns that are now masked or excluded, so that `status` can report it.
 //!
-//! A rebuild replaces what the source still has. The rest exists only in Doris, so the user decides about it.
+//! A rebuild replaces only the rows that the source still has. Other data exists only in Doris, so the user decides
+//! whether to delete it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +22,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct ClearTextSearch {
-    /// `None` until they are read from the state.
+    /// The target columns that may still contain clear text. `None` until the list is read from the state.
     exposures: Option<Vec<Exposure>>,
     /// When the last search ended.
     ended: Option<Instant>,
@@ -49,7 +50,7 @@ async fn search(client: &DorisClient, exposure: &Exposure, is_gone: bool) -> Res
             continue;
         };
         let rows = RowSet::new((database, table), mode, shard.as_deref().filter(|_| table == target));
-        // A table that was taken over may have no sequence numbers.
+        // A table that millstream replaced, but did not create, may have no sequence numbers.
         let has_any = match client.has_any(rows.up_to(Some(*up_to)).matching(&has_value)).await {
             Err(e) if !e.is_retryable() && table != target => client.has_any(rows.matching(&has_value)).await?,
             result => result?,
@@ -78,7 +79,7 @@ impl ClearTextSearch {
         self.exposures().iter().filter(|exposure| is_changing(exposure, topology)).count()
     }
 
-    /// Whether a result is missing or out of date.
+    /// Whether the search result is missing or out of date.
     pub(crate) fn is_busy(&self, topology: &Topology) -> bool {
         !self.exposures().is_empty() && (self.ended.is_none() || self.changing != self.changing_now(topology))
     }
@@ -110,7 +111,8 @@ impl ClearTextSearch {
     }
 }
 
-/// Returns the exposures that are left. Each comes with whether its target is changing, and whether its source is gone.
+/// Returns the exposures that may still have clear text. Each job is a tuple: the exposure, whether its target is being
+/// changed, and whether its source table is no longer part of the pipeline.
 async fn search_all(client: Arc<DorisClient>, jobs: Vec<(Exposure, bool, bool)>) -> Vec<Exposure> {
     let mut left = Vec::new();
     for (mut exposure, is_changing, is_gone) in jobs {

@@ -1,6 +1,6 @@
-//! Removes the rows of a table that the source has dropped or renamed, whether the stream or a start finds that.
+//! Removes from Doris the rows of a source table that was dropped or renamed. Used by the stream and at startup.
 //!
-//! Nothing is stored before the rows are removed, so a run that ends meanwhile finds the table gone again.
+//! The drop or rename is saved only after the rows are removed, so the next run repeats an interrupted removal.
 
 use millstream_doris_sink::client::{Copied, RowSet};
 use millstream_doris_sink::merged::SHARD;
@@ -32,26 +32,27 @@ use crate::topology::{SourceTable, Topology};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate<'n> {
     Dropped,
-    /// With the new name, if that is captured.
+    /// Contains the new name, if the configuration captures that name.
     Renamed(Option<&'n QualifiedName>),
-    /// The binlog does not show which. It may have been renamed to any of these new tables.
+    /// The binlog does not show what happened. The table may have been dropped, or renamed to any of these new tables.
     Unknown(&'n [TableKey]),
 }
 
-/// What is to be removed from the upsert targets of a table that is gone.
+/// The plan for removing a dropped or renamed table's rows from its upsert targets.
 pub(super) struct Removal<'a> {
     config: &'a Config,
     source: &'a QualifiedName,
-    /// Each with its shard name in a merged table, and its last load.
+    /// The affected Doris tables, each with the shard name (in a merged table) and the label of its last load.
     targets: Vec<(QualifiedName, Option<String>, Option<Label>)>,
-    /// The time for `keep_deleted`.
+    /// The deletion time that `keep_deleted` writes to the rows.
     mark: String,
     kept_up_to: Option<i64>,
     case: NameCase,
     fate: Fate<'a>,
-    /// The table that gets the kept rows of a renamed shard.
+    /// The new name of a renamed shard. Kept rows, which may exist only in Doris, are moved to its shard name.
     heir: Option<&'a QualifiedName>,
-    /// All upsert targets lose the table's rows. Otherwise only merged tables do that get them again under the new name.
+    /// Whether the rows are removed from all upsert targets. If not, they are removed only from merged tables that will
+    /// load them again under the table's new name.
     pub(super) empties: bool,
 }
 
@@ -98,7 +99,8 @@ impl<'a> Removal<'a> {
         self.config.routes.shard_of((&heir.database, &heir.table), (&table.database, &table.table), self.case)
     }
 
-    /// The event that gives the kept rows to the shard's new name. It must be stored before they are moved.
+    /// Returns the event that assigns a renamed shard's kept rows to its new name. Store the event before moving the
+    /// rows.
     pub(super) fn inheritance<B: Backend>(
         &mut self,
         store: &Store<B>,
@@ -107,7 +109,7 @@ impl<'a> Removal<'a> {
         let Some(heir) = self.heir.filter(|_| !self.is_empty()) else { return Ok(None) };
         let new = || DetachedTable::new(heir, Vec::new(), TableNotes::default(), statement);
         let mut renewal = store.renewal(&heir.database, &heir.table)?.unwrap_or_else(new);
-        // The rows or deletes of an earlier shard of that name could win against the moved ones.
+        // Rows or deletes from an earlier shard with that name could have higher sequence numbers than the moved rows.
         if renewal.gone || !renewal.columns.is_empty() || renewal.statement != statement {
             self.heir = None;
             return Ok(None);
@@ -137,7 +139,8 @@ impl<'a> Removal<'a> {
                     .map(|heir| claims.claimant.wants(self.config, (heir, table, TableMode::Upsert), History::New)),
             );
             let is_free = obstacles(client, &wanted, |_| false).await.map_err(unanswered)?.is_empty();
-            // Unless the stream shows a DROP, the rows may come again under another name.
+            // Unless the binlog shows a DROP, the rows may be loaded again under another name, and are missing until
+            // then.
             if self.fate != Fate::Dropped {
                 Box::pin(reset_freshness(self.config, &table.to_string())).await?;
             }
@@ -153,7 +156,7 @@ impl<'a> Removal<'a> {
         Ok(())
     }
 
-    /// `heir` is the shard that gets the kept rows.
+    /// Removes `rows` from one Doris table. `heir` is the shard name to which kept rows are copied first.
     async fn remove(&self, client: &DorisClient, rows: RowSet<'_>, heir: Option<String>) -> Result<(), SinkError> {
         let RowSet { database, table, shard, .. } = rows;
         let Some(found) = client.describe_table(database, table).await? else { return Ok(()) };
@@ -163,12 +166,12 @@ impl<'a> Removal<'a> {
         let has_marks = found.columns.iter().any(|column| column.name == DELETED_AT);
         let is_dropped = self.empties && !matches!(self.fate, Fate::Unknown([_, ..]) if shard.is_some());
         let reason = if is_dropped { Reason::RemovedInSource } else { Reason::Reshaped };
-        // If a shard was dropped and not renamed, none of its rows comes again.
+        // The shard may have been dropped rather than renamed. Its rows would then never be loaded again.
         let may_be_dropped = matches!(self.fate, Fate::Unknown(_)) && !is_dropped && (has_marks || !self.empties);
         let kept_up_to = if may_be_dropped { Some(i64::MAX) } else { self.kept_up_to };
         let mut archive =
             Archive { has_marks, mark: has_marks.then_some(&self.mark), kept_up_to, ..Archive::default() };
-        // Another table may get the old name, and overwrite the marked rows.
+        // Another table may reuse the old name, and overwrite the rows that `keep_deleted` has marked as deleted.
         if has_marks && matches!(self.fate, Fate::Renamed(_)) {
             let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", kept_up_to.unwrap_or(-1));
             rescue(client, (rows.matching(&is_kept), &found.columns), heir.as_deref()).await?;
@@ -181,7 +184,8 @@ impl<'a> Removal<'a> {
         let Some(permit) = grant(reason, archive) else { return Ok(()) };
         if shard.is_none() {
             match empty(client, database, table, permit).await {
-                // The stream waits here, and deleting the rows needs only a majority of the replicas.
+                // Fall back to DELETE, which needs only a majority of the replicas, because the stream is blocked
+                // meanwhile.
                 Err(e) if e.lacks_backends() => {}
                 result => return result,
             }
@@ -190,7 +194,7 @@ impl<'a> Removal<'a> {
     }
 }
 
-/// Copies kept rows to the shard `heir`, or else to a dated table.
+/// Copies rows that must be kept to the shard `heir` or, without one, to a backup table with the date in its name.
 async fn rescue(
     client: &DorisClient,
     (mut rows, all): (RowSet<'_>, &[ExistingColumn]),

@@ -1,7 +1,8 @@
 //! Notices that a restart of the source has emptied the captured MEMORY tables.
 //!
-//! A server logs this when each table is next opened, so they are opened here. MySQL 8 logs nothing if a query of the table's
-//! statistics comes first. There, each start also compares these tables with the source, and a restart of the source causes a start.
+//! The server writes the emptying to the binlog when a table is next opened, so this module opens the tables. MySQL 8
+//! logs nothing if the table's statistics are queried first. On such a server, a source restart therefore starts a new
+//! attempt, and every attempt compares the targets of MEMORY tables with the source.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,8 @@ use crate::schema::storage;
 /// The interval of pings, and of attempts to connect.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Returns after a restart that the source may not log. A restart is noticed as the end of an idle connection.
+/// Returns after a source restart that may have emptied MEMORY tables without a binlog event. A restart is detected by
+/// the loss of an idle connection.
 pub(crate) async fn watch(preparer: Arc<TablePreparer>) {
     let mut last_seen = None;
     while let Err(e) = Box::pin(open_and_wait(&preparer, &mut last_seen)).await {

@@ -207,14 +207,14 @@ async fn beside(
     }
 }
 
-/// Puts the stored table states on the board, until the main loop updates them.
+/// Publishes the stored table states for `status`, until the main loop updates them.
 fn show_stored<B: Backend>(store: &Store<B>, board: &Board) {
     if let Some(tables) = store.read().ok().flatten().and_then(|state| control::stored_tables(store, &state).ok()) {
         board.set_tables(tables);
     }
 }
 
-/// Reports why an attempt has ended: as an outage, where a server is the cause.
+/// Reports why an attempt has ended. An error from the source or from Doris is reported as an outage of that server.
 fn report_retry(board: &Board, error: &RunError, pause: Duration) {
     let mut causes = core::iter::successors(error.source(), |cause| (*cause).source());
     let sides = if error.source().is_some_and(|cause| cause.is::<millstream_doris_sink::SinkError>()) {
@@ -277,7 +277,7 @@ async fn attempts<B: Backend>(
         };
         if core::mem::take(&mut session.is_planned_restart) {
             session.board.interrupted((&carried.total).into());
-            // Keeps a start that cannot begin its replay from spinning.
+            // The pause prevents a busy loop if the next attempt cannot begin its binlog replay either.
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         }

@@ -24,12 +24,12 @@ use crate::sink::doris::observed::Observed;
 use crate::sink::sequence::era_above;
 use crate::verify::kept;
 
-/// Describing a table fails only for a privilege, or because of the cluster.
+/// Converts an error from describing a Doris table. The cause is either a missing privilege or a cluster problem.
 fn unread(e: SinkError) -> RunError {
     if e.is_auth() { failed(e) } else { crate::sink::unanswered(e) }
 }
 
-/// The source table of each target.
+/// Pairs each target with its source table.
 pub(super) fn with_sources<'t>(
     tables: &'t [TableSpec],
     targets: impl Iterator<Item = &'t StoredTarget>,
@@ -45,7 +45,7 @@ fn log_progress(done: usize, of: usize) {
     }
 }
 
-/// The stored `targets` whose tables no longer fit, each with the reason. Changes nothing.
+/// The stored `targets` whose Doris tables are missing or incompatible, each with the reason. Changes nothing.
 pub(crate) async fn unfit_targets(
     (config, client): (&Config, &DorisClient),
     (tables, pending): (&[TableSpec], &PendingChanges),
@@ -85,8 +85,8 @@ pub(crate) struct NewRoute<'t> {
     pub(crate) mode: TableMode,
 }
 
-/// Creates, empties or keeps the tables of new targets. Returns the lowest era allowed, and the shards that do not fit their merged table,
-/// by index and with the reason. `all_notes` are those of the source tables.
+/// Creates, empties or keeps the tables of new targets. Returns the lowest era allowed, and the shards that do not fit
+/// their merged table, by index and with the reason. Updates the source tables' notes in `all_notes`.
 pub(crate) async fn prepare_targets(
     (config, client): (&Config, &DorisClient),
     (targets, annotations): (&[NewRoute<'_>], &Annotations),
@@ -158,7 +158,7 @@ pub(crate) async fn prepare_targets(
     Ok((floor.max(shard_floor), unfit))
 }
 
-/// Withdraws the published watermark of a table that is about to lack rows.
+/// Resets a table's watermark in `ms_freshness`, because the table is about to be incomplete.
 pub(super) async fn reset_freshness(config: &Config, table: &str) -> Result<(), RunError> {
     let Some(database) = config.recovery().freshness_database.clone() else { return Ok(()) };
     let Some(client) = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))? else {
@@ -178,7 +178,8 @@ async fn changed_in_doris(client: &DorisClient, target: Target<'_>, table: &str)
         .then(|| format!("{database}.{table} was changed in Doris: {}", differences.join("; "))))
 }
 
-/// Returns the highest sequence number of the rows that stay.
+/// Empties an existing Doris table or keeps its rows, as `rows` says. Returns the highest sequence number among the
+/// kept rows.
 async fn use_table(
     (config, client): (&Config, &DorisClient),
     target: &NewRoute<'_>,

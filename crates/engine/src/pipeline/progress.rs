@@ -11,7 +11,7 @@ use crate::status::{Overview, Phase, Time};
 use crate::text::{count, one_line};
 
 const TICK: Duration = Duration::from_millis(500);
-/// How often the source is asked while the stream is not read, or sizes of tables are missing.
+/// How often the source is probed for status data while the stream is blocked or table sizes are unknown.
 const PROBE: Duration = Duration::from_secs(4);
 
 /// The interval between progress log lines in a phase.

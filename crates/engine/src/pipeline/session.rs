@@ -25,7 +25,7 @@ use crate::{http, preflight};
 pub(crate) struct RunContext {
     pub(crate) control: Control,
     pub(crate) rate: RowRate,
-    /// Chunk readers.
+    /// The number of snapshot chunk readers.
     pub(crate) workers: usize,
     /// The transaction that cannot be replicated: the stream ends before it.
     pub(crate) barrier: Option<TxnId>,
@@ -33,13 +33,14 @@ pub(crate) struct RunContext {
     pub(crate) bad_values: error_log::Counts,
     /// This process has retried its quarantined targets.
     pub(crate) has_retried: bool,
-    /// The lanes whose bulk loads Doris has rejected as too large, where they could not be made smaller.
+    /// Targets for which bulk loads are disabled, because Doris rejected a load as too large and it could not be made
+    /// smaller. A merged table is listed under its first shard.
     pub(crate) without_bulk: BTreeSet<TargetNo>,
     /// The last attempt ended on purpose, so the next one starts at once.
     pub(crate) is_planned_restart: bool,
-    /// The counters of cascade rounds.
+    /// The counters for repairs of foreign key cascades.
     pub(crate) cascades: CascadeStatus,
-    /// The host of the source that the last loop read from.
+    /// The source host that the most recent attempt read from.
     source: watch::Sender<Option<ConnectOptions>>,
     _services: JoinSet<()>,
     began: Instant,

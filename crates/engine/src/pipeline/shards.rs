@@ -1,5 +1,5 @@
-//! Prepares the shards of merged tables: creates or grows their tables, and applies
-//! `sink.on_existing` to each shard.
+//! Prepares merged tables for new shards: creates the tables or adds and widens columns, and applies `sink.on_existing`
+//! to each shard.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +27,7 @@ use crate::verify::kept;
 /// How long one attempt waits for a schema change job. The next one finds the job again.
 const JOB_WAIT: Duration = Duration::from_secs(10);
 
-/// A shard whose table is to be prepared.
+/// A new shard whose merged table must be prepared.
 pub(super) struct PlannedShard<'t> {
     /// Its index among the new targets.
     pub(super) index: usize,
@@ -42,13 +42,14 @@ pub(super) fn failed(e: SinkError) -> RunError {
         .with_source(e)
 }
 
-/// For `on_existing = "truncate"`.
+/// The permit to delete existing rows under `on_existing = "truncate"`.
 pub(super) fn permit_to_truncate() -> Result<Permit<'static>, RunError> {
     let archive = Archive { kept_up_to: Some(i64::MAX), ..Archive::default() };
     grant(Reason::Requested, archive).ok_or_else(|| impossible("existing rows may not be removed on request"))
 }
 
-/// Creates or grows the merged tables. Returns the lowest era allowed, and adds the shards that do not fit to `unfit`.
+/// Creates the merged tables, or adds and widens their columns. Returns the lowest era allowed, and adds the shards
+/// that do not fit to `unfit`.
 pub(super) async fn prepare(
     (config, client): (&Config, &DorisClient),
     shards: &[PlannedShard<'_>],
@@ -68,7 +69,7 @@ pub(super) async fn prepare(
             None => create(client, merged, new.len()).await?,
         };
         let mode = if found.table.sequence_type.is_some() { Mode::Upsert } else { Mode::Append };
-        // A table without sequence numbers fits no shard.
+        // The query fails for a table without sequence numbers. Such a table is incompatible with every shard anyway.
         let has_rows = match client.max_sequence(database, table, mode).await {
             Err(e) if e.is_retryable() => return Err(failed(e)),
             greatest => greatest.is_ok_and(|greatest| greatest.is_some()),
@@ -84,7 +85,7 @@ pub(super) async fn prepare(
     Ok(floor)
 }
 
-/// What is wrong with the table of a shard that was loaded before.
+/// Why an existing shard can no longer load into its merged table, if that table was dropped or altered in Doris.
 pub(super) fn changed(plan: &TargetTable, found: Option<&FoundTable>) -> Option<String> {
     let name = format!("{}.{}", plan.database, plan.table);
     let Some(found) = found else { return Some(format!("{name} no longer exists in Doris")) };
@@ -109,7 +110,7 @@ async fn describe(client: &DorisClient, plan: &TargetTable) -> Result<FoundTable
     found.ok_or_else(|| RunError::away(format!("{}.{} is not visible in Doris", plan.database, plan.table)))
 }
 
-/// Makes the table fit a new shard, or says why that is not possible.
+/// Adds or widens the columns that a new shard needs. Returns the reason if that is not possible.
 async fn grow(client: &DorisClient, plan: &TargetTable, found: &mut FoundTable) -> Result<Option<String>, RunError> {
     let differences = match plan.growth(found) {
         Ok(steps) if steps.is_empty() => return Ok(None),
@@ -124,7 +125,8 @@ async fn grow(client: &DorisClient, plan: &TargetTable, found: &mut FoundTable) 
     Ok((!differences.is_empty()).then(|| does_not_fit(plan, &differences)))
 }
 
-/// Applies `sink.on_existing` to a new shard. Returns the lowest era whose numbers are above those of its rows.
+/// Applies `sink.on_existing` to a new shard. Returns the lowest era whose sequence numbers exceed those of the shard's
+/// existing rows.
 async fn existing_rows(
     (config, client): (&Config, &DorisClient),
     PlannedShard { name, plan, spec, .. }: &PlannedShard<'_>,

@@ -18,10 +18,11 @@ use crate::reason::StopReason;
 use crate::standby::{DirectoryLock, Member, blocking};
 use crate::status::Side;
 
-/// How long a stop that is overdue waits for the store, to spare a standby the rest of the lease.
+/// How long a shutdown that has timed out still tries to release the lease, so that a standby need not wait for it to
+/// expire.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// Points `config.state_dir` to the directory that this process has locked.
+/// Runs as a standby or as the active process. Sets `config.state_dir` to the directory that this process has locked.
 pub(super) async fn run(
     config: &mut Config,
     remote: &RemoteState,
@@ -80,7 +81,7 @@ impl Run<'_> {
         }
     }
 
-    /// Runs the pipeline; `None`: the lease has ended first, or is to be handed over.
+    /// Runs the pipeline. Returns `None` if the lease was lost first, or should be handed over to a standby.
     async fn work(&mut self, lease: &Lease) -> Option<Result<Report, RunError>> {
         let Self { config, options, session, member, stop, .. } = self;
         let mut store = Store::new(lease.clone());
@@ -99,7 +100,7 @@ impl Run<'_> {
     }
 }
 
-/// Drops the files of `verify` unless the pipeline ran in this directory last.
+/// Deletes the local files of `verify`, which are stale unless the pipeline last ran in this directory.
 fn move_in(seat: &DirectoryLock, store: &mut Store<Lease>) -> Result<(), RunError> {
     let was_here = store
         .metadata::<String>(MetadataKey::Worker)?

@@ -10,7 +10,8 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::status::{Board, Phase};
 
-/// How long a start may continue after a signal. It has nothing to finish, and ends more cleanly from its loop.
+/// How long startup may continue after a stop signal. Startup is safe to abort, but the shutdown is cleaner once the
+/// main loop runs.
 const START_GRACE: Duration = Duration::from_secs(5);
 
 fn listen(kind: SignalKind) -> Result<Signal, RunError> {

@@ -1,4 +1,4 @@
-//! Builds what decodes a captured table's rows, and the encoders of its targets.
+//! Builds the decoding information for a captured table's rows, and the encoders for its targets.
 
 use std::sync::Arc;
 
@@ -50,7 +50,8 @@ pub(super) fn source_of<'t>(table: Option<&'t TableSpec>, target: &StoredTarget)
     })
 }
 
-/// `visible`: the name that readers see, if the target is being rebuilt under another one.
+/// Returns the Doris table definition that a target needs. `visible` is the name that readers see, if the target is
+/// being rebuilt under another name.
 pub(crate) fn planned(
     table: Option<&TableSpec>,
     target: &StoredTarget,
@@ -72,7 +73,8 @@ pub(crate) fn encode_options(config: &Config) -> EncodeOptions {
     EncodeOptions { invalid_date, format: doris.format, binary: doris.binary, string_limit: doris.string_limit }
 }
 
-/// Builds the output of a target for the rows of `table`, starting at `at`. It has no group yet.
+/// Builds a target's encoder and batch for the rows of `table`, starting at `at`. The caller assigns the target to a
+/// group.
 pub(crate) fn output(
     config: &Config,
     pipeline: u64,
@@ -88,7 +90,8 @@ pub(crate) fn output(
         mapping.tolerate_faults();
     }
     let schema = mapping.schema();
-    // Kept rows outlive the snapshot, so a delete must reach Doris even if the snapshot has not come to its row.
+    // The snapshot does not remove rows that Doris already had, so a delete must be sent even if the snapshot has not
+    // reached its key.
     let gets_old_rows = mode == TableMode::Upsert
         && at.done.is_empty()
         && !table.is_whole()
