@@ -1,5 +1,5 @@
-//! Lets a shard rename a key or partition column before the other shards do. Until all have, it loads that column under
-//! the name that the merged table has.
+//! Lets a shard rename a key or partition column before the other shards do. Until all shards have renamed it, the
+//! shard loads that column under the name that the merged table has.
 
 use millstream_doris_sink::merged::SHARD;
 use millstream_doris_sink::table::{APPEND_SEQ, ExistingTable};
@@ -28,7 +28,7 @@ fn has(mapping: &RowMapping, name: &str) -> bool {
 }
 
 impl TableSpec {
-    /// `mapping` with the names that the merged table `sink` has.
+    /// Returns `mapping` with its aliased columns renamed to their names in the merged table `sink`.
     pub(super) fn aliased(&self, mapping: RowMapping, sink: (&str, &str)) -> RowMapping {
         self.aliases.iter().filter(|alias| (&*alias.sink.0, &*alias.sink.1) == sink).fold(mapping, |mapping, alias| {
             let mut shape = mapping.to_shape();

@@ -48,7 +48,7 @@ pub(crate) enum Rows {
     Keep,
 }
 
-/// A target that has a Doris table of its own.
+/// A target that is not a shard of a merged table.
 #[derive(Clone, Copy)]
 pub(crate) struct Target<'a> {
     pub(crate) config: &'a Config,
@@ -60,7 +60,8 @@ pub(crate) struct Target<'a> {
 }
 
 impl Target<'_> {
-    /// Decides about a new target. `layout` is the one that a new table would get.
+    /// Decides whether a new target's Doris table is created, reused, replaced or rejected. `layout` is the one that a
+    /// new table would get.
     ///
     /// # Errors
     /// The settings do not fit the source table.
@@ -108,7 +109,8 @@ impl Target<'_> {
         else {
             return Ok(None);
         };
-        // Doris requires the partition column in the key, so the partitions stay only if that key does.
+        // Doris requires the partition column in the key, so keeping the partitions means keeping the extra key
+        // columns.
         let is_partitioned = self.mode == TableMode::Upsert && found.partitions != Partitions::None;
         let further_keys = if is_partitioned { self.spec.further_keys(self.sink, found)? } else { Vec::new() };
         let (plan, further_keys) =
@@ -134,14 +136,15 @@ impl Target<'_> {
     pub(crate) fn differences(&self, found: &FoundTable) -> Result<Vec<String>, RunError> {
         let (schema, plan) = (&self.spec.schema, self.plan()?);
         let mut differences = partition::differences(&self.spec.mapping(self.sink)?, &plan, found);
-        // A kept column is distinct from an excluded column that has since reused its name.
+        // A column that Doris kept after the source dropped it is distinct from an excluded column that has since
+        // reused its name.
         let is_kept = |at: &usize| schema.columns.get(*at).is_some_and(|c| is_among(&c.name, &self.notes.all_kept()));
         let excluded: Vec<usize> = self.spec.excluded.iter().copied().filter(|at| !is_kept(at)).collect();
         differences.extend(excluded_there(schema, &excluded, &plan, found));
         Ok(differences)
     }
 
-    /// The source table, if the target has these further key columns.
+    /// Returns the table's spec with `further_keys` added to this target's key.
     pub(crate) fn with_key(&self, further_keys: &[String]) -> Result<TableSpec, RunError> {
         let mut notes = self.notes.clone();
         notes.adopt_key(self.sink, further_keys.to_vec());
@@ -160,7 +163,7 @@ pub(super) fn cannot_create(cluster: Cluster, plan: &TargetTable, layout: &Table
     names.chain(settings).reduce(|all, next| format!("{all}; {next}"))
 }
 
-/// What happens to the rows that a merged table has of a new shard.
+/// Decides what happens to existing rows in a merged table that have a new shard's name.
 ///
 /// # Errors
 /// Why the shard is rejected.
@@ -178,7 +181,8 @@ pub(crate) fn shard_rows(config: &Config, spec: &TableSpec, shard: Shard<'_>) ->
     })
 }
 
-/// Applies `sink.on_existing` to rows that are not replaced. The error has a text if the setting allows them in general.
+/// Applies `sink.on_existing` to the rows of a table that is not being replaced. The error is `None` if the setting
+/// forbids existing rows, and a message if only this table cannot keep them.
 fn rows(config: &Config, spec: &TableSpec) -> Result<Rows, Option<String>> {
     match config.existing_rows() {
         ExistingRows::Fail | ExistingRows::Replace => Err(None),

@@ -1,4 +1,4 @@
-//! Finds the columns that Doris has in clear text and that a changed configuration hides.
+//! Finds the columns that Doris has in clear text and that a changed configuration masks or excludes.
 
 use super::reshape::Reshaped;
 use crate::checkpoint::exposure::Exposure;
@@ -6,7 +6,7 @@ use crate::checkpoint::{PendingChanges, StoredTarget, TableNotes};
 use crate::config::{Config, NameCase};
 use crate::schema::hidden::is_among;
 
-/// Those of `columns` that only the second configuration hides. It needs no schema.
+/// Returns the `columns` that the second configuration masks or excludes, but the first does not. Needs no schema.
 pub(crate) fn newly_hidden(
     configs: [&Config; 2],
     case: NameCase,

@@ -33,7 +33,7 @@ impl<'s> MergedTable<'s> {
     /// For each shard, why it does not fit, if so. `found` is the table in Doris; without one, it is created first.
     ///
     /// # Errors
-    /// No shard can be loaded.
+    /// The table cannot be created, or the existing table is not a merged table.
     pub(crate) fn decide(
         &self,
         cluster: Cluster,
@@ -57,8 +57,9 @@ impl<'s> MergedTable<'s> {
     }
 }
 
-/// The definition that most of `shards` have, so that an odd one does not keep all others out, and the index of the
-/// first such shard. Doris can widen other types later, but decimals must hold every shard's scale from the start.
+/// Returns the most common definition among `shards`, and the index of the first shard with it. This keeps one unusual
+/// shard from making all others incompatible. Decimals are widened for all shards now; Doris can widen other types
+/// later.
 fn definition(shards: &[&TargetTable]) -> Option<(usize, TargetTable)> {
     let mut distinct: Vec<(usize, &TargetTable, usize)> = Vec::new();
     for (index, shard) in shards.iter().enumerate() {

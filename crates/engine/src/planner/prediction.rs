@@ -58,7 +58,7 @@ pub(crate) struct Prediction<'p> {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Predictions {
-    /// By Doris table and source table.
+    /// The prediction for each target, keyed by Doris table and source table.
     fates: BTreeMap<(QualifiedName, QualifiedName), Fate>,
     /// Captured tables whose present schema does not fit the configuration, each with the reason.
     pub(crate) unfit: HashMap<QualifiedName, String>,
@@ -91,7 +91,7 @@ impl Predictions {
         })
     }
 
-    /// A line for each Doris table that has an explanation. Shards with the same one share a line.
+    /// A line for each Doris table that has an explanation. Shards with the same explanation share a line.
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut rows: BTreeMap<_, Option<u64>> = BTreeMap::new();
         for prediction in self.all() {
@@ -171,7 +171,7 @@ pub(crate) struct Resumed<'r> {
     pub(crate) in_snapshot: HashSet<TargetNo>,
     /// The stream skips to the current binlog position.
     pub(crate) rebuilds_all: bool,
-    /// That is because of `source.on_purged`, so it makes no decision that needs the user.
+    /// The skip is caused by `source.on_purged`, not by a resync, so targets that need a user's decision are stopped.
     pub(crate) is_automatic: bool,
 }
 

@@ -1,5 +1,5 @@
-//! Keeps masks, exclusions and filters with their columns. Every new version of a table passes through here, whether
-//! it comes from a statement or from the catalog.
+//! Keeps masks, exclusions and filters (a table's protection) attached to their columns across renames. Every new
+//! version of a table passes through here, whether it comes from a statement or from the catalog.
 
 use millstream_binlog::TableSchema;
 
@@ -21,8 +21,8 @@ fn column_names(table: &TableSchema) -> Vec<String> {
     table.columns.iter().map(|column| column.name.clone()).collect()
 }
 
-/// Updates the protection after the columns `before` have changed to `now`. `was` has each column's old ordinal. Unless
-/// it is `exact`, any new column may be a renamed hidden column.
+/// Updates the protection after the columns `before` have changed to `now`. `was` has each column's old ordinal. If
+/// `exact` is false, any new column may be a masked or excluded column under a new name.
 pub(crate) fn follow(
     (config, case): Settings<'_>,
     (before, now): (&[String], &TableSchema),
@@ -53,7 +53,7 @@ pub(crate) fn reload(
     let mut was = Vec::from_iter(columns.iter().map(|column| position(column, before)));
     for (ordinal, old) in before.iter().enumerate().filter(|(_, old)| !is_among(old, &columns)) {
         let names = Vec::from_iter(named.iter().chain(&partitions).filter(|name| ancestry.was_called(old, name)));
-        // A wrong guess of the partition column reveals nothing, unless it is a hidden one.
+        // Guessing the partition column's new name cannot expose data, unless the column is masked or excluded.
         let is_guessed =
             has_gap && before.len() == columns.len() && is_among(old, &partitions) && !is_among(old, &named);
         let is_successor = |at: usize, column: &str| {
@@ -109,7 +109,7 @@ fn rename_candidates((name, named): (&str, &[String]), before: &[String], now: &
     Some(place.into_iter().filter(|(_, column)| !is_among(column, before)).skip(renamed).map(|(at, _)| at).collect())
 }
 
-/// The protection that a renamed or copied table inherits from `table`.
+/// The masks, exclusions and filters that a renamed or copied table inherits from `table`.
 pub(crate) fn inherited_protection(
     (config, case): Settings<'_>,
     lineage: &Lineage,
@@ -125,7 +125,7 @@ pub(crate) fn inherited_protection(
     ancestry
 }
 
-/// Guesses the origins of tables after a binlog gap.
+/// Guesses from which tables the current ones were renamed or copied during a gap in the binlog.
 ///
 /// A new table may derive from any stored table with mostly the same columns; tables that share its name prefix are
 /// preferred. A stored table that now has exactly the former columns of another may have replaced it.

@@ -28,18 +28,18 @@ pub(crate) struct Reshaped {
     /// The column names before the change.
     pub(crate) columns: Vec<String>,
     pub(crate) renames: Vec<(String, String)>,
-    /// The next swap or sweep must not leave old rows among the new ones.
+    /// The existing rows do not match the new shape, so the next table swap or sweep must not keep them.
     pub(crate) is_outdated: bool,
-    /// Its columns that have clear text and are hidden from now on.
+    /// The columns that have clear text in Doris, and are masked or excluded from now on.
     pub(crate) exposed: Vec<String>,
-    /// A hidden column would be loaded in clear text.
+    /// A previously masked or excluded column would be loaded in clear text.
     pub(crate) is_unmasked: bool,
     /// The steps to apply, or the reason why a resync is required. `None` if nothing is needed or the target starts
     /// empty.
     pub(crate) plan: Option<Result<Reshape, String>>,
 }
 
-/// `config` with the settings that a state or another process has.
+/// Returns `config` with the shape settings from the stored state or from another process.
 pub(crate) fn with_settings(config: &Config, settings: &Shaping) -> Result<Config, RunError> {
     config.with_shaping(settings).map_err(|e| {
         StopReason::StateDamaged.refused(format!(
@@ -73,7 +73,7 @@ fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode)
         |inputs: &[usize]| inputs.iter().filter_map(|at| table.schema.columns.get(*at)).any(is_timestamp);
     let zoned = |is_zoned: bool| Recipe { zone: zone.clone().filter(|_| is_zoned), ..Recipe::default() };
     let computed = |formula: &Formula| {
-        // A text literal that looks like a call can only cause a refill that was not needed.
+        // This may also match a string literal, which at worst causes an unnecessary refill.
         let calls = |function: &str| formula.canonical.to_lowercase().contains(&format!("{function}("));
         let is_corrected = config.shapes().is_legacy && formula.program.is_corrected();
         let has_old_hash = config.shapes().hash_version == Some(1) && formula.program.has_legacy_hash();
@@ -237,7 +237,8 @@ fn plan_target(
         reshaped.plan = reshaped.plan.map(|plan| plan?.for_shard(&situation));
     }
     reshaped.is_outdated &= match &reshaped.plan {
-        // A shard's sweep removes the rows outside a new filter, and leaves the marked ones.
+        // A shard's sweep removes the rows outside a new filter, and leaves those that `keep_deleted` has marked as
+        // deleted.
         Some(Ok(plan)) => plan.read == Read::Rebuild && (!is_shard || notes.keeps_rows || has_other_values),
         other => other.is_some(),
     };

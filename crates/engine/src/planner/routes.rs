@@ -12,7 +12,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
-/// The targets of a start.
+/// The targets that the configured routes produce at startup.
 #[derive(Debug, Default)]
 pub(crate) struct Routing {
     /// Every target of every table. Stored ones keep their numbers.

@@ -10,7 +10,7 @@ use crate::text::advice::argument;
 /// `empties`: the target is about to be emptied.
 ///
 /// # Errors
-/// The name is invalid, or the rows in Doris have another one, so that each would be there twice.
+/// The name is invalid, or the rows in Doris have a different shard name, so every row would be duplicated.
 pub(crate) fn name_shard(
     (config, case): (&Config, NameCase),
     (source, sink): (&(String, String), &(String, String)),

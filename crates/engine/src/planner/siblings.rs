@@ -1,5 +1,5 @@
-//! Keeps excluded and replaced columns hidden in a new shard. If it lacks such a column, it may have it under another
-//! name, so it is treated as if one of the other shards had been altered without the binlog saying how.
+//! Keeps excluded and masked columns hidden in a new shard. A shard that lacks such a column may have it under another
+//! name. It is therefore treated like a copy of another shard that was altered by an unknown statement.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ struct Sibling {
     shaped: ColumnHistory,
 }
 
-/// The distinct definitions among the shards of a table's merged targets.
+/// The distinct table definitions among the shards that share a merged table with a given source table.
 #[derive(Default)]
 pub(crate) struct Siblings(Vec<Sibling>);
 
@@ -51,7 +51,7 @@ impl Siblings {
         (holders, columns.into_iter().cloned().collect())
     }
 
-    /// Notes the columns of a new shard that may hold hidden values.
+    /// Records in `notes` which columns of a new shard may be masked or excluded columns under another name.
     pub(crate) fn protect(&self, config: &Config, case: NameCase, schema: &TableSchema, notes: &mut TableNotes) {
         let table = (&*schema.database, &*schema.table);
         let columns: Vec<String> = schema.columns.iter().map(|column| column.name.clone()).collect();
@@ -69,7 +69,7 @@ impl Siblings {
             let histories: Vec<&ColumnHistory> = holders.iter().map(|holder| &holder.shaped).collect();
             notes.shaped.inherit(name, &histories, &known, schema);
         }
-        // The new shard may also have both a retired column and the column that reuses its name.
+        // The new shard may also have both a hidden column that was renamed and a new column with the old name.
         let mut ancestry = Ancestry::default();
         for Sibling { shaped, excluded, .. } in &self.0 {
             ancestry.learn(shaped, (config.table_rules.excluded_names(table.0, table.1, case), excluded));

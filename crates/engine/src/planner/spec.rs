@@ -44,14 +44,14 @@ pub(crate) struct TableSpec {
     pub(crate) defaults: Arc<[ColumnDefault]>,
     /// Ordinals of columns that no target gets, ascending.
     pub(crate) excluded: Vec<usize>,
-    /// It needs a full table scan, because it cannot be read in chunks.
+    /// The table needs a full table scan, because it cannot be read in chunks.
     whole: bool,
-    /// How its server compares names.
+    /// Whether the source compares table names case-sensitively.
     pub(crate) case: NameCase,
     /// The shape of each target, or why its settings do not fit. Empty if the table has no shape settings.
     shapes: Vec<((String, String), Bound)>,
     values: config::TableValues,
-    /// Its merged targets, each with its shard name there.
+    /// The merged tables that this table is routed to, each with its shard name.
     shards: Vec<((String, String), String)>,
     pub(super) aliases: Vec<Alias>,
     /// The partitioning of each target. Empty if the configuration has no `partition`, and no target has further key
@@ -133,7 +133,7 @@ impl TableSpec {
         sinks.try_for_each(|sink| self.mapping((&sink.0, &sink.1)).map(drop))
     }
 
-    /// The table in Doris that the rows of `mapping` need under this name.
+    /// Builds the definition of the Doris table `database.table` for the rows of `mapping`.
     pub(crate) fn plan(
         &self,
         mapping: &RowMapping,
@@ -146,12 +146,12 @@ impl TableSpec {
         Ok(if self.shard((database, table)).is_some() { plan.merged() } else { plan })
     }
 
-    /// Its shard name in a target, if that is a merged table.
+    /// This table's shard name in `sink`, if `sink` is a merged table.
     pub(crate) fn shard(&self, sink: (&str, &str)) -> Option<&str> {
         self.shards.iter().find(|((database, table), _)| (&**database, &**table) == sink).map(|(_, name)| &**name)
     }
 
-    /// How the values of its mapped rows are stored.
+    /// The rules for converting the values of `mapping` for the sink.
     pub(crate) fn values(&self, mapping: &RowMapping) -> ValueRules {
         values::rules(&self.values, (&self.schema, &self.defaults), mapping)
     }
@@ -193,7 +193,7 @@ impl TableSpec {
         Unseen::of(&self.schema, &self.defaults)
     }
 
-    /// Whether it needs a full table scan, because it cannot be read in chunks.
+    /// Whether the table needs a full table scan, because it cannot be read in chunks.
     pub(crate) const fn is_whole(&self) -> bool {
         self.whole
     }
@@ -276,8 +276,8 @@ pub(crate) fn follow_configuration(
     core::mem::replace(&mut notes.keeps_deleted, keeps_deleted) != keeps_deleted || is_pruned
 }
 
-/// The targets of one table, each with its mode. `is_history` says whether a target is an append target that is not to be emptied:
-/// under `sink.keyless = "append"` it stays one when its table gets a key.
+/// The targets of one table, each with its mode. `is_history` says whether a target is an append target that is not to
+/// be emptied. Under `sink.keyless = "append"`, such a target keeps its mode when a key is added to its source table.
 pub(crate) fn targets_of(
     config: &Config,
     schema: &TableSchema,

@@ -20,7 +20,7 @@ use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::hidden::is_among;
 use crate::schema::trusted_key;
 
-/// How to use a setting that needs a column which the stream has not seen yet.
+/// The advice for a setting that refers to a column whose DDL statement the stream has not reached yet.
 pub(super) const CATCH_UP: &str = "The source has changed the table's columns since the last run. First run `millstream run \
                                    -c FILE --until current` with the earlier settings, then change them";
 
@@ -39,14 +39,14 @@ pub(crate) struct Start<'a> {
     pub(crate) empties_silently: bool,
 }
 
-/// The tables and targets of a start.
+/// The tables and targets with which an attempt starts.
 #[derive(Debug, Default)]
 pub(crate) struct StartPlan {
     /// The tables that are captured from the first event on. Stored ones have their stored schema.
     pub(crate) tables: Vec<TableSpec>,
     pub(crate) routing: Routing,
     pub(crate) case: NameCase,
-    /// Those of `tables` whose schema the state does not have, or only in part.
+    /// The entries of `tables` whose schema is missing from the state or incomplete there.
     pub(crate) unstored: BTreeSet<TableKey>,
     /// New tables of a pipeline that has run before. The main loop adds them individually.
     pub(crate) appeared: Vec<TableKey>,
@@ -59,7 +59,7 @@ pub(crate) struct StartPlan {
     pub(crate) vanished: Vec<TableKey>,
     /// Stored tables whose rows can no longer be identified as before, and why.
     pub(crate) unfit: Vec<(TableKey, String)>,
-    /// Tables with a trusted key that nothing has checked for duplicates yet.
+    /// Tables whose configured key has no unique index and has not been checked for duplicates yet.
     pub(crate) unproved: Vec<TableSchema>,
     keys: BTreeMap<TableKey, NewKey>,
 }
@@ -214,7 +214,7 @@ impl StartPlan {
                 continue;
             }
             table.key_codec(&catalog.collations).map_err(|e| rejected(e.to_string()))?;
-            // For a new pipeline, preflight has done this.
+            // For a new pipeline, preflight has already checked the key for duplicates.
             if past == StartMode::Dropped && trusted_key::is_trusted(table.index.as_deref()) {
                 self.unproved.push(table.schema.clone());
             }
@@ -263,7 +263,7 @@ impl StartPlan {
     }
 }
 
-/// Lets the settings name columns that the table gets only later in the binlog.
+/// Allows the settings to refer to columns that are added or renamed later in the binlog.
 fn await_columns(start: Start<'_>, (stored, now): (&TableSchema, &TableSchema), notes: &mut TableNotes) {
     let (table, case) = (name(stored), start.catalog.case);
     notes.shaped.await_columns(&start.config.protection(table, &notes.shaped.origins, case).named(), (stored, now));

@@ -1,4 +1,5 @@
-//! The planner's decision for every `on_existing`, condition of the Doris table, mode, way of reading, and shard.
+//! Tests the planner's decision for each `on_existing` value, Doris table condition, target mode and snapshot method,
+//! and for shards.
 
 use std::path::Path;
 

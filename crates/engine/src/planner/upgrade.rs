@@ -1,7 +1,7 @@
-//! Completes a table that an earlier release stored.
+//! Fills in the missing parts of a table schema that an earlier release stored.
 //!
-//! Such a table lacks its default collation, and which columns are `TINYINT(1)`. Its labels and defaults came from `information_schema`, so they have `?`
-//! in place of 4-byte characters.
+//! Such a table lacks its default collation, and which columns are `TINYINT(1)`. Its ENUM and SET labels and defaults
+//! came from `information_schema`, so they have `?` in place of 4-byte characters.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub(crate) fn is_outdated(table: &StoredTable) -> bool {
     !matches!(table.defaults.last(), Some(ColumnDefault::TableCollation(_)))
 }
 
-/// Adds the scales of `FLOAT(M,D)` and the ZEROFILL widths, if `table` has none. Returns whether it has any then.
+/// Adds the scales of `FLOAT(M,D)` and the ZEROFILL widths, if `table` has none. Returns whether any were added.
 pub(crate) fn add_formats(table: &mut StoredTable, catalog: &CatalogTable) -> bool {
     if formats(&catalog.defaults).is_empty() || !formats(&table.defaults).is_empty() {
         return false;
@@ -42,7 +42,7 @@ pub(crate) fn complete(table: &mut StoredTable, catalog: &CatalogTable) -> bool 
         let mut now = catalog.schema.columns.iter().zip(&catalog.defaults);
         let Some((now, exact_default)) = now.find(|(now, _)| now.name == column.name) else { continue };
         if let (Some(stored), Some(exact)) = (labels(&column.ty), labels(&now.ty)) {
-            // The catalog may have more labels by now.
+            // The catalog may have more ENUM or SET labels by now.
             let fixed =
                 |(at, label): (usize, &String)| exact.get(at).filter(|e| is_garbled(label, e)).unwrap_or(label).clone();
             let fixed: Arc<[String]> = stored.iter().enumerate().map(fixed).collect();
