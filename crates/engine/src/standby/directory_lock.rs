@@ -1,4 +1,4 @@
-//! Locks a local directory for each process. It contains the control socket and temporary files.
+//! Locks a local directory for each process. The directory contains the control socket and temporary files.
 
 use std::fs::{File, TryLockError};
 use std::io;

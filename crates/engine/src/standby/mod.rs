@@ -1,5 +1,5 @@
-//! Coordinates several processes of one pipeline (`state.url`): when a standby takes over, and when the owner releases
-//! its lease.
+//! Coordinates several processes of one pipeline (`state.url`): when a standby takes over, and when the active process
+//! (the owner) releases its lease.
 //!
 //! Exactly-once delivery does not depend on this module. The conditional writes in `checkpoint::remote` guarantee it,
 //! whichever process starts and whenever it starts.
@@ -36,7 +36,7 @@ pub(crate) struct Member {
     seat: DirectoryLock,
     board: Board,
     reach: watch::Receiver<Reach>,
-    /// The offer that this process publishes as a standby. `standbys` has the offers of the others.
+    /// This process's announcement that it is ready to take over. `standbys` has those of the other processes.
     offer: watch::Sender<Option<Offer>>,
     standbys: watch::Receiver<Vec<Offer>>,
     /// Whether connectivity probes are enabled.
@@ -45,8 +45,8 @@ pub(crate) struct Member {
     has_seen: bool,
     /// The version of the state's shape settings when this process first saw them.
     first_shaping: Option<u64>,
-    /// No handover is requested before this time. Set after handing over because of a server that still accepts
-    /// connections, since the problem may affect every machine.
+    /// This process requests no handover before this time. Set when it has handed over after an outage although its own
+    /// connectivity probes succeeded, because such a problem may affect every machine.
     cooldown_until: Option<Instant>,
     _services: JoinSet<()>,
 }

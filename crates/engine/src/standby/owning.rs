@@ -1,5 +1,5 @@
-//! The owner's side of a takeover. It reports the waiting standbys, and releases the lease if it hangs or if only a
-//! standby can reach a server.
+//! The active process's side of a takeover. It reports the waiting standbys, and releases the lease if it hangs or if
+//! only a standby can reach a server.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use crate::status::{Board, Overview, Ownership, Phase, Role, Side, Time};
 const TICK: Duration = Duration::from_millis(100);
 /// How long a server must be unreachable before a handover, in lease periods.
 const OUTAGE_LEASES: u32 = 2;
-/// How long a process refrains from requesting the pipeline back if its problem may affect every machine, in lease
-/// periods.
+/// For how many lease periods after a handover a process does not ask for the pipeline back, if the outage may affect
+/// every machine.
 const COOLDOWN_LEASES: u32 = 40;
 
 impl Member {
@@ -47,7 +47,7 @@ impl Member {
 
     fn cut_off_from(&self, summary: &Overview) -> Option<&'static str> {
         let (reach, patience) = (self.reach.borrow(), self.head.lease.saturating_mul(OUTAGE_LEASES));
-        // A stalled source is stalled for a standby too.
+        // Ignore a stalled source, because a handover would not help.
         let mut links = summary.links().skip(self.board.is_source_stalled().into());
         let reported = links.find(|(_, link)| link.outage(Time::now()) >= Some(patience.as_secs_f64()));
         let tried = reach.away.first().filter(|_| reach.lasted() >= patience);

@@ -14,7 +14,7 @@ const OBJECT: &str = "standbys";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Offer {
     pub(super) name: String,
-    /// Whether an owner that cannot reach a server may hand over to this standby.
+    /// Whether an active process that cannot reach a server may hand over to this standby.
     pub(super) relieves: bool,
 }
 

@@ -1,5 +1,5 @@
-//! The standby's side of a takeover. It watches the state object, and takes over when the owner has released it or has
-//! not written it for the duration of a lease.
+//! The standby's side of a takeover. It watches the state object, and takes over when the active process has released
+//! its lease or has not written the object for the duration of a lease.
 
 use std::time::Duration;
 
@@ -24,11 +24,11 @@ struct Watch {
     changed: Instant,
     /// Whether the last read succeeded.
     answers: bool,
-    /// When the object's state was last shown in the status, and its era.
+    /// When the stored state was last published for `status`, and that state's era.
     shown: Option<(Instant, u32)>,
-    /// The owner that was last logged.
+    /// The name of the active process that was last logged.
     told: Option<String>,
-    /// Another process has stored other shape settings than this one has.
+    /// Another process has stored newer shape settings that differ from this process's configuration.
     is_outdated: bool,
 }
 
@@ -138,14 +138,15 @@ impl Member {
         let Some(Seen { header, .. }) = &watch.seen else { return true };
         let (is_fit, has_run_out) = (self.reach.borrow().is_fit(), watch.changed.elapsed() >= header.lease());
         match header.free {
-            // A process that finds no owner at startup does not wait for probes, like one without standbys.
+            // If the lease is free at startup, acquire it without waiting for the connectivity probes, as a single
+            // process would.
             true if !self.has_seen => true,
             true => is_fit && (has_run_out || header.writer != self.seat.engine),
             false => self.seat.was_of(&header.writer.id) || is_fit && has_run_out,
         }
     }
 
-    /// Reports the standby's status to the board, the log and the owner.
+    /// Publishes this standby's status for `status`, in the log, and to the active process.
     fn show(&self, watch: &mut Watch) {
         let reach = self.reach.borrow().clone();
         for side in [Side::Source, Side::Doris].into_iter().filter(|_| reach.since.is_some()) {
