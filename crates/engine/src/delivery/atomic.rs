@@ -62,7 +62,7 @@ mod tests {
 
     use super::*;
 
-    /// The steps from a state of the transaction to its end, as the documentation prints them.
+    /// Lists the steps that finish publishing from a given transaction state, formatted for the documentation.
     fn way(mut other: Option<TxnFact>, shown: bool, waiting: Waiting) -> String {
         let mut steps = Vec::new();
         let mut seen = Waiting::Unknown;

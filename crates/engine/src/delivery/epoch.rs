@@ -20,9 +20,9 @@ pub struct Sealed {
     pub mode: TableMode,
     /// First and last sequence number.
     pub seq: (i64, i64),
-    /// Rows in the body.
+    /// The number of rows in the load.
     pub rows: u64,
-    /// The target's position and Done ranges after this load.
+    /// The target's position and completed snapshot ranges after this load.
     pub end: LoadEnd,
     /// See [`LoadRecord::more`].
     pub more: bool,
@@ -43,12 +43,12 @@ pub struct Extra {
 struct Load {
     sealed: Sealed,
     label: String,
-    /// Transaction id and the caller's clock, once PRECOMMITTED.
+    /// Once the load is PRECOMMITTED: its transaction ID, and the pre-commit time on the caller's clock.
     precommitted: Option<(u64, u64)>,
     committed: bool,
-    /// The epoch whose checkpoint has it; `None` while it is late.
+    /// The epoch whose checkpoint lists this load, or `None` while the load is postponed to a later checkpoint.
     epoch: Option<u64>,
-    /// Set if it is part of a shared load.
+    /// Set if the rows are sent in a load that several shards share.
     carrier: Option<Carrier>,
 }
 
@@ -61,7 +61,7 @@ impl Load {
 
 #[derive(Debug)]
 enum Phase {
-    /// Waits for its loads.
+    /// The epoch waits for its loads to be PRECOMMITTED.
     Uploading,
     /// All loads are PRECOMMITTED, and the checkpoint is not built yet.
     Gathered,
@@ -73,10 +73,11 @@ enum Phase {
     Marking,
 }
 
-/// A target's change that was postponed from its epoch to a later checkpoint.
+/// A target's state change that was postponed to a later checkpoint because its loads were slow. The change, its loads
+/// and its target are called *late*.
 #[derive(Debug)]
 struct Late {
-    /// Both of its states have explicit positions.
+    /// The states before and after the change, both with explicit binlog positions.
     change: TargetChange,
     loads: Vec<LoadId>,
     /// The last durable checkpoint lists this change and is the only record of its loads, so the next one must list it too.
@@ -102,7 +103,8 @@ struct Closed {
     awaited: Option<LoadId>,
 }
 
-/// Milliseconds from the first PRECOMMITTED load of an epoch to its commit: well below Doris' hour.
+/// The most milliseconds allowed from an epoch's first pre-commit to its commit. This is well below the hour after
+/// which Doris aborts the transaction.
 const PRECOMMIT_LIMIT: u64 = 1_800_000;
 /// The pre-commit age in milliseconds at which a warning is logged.
 const PRECOMMIT_ALARM: u64 = 600_000;
@@ -166,7 +168,8 @@ pub struct Delivery {
     rules: Rules,
 }
 
-/// Gives a change explicit positions, for an epoch from `previous` to `next`.
+/// Returns `change` with explicit positions. A state without one gets the stream's position before (`previous`) or
+/// after (`next`) the epoch.
 fn placed(change: &TargetChange, previous: &TargetOffset, next: &TargetOffset) -> TargetChange {
     let at = |state: &TargetState, place: &TargetOffset| TargetState {
         ahead: Some(state.ahead.clone().unwrap_or_else(|| place.clone())),
@@ -275,8 +278,8 @@ impl Delivery {
         (pending, before)
     }
 
-    /// What Doris is known to have of a target, if a closed epoch changes it: its state after that epoch once all of its loads there
-    /// are committed, and its state before until then.
+    /// Returns a target's confirmed state in Doris, or `None` if no closed epoch changes it. This is the state before
+    /// that epoch until all of the target's loads in it are committed, and then the state after it.
     pub(crate) fn committed_state(&self, target: TargetNo) -> Option<TargetState> {
         if let Some(late) = self.late.get(&target).and_then(VecDeque::front) {
             return Some(late.change.previous.clone());
@@ -382,7 +385,7 @@ impl Delivery {
         let mut targets = targets;
         if self.rules.hold(Broken::LateInOrder) {
             let Self { late, loads, .. } = self;
-            // A change that follows a late change is late too.
+            // If a target already has a postponed change, postpone its new change too, to keep them in order.
             targets.retain(|change| {
                 let Some(late) = late.get_mut(&change.target) else { return true };
                 let mut ours = Vec::new();

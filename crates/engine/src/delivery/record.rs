@@ -52,9 +52,9 @@ pub struct LoadId {
 /// A target's progress immediately after a load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadEnd {
-    /// All changes to the Done ranges up to and including this position are in this load or an earlier one.
+    /// All changes to the `done` ranges up to and including this position are in this load or an earlier one.
     pub coordinate: TargetOffset,
-    /// Done ranges.
+    /// The key ranges whose snapshot is complete.
     #[serde(with = "range_text")]
     pub done: Vec<KeyRange>,
 }
@@ -97,10 +97,10 @@ pub struct TargetState {
     /// The target's position, if it differs from the stream's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ahead: Option<TargetOffset>,
-    /// Done ranges.
+    /// The key ranges whose snapshot is complete.
     #[serde(with = "range_text")]
     pub done: Vec<KeyRange>,
-    /// The sink may hold rows outside of the Done ranges.
+    /// Whether the sink may hold rows outside the `done` ranges.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub may_hold_more: bool,
 }
@@ -150,7 +150,7 @@ pub struct EpochRecord {
     pub targets: Vec<TargetChange>,
     /// Its loads, by target and part.
     pub loads: Vec<LoadRecord>,
-    /// Bytes of the output file that belong to this and earlier epochs (jsonl to a file).
+    /// For JSON Lines output to a file: the file's length in bytes at the end of this epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output_bytes: Option<u64>,
     /// The XA state that a restart needs.
@@ -178,7 +178,8 @@ impl CommitPermit {
     }
 }
 
-/// Key ranges as pairs of hexadecimal bounds, `null` where open; the text of a bound's collated columns comes after a colon.
+/// Serializes key ranges as pairs of hexadecimal bounds, with `null` for an open bound. If a bound has collated
+/// columns, their text follows after a colon.
 mod range_text {
     use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 

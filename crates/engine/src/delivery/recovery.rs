@@ -89,7 +89,7 @@ pub struct TargetPlan {
 /// The actions that a restart must take.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoveryPlan {
-    /// One plan forevery target in the checkpoint.
+    /// One plan for every target in the checkpoint.
     pub targets: Vec<TargetPlan>,
 }
 
@@ -290,7 +290,7 @@ mod tests {
         }
     }
 
-    /// Both decisions over all their inputs, as the documentation prints them.
+    /// Formats the results of `fate` and `plan` for all inputs as the tables in the documentation.
     fn tables() -> String {
         let mut text = "| transaction is | append | upsert |\n|---|---|---|\n".to_owned();
         for fact in FACTS {
@@ -346,7 +346,7 @@ mod tests {
         text
     }
 
-    /// What becomes of a transaction, depending on the last checkpoint.
+    /// Formats a table of what a restart does with a transaction, depending on the last checkpoint.
     fn restarts() -> String {
         let mut text =
             "| last checkpoint | the load | Visible | Committed | PreCommitted | Prepare | Aborted | Gone |\n\
@@ -372,7 +372,7 @@ mod tests {
             });
         }
         line("not marked", "in it, its table is dropped", &|fact| {
-            // The target leaves the checkpoint, so its open transactions are leftovers like any other.
+            // The target is removed from the checkpoint, so its open transactions are aborted as leftovers.
             let swept = if is_leftover(fact, true, false) { "abort, " } else { "" };
             format!("{swept}quarantined")
         });

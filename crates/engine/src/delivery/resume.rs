@@ -10,7 +10,7 @@ use crate::delivery::{TargetNo, TargetOffset, TargetState, smallest};
 /// A target's confirmed state in Doris, and the later loads that may also be committed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Progress {
-    /// Its position is always set.
+    /// The confirmed state, always with an explicit position.
     pub(crate) state: TargetState,
     pub(crate) loads: Vec<LoadRecord>,
 }

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::record::{EpochRecord, TargetNo};
 use super::recovery::{Inconsistent, LoadAction, LoadFate, RecoveryPlan, plan};
 
-/// Like [`plan`], where loads of several targets may have one transaction. If one target must abort it, all lose it.
+/// Like [`plan`], but loads of several targets may share a transaction. If one target must abort the transaction, it
+/// counts as lost for all of them.
 ///
 /// # Errors
 /// As for [`plan`].
@@ -28,7 +29,8 @@ pub(crate) fn plan_shared(record: &EpochRecord, fates: &BTreeMap<u64, LoadFate>)
     }
 }
 
-/// The commits and aborts of a plan, each once and with one of its targets, in an order that suits all targets.
+/// Lists the commits and aborts of a plan in an order that respects each target's load order. A shared transaction
+/// appears once, with one of its targets.
 pub(crate) fn in_order(plan: &RecoveryPlan) -> Vec<(TargetNo, u64, LoadAction)> {
     let due = |actions: &[(u64, LoadAction)]| actions.iter().copied().filter(|(_, a)| *a != LoadAction::Keep).collect();
     let mut queues: Vec<(TargetNo, VecDeque<_>)> = plan.targets.iter().map(|t| (t.target, due(&t.actions))).collect();

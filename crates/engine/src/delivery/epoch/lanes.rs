@@ -1,8 +1,8 @@
 //! Lets the shards of a merged table share loads.
 //!
-//! Each shard stays a target with its own position and its own loads. These are *parts* of the load that Doris gets:
-//! they have its label and its transaction, and so its fate. All targets of one Doris table form a *lane*. Any other
-//! target is a lane of its own.
+//! Each shard remains a separate target with its own position and loads. These loads are *parts* of the shared load
+//! that is sent to Doris: they use its label and transaction, so they commit or abort together. All targets that write
+//! to one merged table form a *lane*. Any other target is a lane of its own.
 //!
 //! | Rule | Without it |
 //! |---|---|
@@ -16,7 +16,7 @@ use super::{Delivery, Load, Phase, PutOff};
 use crate::delivery::record::{LoadId, TargetNo};
 use crate::mutants::Broken;
 
-/// The shared load that contains a part, and its place in the lane's commit order.
+/// The shared load that carries a shard's rows, and its rank in the merged table's commit order.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Carrier {
     pub(super) id: LoadId,
@@ -25,9 +25,9 @@ pub(super) struct Carrier {
 
 #[derive(Debug)]
 pub(super) struct Lanes {
-    /// The lane of each shard.
+    /// Maps each shard to its lane, the number that identifies its merged table.
     of: BTreeMap<TargetNo, TargetNo>,
-    /// The parts of each shared load. It has the ID of its first part.
+    /// The per-shard parts of each shared load, keyed by the ID of the first part.
     parts: BTreeMap<LoadId, Vec<LoadId>>,
     last_turn: u64,
 }
@@ -39,7 +39,7 @@ impl Lanes {
 }
 
 impl Delivery {
-    /// Makes a target a shard of the merged table whose lane has this number.
+    /// Registers `target` as a shard of the merged table identified by `lane`.
     pub(crate) fn join_lane(&mut self, target: TargetNo, lane: TargetNo) {
         self.lanes.of.insert(target, lane);
     }
@@ -48,11 +48,11 @@ impl Delivery {
         self.lanes.of.get(&target).copied().unwrap_or(target)
     }
 
-    /// Makes one load of these sealed loads of a lane. It has the ID of the first one, and `label`.
+    /// Combines sealed loads for one merged table into a shared load, which uses `label` and the first part's ID.
     pub(crate) fn share(&mut self, parts: Vec<LoadId>, label: &str) {
         let Some(&id) = parts.first() else { return };
         let last_turn = &mut self.lanes.last_turn;
-        // The pieces of a load that is split keep its place in the commit order.
+        // When a shared load is split, the resulting loads keep its rank in the commit order.
         let earlier = self.loads.get(&id).and_then(|load| load.carrier);
         let turn = earlier.map_or_else(
             || {
@@ -74,7 +74,7 @@ impl Delivery {
         self.lanes.parts.insert(id, parts);
     }
 
-    /// The parts of a load whose targets still get rows. A load that is not shared is its own only part.
+    /// Returns a load's per-shard parts, except those of removed targets. For an unshared load, returns its own ID.
     pub(crate) fn parts(&self, id: LoadId) -> impl Iterator<Item = LoadId> {
         let shared = self.lanes.parts.get(&id);
         let all = shared.into_iter().flatten().copied().chain(shared.is_none().then_some(id));
@@ -93,7 +93,7 @@ impl Delivery {
         self.loads.get(&id).is_some_and(|load| load.precommitted.is_none())
     }
 
-    /// Whether one target's load is still part of an epoch, whichever load of Doris has its rows.
+    /// Whether a single target's load is still part of an epoch, regardless of which shared load carries its rows.
     pub(crate) fn has_part(&self, id: LoadId) -> bool {
         self.loads.contains_key(&id)
     }
@@ -103,12 +103,13 @@ impl Delivery {
         self.lanes.parts.retain(|_, parts| parts.iter().any(|part| self.loads.contains_key(part)));
     }
 
-    /// The lanes that have a late target.
+    /// Returns the lanes (Doris tables) in which a target has postponed changes.
     pub(crate) fn late_lanes(&self) -> BTreeSet<TargetNo> {
         self.late.keys().map(|target| self.lane(*target)).collect()
     }
 
-    /// Whether a target must stay late because of another shard's late load.
+    /// Whether a shard's change must stay postponed because a postponed load for the same merged table is not
+    /// PRECOMMITTED yet.
     pub(super) fn waits_for_lane(&self, target: TargetNo) -> bool {
         let Some(lane) = self.lanes.of.get(&target).filter(|_| self.rules.hold(Broken::LaneReturnsTogether)) else {
             return false;
@@ -117,8 +118,9 @@ impl Delivery {
         open.any(|(id, _)| self.lane(id.target) == *lane)
     }
 
-    /// Like [`put_off`](Self::put_off), for all targets of `target`'s lane. They are put off if any of them blocks the closed epoch or is
-    /// late already. After each [`close`](Self::close), this must be called forevery late shard's lane.
+    /// Like [`put_off`](Self::put_off), for all shards of `target`'s merged table. All are postponed if any of them
+    /// blocks the closed epoch or is already late. After each [`close`](Self::close), this must be called for every
+    /// merged table that has a late shard.
     pub(crate) fn put_off_lane(&mut self, target: TargetNo) -> Vec<(TargetNo, PutOff)> {
         let (Some(&lane), Some(closed)) = (self.lanes.of.get(&target), &self.closed) else {
             return Vec::from_iter(self.put_off(target).map(|off| (target, off)));

@@ -18,7 +18,7 @@ impl Delivery {
         self.put_off_if(target, false)
     }
 
-    /// `always`: also if the target does not block the epoch.
+    /// Implements `put_off`. With `always`, postpones the target even if it does not block the epoch.
     pub(super) fn put_off_if(&mut self, target: TargetNo, always: bool) -> Option<PutOff> {
         let closed = self.closed.as_mut()?;
         let recorded = match closed.phase {
@@ -39,7 +39,7 @@ impl Delivery {
         let at = closed.targets.iter().position(|change| change.target == target).filter(|_| !through)?;
         let change = closed.targets.get_mut(at)?;
         let late = placed(change, &closed.previous, &closed.next);
-        // A target that is put off again may have later changes waiting already.
+        // A target that is postponed again may have later changes waiting already.
         let last = self.late.get(&target).and_then(VecDeque::back).map_or(&late, |last| &last.change);
         let put_off = PutOff { stands: late.previous.ahead.clone()?, next: last.next.clone() };
         if recorded {
@@ -57,7 +57,8 @@ impl Delivery {
         Some(put_off)
     }
 
-    /// Whether an epoch continued without this target, and the target's part still has to be checkpointed or committed.
+    /// Whether an epoch continued without this target, and the target's change still has to be checkpointed or
+    /// committed.
     #[must_use]
     pub fn is_late(&self, target: TargetNo) -> bool {
         self.late.contains_key(&target)
@@ -83,8 +84,9 @@ impl Delivery {
         self.late.values().filter_map(VecDeque::front).any(is_ready)
     }
 
-    /// The lanes with late loads in the last checkpoint. Their next loads wait until those have left it. Otherwise the
-    /// checkpoint of a lane that is always late would list more and more committed loads.
+    /// Returns the lanes (Doris tables) that have postponed loads in the last checkpoint. Their next loads wait until
+    /// the checkpoint no longer lists those. Otherwise a table that is always slow would make each checkpoint list more
+    /// committed loads.
     fn committing_lanes(&self) -> BTreeSet<TargetNo> {
         self.recorded_parts().map(|late| self.lane(late.change.target)).collect()
     }
@@ -120,7 +122,7 @@ impl Delivery {
         self.late = late;
     }
 
-    /// The late changes in the last durable checkpoint.
+    /// Returns the postponed changes that the last durable checkpoint lists.
     pub(super) fn recorded_parts(&self) -> impl Iterator<Item = &Late> {
         self.late.values().filter_map(VecDeque::front).filter(|late| late.recorded)
     }

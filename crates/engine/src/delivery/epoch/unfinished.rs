@@ -5,7 +5,8 @@ use crate::delivery::record::{LoadId, LoadRecord, TargetNo, TargetState};
 use crate::delivery::resume::Progress;
 
 impl Delivery {
-    /// `closed` is the target's state after the last closed epoch, with its position.
+    /// Returns a target's confirmed state and its unconfirmed loads. `closed` is the target's state after the last
+    /// closed epoch, with an explicit position.
     pub(crate) fn progress(&self, target: TargetNo, closed: TargetState) -> Progress {
         let late = self.late.get(&target);
         let epoch = self.closed.as_ref().map(|closed| closed.epoch);
@@ -14,7 +15,7 @@ impl Delivery {
             let change = closed.targets.iter().find(|change| change.target == target)?;
             Some(placed(change, &closed.previous, &closed.next).previous)
         });
-        // Late loads follow those that have rejoined the closed epoch.
+        // Loads in the closed epoch are older than those still postponed, so start from that epoch if it has any.
         let before_late =
             late.and_then(|late| late.front()).filter(|_| !is_in_closed).map(|late| late.change.previous.clone());
         let is_late = |id: &LoadId| late.is_some_and(|late| late.iter().any(|part| part.loads.contains(id)));
@@ -23,7 +24,7 @@ impl Delivery {
                 && load.epoch.map_or_else(|| is_late(id), |own| own == self.filling || Some(own) == epoch)
         });
         let committed = loads.clone().take_while(|(_, load)| load.committed).count();
-        // Only the next load of a durable checkpoint can be in the middle of its commit.
+        // A commit can be in flight only for the first uncommitted load, and only if a durable checkpoint lists it.
         let is_permitted = match &self.closed {
             Some(closed) if is_in_closed => matches!(closed.phase, Phase::Committing(_)) || self.unmarked.is_some(),
             _ => late.and_then(|late| late.front()).is_some_and(|late| late.recorded),

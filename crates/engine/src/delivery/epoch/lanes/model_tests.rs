@@ -56,7 +56,7 @@ impl World {
         self.random.choice(self.last.keys().copied()).unwrap()
     }
 
-    /// Cuts the batches of these shards into up to two loads, as if the shards had two sets of columns.
+    /// Seals the batches of these shards into up to two loads, as if the shards had two sets of columns.
     fn cut(&mut self, shards: Vec<TargetNo>) {
         let mut loads = [(Vec::new(), Vec::new()), (Vec::new(), Vec::new())];
         for no in shards {
