@@ -14,7 +14,7 @@ pub(crate) struct RowAccount {
     replaced: u64,
     /// Rows that the target's filter rejected.
     filtered: u64,
-    /// Rows that are not needed, because the state says that the target is quarantined or is read again.
+    /// Rows that were discarded because the stored state has the target quarantined or due for a new snapshot.
     given_up: u64,
 }
 
@@ -37,7 +37,7 @@ impl RowAccount {
         self.given_up = self.given_up.saturating_add(rows);
     }
 
-    /// Gives up every row that is not sealed.
+    /// Counts every row that is not accounted for yet as discarded.
     pub(crate) const fn write_off(&mut self) {
         self.give_up(self.accepted.saturating_sub(self.settled()));
     }
@@ -61,7 +61,7 @@ impl RowAccount {
     }
 }
 
-/// A number of rows in memory.
+/// Converts a row count to `u64`.
 pub(crate) fn count(rows: usize) -> u64 {
     u64::try_from(rows).unwrap_or(u64::MAX)
 }

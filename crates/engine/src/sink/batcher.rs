@@ -36,7 +36,7 @@ use crate::sink::throttle::Throttle;
 use crate::sink::verify::LoadCounter;
 use crate::topology::{Cause, Failure, Gate};
 
-/// One for `verify`, and one for each cascade round that can run at the same time.
+/// The number of load counters: one for `verify`, and one for each foreign key cascade check that can run concurrently.
 pub(crate) const LOAD_COUNTERS: usize = 9;
 
 /// Above this many loads in an epoch, small batches are spilled instead of loaded.
@@ -54,7 +54,7 @@ fn load_size(full: usize, loads: usize) -> usize {
     full.saturating_mul(times).min(full.max(MAX_LOAD_BYTES))
 }
 
-/// Where a row comes from, for a message.
+/// Describes a row's origin (snapshot or binlog position) for an error message.
 fn place(meta: &RowMeta<'_>) -> String {
     if meta.op == Op::Read {
         "a snapshot row".to_owned()
@@ -65,7 +65,7 @@ fn place(meta: &RowMeta<'_>) -> String {
 
 type TablePredicate = dyn Fn(&str, &str) -> bool + Send + Sync;
 
-/// All targets of a run.
+/// Holds the pending rows of all targets of a run, and seals them into loads.
 pub(crate) struct Batcher {
     pipeline: u64,
     era: u32,
@@ -74,19 +74,19 @@ pub(crate) struct Batcher {
     pub(crate) bulk: Bulk,
     /// Whether a table, by database and name, accepts flexible updates.
     pub(crate) accepts_flexible: Box<TablePredicate>,
-    /// The targets with the largest batches at the last search, in ascending order.
+    /// A cache for `largest`: the targets that had the largest batches when it last sorted them, in ascending order.
     fullest: Vec<usize>,
     sequence: Sequence,
     /// A batch of this size becomes a load.
     flush_bytes: usize,
     /// Messages may quote keys and values.
     log_values: bool,
-    /// Targets that could not be written to, not yet reported to the topology. Each with the transaction of the row, if that is not the
-    /// open one.
+    /// Failed targets that are not yet reported to the topology. An entry includes the source transaction of the
+    /// failing row, unless that is the current transaction.
     failed: VecDeque<(TargetNo, Failure, Option<TxnId>)>,
-    /// The first target of the next epoch, if an epoch cannot load all of them.
+    /// The index of the target that the next epoch loads first. Targets take turns if an epoch cannot load them all.
     turn: usize,
-    /// Memory that all batches take.
+    /// The memory used by all batches, in bytes.
     batches: usize,
     /// The rows in the encoder pool.
     encoding: Encoding,
@@ -96,7 +96,7 @@ pub(crate) struct Batcher {
     spill_file: SpillFile,
     /// Bytes of loads that may wait in memory for the driver to take them.
     room: usize,
-    /// Loads of the filling epoch.
+    /// The number of loads in the epoch that is being filled.
     loads: usize,
     /// Sealed loads that the driver has not taken yet.
     uploads: Vec<Upload>,
@@ -184,7 +184,7 @@ impl Batcher {
         self.log_values
     }
 
-    /// The pipeline ID used in labels and ownership marks.
+    /// The pipeline ID used in labels and marker tables.
     pub(crate) const fn pipeline(&self) -> u64 {
         self.pipeline
     }
@@ -231,7 +231,8 @@ impl Batcher {
         self.targets.remove(index)
     }
 
-    /// Follows the state of a target's destination: `table` is where its loads go. A target that has failed stays closed.
+    /// Updates whether a target accepts rows and loads (`gate`), and which Doris `table` receives its loads. Does
+    /// nothing for a target that has failed.
     pub(crate) fn set_gate(&mut self, index: usize, gate: Gate, table: &str) {
         let has_rows = self.batch_bytes(index) > 0;
         let Some(t) = self.targets.get_mut(index).filter(|t| t.gate.takes_rows()) else { return };
@@ -244,14 +245,15 @@ impl Batcher {
         }
     }
 
-    /// Updates a lane's throttle after a successful load, given how often it was rejected for too many versions.
+    /// Updates a Doris table's throttle after a successful load, given how often Doris rejected that load for too many
+    /// tablet versions.
     pub(crate) fn loaded(&mut self, no: TargetNo, too_many_versions: u32, clock: u64) {
         if let Some(throttle) = self.throttle_of(no) {
             throttle.loaded(too_many_versions, clock, &mut fastrand::Rng::new());
         }
     }
 
-    /// The throttle that decides how often a lane is loaded.
+    /// Returns the throttle that paces a Doris table's loads: the shared one of a merged table, or the target's own.
     pub(crate) fn throttle_of(&mut self, lane: TargetNo) -> Option<&mut Throttle> {
         if self.lane_throttle(lane).is_some() {
             return self.lane_throttle(lane);
@@ -264,7 +266,7 @@ impl Batcher {
         self.sequence.next()
     }
 
-    /// The next `count` numbers; returns the first.
+    /// Reserves `count` consecutive sequence numbers and returns the first.
     pub(crate) fn next_seqs(&mut self, count: u32) -> Result<i64, RunError> {
         self.sequence.next_of(count)
     }
@@ -297,19 +299,19 @@ impl Batcher {
         (self.emitted, self.loads, self.close_soon) = (false, 0, false);
     }
 
-    /// The active targets, in the order in which the next epoch takes them.
+    /// The active targets, in the order in which the next epoch considers them for loading.
     pub(crate) fn turns(&self) -> impl Iterator<Item = usize> + use<> {
         let (last, first): (Vec<usize>, Vec<usize>) =
             self.active().map(|(index, _)| index).partition(|index| *index < self.turn);
         first.into_iter().chain(last)
     }
 
-    /// The target that the epoch after this takes first.
+    /// Makes the next epoch start with the first target that this epoch had no capacity to load.
     pub(crate) fn next_turn(&mut self, first_refused: Option<usize>) {
         self.turn = first_refused.unwrap_or(0);
     }
 
-    /// Reads the rows of an event, which [`encode`](Self::encode) takes.
+    /// Parses the rows of a binlog event for the next call to [`encode`](Self::encode).
     pub(crate) fn read_rows(
         &mut self,
         rows: &RowsEvent<'_>,
@@ -497,8 +499,8 @@ impl Batcher {
         self.targets.get(target).is_some_and(takes)
     }
 
-    /// Writes the rows that [`read_rows`](Self::read_rows) read last to targets that [take lines](Self::takes_lines), in the background.
-    /// Any other use of a batch first waits for these rows.
+    /// Writes the rows that [`read_rows`](Self::read_rows) read last to targets that [can use the encoder
+    /// pool](Self::takes_lines), in the background. Any other use of a batch first waits for these rows.
     pub(crate) fn encode<'g>(&mut self, change: &Change<'_>, targets: impl Iterator<Item = &'g usize>) {
         self.emitted = true;
         let writers = targets.filter_map(|index| match self.targets.get(*index).filter(|t| t.gate.takes_rows()) {
@@ -508,7 +510,7 @@ impl Batcher {
         self.encoding.push(change, writers);
     }
 
-    /// Loads what [`encode`](Self::encode) needs for a target of a table into the CPU cache.
+    /// Prefetches the data that [`encode`](Self::encode) needs for this table and target into the CPU cache.
     #[inline]
     pub(crate) fn prefetch(&self, table: usize, target: usize) {
         if let Some(t @ OpenLoad { writer: Writer::Doris { encoder, .. }, .. }) = self.targets.get(target) {

@@ -9,21 +9,22 @@ use crate::delivery::{LoadId, TargetNo};
 
 /// The longest time that rows wait for a bulk load to fill.
 const MAX_WAIT: u64 = 60_000;
-/// The bytes on disk, in bulk loads, at which snapshot reads pause and at which the binlog stream pauses.
+/// The disk usage at which snapshot reads and the binlog stream pause, in multiples of the bulk load size.
 const SNAPSHOT_CAP: usize = 6;
 const STREAM_CAP: usize = 8;
-/// A stream that is current does not pause below this. With small bulk loads, the chunks in flight alone can exceed the cap.
+/// A stream without a backlog never pauses below this disk usage. With small bulk loads, the snapshot chunks in flight
+/// alone can exceed `STREAM_CAP`.
 const MIN_STREAM_CAP_BYTES: usize = 512 << 20;
 
-/// One Doris table. All shards of a merged table share it.
+/// The bulk load state of one Doris table. All shards of a merged table share it.
 #[derive(Debug, Default)]
 struct Table {
     is_bulk: bool,
-    /// A shard cannot use bulk loads, so none may.
+    /// Bulk loads are disabled for the table, because one of its targets cannot use them or disk space is low.
     is_excluded: bool,
     /// The bytes of ordinary loads since `since`.
     sealed: usize,
-    /// The start of that count, or the time of the last bulk load.
+    /// When counting for `sealed` began or, in bulk mode, the time of the last bulk load.
     since: u64,
 }
 
@@ -32,9 +33,9 @@ struct Table {
 pub(crate) struct Collected {
     pub(crate) bytes: usize,
     pub(crate) is_in_snapshot: bool,
-    /// It has earlier loads that are not committed.
+    /// The table has earlier loads that are not committed.
     pub(crate) is_late: bool,
-    /// The epoch must take its rows.
+    /// The table's rows must be loaded in the closing epoch.
     pub(crate) is_urgent: bool,
 }
 
@@ -51,7 +52,7 @@ pub(crate) struct Bulk {
     bytes: usize,
     now: u64,
     has_backlog: bool,
-    /// By lane.
+    /// The state of each Doris table, by lane (the target number that identifies the table).
     tables: BTreeMap<TargetNo, Table>,
     bulk_tables: usize,
     /// The size of each bulk load that still uses disk space.
@@ -74,7 +75,8 @@ impl Bulk {
         self.bytes.saturating_mul(4)
     }
 
-    /// The free disk space that bulk loads need. Saved loads and partly used spill files add to the cap.
+    /// The free disk space that bulk loads need. It is twice `STREAM_CAP`, to allow for the load log and partly used
+    /// spill files.
     pub(crate) const fn disk_bytes(&self) -> usize {
         self.bytes.saturating_mul(2 * STREAM_CAP)
     }
@@ -138,7 +140,7 @@ impl Bulk {
         self.bulk_tables = self.lanes().count();
     }
 
-    /// Ends a table's bulk loads until the next start, as soon as those in flight are committed.
+    /// Disables a table's bulk loads until the next restart. This takes effect once those in flight are committed.
     pub(crate) fn exclude(&mut self, lane: TargetNo) {
         self.tables.entry(lane).or_default().is_excluded = true;
     }
@@ -147,20 +149,22 @@ impl Bulk {
         self.loads.insert(load, bytes);
     }
 
-    /// The size from which one of these tables is loaded. It is lower if together they fill half of the disk allowance.
+    /// Returns the collected size at which a table's bulk load is due. It is lower if all tables together use half of
+    /// the disk limit.
     pub(crate) fn due_bytes(&self, collected: &BTreeMap<TargetNo, Collected>) -> usize {
         let sizes = || collected.values().map(|table| table.bytes);
         let is_crowded = sizes().sum::<usize>() >= self.bytes.saturating_mul(STREAM_CAP / 2);
         sizes().max().filter(|_| is_crowded).map_or(self.bytes, |largest| largest.min(self.bytes))
     }
 
-    /// Whether the closing epoch takes a table's rows. `None`: the table has returned to ordinary loads.
+    /// Whether the closing epoch should load a table's rows. Returns `None` if the table has left bulk mode.
     pub(crate) fn is_due(&mut self, lane: TargetNo, collected: Collected, due_bytes: usize) -> Option<bool> {
         let is_small = collected.bytes < self.threshold();
         let table = self.tables.get_mut(&lane)?;
         let is_old = self.now.saturating_sub(table.since) >= MAX_WAIT;
         let continues = !table.is_excluded && (collected.is_in_snapshot || self.has_backlog && !(is_old && is_small));
-        // Ordinary loads of a late table have no back-pressure, so it stays in bulk mode until it is on time.
+        // Ordinary loads have no back-pressure while earlier loads are delayed, so stay in bulk mode until those are
+        // committed.
         if !continues && is_small && !collected.is_late {
             table.is_bulk = false;
             self.bulk_tables = self.lanes().count();
@@ -176,7 +180,7 @@ impl Bulk {
         Some(is_due)
     }
 
-    /// Forgets finished loads, and updates the pressure. `is_stuck` returns `None` for a finished load. With
+    /// Forgets finished loads, and decides which reads must pause. `is_stuck` returns `None` for a finished load. With
     /// `drains`, reads pause until no load is left.
     pub(crate) fn update(&mut self, collected: usize, is_stuck: impl Fn(LoadId) -> Option<bool>, drains: bool) {
         let (mut moving, mut stuck) = (0_usize, 0_usize);
@@ -187,7 +191,8 @@ impl Bulk {
             true
         });
         let exceeds = |loads: usize, cap: usize| loads.saturating_add(collected) >= self.bytes.saturating_mul(cap);
-        // Loads that Doris rejects never pause the stream, and leave other snapshots a part of the allowance.
+        // Loads that Doris keeps rejecting never pause the stream. They count only partly against the snapshot limit,
+        // so that other tables' snapshots can continue.
         let in_flight = moving.saturating_add(stuck.min(self.bytes.saturating_mul(2)));
         self.pressure = Pressure {
             pauses_snapshots: moving > 0 && (drains || exceeds(in_flight, SNAPSHOT_CAP)),

@@ -24,7 +24,7 @@ pub(crate) struct Deferred {
     /// jsonl: the scan rows, and the changes that follow them.
     pub(crate) rows: Lines,
     pub(crate) changes: Lines,
-    /// The epoch of the last rows that were loaded.
+    /// The epoch in which the latest rows of the full table scan were sealed.
     pub(crate) rows_in: Option<u64>,
 }
 
@@ -71,7 +71,7 @@ impl Deferred {
         self.batch.is_none() && self.loads.is_empty()
     }
 
-    /// How many rows wait, replaced ones included.
+    /// Returns the number of deferred rows, including those superseded by a later row with the same key.
     pub(crate) fn count(&self) -> u64 {
         let here = [self.batch.as_ref().map_or(0, |batch| count(batch.rows())), self.rows.count, self.changes.count];
         self.loads.iter().map(Spilled::pushed).chain(here).sum()

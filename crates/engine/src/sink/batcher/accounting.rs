@@ -19,7 +19,7 @@ impl Batcher {
         }
     }
 
-    /// Gives up a target's rows that are in no load. The state must already say that it is read again.
+    /// Counts a target's unsealed rows as discarded. The stored state must already require a new snapshot of it.
     pub(crate) fn write_off(&mut self, target: usize) {
         if let Some(t) = self.targets.get_mut(target) {
             t.account.write_off();
@@ -63,7 +63,7 @@ pub(crate) enum Leak {
 
 #[cfg(test)]
 impl Batcher {
-    /// Drops what a target has at one place, as a bug would.
+    /// Discards a target's rows at one stage of the pipeline, to simulate a bug.
     pub(crate) fn leak(&mut self, target: usize, at: Leak) {
         let t = self.targets.get_mut(target).unwrap();
         match (at, &mut t.writer) {

@@ -8,7 +8,8 @@ use crate::sink::bulk::Collected;
 use crate::sink::open_load::OpenLoad;
 
 impl OpenLoad {
-    /// Partial rows cannot be spilled. Full scans and atomic databases depend on the order of their epochs.
+    /// Whether the target can use bulk loads. Partial rows cannot be spilled, and full table scans and atomic databases
+    /// depend on the order of their epochs.
     const fn allows_bulk(&self) -> bool {
         !self.partial_updates && !self.has_scan_rows && self.staging.is_none()
     }
@@ -20,7 +21,8 @@ impl Batcher {
         self.target(target).is_some_and(|t| self.bulk.has(t.lane()) && t.allows_bulk())
     }
 
-    /// Counts a batch that is about to become an ordinary load, and starts bulk mode for the rows after it.
+    /// Counts a batch that is about to become an ordinary load. If the table reaches the threshold, its later rows use
+    /// bulk loads.
     pub(super) fn count_for_bulk(&mut self, target: usize, is_in_snapshot: bool) {
         let bytes = self.batch_bytes(target);
         let Some(t) = self.targets.get(target) else { return };

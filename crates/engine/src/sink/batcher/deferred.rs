@@ -81,9 +81,9 @@ impl Batcher {
         }
     }
 
-    /// Whether a target's deferred changes may be emitted. The scan rows must be committed first, because with `delivery = "at-least-once"`
-    /// the loads of one epoch become visible in any order. Staged rows are moved by sequence range, so for them no epoch may have both
-    /// kinds.
+    /// Whether a target's deferred changes may be emitted. The scan rows must be committed first, because with
+    /// `delivery = "at-least-once"` the loads of one epoch become visible in any order. Staged rows are moved by
+    /// sequence range, so in an atomic database no epoch may contain both scan rows and changes.
     pub(crate) fn may_follow(&self, target: usize, delivery: &Delivery) -> bool {
         self.targets.get(target).is_none_or(|t| {
             let at_once = t.deferred.is_empty() && t.staging.is_none();
@@ -114,7 +114,7 @@ impl Batcher {
         Ok(false)
     }
 
-    /// Drops the rows that wait for a target's full scan, which begins again.
+    /// Discards a target's deferred rows, because its full table scan restarts or the target is closed.
     pub(crate) fn forget_late(&mut self, target: usize) {
         let Some(t) = self.targets.get_mut(target) else { return };
         let late = core::mem::take(&mut t.deferred);

@@ -10,13 +10,15 @@ use crate::sink::throttle::Throttle;
 
 #[derive(Default)]
 pub(super) struct Lanes {
-    /// By the name of the merged table. A lane keeps the number of its first shard, even after that is detached.
+    /// The lane number of each merged table, by table name. It is the target number of the first shard, even after that
+    /// shard is detached.
     numbers: BTreeMap<String, TargetNo>,
     throttles: BTreeMap<TargetNo, Throttle>,
 }
 
 impl Lanes {
-    /// The lane of a target that is being added, if it is a shard. Staged rows go into a table of their own.
+    /// Adds a shard to its merged table's lane and returns the lane number. Returns `None` for a target that is not a
+    /// shard, or that loads into its own staging table.
     pub(super) fn join(&mut self, target: &OpenLoad) -> Option<TargetNo> {
         target.shard().filter(|_| target.staging.is_none())?;
         let lane = *self.numbers.entry(target.name()).or_insert(target.no);
@@ -26,7 +28,8 @@ impl Lanes {
 }
 
 impl Batcher {
-    /// How often a merged table is loaded. The size of its loads is up to each shard's own throttle.
+    /// Returns the throttle that decides how often a merged table is loaded. Each shard's own throttle limits the load
+    /// size.
     pub(crate) fn lane_throttle(&mut self, lane: TargetNo) -> Option<&mut Throttle> {
         self.lanes.throttles.get_mut(&lane)
     }

@@ -30,7 +30,8 @@ impl From<Body> for Cut {
 }
 
 impl Batcher {
-    /// Whether a table is among the held ones whose partial rows, which cannot be spilled, leave other tables too little memory.
+    /// Whether this table's loads are paused while it buffers partial rows, and all such tables together use too much
+    /// memory. Partial rows cannot be spilled.
     pub(crate) fn fills_memory(&self, lane: TargetNo) -> bool {
         let held = || self.active().filter(|(_, t)| t.gate.holds_loads() && t.partial_updates);
         held().any(|(_, t)| t.lane() == lane)
@@ -39,7 +40,7 @@ impl Batcher {
 
     /// The target with the largest batch in memory. With thousands of targets, the result is approximate.
     pub(crate) fn largest(&mut self) -> Option<usize> {
-        // While its table is changed a target gets no load: rows that cannot be spilled stay in memory.
+        // Loads are paused while the Doris table is altered, so rows that cannot be spilled must stay in memory.
         let stays = |t: &OpenLoad| t.gate.holds_loads() && (t.partial_updates || t.has_scan_rows);
         let movable = |this: &Self, i: usize| this.target(i).is_some_and(|t| !stays(t)) && this.bytes_in_memory(i) > 0;
         while let Some(next) = self.fullest.pop() {
@@ -64,7 +65,7 @@ impl Batcher {
         // A load larger than the memory limit can only be collected in the spill file.
         let limit = if limit > self.flush_bytes { limit } else { limit / 2 };
         let small = self.batch_bytes(target) < limit;
-        // Also spill for a late target, since Doris would not accept its load soon.
+        // Also spill if the target's loads are delayed or paused, since Doris would not accept a new load soon.
         let behind = self.targets.get(target).is_some_and(|t| t.throttle.is_behind() || t.gate.holds_loads());
         let may = |t: &&OpenLoad| {
             (small || behind)
@@ -81,7 +82,7 @@ impl Batcher {
         self.spill_batch(target)
     }
 
-    /// Moves a target's batch to the file; `false` if it has none.
+    /// Moves a target's batch to the spill file. Returns `false` if there is nothing to move.
     pub(super) fn spill_batch(&mut self, target: usize) -> Result<bool, RunError> {
         let is_bulk = self.is_bulk(target);
         let Some(t) = self.targets.get_mut(target) else { return Ok(false) };
@@ -97,7 +98,8 @@ impl Batcher {
         Ok(true)
     }
 
-    /// Seals a target's batch into a load. `end` is the target's position after everything emitted so far.
+    /// Seals a target's batch into a load. `coordinate` and `done` are the target's position and completed snapshot
+    /// ranges after everything emitted so far.
     pub(crate) fn seal_load(
         &mut self,
         target: usize,
@@ -126,7 +128,8 @@ impl Batcher {
         let mut is_flexible = false;
         let mut bodies: Vec<Cut> = if t.spilled.is_empty() && !grows_when_sealed(&full) {
             let mut bodies = full.bodies();
-            // Shards share a load only if they have the same header, so theirs is always flexible.
+            // Shards can share a load only if their `columns` headers match, so they use a flexible update even for a
+            // single column set.
             let sets = bodies.iter().filter(|body| body.columns.is_some()).count();
             is_flexible = sets > usize::from(t.shared_lane.is_none()) && (self.accepts_flexible)(&t.database, &t.table);
             if is_flexible {

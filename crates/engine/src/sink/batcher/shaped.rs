@@ -15,10 +15,10 @@ use crate::sink::open_load::Writer;
 use crate::sink::shaper::{ShapeError, ShapedRow, SourceChange};
 use crate::topology::{Cause, Failure};
 
-/// How a change reaches a target with a shape.
+/// Options for writing a change to a target that has a shape.
 #[derive(Clone, Copy)]
 pub(crate) struct Handling<'h> {
-    /// The size of its larger image.
+    /// The size in bytes of the change's larger row image.
     pub(crate) bytes: usize,
     /// See [`SourceChange::moved`].
     pub(crate) moved: bool,
@@ -72,7 +72,7 @@ impl Batcher {
         self.hold_back(target, meta, bytes, before, after)
     }
 
-    /// Writes what a change becomes in a target that [is shaped](Self::is_shaped).
+    /// Applies the shape to a change and writes the resulting rows, for a target that [is shaped](Self::is_shaped).
     #[inline(never)]
     pub(crate) fn emit_shaped<'a>(
         &mut self,
@@ -103,7 +103,7 @@ impl Batcher {
         written
     }
 
-    /// Writes the first or the second change that a source change has become.
+    /// Writes one result of shaping a source change. An update can produce two: a delete and an insert.
     fn write_shaped(
         &mut self,
         target: usize,
@@ -112,7 +112,8 @@ impl Batcher {
         [before, after]: [Option<&ShapedRow<'_>>; 2],
     ) -> Result<(), RunError> {
         if number > 1 {
-            // Two key values may have the same text in Doris. The insert must win then.
+            // The old and the new key may be equal in Doris, so the insert needs a higher sequence number than the
+            // delete.
             meta.seq = self.next_seq()?;
             self.accept(target, 1);
         }
@@ -135,7 +136,7 @@ impl Batcher {
         self.emit_any_size(target, meta, bytes, || None, || Some(row.iter().copied()))
     }
 
-    /// Takes over the counts and the error of an encoder job.
+    /// Records the row counts and any error from shaping rows in an encoder job.
     pub(super) fn shaped_in_job(&mut self, target: usize, Shaping { filtered, added, failed, .. }: Shaping) {
         self.accept(target, added);
         self.count_filtered(target, filtered);

@@ -79,7 +79,7 @@ pub(crate) struct Group {
     pub(crate) label: Label,
     pipeline: u64,
     place: String,
-    /// By target; never empty.
+    /// The staged rows of each target. The map is never empty.
     rows: BTreeMap<TargetNo, StagedRows>,
 }
 
@@ -154,7 +154,7 @@ impl Group {
         hooks: &Hooks,
         owned: &Owned,
     ) -> Result<Result<Option<Moved>, SinkError>, RunError> {
-        // The last of its sequence numbers becomes part of the position.
+        // The epoch's highest sequence number is written to the positions table.
         let Some(last) = self.rows.values().max_by_key(|rows| rows.seq.1) else { return Ok(Ok(None)) };
         let row = PositionRow { pipeline: self.pipeline, epoch: self.epoch, place: &self.place };
         let mut txn = match client.begin_transaction(&self.database, self.label, row, last).await {
@@ -163,7 +163,8 @@ impl Group {
             Err(e) => return Ok(Err(e)),
         };
         let id = txn.txn_id();
-        // A successor ends every transaction that it finds open. One that begins after that must not be committed.
+        // A process that takes over aborts the transactions that are open at that time. This one may have begun later,
+        // so check that this process is still the active one.
         if let Err(e) = owned.holds(client, &self.database).await {
             txn.rollback().await;
             return Err(e);

@@ -9,14 +9,14 @@ use sha2::{Digest as _, Sha256};
 
 use crate::delivery::TargetNo;
 
-/// Up to this many targets, each is described at every start.
+/// With at most this many targets, every target is checked individually at each start.
 pub(crate) const FEW_TARGETS: usize = 100;
 
 /// Hashes each target's actual and planned definitions, using one query per database. Targets missing in Doris are omitted.
 pub(crate) async fn digests(client: &DorisClient, plans: &[(TargetNo, TargetTable)]) -> BTreeMap<TargetNo, u64> {
     let mut shapes = HashMap::new();
     for database in plans.iter().map(|(_, plan)| &plan.database).collect::<BTreeSet<_>>() {
-        // Any error recurs when the tables are described.
+        // Errors can be ignored here: they occur again when the tables are checked individually.
         shapes.insert(database, client.shapes(database).await.unwrap_or_default());
     }
     let digest = |(no, plan): &(TargetNo, TargetTable)| {

@@ -16,11 +16,11 @@ pub(crate) fn columns<'c>(
     all.iter().map(|column| (&*column.name, value(&column.name))).collect()
 }
 
-/// Copies the next of `rows` into the table `dated`, which is created like theirs. Returns the last sequence number
-/// copied, or `None` if no row is left.
+/// Copies the next batch of `rows` into the archive table `dated`, which is created with the original's definition.
+/// Returns the last sequence number copied, or `None` if no row is left.
 pub(crate) async fn set_aside(client: &DorisClient, rows: RowSet<'_>, dated: &str) -> Result<Option<i64>, SinkError> {
     client.create_like((rows.database, rows.table), dated, None).await?;
-    // Another shard may have added columns to the original since.
+    // Use the archive's columns: another shard may have added columns to the original after the archive was created.
     let all = client.describe_table(rows.database, dated).await?.map(|table| table.columns).unwrap_or_default();
     client.copy_rows(rows, (dated, &columns(&all, None)), ROWS_PER_COPY).await
 }

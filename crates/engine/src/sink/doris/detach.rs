@@ -30,7 +30,7 @@ impl DorisSink {
             || self.orphans.keys().any(is_of_lane)
     }
 
-    /// Stops sending a load that nobody waits for. Returns the memory that it took.
+    /// Cancels the upload or commit of a load that is no longer needed. Returns the bytes of memory released.
     pub(crate) fn cancel(&mut self, id: LoadId) -> usize {
         self.orphans.remove(&id);
         self.commits.remove(&id).inspect(tokio::task::AbortHandle::abort);

@@ -15,8 +15,8 @@ use crate::sink::removal::{FullPermit, Permit};
 use crate::topology::names::name_hash;
 use crate::topology::names::rebuild_prefix;
 
-/// Replaces a table that has no load in progress with an empty copy. If Doris rejects that, a process that no standby can
-/// replace uses TRUNCATE. If the permit spares rows, the table is swept instead.
+/// Replaces a table that has no load in progress with an empty copy. If Doris rejects that, falls back to TRUNCATE, but
+/// only if no standby can take over. If the permit protects some rows, the table is swept instead.
 pub(crate) async fn empty(
     client: &DorisClient,
     database: &str,
@@ -41,8 +41,8 @@ pub(crate) async fn empty(
     }
 }
 
-/// Empties a table before a new snapshot. A process that no standby can replace uses TRUNCATE where that keeps rollups, or is all that its
-/// account may do.
+/// Empties a table before a new snapshot. If no standby can take over, uses TRUNCATE when the table has rollups to
+/// preserve, or when the account lacks the CREATE or ALTER privilege.
 pub(crate) async fn empty_for_snapshot(
     client: &DorisClient,
     database: &str,
@@ -90,7 +90,7 @@ pub(crate) async fn sweep_key(
     client.sweep_key(table, (layout, key), sequence, permit.rows()).await.map(drop)
 }
 
-/// Deletes a row whose key no load can contain.
+/// Deletes a row with SQL, for a key that cannot be sent in a load.
 pub(crate) async fn delete_key(
     session: &mut Session,
     (layout, key): (&Layout, &SinkKey),
@@ -99,7 +99,8 @@ pub(crate) async fn delete_key(
     session.delete(layout, key).await
 }
 
-/// Drops the tables that were to replace `table`, except `but`. No reader has seen them, so this needs no permit.
+/// Drops the temporary tables of unfinished rebuilds of `table`, except `but`. No reader has seen them, so this needs
+/// no permit.
 pub(crate) async fn drop_unfinished(
     client: &DorisClient,
     (pipeline, table): (u64, &QualifiedName),
@@ -121,12 +122,12 @@ pub(crate) async fn drop_unfinished(
 #[derive(Clone, Copy)]
 pub(crate) enum OldTable<'n> {
     Dropped(FullPermit),
-    /// It gets this name first, so that for a moment neither table has its name. An atomic exchange would be undone if
-    /// Doris ran it twice.
+    /// The old table is first renamed to this name, so the target's name briefly does not exist. An atomic swap is not
+    /// used because it would be undone if Doris ran it twice.
     KeptAs(&'n str),
 }
 
-/// Returns the name of `table` to the table `new`.
+/// Replaces `table` with the table `new`, which is renamed to `table`.
 pub(crate) async fn replace(
     client: &DorisClient,
     (database, table): (&str, &str),

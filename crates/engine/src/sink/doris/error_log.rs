@@ -38,27 +38,28 @@ const TABLE: SideTable<9> = SideTable {
     ],
     key_columns: 3,
 };
-/// The bytes of waiting records at which reading pauses, and at which further rows fail.
+/// The size of unwritten error records at which reading pauses (`FULL`), and at which rows with bad values fail
+/// (`OVERFLOW`).
 const FULL: usize = 4 << 20;
 const OVERFLOW: usize = 4 * FULL;
 const HOUR: Duration = Duration::from_secs(3600);
-/// Failed writes after which a waiting load fails.
+/// The number of failed writes to `ms_errors` after which a load that waits for them fails.
 const ATTEMPTS: u64 = 3;
 
-/// The number of records for each source table. It outlives the attempts of a run.
+/// The number of error records for each source table. The counts are kept when a run retries.
 pub(crate) type Counts = Arc<Mutex<BTreeMap<String, u64>>>;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The records of one database, which are numbered from 1.
+/// The queue of error records for one database. Records are numbered from 1.
 #[derive(Debug, Default)]
 struct Queue {
     lines: String,
     added: u64,
     committed: u64,
-    /// The last record of each table.
+    /// The number of each table's latest error record.
     last: BTreeMap<String, u64>,
     /// Why writes fail at present, and whether that is temporary.
     problem: Option<(String, bool)>,
@@ -80,7 +81,7 @@ struct TargetRecorder {
     target: QualifiedName,
     partition_column: Option<String>,
     limit: u64,
-    /// The start of the current hour, and its records so far.
+    /// The start of the current one-hour window, and the number of errors recorded in it.
     window: Mutex<(Instant, u64)>,
 }
 
@@ -104,7 +105,7 @@ impl Recorder for TargetRecorder {
             None if key.is_empty() => meta.seq,
             None => 0,
         };
-        // A replay gives the same ID, and so overwrites its checkpoint.
+        // A replayed change produces the same ID, so it overwrites its earlier row in `ms_errors`.
         let digest = Sha256::digest(serde_json::json!([self.source, key, column, position, ordinal]).to_string());
         let id = format!("{:032x}", digest.first_chunk().copied().map_or(0, u128::from_be_bytes));
         let [pipeline, table, id, source, key, column, reason] =
@@ -128,7 +129,7 @@ impl Recorder for TargetRecorder {
     }
 }
 
-/// The writers of one attempt.
+/// The tasks that write to `ms_errors`, one per database, during one attempt of a run.
 pub(crate) struct ErrorLog {
     client: Arc<DorisClient>,
     pipeline: String,
@@ -171,13 +172,14 @@ impl ErrorLog {
         lock(&self.counts).clone()
     }
 
-    /// Whether reading must wait for a writer. One that fails delays only the targets that have records.
+    /// Whether reading must pause until queued error records are written. A failing writer does not count: it delays
+    /// only the targets with unwritten records.
     pub(crate) fn is_full(&self) -> bool {
         let is_full = |queue: MutexGuard<'_, Queue>| queue.lines.len() >= FULL && queue.problem.is_none();
         lock(&self.databases).values().map(|database| lock(&database.queue)).any(is_full)
     }
 
-    /// What a load of this table, sealed now, must wait for.
+    /// Returns the error records that must be committed before a load for this table that is sealed now.
     pub(crate) fn pending(&self, database: &str, table: &str) -> Option<Pending> {
         let database = Arc::clone(lock(&self.databases).get(database)?);
         let queue = lock(&database.queue);
@@ -186,7 +188,7 @@ impl ErrorLog {
     }
 }
 
-/// Records that are not committed yet.
+/// Error records that are not committed to `ms_errors` yet.
 pub(crate) struct Pending {
     database: Arc<Database>,
     record: u64,
@@ -194,7 +196,8 @@ pub(crate) struct Pending {
 }
 
 impl Pending {
-    /// The wait counts as part of the load, so a stuck writer makes the load's target late, and then quarantines it.
+    /// Waits until the error records are committed. The wait counts as part of the load, so a stuck writer first delays
+    /// the load's target and then quarantines it.
     pub(super) async fn wait(self, flights: &Flights, load: LoadId) -> Result<(), Failed> {
         let flight = flights.begin(load, 0, None);
         loop {

@@ -39,7 +39,7 @@ const PATIENCE: Duration = Duration::from_secs(15);
 /// How long a claim may take to become visible.
 const VISIBLE_WITHIN: Duration = Duration::from_secs(60);
 
-/// The targets that cannot have their claims, and the lowest era that the others need.
+/// The result of claiming: the rejected targets, and the lowest era in which the other targets may be loaded.
 #[derive(Debug, Default)]
 pub(crate) struct Acquired {
     pub(crate) refused: Vec<(Wanted, Obstacle)>,
@@ -49,15 +49,15 @@ pub(crate) struct Acquired {
 #[derive(Default)]
 struct Book {
     era: u32,
-    /// The version of the last write.
+    /// The highest version number of this pipeline's claims so far.
     version: i64,
-    /// What the pipeline may write to.
+    /// The tables and shards that this pipeline may write to.
     won: BTreeMap<Slot, Wanted>,
-    /// Its claims that may be live in Doris.
+    /// This pipeline's claims that may still be pending or owned in `ms_claims`.
     live: BTreeMap<Slot, Claim>,
     /// Stored targets whose claims could not be checked yet, and databases that may have claims to release.
     unchecked: Option<(Vec<Wanted>, BTreeSet<String>)>,
-    /// By database and lower-case name.
+    /// The owners of merged and shared tables, by database and lower-case table name.
     tables: BTreeMap<(String, String), TableOwners>,
     /// How many pipelines own something in each database.
     pipelines: BTreeMap<String, usize>,
@@ -65,13 +65,15 @@ struct Book {
     /// Databases in which the account may not use claims.
     unclaimed: BTreeSet<String>,
     is_retired: bool,
-    /// Notices that wait for the loop, and the database, table and version of all that were received.
+    /// Unhandled notices that another pipeline recreated a merged table. `received` identifies all notices seen so far
+    /// by database, table and version, so that none is handled twice.
     notices: Vec<(String, Claim)>,
     received: BTreeSet<(String, String, i64)>,
 }
 
 impl Book {
-    /// The next write of a claim. It is newer than all earlier ones, including those of earlier starts.
+    /// Returns `claim` with the given state and a new version, ready to be written. The version is higher than all
+    /// earlier ones, including those of earlier starts.
     fn stamp(&mut self, database: &str, claim: &Claim, state: ClaimState) -> Claim {
         self.version = self.version.max(i64::from(self.era) << 32).saturating_add(1);
         let mut claim = claim.clone();
@@ -87,7 +89,7 @@ impl Book {
         }
     }
 
-    /// Notes who else writes to these targets.
+    /// Records which other pipelines write to these targets, and warns about conflicts.
     fn compare<'w>(&mut self, view: &View<'_>, wanted: impl IntoIterator<Item = &'w Wanted>) {
         let by_table: BTreeMap<_, _> = wanted.into_iter().map(|w| ((&w.sink.database, &w.claim.target), w)).collect();
         for ((database, target), wanted) in by_table {
@@ -99,7 +101,7 @@ impl Book {
     }
 }
 
-/// The claims of one attempt of a pipeline.
+/// Acquires, tracks and releases a pipeline's claims during one attempt of a run.
 pub(crate) struct Ledger {
     pub(crate) claimant: Claimant,
     client: Arc<DorisClient>,
@@ -162,7 +164,7 @@ impl Ledger {
         self.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The era in which the pipeline loads.
+    /// Sets the era that is stored in claims written from now on.
     pub(crate) fn set_era(&self, era: u32) {
         self.book().era = era;
     }
@@ -193,7 +195,7 @@ impl Ledger {
 
     async fn read(&self, database: &str, targets: &[&str]) -> Result<Option<Vec<Claim>>, Trouble> {
         let claims = match self.client.claims(database).read(targets, self.claimant.pipeline).await {
-            // A table that cannot be read may name an owner.
+            // Do not continue without claims: the unreadable `ms_claims` table may list another owner.
             Err(e) if !e.is_auth() => return Err(unanswered(e).into()),
             other => other?,
         };
@@ -209,7 +211,7 @@ impl Ledger {
         Ok(claims)
     }
 
-    /// Writes claims, and returns the first read that shows them. It therefore shows every earlier write too.
+    /// Writes claims, then polls until they are visible. Returns the claims read, which include all earlier writes.
     async fn publish(&self, database: &str, written: &[Claim]) -> Result<Vec<Claim>, Trouble> {
         self.client.claims(database).write(written).await?;
         let visible = async {
@@ -236,7 +238,8 @@ impl Ledger {
         Ok(claims)
     }
 
-    /// Claims targets. A source table gets no claim if one of its targets in the same database has an owner.
+    /// Claims targets. A source table gets no claim if one of its targets in the same database belongs to another
+    /// pipeline.
     pub(crate) async fn acquire(&self, wanted: &[Wanted]) -> Result<Acquired, RunError> {
         let mut acquired = Acquired::default();
         for (database, wanted) in by_database(wanted) {
@@ -313,7 +316,7 @@ impl Ledger {
             if wanted.is_empty() {
                 break;
             }
-            // Both pipelines may have lost the contest, so retry after a random delay.
+            // Concurrent claimants may all have backed off, so retry after a random delay.
             sleep(Duration::from_millis(fastrand::u64(..250 << contest))).await;
         }
         Ok(())
@@ -374,8 +377,8 @@ impl Ledger {
         self.book().unchecked.is_some()
     }
 
-    /// Gives up every claim that is not `needed`, and returns the writes for [`release`](Self::release). A claim that is
-    /// acquired after this call overrides them, whenever they arrive.
+    /// Drops every claim that is not `needed`, and returns the rows for [`release`](Self::release) to write. A claim
+    /// acquired after this call has a higher version, so it wins even if those rows reach Doris later.
     pub(crate) fn give_up(&self, needed: impl Fn(&Slot) -> bool) -> BTreeMap<String, Vec<Claim>> {
         let mut book = self.book();
         book.won.retain(|slot, _| needed(slot));
@@ -400,8 +403,8 @@ impl Ledger {
         wait_published(&self.client, loads).await
     }
 
-    /// Releases claims once the pipeline's loads are visible, of which it knows the `unseen` ones. After a failure, the
-    /// next [`give_up`](Self::give_up) returns them again.
+    /// Releases claims once the pipeline's loads are visible. `unseen` lists committed loads not yet seen as visible.
+    /// After a failure, the next [`give_up`](Self::give_up) returns the claims again.
     pub(crate) async fn release(&self, writes: BTreeMap<String, Vec<Claim>>, unseen: Vec<(String, Label)>) {
         for (database, claims) in writes {
             let release = async {
@@ -421,7 +424,8 @@ impl Ledger {
         }
     }
 
-    /// Reads who else writes to the pipeline's databases. A database that does not answer stays as it was known.
+    /// Refreshes which other pipelines write to this pipeline's databases. If a database cannot be read, its cached
+    /// owners are kept.
     pub(crate) async fn refresh(&self) -> Result<(), RunError> {
         let unchecked = self.book().unchecked.take();
         if let Some((wanted, databases)) = unchecked {
@@ -449,7 +453,7 @@ impl Ledger {
             Err(_) => return Err(RunError::away(format!("reading {database}.ms_claims timed out"))),
         };
         self.note_retirement(&summary)?;
-        // A summary lacks the versions.
+        // Read the full claims, because the summary lacks the version needed to acknowledge a notice.
         if summary.iter().any(|claim| claim.pipeline == self.claimant.pipeline && notices::is_open(claim))
             && let Err(Trouble::Run(e)) = self.read(database, &[]).await
         {
@@ -469,7 +473,8 @@ impl Ledger {
     }
 
     /// Must succeed before rows of a target are removed. Returns the name of another pipeline that writes to the same
-    /// one-to-one target; it may have been upgraded a moment ago. Fails if the claims cannot be read.
+    /// one-to-one target. The claims are read again, because that pipeline may just have been upgraded to a version
+    /// that writes them. Fails if the claims cannot be read.
     pub(crate) async fn sharer(&self, slot: &Slot) -> Result<Option<String>, RunError> {
         self.look(&slot.0, Some(&slot.1)).await?;
         if !slot.2.is_empty() {
@@ -478,19 +483,19 @@ impl Ledger {
         Ok(self.book().tables.get(&(slot.0.clone(), slot.1.clone())).and_then(|owners| owners.others().pop()))
     }
 
-    /// The merged and the shared tables, as they were read last.
+    /// Returns the owners of merged and shared tables, as of the last read of the claims.
     pub(crate) fn tables(&self) -> Vec<TableOwners> {
         self.book().tables.values().cloned().collect()
     }
 
-    /// How many pipelines write to each database, as that was read last.
+    /// Returns the number of pipelines that write to each database, as of the last read of the claims.
     pub(crate) fn pipelines(&self) -> BTreeMap<String, usize> {
         self.book().pipelines.clone()
     }
 }
 
 impl Acquired {
-    /// The error of a start that needs all of its targets.
+    /// Returns the error that fails the start if any claim was rejected.
     pub(crate) fn refusal(&self) -> Option<RunError> {
         let (wanted, obstacle) = self.refused.first()?;
         let more = match self.refused.len().saturating_sub(1) {

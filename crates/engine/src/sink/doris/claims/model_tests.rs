@@ -36,7 +36,7 @@ enum Phase {
     #[default]
     Down,
     Planning(History),
-    /// The flag says whether it [held](View::holds) the rows before.
+    /// The flag says whether the pipeline [held](View::holds) the rows before.
     Contesting(History, Claim, bool),
     Confirming(History, Claim, u32),
     Running,
@@ -47,7 +47,7 @@ enum Phase {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Stage {
     Open,
-    /// Its pipeline has seen its own mark since.
+    /// After opening the load, the pipeline has checked that it still holds its marker table.
     Checked,
     Committed,
 }
@@ -56,7 +56,7 @@ enum Stage {
 struct Pipeline {
     wanted: Claim,
     era: u32,
-    /// The state has the target, or had it once.
+    /// Whether the stored state contains the target now (`has`), and whether it ever did (`had`).
     has: bool,
     had: bool,
     /// The state is an old copy, and no start has been accepted since.
@@ -64,9 +64,9 @@ struct Pipeline {
     phase: Phase,
     writes: i64,
     load: Option<(Stage, u32)>,
-    /// How many steps of its retirement are done, and its era at the first.
+    /// The number of completed retirement steps, and the pipeline's era at the first step.
     retirement: (u8, u32),
-    /// When it last took its rows over, and the highest era of its visible loads.
+    /// When the pipeline last acquired its claim, and the highest era of its visible loads.
     took: u32,
     loaded: u32,
 }

@@ -1,6 +1,6 @@
-//! Tells the other owners of a merged table that it was created again or replaced, so that they read their shards again.
+//! Notifies the other owners of a merged table that it was recreated or replaced, so that they resync their shards.
 //!
-//! A notice is a released claim with a reserved shard name, which no rule about ownership looks at.
+//! The reserved shard name of a notice. Notices are stored as released claims, so the ownership rules ignore them.
 
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::{Claim, ClaimState};
@@ -32,7 +32,7 @@ impl Ledger {
         claims.sort_by_key(|claim| claim.pipeline);
         claims.dedup_by_key(|claim| claim.pipeline);
         for notice in &mut claims {
-            // This version also wins against a late acknowledgement of the last notice.
+            // An acknowledgement adds 1 to the version. Add 2, so that a delayed one cannot overwrite this notice.
             (notice.state, notice.version) = (ClaimState::Released, last.saturating_add(2));
             (notice.shard, notice.fingerprint) = (SHARD.to_owned(), OPEN.to_owned());
         }
@@ -53,7 +53,7 @@ impl Ledger {
         !self.book().notices.is_empty()
     }
 
-    /// The new notices, each with its database, as the writes that acknowledge them.
+    /// Takes the new notices. Returns the database of each, and the row to write to acknowledge it.
     pub(crate) fn take_notices(&self) -> Vec<(String, Claim)> {
         let mut notices = core::mem::take(&mut self.book().notices);
         for (_, notice) in &mut notices {

@@ -1,4 +1,4 @@
-//! Who else writes to a pipeline's tables.
+//! Describes which other pipelines write to a pipeline's tables.
 
 use super::rules::View;
 use super::wanted::Wanted;
@@ -9,7 +9,7 @@ use crate::schema::ident::QualifiedName;
 pub(crate) struct TableOwners {
     pub(crate) table: QualifiedName,
     pub(crate) is_merged: bool,
-    /// In the order of their IDs.
+    /// The names of the owning pipelines, ordered by pipeline ID.
     pub(crate) names: Vec<String>,
     /// This pipeline's index in `names`.
     pub(crate) rank: usize,
@@ -18,7 +18,7 @@ pub(crate) struct TableOwners {
 }
 
 impl TableOwners {
-    /// `None` for a one-to-one target that the pipeline has to itself.
+    /// Returns a target's owners, or `None` for a one-to-one target that no other pipeline writes to.
     pub(super) fn of(view: &View<'_>, Wanted { sink, claim, .. }: &Wanted) -> Option<Self> {
         let is_merged = !claim.shard.is_empty();
         let conflict = if is_merged {

@@ -1,4 +1,4 @@
-//! Retires a pipeline that is gone: makes sure that it commits nothing more, and then releases its claims.
+//! Retires a pipeline that is no longer in use: makes sure that it commits nothing more, and then releases its claims.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::error::RunError;
 use crate::sink::doris::takeover::{ARRIVAL_WAIT, mark_retired};
 use crate::sink::doris::txn::unanswered;
 
-/// How long its transactions may take to end, and the releases to become visible.
+/// The timeout for the retired pipeline's transactions to end and for its released claims to become visible.
 const PATIENCE: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -66,7 +66,7 @@ async fn end_transactions(client: &DorisClient, database: &str, pipeline: u64) -
     }
 }
 
-/// Retires a pipeline in every database that has claims of it. It can be repeated after a failure.
+/// Retires a pipeline in every database where it has claims. Safe to retry after a failure.
 pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retirement, RunError> {
     let (mut done, mut databases, mut last_era) = (Retirement::default(), Vec::new(), 0);
     for database in client.databases().await.map_err(unanswered)? {
@@ -103,7 +103,8 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
                     break;
                 }
                 for claim in &mut claims {
-                    // A claim has the era in which it was written, and the mark that of the last start.
+                    // The claim's era may be outdated. `last_era` comes from the marker table, which every start
+                    // updates.
                     (claim.state, claim.era, claim.version) = (ClaimState::Retired, claim.era.max(last_era), i64::MAX);
                 }
                 if core::mem::replace(&mut is_written, true) {

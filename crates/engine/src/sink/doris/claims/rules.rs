@@ -6,24 +6,24 @@ use millstream_doris_sink::client::{Claim, ClaimState};
 
 use crate::checkpoint::MAX_ERA;
 
-/// What the pipeline's state says about the rows that it wants.
+/// What the pipeline's stored state says about the table or shard that it wants to claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum History {
     /// The state has no record of these rows.
     New,
-    /// It has loaded them, and continues from there.
+    /// The pipeline has loaded these rows before, and resumes from its checkpoint.
     Loaded,
-    /// Like `Loaded`, but another copy of the state was in use since, which may have released them.
+    /// Like `Loaded`, but a newer copy of the state has been used since and may have released the claim.
     OldCopy,
-    /// It has loaded them, and empties them now.
+    /// The pipeline has loaded these rows before, and is about to remove them.
     Emptied,
 }
 
-/// Why a pipeline cannot claim the rows that it wants. Each has the other pipeline's claim.
+/// Why a pipeline cannot claim a table or shard. Each variant holds the other pipeline's claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
     Owner(Claim),
-    /// They were released by a newer copy of the state, and another pipeline has written them since.
+    /// A run with a newer copy of the state released the claim, and another pipeline has written the rows since.
     LaterOwner(Claim),
     Fingerprint(Claim),
 }
@@ -40,7 +40,7 @@ pub(crate) enum Plan {
     Keep,
     /// Write the claim as owned: it has outdated values, or the table was loaded before there were claims.
     Confirm,
-    /// Write it as pending, and look for an [obstacle](View::obstacle) in a read that shows it.
+    /// Write the claim as pending. Once it is visible, check for an [obstacle](View::obstacle).
     Contest,
     Refuse(Obstacle),
 }
@@ -48,9 +48,9 @@ pub(crate) enum Plan {
 #[derive(Default)]
 struct OfTarget<'c> {
     by_shard: BTreeMap<&'c str, Vec<&'c Claim>>,
-    /// One live claim of other pipelines for each fingerprint, and whether it is owned.
+    /// One sample of the other pipelines' live claims for each pair of "is owned" and settings fingerprint.
     fingerprints: BTreeMap<(bool, &'c str), &'c Claim>,
-    /// The names of the pipelines that own some of it.
+    /// The names of the pipelines that own the table or one of its shards, by pipeline ID.
     owners: BTreeMap<u64, &'c str>,
 }
 
@@ -89,7 +89,7 @@ impl<'c> View<'c> {
         overlapping.into_iter().flatten().copied().filter(|claim| claim.pipeline != self.pipeline).collect()
     }
 
-    /// Whether the read is at least as new as a write of the pipeline's.
+    /// Whether this read includes the claim that the pipeline has `written`, or a newer version of it.
     pub(crate) fn shows(&self, written: &Claim) -> bool {
         self.own(written).is_some_and(|own| own.version >= written.version)
     }
@@ -99,7 +99,8 @@ impl<'c> View<'c> {
         self.own(wanted).is_some_and(|own| own.state.is_live())
     }
 
-    /// Another pipeline that writes the same rows, because both did before there were claims.
+    /// Returns another pipeline's claim that owns the same rows. Two pipelines can both be owners if they loaded the
+    /// table before claims were introduced.
     pub(crate) fn sharer(&self, wanted: &Claim) -> Option<&'c Claim> {
         self.others(wanted).into_iter().find(|other| other.state == ClaimState::Owned)
     }
@@ -139,11 +140,12 @@ impl<'c> View<'c> {
         if let Some(owner) = self.sharer(wanted).or_else(live) {
             return Some(Obstacle::Owner(owner.clone()));
         }
-        // The rows of an old copy may have been released, and the table may have owners with other settings since.
+        // An old copy of the state counts as a newcomer: its claim may have been released, and pipelines with other
+        // settings may have joined since.
         let joins = matches!(history, History::New | History::OldCopy);
         let is_first = |target: &&OfTarget<'_>| joins && !target.owners.contains_key(&self.pipeline);
         let target = self.targets.get(&*wanted.target).filter(is_first)?;
-        // Owners may differ during a rolling change, and then either setting will do.
+        // The owners' settings may differ during a rolling configuration change. Matching any one owner is enough.
         if target.fingerprints.contains_key(&(true, &*wanted.fingerprint)) {
             return None;
         }
@@ -151,8 +153,9 @@ impl<'c> View<'c> {
         Some(Obstacle::Fingerprint((*other).clone()))
     }
 
-    /// The lowest era whose sequence numbers are above those of earlier owners, whose delete markers would hide lower ones. A pipeline that
-    /// has used up its eras empties its one-to-one targets.
+    /// The lowest era whose sequence numbers are above those of earlier owners, whose delete markers would hide lower
+    /// ones. An earlier owner at `MAX_ERA` is ignored for one-to-one targets, because these are emptied when a pipeline
+    /// runs out of eras.
     pub(crate) fn least_era(&self, wanted: &Claim) -> u32 {
         let counts = |other: &&Claim| !other.state.is_live() && (other.era < MAX_ERA || !wanted.shard.is_empty());
         self.others(wanted).into_iter().filter(counts).map(|other| other.era.saturating_add(1)).max().unwrap_or(0)

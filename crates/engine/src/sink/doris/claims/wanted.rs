@@ -1,4 +1,4 @@
-//! The claim that a target needs, and the message when it cannot have it.
+//! Builds the claim that a target needs, and the error message if the claim is rejected.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +34,8 @@ pub(super) fn slot(database: &str, claim: &Claim) -> Slot {
 }
 
 impl Claimant {
-    /// The rows that a source table has in a Doris table. Doris may ignore the case of table names.
+    /// Returns the database, table and shard that `source` occupies in Doris. The table name is in lower case, because
+    /// Doris may ignore its case.
     pub(crate) fn slot(&self, config: &Config, source: &QualifiedName, sink: &QualifiedName) -> Slot {
         let shard = config.routes.shard_of((&source.database, &source.table), (&sink.database, &sink.table), self.case);
         (sink.database.to_string(), sink.table.to_lowercase(), shard.unwrap_or_default())
@@ -56,7 +57,7 @@ impl Claimant {
         Wanted { source: source.clone(), sink: sink.clone(), claim, history }
     }
 
-    /// The settings that make the rows of a merged table's owners comparable. They do not depend on a shard's schema,
+    /// Lists the settings on which all owners of a merged table must agree. They do not depend on a shard's schema,
     /// since shards are altered at different times.
     fn fingerprint(
         &self,
