@@ -15,8 +15,10 @@ use crate::sink::removal::{FullPermit, Permit};
 use crate::topology::names::name_hash;
 use crate::topology::names::rebuild_prefix;
 
-/// Replaces a table that has no load in progress with an empty copy. If Doris rejects that, falls back to TRUNCATE, but
-/// only if no standby can take over. If the permit protects some rows, the table is swept instead.
+/// Replaces a table that has no load in progress with an empty copy.
+///
+/// If Doris rejects that, falls back to TRUNCATE, but only if no standby can take over. If the permit protects some
+/// rows, the table is swept instead.
 pub(crate) async fn empty(
     client: &DorisClient,
     database: &str,

@@ -10,8 +10,9 @@ use crate::sink::doris::txn::{commit, failed};
 /// How long the commit may delay the start of the other tables.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Commits the transaction. If Doris rejects the commit or it times out, aborts the transaction, so that its rows are
-/// read from the source again. After an error, the caller must look up the transaction's status again.
+/// Commits the transaction, or aborts it if Doris rejects the commit or it times out.
+///
+/// Aborted rows are read from the source again. After an error, the caller must look up the transaction's status again.
 pub(crate) async fn finish(client: &DorisClient, database: &str, table: &str, txn: u64) -> Result<(), RunError> {
     match tokio::time::timeout(PATIENCE, commit(client, database, table, txn)).await {
         Ok(Err(e)) if e.kind() != RunErrorKind::Away => {

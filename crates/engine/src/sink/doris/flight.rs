@@ -18,11 +18,11 @@ pub(super) const REFUSED: Duration = Duration::from_secs(2);
 const SILENT: Duration = Duration::from_secs(20);
 /// A load without a response is reported as an outage after this time, plus one second per MiB.
 pub(super) const OUTAGE: Duration = Duration::from_secs(7);
-/// The further time for a load with group commit: Doris' default interval, with a margin.
+/// The extra response time allowed for a load with group commit: Doris' default commit interval plus a margin.
 const GROUP_COMMIT: Duration = Duration::from_secs(15);
 
-/// A commit shows that a refusal is specific to one table only if the refusal continues this long after it. Otherwise an outage may
-/// have just ended.
+/// How long a load must still be rejected after another load has committed for the error to count as specific to its
+/// table. Before that, a general outage may have just ended.
 const AFTERWARDS: Duration = Duration::from_secs(60);
 
 /// The times of recent commits, thinned out so that they reach further back than [`AFTERWARDS`].
@@ -40,8 +40,8 @@ impl Commits {
         }
     }
 
-    /// Whether Doris committed other loads in the second half of a refusal that has lasted from `since` until `now`. Idle tables
-    /// prove nothing.
+    /// Whether Doris committed other loads in the second half of the time from `since` to `now`, during which one load
+    /// was rejected. If the other tables were idle, an outage cannot be ruled out.
     fn single_out(&self, since: Instant, now: Instant) -> bool {
         let half = now.saturating_duration_since(since).div_f32(2.0);
         self.0.iter().any(|at| (AFTERWARDS..half).contains(&now.saturating_duration_since(*at)))
@@ -51,7 +51,8 @@ impl Commits {
 /// A load, or its commit, in flight.
 #[derive(Debug)]
 struct Flight {
-    /// Distinguishes it from an earlier task for the same load, which may be cancelled only after this one has begun.
+    /// The task that sends the request. An earlier task for the same load may be cancelled after this one has begun,
+    /// and must not remove this entry.
     task: Option<tokio::task::Id>,
     began: Instant,
     /// How long an answer may take.
@@ -74,7 +75,7 @@ pub(crate) struct Flights {
 #[derive(Clone, Debug)]
 pub(crate) struct Stuck {
     pub(crate) load: LoadId,
-    /// When the refusal or the silence began.
+    /// When Doris first rejected the request or, if there is no response, when it was sent.
     pub(crate) since: Instant,
     /// Doris' error message, if any.
     pub(crate) reason: Option<String>,
@@ -121,12 +122,12 @@ impl Flights {
         })
     }
 
-    /// The oldest refusal or silence that began after `last_commit` and has lasted.
+    /// Returns the start and reason of the oldest persistent rejection or missing response since `last_commit`.
     pub(super) fn outage(&self, last_commit: Instant, now: Instant) -> Option<(Instant, String)> {
         self.with(|flights| {
             let troubles = flights.values().filter_map(|flight| {
                 let (since, limit, reason) = match &flight.refused {
-                    // Too many versions concern one table, and show that Doris works.
+                    // A "too many versions" error affects only one table, and shows that Doris is up.
                     Some((_, reason)) if reason.contains("[E-235]") || reason.contains("err=-235") => return None,
                     Some((since, reason)) => (*since, REFUSED.saturating_mul(2), reason.as_str()),
                     None => (
@@ -176,7 +177,7 @@ impl InFlightGuard {
         self.update(|flight| flight.allowed = flight.allowed.saturating_add(GROUP_COMMIT));
     }
 
-    /// Doris has the rows, so another load can be sent while this one waits for its group.
+    /// Records that Doris has received the rows, so another load can be sent while this one waits for its group commit.
     pub(crate) fn accepted(&self) {
         self.update(|flight| (flight.began, flight.refused, flight.turn) = (Instant::now(), None, None));
     }

@@ -24,20 +24,20 @@ const TABLE: SideTable<4> = SideTable {
 /// The row for all tables of a pipeline.
 pub(crate) const ALL_TABLES: &str = "*";
 
-/// What is known of a table, from the least to the most.
+/// How complete a table is known to be, ordered from the weakest to the strongest guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Completeness {
-    /// It lacks rows that an earlier watermark has promised.
+    /// The table lacks rows that an earlier watermark reported as present.
     Incomplete,
-    /// Whatever an earlier attempt has written still holds.
+    /// The watermark that an earlier attempt wrote is still valid.
     Unchanged,
-    /// Unix time in microseconds.
+    /// The table is complete up to this Unix time in microseconds.
     Until(u64),
 }
 
 #[derive(Default)]
 struct Written {
-    /// `None`: the last write may have failed.
+    /// The last value written for each table, or `None` if that write may have failed.
     rows: BTreeMap<String, Option<Completeness>>,
     sequence: u64,
 }
@@ -55,17 +55,19 @@ impl FreshnessTable {
         Self { client, database, pipeline, written: Arc::default() }
     }
 
-    /// Starts a write. Its sequence number is the time, so a delayed write loses, even one from an earlier owner or state.
+    /// Starts a write. Its sequence number is the current time, so a delayed write cannot overwrite a newer one, even
+    /// if it comes from an earlier process or state.
     fn begin(&self) -> MutexGuard<'_, Written> {
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
         written.sequence = written.sequence.saturating_add(1).max(now());
         written
     }
 
-    /// `None` deletes the row. An unknown time is 1970, because `MIN` would ignore NULL.
+    /// Formats one `ms_freshness` row; a `value` of `None` deletes it. An unknown time is written as 1970, because
+    /// `MIN` would ignore NULL.
     fn line(&self, table: &str, value: Option<Completeness>, position: Option<&str>, sequence: u64) -> String {
         let time = if let Some(Completeness::Until(time)) = value { time } else { 0 };
-        // With the lowest number, a row is only written if there is none.
+        // Sequence number 0 inserts a missing row, but never overwrites an existing watermark.
         let sequence = if value == Some(Completeness::Unchanged) { 0 } else { sequence };
         TABLE.line(
             [self.pipeline.as_str().into(), table.into(), datetime(time), position.into()],

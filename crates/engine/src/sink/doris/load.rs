@@ -25,7 +25,7 @@ use crate::sink::open_load::{OpenLoad, Upload};
 
 /// The attempts for a load that Doris rejects because of its rows or its table.
 const TABLE_TRIES: u32 = 3;
-/// A body that takes more memory than this is not in a file.
+/// A delayed load is spilled only if it uses more memory than this. Loads that are already spilled use less.
 const PARKED: usize = 64 << 10;
 
 /// A larger load gains nothing from group commit, and would hold its memory until the group is visible.
@@ -96,7 +96,7 @@ impl DorisSink {
                 two_phase: if matches!(strategy, CommitStrategy::TwoPhases) { TwoPhase::Yes } else { TwoPhase::No },
             };
             let group_commit = match strategy {
-                // Doris ignores the header for partial updates.
+                // Doris ignores the `group_commit` header for partial updates.
                 CommitStrategy::AtLeastOnce(mode)
                     if mode != GroupCommit::Off && !partial && bytes <= MAX_GROUPED_BYTES =>
                 {
@@ -127,7 +127,8 @@ impl DorisSink {
         self.uploads.insert(id, (task, same));
     }
 
-    /// Spills the bodies of late loads with `park`, and resends them from there. Returns the memory freed.
+    /// Moves the request bodies of a slow target's uploads to disk with `park`, and restarts the uploads from there.
+    /// Returns the memory freed.
     pub(crate) fn spill_late_loads(
         &mut self,
         target: &OpenLoad,
@@ -307,7 +308,8 @@ async fn load_with_retries(
     }
 }
 
-/// The FE creates partitions before it counts them, so a second try would get past its limit.
+/// Whether a table error is worth a retry. "Too many partitions" is not retried: the FE creates partitions before it
+/// counts them, so a retry would bypass its limit.
 fn may_be_transient(e: &SinkError) -> bool {
     e.is_of_table() && !matches!(e.fatal_cause(), Some(FatalCause::UnknownTable | FatalCause::TooManyPartitions))
 }

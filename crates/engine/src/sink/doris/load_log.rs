@@ -19,14 +19,14 @@ use crate::sink::spill::Pieces;
 
 /// In the object store, a larger file is stored in parts, so that it is never in memory as a whole.
 const MAX_OBJECT: u64 = 32 << 20;
-/// Only the last part is shorter. It may be empty.
+/// The size of each part of a large file. The last part is shorter, and may be empty.
 const PART: u64 = 8 << 20;
 
 fn part_name(label: &str, index: u64) -> String {
     format!("{label}.{index}")
 }
 
-/// The objects for a file of this size.
+/// Returns the names of the objects that store a load file of this size.
 fn object_names(label: &str, size: u64) -> Vec<String> {
     if size <= MAX_OBJECT {
         vec![label.to_owned()]
@@ -35,7 +35,7 @@ fn object_names(label: &str, size: u64) -> Vec<String> {
     }
 }
 
-/// The metadata stored with a body, since a later run may have different settings.
+/// The metadata stored with a load body, since a later run may have different settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Head {
     /// The `columns` header.
@@ -63,12 +63,12 @@ impl LoadLog {
         Self { folder: state_dir.join(LOADS), lease: None }
     }
 
-    /// Also stores each body in the object store, if there is a lease.
+    /// Also stores each saved load in the object store, if there is a lease.
     pub(crate) fn shared(self, lease: Option<&Lease>) -> Self {
         Self { lease: lease.cloned(), ..self }
     }
 
-    /// Copies a saved body to the object store; durable when it returns.
+    /// Copies a saved load to the object store. The copy is durable when this returns.
     pub(crate) fn upload(&self, label: &str) -> Result<(), StoreError> {
         let Some(lease) = &self.lease else { return Ok(()) };
         let failed = |e| self.failed("read", e);
@@ -83,7 +83,7 @@ impl LoadLog {
         Ok(())
     }
 
-    /// Downloads a body, if the object store has all of its parts.
+    /// Downloads a saved load, if the object store has all of its parts.
     pub(crate) fn download(&self, label: &str) -> Result<(), StoreError> {
         let Some(lease) = &self.lease else { return Ok(()) };
         let failed = |e| self.failed("written", e);
@@ -121,7 +121,7 @@ impl LoadLog {
         Ok(local())
     }
 
-    /// Downloads all bodies from the object store.
+    /// Downloads all saved loads from the object store.
     pub(crate) fn download_all(&self) -> Result<(), StoreError> {
         let names = self.lease.as_ref().map(Lease::load_labels).transpose()?.unwrap_or_default();
         BTreeSet::from_iter(names.iter().filter_map(|name| name.split('.').next()))
@@ -129,7 +129,7 @@ impl LoadLog {
             .try_for_each(|label| self.download(label))
     }
 
-    /// The labels of the bodies on this machine.
+    /// Returns the labels of the loads saved in the local state directory.
     pub(crate) fn labels(&self) -> impl Iterator<Item = String> {
         std::fs::read_dir(&self.folder)
             .into_iter()
@@ -150,7 +150,7 @@ impl LoadLog {
         Ok(self.folder.join(label))
     }
 
-    /// Saves a body; durable when it returns.
+    /// Saves a load's metadata and body. The file is durable when this returns.
     pub(crate) fn keep(&self, label: &str, head: &Head, body: &LoadBody) -> io::Result<()> {
         let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", self.folder.join(label).display()));
         self.write(label, head, body).map_err(named)
@@ -160,7 +160,7 @@ impl LoadLog {
         let mut file = FileBackend::create_private(&self.path(label)?)?;
         let mut line = serde_json::to_string(head)?;
         if flexible::is_flexible(&head.columns) {
-            // An earlier release must fail to read this. It would send the absent columns as NULL.
+            // Rename the field so that an older release fails to parse the file. It would send absent columns as NULL.
             line = line.replacen("\"columns\"", "\"flexible_columns\"", 1);
         }
         let mut line = line.into_bytes();

@@ -119,7 +119,7 @@ pub(crate) struct DorisSink {
     staged: BTreeMap<TargetNo, (u64, u32)>,
     /// The column name checksums of tables whose columns differ from their planned definition.
     names: BTreeMap<TableRole, NameSum>,
-    /// The ownership marks, which a takeover replaces.
+    /// The pipeline's marker tables in Doris, which identify the active process.
     marks: Marks,
     owned: Arc<Owned>,
     hooks: Hooks,
@@ -173,7 +173,7 @@ impl DorisSink {
 
     /// Commits one load. The permit proves that its epoch's checkpoint is durable.
     pub(crate) fn commit(&mut self, permit: &CommitPermit, target: &OpenLoad, id: LoadId, txn: u64, label: &str) {
-        // Late loads are part of later checkpoints.
+        // A postponed load is committed with the permit of a later epoch, so only an earlier permit is invalid.
         if permit.epoch() < id.epoch {
             return;
         }
@@ -285,7 +285,7 @@ impl DorisSink {
         if let Some(label) = self.labels.label(id) {
             self.publishing.committed(target.lane(), &target.database, label);
             self.last.insert(target.lane(), (target.database.clone(), label));
-            // `status` waits for this to call the table live.
+            // This is the snapshot's last epoch. Poll now, since `status` shows the table as live once it is visible.
             if id.epoch == target.filled_in {
                 self.publishing.hurry();
             }
@@ -373,7 +373,7 @@ impl DorisSink {
         self.flights.is_all_refused()
     }
 
-    /// Fails if a changed ownership mark shows a takeover.
+    /// Fails if a change to the marker table shows that another process has taken over.
     pub(crate) fn is_owned(&self, mark: &Changed) -> Result<(), RunError> {
         self.owned.is_in(mark.now.as_ref())
     }
@@ -402,7 +402,7 @@ impl DorisSink {
         }
     }
 
-    /// Writes the ownership mark in databases that get their first target. No epoch may be in flight.
+    /// Writes the marker table in databases that receive their first target. No epoch may be in flight.
     pub(crate) async fn mark<B: Backend>(
         &mut self,
         store: &mut Store<B>,
@@ -419,7 +419,7 @@ impl DorisSink {
         self.publishing.unseen()
     }
 
-    /// Renews the ownership marks. Call it after the intent to empty a target is durable.
+    /// Writes a new ownership mark to the marker tables. Call it after the intent to empty a target is durable.
     pub(crate) async fn will_empty<B: Backend>(&mut self, store: &mut Store<B>) -> Result<(), RunError> {
         self.marks.renew(store).await?;
         self.owned = Arc::new(self.marks.owned());

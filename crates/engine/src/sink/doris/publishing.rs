@@ -30,10 +30,10 @@ const PATIENCE: Duration = Duration::from_secs(4);
 #[derive(Clone, Copy)]
 struct Load {
     label: Label,
-    /// The earliest epoch of the loads that it stands for.
+    /// The earliest epoch of the loads that this entry covers.
     epoch: u64,
     at: Instant,
-    /// Doris has said that it is not visible.
+    /// Whether a status query has found the load committed but not yet visible.
     pending: bool,
     /// The source time up to which its target is current without this load.
     shows: Option<Time>,

@@ -15,7 +15,7 @@ use crate::sink::doris::txn::unanswered;
 pub(crate) enum TableRole {
     /// A target table.
     Target(TargetNo),
-    /// The pipeline's ownership mark in a database. A different mark means that another process has taken over.
+    /// The pipeline's marker table in a database. If its column name changes, another process has taken over.
     Mark,
 }
 

@@ -1,4 +1,5 @@
-//! Writes the tables in which a pipeline reports about itself. They have unique keys, so a repeated write is harmless.
+//! Writes a pipeline's reporting tables, `ms_errors` and `ms_freshness`. They have unique keys, so a repeated write is
+//! harmless.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -24,7 +25,7 @@ pub(crate) fn datetime(micros: u64) -> Value {
 }
 
 impl<const N: usize> SideTable<N> {
-    /// One row of a load. Of the rows with one key, the one with the highest `sequence` stays.
+    /// Formats one row as a JSON line. For each key, Doris keeps the row with the highest `sequence`.
     pub(crate) fn line(&self, values: [Value; N], sequence: u64, is_deleted: bool) -> String {
         let members = self.columns.iter().map(|(name, _)| *name).zip(values);
         let members = members.chain([(DELETE_SIGN, u8::from(is_deleted).into()), (APPEND_SEQ, sequence.into())]);

@@ -16,7 +16,8 @@ use crate::text::advice::argument;
 
 /// Doris' default of `max_auto_partition_num`.
 pub(crate) const DEFAULT_LIMIT: u64 = 2000;
-/// Every load plans all tablets of its table, and fails if one of them has no quorum.
+/// The tablet count above which a warning is logged. Every load involves all tablets of its table, and fails if one of
+/// them has no replica quorum.
 const MANY_TABLETS: u64 = 10_000;
 const INTERVAL: Duration = Duration::from_secs(3600);
 
@@ -25,7 +26,7 @@ pub(crate) const fn is_near(partitions: u64, limit: u64) -> bool {
     partitions.saturating_mul(5) >= limit.saturating_mul(4)
 }
 
-/// `buckets` has an entry for each partition.
+/// Describes an excessive number of partitions or tablets, if any. `buckets` is each partition's bucket count.
 fn problem(buckets: &[u64], limit: u64) -> Option<String> {
     let (partitions, tablets) = (buckets.len() as u64, buckets.iter().copied().fold(0, u64::saturating_add));
     if is_near(partitions, limit) {
@@ -42,7 +43,8 @@ fn problem(buckets: &[u64], limit: u64) -> Option<String> {
     })
 }
 
-/// The warning for a target of the table `source`. It is only advice, so an error gives none.
+/// Returns a warning about the partitions or tablets of a target of `source`. Query errors are ignored, since this is
+/// only advice.
 pub(crate) async fn warning(
     client: &DorisClient,
     source: &str,
@@ -70,7 +72,7 @@ pub(crate) async fn warning(
 /// Checks the targets that get loads, one at a time, and each at most once an hour.
 #[derive(Default)]
 pub(crate) struct TabletMonitor {
-    /// The time and the result of each lane's last check.
+    /// The time and the result of each Doris table's last check.
     checked: BTreeMap<TargetNo, (Instant, Option<String>)>,
     tasks: JoinSet<(TargetNo, Option<String>)>,
     turn: Arc<tokio::sync::Mutex<()>>,
@@ -105,7 +107,7 @@ impl TabletMonitor {
         });
     }
 
-    /// The table may have been replaced.
+    /// Discards the result of a table's last check, because the table may have been replaced.
     pub(crate) fn forget(&mut self, lane: TargetNo) {
         self.checked.remove(&lane);
     }

@@ -33,7 +33,7 @@ const RUNS: usize = 2000;
 pub(crate) struct Labels {
     pipeline: u64,
     era: u32,
-    /// By database: the first label of each target, epoch and run.
+    /// The labels that earlier runs may have left open, by database: the first one for each target, epoch and run.
     before: BTreeMap<String, Vec<Label>>,
 }
 
@@ -55,7 +55,7 @@ impl Labels {
         Self { pipeline: state.pipeline, era, before }
     }
 
-    /// A database of the run, and a label that no load has.
+    /// Returns a target database and a label that no load uses, for health check queries.
     pub(super) fn unused(&self) -> Option<(String, Label)> {
         self.before.keys().next().cloned().zip(Label::new(self.pipeline, ALL_TARGETS, 0, 0, 0).ok())
     }

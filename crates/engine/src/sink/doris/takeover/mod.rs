@@ -1,7 +1,9 @@
 //! Takes over a pipeline at startup. A state directory can be copied, restored from an old backup, or used by two
 //! processes on two machines. It describes its targets correctly only if no process has continued from another copy.
 //!
-//! Before it commits or loads anything, a start therefore does the following, in this order:
+//! Each start identifies itself with an *ownership mark*: its era and a random number, stored as a column name in the
+//! marker table of each target database. Before it commits or loads anything, a start does the following, in this
+//! order:
 //!
 //! 1. Check. The ownership marks in the databases show whether a process has since started from another copy. The
 //!    targets show whether they contain rows that this state does not know about. An old copy is rejected here, without
@@ -37,14 +39,15 @@ use crate::error::{RESYNC_HINT, RunError};
 use crate::reason::StopReason;
 use crate::sink::doris::txn::{Labels, sweep, unanswered, wait_published};
 
-/// The name prefix of ownership mark tables. The pipeline ID follows it.
+/// The name prefix of marker tables. The pipeline ID follows it.
 const PREFIX: &str = "ms_mark_";
 
 /// The maximum age of the ownership check when a one-phase load is sent, since such a load cannot be aborted.
 const MAX_CHECK_AGE: Duration = Duration::from_millis(200);
-/// How long a successor waits for loads sent after such a check to reach Doris.
+/// How long a process that takes over waits for loads to reach Doris that the old process sent after its last ownership
+/// check.
 pub(crate) const ARRIVAL_WAIT: Duration = Duration::from_secs(1);
-/// How long a successor waits for those loads to finish.
+/// How long a process that takes over waits for the old process' one-phase loads to finish.
 const SENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How far this process has got in taking ownership of the pipeline.
@@ -52,28 +55,30 @@ const SENT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) enum Hold {
     #[default]
     Nothing,
-    /// It has written its mark, so any other mark belongs to another process.
+    /// This process has written its ownership mark to the marker tables, so any other mark there means a takeover.
     Marked,
-    /// It has also checked the targets' rows, and stored the result.
+    /// This process has also checked the targets for unknown rows, and stored the result.
     Known,
 }
 
-/// The ownership marks of one pipeline.
+/// Reads and writes a pipeline's marker tables. Each holds the ownership mark (era and random number) of the latest
+/// start.
 #[derive(Debug)]
 pub(crate) struct Marks {
     client: Arc<DorisClient>,
     table: String,
-    /// The mark of each database that was checked.
+    /// The ownership mark last seen in each database's marker table.
     seen: BTreeMap<String, Option<Mark>>,
-    /// Databases where no mark can be written, so an existing one proves nothing.
+    /// Databases whose marker table cannot be written, so its content may be outdated.
     refused: BTreeSet<String>,
-    /// Eras of other pipelines that write to the same databases: where two write to one table, their numbers must differ.
+    /// The eras of other pipelines in the same databases. They are avoided, because two pipelines that write to one
+    /// table need distinct sequence numbers.
     beside: BTreeSet<u32>,
-    /// The mark of this start.
+    /// The ownership mark that this start writes to the marker tables.
     own: Option<Mark>,
 }
 
-/// The pipeline's last era, if the mark says that it was retired.
+/// The pipeline's last era, if its ownership mark shows that it was retired.
 fn retired_in(mark: &Mark) -> Option<u32> {
     u32::try_from(mark.bits).ok().filter(|last| mark.era > MAX_ERA && *last <= MAX_ERA)
 }
@@ -86,8 +91,8 @@ pub(crate) fn retired() -> RunError {
     ))
 }
 
-/// Replaces a pipeline's mark with one that no start continues from. Returns the pipeline's last era, and whether the
-/// account may do that.
+/// Records in a pipeline's marker table that it is retired, so that it cannot start again. Returns the pipeline's last
+/// era, and whether the account was allowed to write the marker table.
 pub(crate) async fn mark_retired(client: &DorisClient, database: &str, pipeline: u64) -> Result<(u32, bool), RunError> {
     let table = format!("{PREFIX}{pipeline:016x}");
     let mut seen = client.mark(database, &table).await.map_err(unanswered)?;
@@ -129,7 +134,7 @@ fn random() -> Result<u64, RunError> {
 }
 
 impl Marks {
-    /// Reads the current marks from the databases.
+    /// Reads the marker tables of these databases.
     pub(crate) async fn find(
         client: &Arc<DorisClient>,
         pipeline: u64,
@@ -171,8 +176,8 @@ impl Marks {
         Ok(())
     }
 
-    /// Takes the pipeline over. `databases` are those of the state's targets. Returns the era, and what is to be done about the targets:
-    /// once that is durable, [`Store::accept`] completes the takeover.
+    /// Takes the pipeline over. `databases` are those of the state's targets. Returns the era, and the targets that do
+    /// not match the state. Once their corrected state is durable, [`Store::accept`] completes the takeover.
     pub(crate) async fn take_over<B: Backend>(
         &mut self,
         store: &mut Store<B>,
@@ -199,7 +204,8 @@ impl Marks {
         }
         let early = claims.early || search.early;
         let ran_before = self.seen.values().any(Option::is_some);
-        // This pipeline has used no later era, so rows with one come from another pipeline that writes to the same table.
+        // This pipeline has used no era above those in its marker tables, so rows from a higher era come from another
+        // pipeline that writes to the same table.
         let marks: Option<Vec<Mark>> = search.targets.iter().map(|target| self.mark_of(target)).collect();
         let last = marks.iter().flatten().map(|mark| mark.era).max();
         let last = last.map_or(i64::MAX, |era| first_number(era.saturating_add(1)).saturating_sub(1));
@@ -216,7 +222,7 @@ impl Marks {
         if *hold == Hold::Known {
             return Ok((era, Found::default()));
         }
-        // Read now: until the era was claimed, a predecessor could still write its checkpoint.
+        // Read the state only now: until the era was claimed, the previous process could still write a checkpoint.
         if let Some(state) = store.read()? {
             if search.ahead && ran_before {
                 self.await_other_loads(&state, databases).await?;
@@ -228,7 +234,7 @@ impl Marks {
         look.refuse(early)?;
         let used = look.greatest.map_or(0, era_of);
         if used >= era {
-            // The rows show an era that no mark recorded.
+            // The rows' sequence numbers contain an era that no marker table recorded, so move above it.
             era = self.free(used.saturating_add(1));
             self.claim(store, era, behind)?;
             self.leave(store, databases).await?;
@@ -243,7 +249,7 @@ impl Marks {
         Ok((era, look.found))
     }
 
-    /// This era, or the next one that no other pipeline has now.
+    /// Returns the lowest era, starting at `era`, that no other pipeline currently uses.
     pub(crate) fn free(&self, era: u32) -> u32 {
         let mut era = era;
         while self.beside.contains(&era) {
@@ -259,7 +265,8 @@ impl Marks {
         Ok(())
     }
 
-    /// Switches to `era` and marks these databases. Returns those where no mark can be written.
+    /// Switches to `era` and updates the marker tables of these databases. Returns the databases where that is not
+    /// possible.
     pub(crate) async fn continue_in_era<B: Backend>(
         &mut self,
         store: &mut Store<B>,
@@ -267,7 +274,7 @@ impl Marks {
         databases: &BTreeSet<String>,
     ) -> Result<&BTreeSet<String>, RunError> {
         for database in databases {
-            // A database that had no target at the start may have the mark of an earlier start.
+            // A database that had no target at the start may still have a marker table from an earlier start.
             if !self.seen.contains_key(database)
                 && let Some(mark) = self.read(database).await?
                 && store.claims()?.standing(&mark) == Standing::Behind
@@ -282,8 +289,8 @@ impl Marks {
         Ok(&self.refused)
     }
 
-    /// Writes a new mark. Call it after the intent to empty a target is durable and before emptying it. Otherwise an older copy of the
-    /// state would assume that the target still has its rows.
+    /// Writes a new ownership mark to the marker tables. Call it after the intent to empty a target is durable and
+    /// before emptying it. Otherwise an older copy of the state would assume that the target still has its rows.
     pub(crate) async fn renew<B: Backend>(&mut self, store: &mut Store<B>) -> Result<(), RunError> {
         let Some(own) = self.own else { return Ok(()) };
         let marked = self.owned().databases;
@@ -291,7 +298,7 @@ impl Marks {
         self.leave(store, &marked).await
     }
 
-    /// Writes this start's mark in databases that do not have it.
+    /// Writes this start's ownership mark to each database's marker table, unless it is already there.
     async fn leave<B: Backend>(&mut self, store: &Store<B>, databases: &BTreeSet<String>) -> Result<(), RunError> {
         let Some(mark) = self.own else { return Ok(()) };
         let claims = store.claims()?;
@@ -311,12 +318,12 @@ impl Marks {
         &self.client
     }
 
-    /// Marks of earlier starts that could not be replaced.
+    /// Returns the ownership marks of earlier starts that could not be overwritten in the marker tables.
     pub(crate) fn left(&self) -> Vec<Mark> {
         self.seen.values().copied().flatten().filter(|mark| Some(*mark) != self.own).collect()
     }
 
-    /// This process' mark and the databases that have it.
+    /// Returns this process' ownership mark and the databases whose marker table contains it.
     pub(crate) fn owned(&self) -> Owned {
         let Some(own) = self.own else { return Owned::default() };
         let has = |(database, mark): (&String, &Option<Mark>)| (*mark == Some(own)).then(|| database.clone());
@@ -324,7 +331,7 @@ impl Marks {
         Owned { table: self.table.clone(), mark: own.to_string(), databases, looked: Arc::default() }
     }
 
-    /// Writes a mark. Returns whether the database has it now.
+    /// Writes an ownership mark to a database's marker table. Returns whether the table contains it now.
     async fn put(&mut self, claims: &Claims, database: &str, mark: Mark) -> Result<bool, RunError> {
         let (client, table, text) = (Arc::clone(&self.client), self.table.clone(), mark.to_string());
         loop {
@@ -340,7 +347,7 @@ impl Marks {
                 self.seen.insert(database.to_owned(), Some(mark));
                 return Ok(true);
             };
-            // Read the mark back, since the reply may be misleading or lost.
+            // Read the marker table back: the write may have succeeded despite the error.
             let now = self.read(database).await?;
             if now == Some(mark) {
                 return Ok(true);
@@ -359,7 +366,7 @@ impl Marks {
         }
     }
 
-    /// Waits for one-phase loads that another process has sent before it could see the new mark.
+    /// Waits for one-phase loads that another process has sent before it could detect the takeover.
     async fn await_other_loads(&self, state: &StoredState, databases: &BTreeSet<String>) -> Result<(), RunError> {
         tokio::time::sleep(ARRIVAL_WAIT).await;
         let deadline = Instant::now().checked_add(SENT_TIMEOUT);

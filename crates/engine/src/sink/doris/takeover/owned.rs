@@ -17,14 +17,14 @@ use crate::sink::doris::txn::unanswered;
 pub(crate) struct Owned {
     pub(crate) table: String,
     pub(crate) mark: String,
-    /// The databases that have the mark.
+    /// The databases whose marker table identifies this process.
     pub(crate) databases: BTreeSet<String>,
-    /// When the mark was last confirmed.
+    /// When a marker table last confirmed that this process is the active one.
     pub(crate) looked: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Owned {
-    /// The mark tables to check together with `targets`.
+    /// The marker tables to check together with `targets`.
     pub(crate) fn watched(&self, targets: &[Watched]) -> Vec<Watched> {
         let databases: BTreeSet<&String> = targets.iter().map(|target| &target.database).collect();
         let marked = databases.into_iter().filter(|database| self.databases.contains(*database));
@@ -38,7 +38,8 @@ impl Owned {
         marked.map(of).collect()
     }
 
-    /// Checks a mark that has changed. If it was dropped, the next start recreates it.
+    /// Fails if a changed marker table identifies another process. A dropped marker table is not an error; the next
+    /// start recreates it.
     pub(crate) fn is_in(&self, mark: Option<&ExistingTable>) -> Result<(), RunError> {
         let Some(column) = mark.and_then(|mark| mark.columns.last()).filter(|column| column.name != self.mark) else {
             return Ok(());

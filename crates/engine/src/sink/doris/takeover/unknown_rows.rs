@@ -94,8 +94,8 @@ pub(crate) async fn nothing_is_lost(
 }
 
 impl Marks {
-    /// Compares the targets with what the state knows of them. `last` is the greatest number that this pipeline can have used.
-    /// `behind`: another copy was in use, which may have emptied some.
+    /// Compares the targets' sequence numbers with the state. `last` is the highest sequence number that this pipeline
+    /// can have used. `behind` means that a newer copy of the state was in use and may have emptied targets.
     pub(crate) async fn look<'t>(
         &self,
         reached: &BTreeMap<TargetNo, Reach>,
@@ -104,7 +104,7 @@ impl Marks {
         behind: bool,
     ) -> Result<Look<'t>, RunError> {
         let known = |target: &StoredTarget| reached.get(&target.target).map_or(i64::MAX, |reach| reach.number);
-        // Without an ownership mark, only the rows show which eras were used.
+        // Without a marker table, only the rows show which eras were used.
         let asked = |target: &&&StoredTarget| {
             target.mode == TableMode::Append || search.live_too || !is_live(target) || self.mark_of(target).is_none()
         };
@@ -143,8 +143,8 @@ impl Marks {
         Ok(look)
     }
 
-    /// Whether the unknown rows come from another pipeline that writes to the same table from another source. Releases without ownership
-    /// marks do not record their eras.
+    /// Whether the unknown rows come from another pipeline that writes to the same table from another source. Older
+    /// releases without marker tables do not record their eras.
     async fn is_from_other_pipeline(&self, range: &Numbers<'_>, search: &Search<'_>) -> Result<bool, RunError> {
         if search.servers.is_empty() {
             return Ok(false);
