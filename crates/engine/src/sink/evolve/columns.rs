@@ -32,7 +32,7 @@ impl Shape<'_> {
         matches!(column.source, Source::Column(at) if self.mapping.schema().columns.get(at).is_some_and(is_timestamp))
     }
 
-    /// The target's column that is a copy of the source's with this ordinal.
+    /// Returns the target column that copies the source column with this ordinal.
     fn of(&self, ordinal: usize) -> Option<&TargetColumn> {
         self.at(self.mapping.ordinal(ordinal)?)
     }
@@ -47,9 +47,9 @@ impl Shape<'_> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ColumnChanges {
     pub(crate) steps: Vec<Step>,
-    /// Columns that stay, and get no values any more.
+    /// Columns that remain in Doris but no longer receive values.
     pub(crate) kept: Vec<String>,
-    /// The steps do not give old rows the value of a new column.
+    /// A refill is needed, because the steps do not set a new column's values in existing rows.
     pub(crate) needs_refill: bool,
     /// A column change cannot be made by any step.
     pub(crate) needs_rebuild: bool,
@@ -70,7 +70,7 @@ pub(super) const fn is_same_kind(was: DorisType, now: DorisType) -> bool {
     }
 }
 
-/// What a target of the shape `old` needs to become `new`.
+/// Computes the column changes that turn the target definition `old` into `new`.
 pub(crate) fn changes(
     [old, new]: [Shape<'_>; 2],
     evolution: &Evolution,
@@ -94,7 +94,7 @@ pub(crate) fn changes(
         };
         let keeps_partitions =
             |before: &TargetColumn| !before.nullable && !now.nullable && before.doris_type.fits_described(&ty);
-        // An append target keeps existing values in the old column, and gets a new column.
+        // If the values need a conversion, an append target keeps the old column and adds a new one.
         let Some(before) = before.filter(|before| upsert || !converts(before) || keeps_partitions(before)) else {
             let default = if upsert {
                 in_old_rows(evolution, (ordinal, new.mapping), now, (options, new.values))
@@ -145,8 +145,8 @@ impl ColumnChanges {
         }
     }
 
-    /// Adapts the changes to a merged table, which only grows. `new` is what the shard needs of it, and `had` are the columns
-    /// that the shard has dropped before.
+    /// Adapts the changes to a merged table, whose columns are only added or widened. `new` is the definition that this
+    /// shard needs, and `had` lists the columns that the shard dropped earlier.
     pub(super) fn for_shard(mut self, new: &TargetTable, had: &[String]) -> Self {
         let upsert = new.mode == Mode::Upsert;
         for step in &self.steps {
@@ -204,7 +204,7 @@ fn in_old_rows(
     let text = match value? {
         serde_json::Value::Null => return Some(None),
         serde_json::Value::String(text) => text,
-        // These may have more digits than a parsed number of JSON keeps.
+        // Parsing the JSON number as `f64` may have lost digits.
         serde_json::Value::Number(n) if n.is_f64() && n.to_string().len() > 15 => return None,
         other => other.to_string(),
     };

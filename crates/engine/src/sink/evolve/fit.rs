@@ -48,7 +48,8 @@ fn set_aside(columns: &mut [ExistingColumn], name: &str, kept: &mut Vec<String>)
     Some(Step::Rename { name, to })
 }
 
-/// The steps that let an append target with these columns accept the rows of a replacement table.
+/// The steps that let an append target with these columns accept the rows of a new source table that has replaced the
+/// old one.
 pub(crate) fn for_another_table(
     plan: &TargetTable,
     mut columns: Vec<ExistingColumn>,
@@ -56,7 +57,7 @@ pub(crate) fn for_another_table(
 ) -> Vec<Step> {
     let mut adds = Vec::new();
     for column in &plan.columns {
-        // A DATE in a DATETIME column would fit, and read as another value.
+        // A DATE would fit in a DATETIME column, but would be read back in a different form.
         let reads_alike =
             |there: DorisType| is_same_kind(column.doris_type, there) && !matches!(there, DorisType::DateTime { .. });
         let takes = |text: &str| {
@@ -70,8 +71,8 @@ pub(crate) fn for_another_table(
     fitted(&adds, columns, kept)
 }
 
-/// Conditions for the rows of an upsert table whose values do not fit the table `new` that is rebuilt from it. `None`:
-/// no row is known to keep its values and its key there.
+/// Returns SQL conditions that match the rows of `old` whose values do not fit the rebuilt table `new`. Returns `None`
+/// if no row can safely be copied with the same key and values.
 pub(crate) fn unfit_rows(old: &ExistingTable, new: &ExistingTable, notes: &TableNotes) -> Option<Vec<String>> {
     let mut unfit = Vec::new();
     for was in &old.columns {
@@ -83,7 +84,7 @@ pub(crate) fn unfit_rows(old: &ExistingTable, new: &ExistingTable, notes: &Table
         let (from, to) = (DorisType::parse(&was.type_text)?, DorisType::parse(&now.type_text));
         let is_text = matches!(from, DorisType::Char(_) | DorisType::VarChar(_) | DorisType::String);
         match to {
-            // A longer text may be another form of the same value, as after TIME to TIME(3).
+            // A wider text key may format the same value differently, as after a change from TIME to TIME(3).
             _ if was.key && is_text => return None,
             _ if from.fits_described(&now.type_text) => {}
             Some(DorisType::VarChar(bytes)) if is_text => unfit.push(format!("length({name}) > {bytes}")),
@@ -93,7 +94,7 @@ pub(crate) fn unfit_rows(old: &ExistingTable, new: &ExistingTable, notes: &Table
     let names = Vec::from_iter(old.columns.iter().map(|column| column.name.clone()));
     let fits = old.keys == new.keys
         && new.columns.iter().all(|now| now.nullable || is_among(&now.name, &names))
-        // Such a name may belong to another column now.
+        // The old name of a renamed column may belong to another column now.
         && !notes.renames.iter().any(|(from, _)| is_among(from, &names));
     fits.then_some(unfit)
 }
@@ -101,7 +102,8 @@ pub(crate) fn unfit_rows(old: &ExistingTable, new: &ExistingTable, notes: &Table
 /// The largest precision of a DECIMAL.
 const MAX_DIGITS: u8 = 38;
 
-/// A type for the values of both. Two decimals may need more digits than there are, so a copy must check its values.
+/// Returns a type that holds the values of both types. Two decimals may need more than the maximum precision, so the
+/// copied values must be checked.
 fn common_type(a: DorisType, b: DorisType) -> Option<DorisType> {
     let scale = |ty: DorisType| match ty {
         DorisType::Decimal { scale, .. } => Some(scale),
@@ -112,8 +114,9 @@ fn common_type(a: DorisType, b: DorisType) -> Option<DorisType> {
     [a, b].into_iter().find(holds_both).or_else(decimal)
 }
 
-/// The table with these `columns` after `change`; without one, with room for the values of `plan`. `None` if that
-/// changes nothing. Columns of unknown types are left out.
+/// Returns the definition of a table with these `columns` after `change`, or `None` if it stays the same.
+///
+/// Without a `change`, widens the columns to hold the values of `plan`. Columns of unknown types are omitted.
 pub(crate) fn rewritten(columns: &[ExistingColumn], plan: &TargetTable, change: Option<&Step>) -> Option<TargetTable> {
     let column = |old: &ExistingColumn| {
         let doris_type = Some(DorisType::Boolean)
@@ -186,7 +189,7 @@ impl ExtraColumns {
         extra
     }
 
-    /// The columns that a rebuilt table gets too, without their values.
+    /// Returns the extra columns that are also created in a rebuilt table, without their values.
     pub(crate) fn carried(&self) -> Vec<String> {
         [&self.kept[..], &self.own].concat()
     }

@@ -180,7 +180,7 @@ struct World {
     drops: Drops,
     source: Source,
     doris: BTreeMap<String, Table>,
-    /// Requests that Doris may carry out once more: the table, and the one that replaces it; without one it is truncated.
+    /// Requests that Doris may execute again later: a table and its replacement, or `None` for a TRUNCATE.
     late: Vec<(String, Option<String>)>,
     store: Store<MemoryBackend>,
     /// Transactions that are committed.

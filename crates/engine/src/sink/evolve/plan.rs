@@ -32,9 +32,9 @@ pub(crate) struct Standing<'a> {
     pub(crate) mode: TableMode,
     /// Its planned Doris table before and after the statement. `None` for JSON Lines.
     pub(crate) shapes: Option<[Shape<'a>; 2]>,
-    /// Some of its ranges are read, and others are not.
+    /// The snapshot has read only some of the target's key ranges.
     pub(crate) partly_read: bool,
-    /// Changes that chunks have seen are still being dropped.
+    /// The stream is still dropping changes that snapshot chunks already contain.
     pub(crate) has_watermarks: bool,
     /// It is being rebuilt already.
     pub(crate) rebuilding: bool,
@@ -44,9 +44,9 @@ pub(crate) struct Standing<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Read {
     No,
-    /// Over its existing rows.
+    /// A new snapshot overwrites the existing rows.
     Refill,
-    /// Into a new table, which then takes its place.
+    /// A new snapshot fills a new table, which then replaces the target.
     Rebuild,
 }
 
@@ -121,12 +121,13 @@ impl Change<'_> {
 
     fn read_of_upsert(&self, target: &Standing<'_>, columns: &ColumnChanges) -> Read {
         let rows = self.evolution.rows;
-        // Only reading the table shows which rows to remove or to mark.
+        // After a partition is dropped or exchanged, only a new snapshot shows which rows to remove or mark as deleted.
         let marks =
             target.shapes.and_then(|[_, new]| new.mapping.shape()).is_some_and(|shape| shape.keep_deleted.is_some());
         let drops_rows =
             matches!(rows, Rows::Dropped | Rows::Exchanged) && (self.policy.drops == Drops::Follow || marks);
-        // Such a chunk has values under the wrong names, or makes the stream drop changes of which it lacks a part.
+        // A chunk that was read after the DDL statement may have values under the wrong column names, or make the
+        // stream drop changes that the chunk contains only in part.
         let read_too_late = self.skips_backfill && self.evolution.reuses_a_name(self.before)
             || target.has_watermarks && (rows == Rows::Emptied || !columns.steps.is_empty());
         let mappings = target.shapes.map(|shapes| shapes.map(|shape| shape.mapping));
@@ -161,7 +162,7 @@ impl Change<'_> {
             notes.history_lacks_rows |= self.evolution.rows == Rows::Exchanged;
             return;
         }
-        // Steps that Doris refuses end in a rebuild, too.
+        // Column changes also lead to a rebuild if Doris rejects them.
         let may_rebuild = read == Read::Rebuild || !columns.steps.is_empty();
         if let Some([old, _]) = target.shapes.filter(|_| may_rebuild && !target.rebuilding) {
             notes.superseded.extend(old.table.columns.iter().map(|column| column.name.clone()));

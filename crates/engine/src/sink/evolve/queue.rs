@@ -1,5 +1,5 @@
-//! The queue of schema change steps for Doris. Each destination runs one step at a time, and a step is retried without
-//! a time limit.
+//! The queue of schema change steps for Doris. Each target runs one step at a time, and a step is retried without a
+//! time limit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -76,7 +76,7 @@ impl Steps {
         tell
     }
 
-    /// The next step that has ended and was not given up. Never completes when none runs. Cancel-safe.
+    /// Waits for the next step to finish, ignoring cancelled ones. Never completes if no step is running. Cancel-safe.
     pub(crate) async fn next(&mut self) -> (TargetNo, StepResult) {
         while let Some(ended) = self.tasks.join_next_with_id().await {
             let Ok((id, (target, result))) = ended else { continue };

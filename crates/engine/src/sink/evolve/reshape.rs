@@ -6,12 +6,12 @@
 //! | a column is excluded | it is dropped | it is dropped |
 //! | an expression | refill | applies to later rows |
 //! | the time zone or the hash key | refill | waits for a resync |
-//! | a column's type or conversion | rebuild | the old column is set aside |
+//! | a column's type or conversion | rebuild | the old column is renamed and kept |
 //! | the filter | refill and sweep | applies to later rows |
 //! | the key | rebuild | nothing |
 //! | only the partitions | a copy inside Doris | nothing |
-//! | a column becomes replaced | rebuild | waits for a resync |
-//! | a column is no longer replaced or excluded | waits for a resync | waits for a resync |
+//! | a column becomes masked | rebuild | waits for a resync |
+//! | a column is no longer masked or excluded | waits for a resync | waits for a resync |
 
 use millstream_doris_sink::{Conversion, DorisType};
 
@@ -25,7 +25,7 @@ use crate::topology::MUST_ASK;
 /// How the values of a column, or the result of a filter, derive from a source row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Recipe {
-    /// In canonical form; `None` for a copy.
+    /// The expression in canonical form, or `None` for a column that is copied unchanged.
     pub(crate) expression: Option<String>,
     /// The fingerprints of the time zone and of the hash key, where they have an effect.
     pub(crate) zone: Option<String>,
@@ -35,7 +35,7 @@ pub(crate) struct Recipe {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FormColumn {
     pub(crate) name: String,
-    /// The source column that it copies or replaces.
+    /// The source column that this column copies or masks.
     pub(crate) source: Option<String>,
     pub(crate) recipe: Recipe,
     pub(crate) conversion: Option<Conversion>,
@@ -52,7 +52,7 @@ impl FormColumn {
         self.source.is_some() && self.recipe.expression.is_none()
     }
 
-    /// Whether it says which rows were deleted (`keep_deleted`).
+    /// Whether this is the column in which `keep_deleted` stores the deletion time.
     const fn is_mark(&self) -> bool {
         self.source.is_none() && self.recipe.expression.is_none()
     }
@@ -64,12 +64,12 @@ pub(crate) struct Form {
     /// The ordinals of the key by which the source table is read.
     pub(crate) source_key: Vec<usize>,
     pub(crate) columns: Vec<FormColumn>,
-    /// The source's columns that it does not get.
+    /// The source columns that are excluded from the target.
     pub(crate) excluded: Vec<String>,
     pub(crate) filter: Recipe,
-    /// The period of its partitions, and their column's index in `columns`.
+    /// The partition column's index in `columns`, and the partition period.
     pub(crate) partition: Option<(usize, String)>,
-    /// The fingerprint of the time zone, if it has commit times.
+    /// The fingerprint of the time zone, if the target stores commit times (`_ms_ts`).
     pub(crate) commit_zone: Option<String>,
 }
 
@@ -80,7 +80,7 @@ impl Form {
         self.columns.get(*at).map(|c| (c.source.clone().unwrap_or_else(|| c.name.to_lowercase()), &**period))
     }
 
-    /// Whether it keeps deleted rows.
+    /// Whether the target keeps deleted rows (`keep_deleted`).
     pub(crate) fn has_marks(&self) -> bool {
         self.columns.iter().any(FormColumn::is_mark)
     }
@@ -91,34 +91,34 @@ impl Form {
 pub(crate) struct Situation<'s> {
     pub(crate) mode: TableMode,
     pub(crate) policy: SchemaPolicy,
-    /// It is a table in Doris, not JSON Lines.
+    /// The target is a table in Doris, not JSON Lines.
     pub(crate) is_table: bool,
-    /// It has rows that the source no longer has.
+    /// The target keeps rows that the source no longer has.
     pub(crate) keeps_rows: bool,
-    /// The columns that it keeps although they get no values.
+    /// The columns that remain in the target but no longer receive values.
     pub(crate) kept: &'s [String],
-    /// A snapshot over its rows would replace every one of them.
+    /// A refill would overwrite every existing row of the target.
     pub(crate) can_refill: bool,
     /// Steps of an earlier change are unfinished.
     pub(crate) is_altering: bool,
     pub(crate) is_rebuilding: bool,
 }
 
-/// How a target gets its new shape.
+/// The plan for changing a target to its new shape.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Reshape {
     pub(crate) steps: Vec<Step>,
     pub(crate) read: Read,
     /// Rows that the refill does not write are removed.
     pub(crate) sweep: bool,
-    /// The columns that it keeps afterwards.
+    /// The columns that remain in the target after the change but receive no values.
     pub(crate) kept: Vec<String>,
     /// For `check` and the log: what happens, shown after the target's name, and which settings differ.
     pub(crate) action: String,
     pub(crate) changed: String,
 }
 
-/// What a merged table, which is never rebuilt, cannot do to get from the first form to the second.
+/// Describes a change from `old` to `new` that is impossible for a merged table, which is never rebuilt.
 pub(crate) fn unfit_for_shards([old, new]: [&Form; 2], mode: TableMode) -> Option<String> {
     let keys =
         |form: &Form| -> Vec<_> { form.columns.iter().filter(|c| c.is_key).map(|c| c.name.to_lowercase()).collect() };
@@ -156,7 +156,7 @@ impl Reshape {
     }
 }
 
-/// The differences between two forms.
+/// The differences between a target's old and new definition.
 #[derive(Default)]
 struct Differences {
     /// A description of each difference.
@@ -166,7 +166,7 @@ struct Differences {
     kept: Vec<String>,
     masked: Option<String>,
     unmasked: Option<String>,
-    /// Old rows have other values than new ones would.
+    /// The new settings would produce different values for existing rows.
     values: bool,
     /// The time zone or the hash key changed, and a row does not show which setting it was written with.
     settings: bool,
@@ -236,7 +236,7 @@ impl Differences {
         if column.is_copy() {
             self.unmasked = Some(name.clone());
         }
-        // Rows that were marked earlier must stay so.
+        // If `keep_deleted` is enabled again, reuse its old column, so that rows stay marked as deleted.
         if !column.is_mark() || self.kept.extract_if(.., |kept| *kept == name).count() == 0 {
             self.steps.push(Step::Add { name, ty: column.ty.to_string(), default: None });
         }
@@ -267,7 +267,7 @@ impl Differences {
         self.settings |= before.recipe != now.recipe && before.recipe.expression == now.recipe.expression;
         self.needs_rebuild |= converts || now.is_key;
         if converts {
-            // Fitting the steps to the table sets the old column aside.
+            // `fit::fitted` later renames the old column to free its name.
             self.steps.push(Step::Add { name, ty, default: None });
         } else if !now.ty.fits_described(&before.ty.to_string()) {
             self.steps.push(Step::Modify { name, ty, nullable: true });
@@ -276,7 +276,7 @@ impl Differences {
 
     fn read_of_upsert(&self, target: &Situation<'_>, keeps_rows: bool) -> Read {
         let refill = self.values || self.filter;
-        // A refill cannot reach the rows that only the target has.
+        // A refill cannot update rows that exist only in Doris.
         let misses_rows =
             refill && !target.can_refill || target.keeps_rows && self.filter || keeps_rows && self.settings;
         if self.needs_rebuild || self.masked.is_some() || misses_rows || target.is_altering || target.is_rebuilding {
@@ -291,7 +291,7 @@ impl Differences {
     fn read_of_append(&self, target: &Situation<'_>) -> Result<Read, String> {
         match &self.masked {
             _ if !target.is_table => Ok(Read::No),
-            // Its new table has no readers yet.
+            // The table that is being rebuilt has no readers yet, so the rebuild can simply restart.
             _ if target.is_rebuilding => Ok(Read::Rebuild),
             Some(name) => Err(format!("its history has column `{name}` in clear text")),
             None if self.settings => Err("its history has values of another time zone or hash key".to_owned()),
@@ -303,8 +303,8 @@ impl Differences {
     }
 }
 
-/// Whether rows of the first form must not stay among those of the second: a column has other values or is hidden, or,
-/// if `filter_counts`, the filter has changed.
+/// Whether rows written under `old` must not be mixed with rows written under `new`: a column's values changed, a
+/// column is now masked or excluded, or (with `filter_counts`) the filter changed.
 pub(crate) fn outdates([old, new]: [&Form; 2], filter_counts: bool) -> bool {
     let is_outdated = |before: &FormColumn| match new.columns.iter().find(|now| now.is(before)) {
         Some(now) => (&before.recipe, before.conversion) != (&now.recipe, now.conversion),
@@ -313,14 +313,14 @@ pub(crate) fn outdates([old, new]: [&Form; 2], filter_counts: bool) -> bool {
     filter_counts && old.filter != new.filter || old.columns.iter().any(is_outdated)
 }
 
-/// The columns that are copies in the first form, and not in the second.
+/// Returns the columns that `old` copies unchanged and `new` masks or excludes.
 pub(crate) fn newly_hidden([old, new]: [&Form; 2]) -> Vec<String> {
     let is_hidden =
         |before: &&FormColumn| before.is_copy() && !new.columns.iter().any(|now| now.is(before) && now.is_copy());
     old.columns.iter().filter(is_hidden).map(|column| column.name.clone()).collect()
 }
 
-/// The renames from one form to another, as (old, new).
+/// Returns the columns that are renamed between two definitions, as (old name, new name).
 pub(crate) fn renames([old, new]: [&Form; 2]) -> impl Iterator<Item = (String, String)> {
     let pairs = old.columns.iter().filter_map(|before| Some((before, new.columns.iter().find(|now| now.is(before))?)));
     pairs.filter(|(a, b)| a.name.to_lowercase() != b.name.to_lowercase()).map(|(a, b)| (a.name.clone(), b.name.clone()))
@@ -336,13 +336,14 @@ fn has_same_identity([old, new]: [&Form; 2]) -> bool {
         && old.columns.iter().zip(&new.columns).enumerate().all(|(at, (a, b))| a.is_key == b.is_key || is_partition(at))
 }
 
-/// How a target changes from the first form to the second, if at all; or why it waits for a resync.
+/// Plans a target's change from its old to its new definition. Returns `None` if nothing changes. An error explains why
+/// the user must request a resync.
 pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<Reshape>, String> {
     let mut found = Differences::between(forms, target);
     if found.what.is_empty() && !found.needs_rebuild {
         return Ok(None);
     }
-    // The configuration may be an outdated copy.
+    // Never unmask a column automatically: the configuration file may be an outdated copy.
     if let Some(name) = &found.unmasked {
         return Err(format!(
             "column `{name}` is no longer replaced or excluded, so it would be loaded in clear text. If that is a \

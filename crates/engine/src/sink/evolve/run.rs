@@ -1,4 +1,4 @@
-//! Executes one step of a destination's schema change in Doris. Every step is safe to repeat.
+//! Executes one step of a target's schema change in Doris. Every step is safe to repeat.
 
 mod removal;
 mod rewrite;
@@ -31,13 +31,13 @@ use crate::topology::{Destination, Outcome};
 /// How long one attempt waits for a Doris job. The job keeps running, and the next attempt finds it.
 const JOB_WAIT: Duration = Duration::from_secs(10);
 
-/// How often the last load of a merged table is asked about in one try, and at which interval.
+/// The number and interval of polls in one attempt while waiting for a merged table's last load to become visible.
 const POLLS: (u32, Duration) = (100, Duration::from_millis(100));
 
 /// How a step ended, or why it has to be tried again.
 pub(crate) type StepResult = Result<Outcome, String>;
 
-/// The next step of a destination, with all that it needs.
+/// A target's next schema change step, with the data needed to execute it.
 pub(crate) struct Work {
     pub(crate) client: Arc<DorisClient>,
     pub(crate) pipeline: u64,
@@ -46,21 +46,22 @@ pub(crate) struct Work {
     /// The table that loads go into.
     pub(crate) plan: TargetTable,
     pub(crate) notes: TableNotes,
-    /// The members of its merged table, if it is a shard.
+    /// If the target is a shard: the shards that have rows in its merged table.
     pub(crate) members: Members,
-    /// With `keep_deleted`, the time with which rows are marked instead of being removed.
+    /// With `keep_deleted`: the deletion time that is stored in rows instead of removing them.
     pub(crate) mark: Option<String>,
-    /// The row of [`Step::Mark`] has this time.
+    /// The timestamp of the row with which [`Step::Mark`] records a TRUNCATE in an append target.
     pub(crate) marker_time: Option<String>,
     pub(crate) claims: Option<Arc<Ledger>>,
-    /// Its last load.
+    /// The label of the target's last committed load.
     pub(crate) last: Option<Label>,
-    /// For an append target that continues that of an earlier table: the sequence numbers of the present table's rows.
+    /// If an append target also holds the history of an earlier source table: the sequence ranges of the current source
+    /// table's rows.
     pub(crate) present_rows: Option<Vec<(i64, i64)>>,
     /// If its source is read by a full table scan: the sequence number of the next such row.
     pub(crate) next_scan_row: Option<i64>,
     pub(crate) has_source_key: bool,
-    /// For a new table, and with the comments of new columns.
+    /// The layout for any table that the step creates. It also provides the comments of added columns.
     pub(crate) layout: TableLayout,
 }
 
@@ -84,7 +85,8 @@ impl Work {
         )
     }
 
-    /// What to change in Doris if it rejects a copy of the table: a resync would send the same statement.
+    /// Returns advice for the user if Doris rejects creating a copy of the table. A resync alone would not help, since
+    /// it sends the same statement.
     fn advice(&self, error: &SinkError) -> String {
         let copies = matches!(
             self.change.steps.get(self.change.next),
@@ -100,7 +102,7 @@ impl Work {
         )
     }
 
-    /// `None`: it waits for the last load.
+    /// Executes the step. Returns `None` if it must wait for the target's last load to become visible.
     async fn run(&self) -> Result<Option<Outcome>, SinkError> {
         let Some(step) = self.change.step() else { return Ok(Some(Outcome::Done)) };
         let only_alters = matches!(step, Step::Describe | Step::Create | Step::Adopt) || step.of_columns().is_some();
@@ -136,7 +138,8 @@ impl Work {
         }))
     }
 
-    /// Other shards keep loading, so for a shard the next try would have a later load to wait for.
+    /// Whether the last load is visible. For a shard, polls for a while: other shards keep loading, so each retry would
+    /// have a newer load to wait for.
     async fn is_last_load_visible(&self) -> Result<bool, SinkError> {
         let Some(label) = self.last else { return Ok(true) };
         for _ in 0..if self.destination.shard.is_some() { POLLS.0 } else { 1 } {
@@ -208,7 +211,7 @@ impl Work {
         self.notes.clone().kept_mut(self.destination.mode).clone()
     }
 
-    /// Empty if there is no such table.
+    /// Returns a Doris table's columns, or an empty list if the table does not exist.
     async fn columns_of(&self, table: &str) -> Result<Vec<ExistingColumn>, SinkError> {
         Ok(self.client.describe_table(&self.plan.database, table).await?.map_or_else(Vec::new, |found| found.columns))
     }
@@ -267,7 +270,8 @@ impl Work {
         self.create_replacement(&visible, &plan, &extra).await.map(|()| Outcome::Done)
     }
 
-    /// Whether an append target has changes of an earlier table that would count as later than the full scan of this one.
+    /// Whether an append target holds changes of an earlier source table whose sequence numbers would sort after the
+    /// current table's full table scan.
     async fn is_ahead_of_scan(&self) -> Result<bool, SinkError> {
         let next = self.next_scan_row.filter(|_| self.has_source_key && self.present_rows.is_some());
         let Some((next, (_, end))) = next.zip(self.notes.history_end).filter(|(next, (_, end))| next < end) else {
@@ -291,7 +295,7 @@ impl Work {
     }
 }
 
-/// The name under which a swap has kept the old table, if it has.
+/// Returns the archive name of the old table, if the table swap kept it.
 pub(crate) async fn kept_table(
     client: &DorisClient,
     database: &str,

@@ -9,7 +9,7 @@ use crate::schema::shape::{Origin, Shape};
 use crate::sink::mapping::RowMapping;
 use crate::sink::shaper::now;
 
-/// The columns of `new` that are no copies, each with its ordinal there and its ordinal in `old`.
+/// Returns the computed columns of `new`, each as its ordinal in `new` and, if it existed, its ordinal in `old`.
 pub(super) fn computed([old, new]: [&RowMapping; 2], was: &[Option<usize>]) -> Vec<(usize, Option<usize>)> {
     let [old, new] = [old, new].map(|mapping| mapping.shape().map_or(&[][..], |shape| &shape.origins));
     let is_same = |a: &Origin, b: &Origin| match (a, b) {
@@ -17,7 +17,7 @@ pub(super) fn computed([old, new]: [&RowMapping; 2], was: &[Option<usize>]) -> V
         (a, b) => matches!((a, b), (Origin::DeletedAt, Origin::DeletedAt)),
     };
     let computed = new.iter().enumerate().filter(|(_, origin)| !matches!(origin, Origin::Source(..)));
-    // One setting replaces two columns after a migration has reused a name.
+    // Match by source column first: one setting can mask two columns after a migration has reused a column name.
     let replaced =
         |origin: &Origin| if let Origin::Computed { replaces: Some((at, _)), .. } = origin { Some(*at) } else { None };
     let earlier = |origin: &Origin| {
@@ -62,7 +62,7 @@ fn differs([old, new]: [&Formula; 2], before: &TableSchema, evolution: &Evolutio
         || !sees_the_same([old.program.inputs(), new.program.inputs()], before, evolution)
 }
 
-/// Whether an existing computed column gets other values, although the source's values stay.
+/// Whether the schema change alters an existing computed column's values, even if the source values stay the same.
 pub(super) fn recomputes(mappings: [&RowMapping; 2], before: &TableSchema, evolution: &Evolution) -> bool {
     let [Some(old), Some(new)] = mappings.map(RowMapping::shape) else { return false };
     computed(mappings, &evolution.was)

@@ -1,4 +1,5 @@
-//! Executes the steps that remove rows. Rows that may neither stay nor be lost go to a dated table first.
+//! Executes the steps that remove rows. Rows that exist only in Doris but cannot stay in the target are first copied to
+//! an archive table with a date in its name.
 
 use millstream_doris_sink::client::{Right, RowSet, Shard};
 use millstream_doris_sink::table::APPEND_SEQ;
@@ -15,7 +16,7 @@ use crate::sink::removal::{Archive, Permit, Reason, grant};
 use crate::topology::Outcome;
 use crate::topology::names::rebuild_name;
 
-/// The positions of a copy before its first row and after its last one.
+/// Sentinel values for the progress of a row copy: not started, and complete.
 const NOT_COPIED: i64 = -1;
 const COPIED: i64 = i64::MAX;
 
@@ -28,7 +29,7 @@ impl Work {
             has_marks,
             mark: self.mark.as_deref().filter(|_| has_marks),
             kept_up_to: self.notes.kept_up_to(),
-            // Old rows would also win against those of a full table scan, which are numbered below all changes.
+            // Old rows would also override those of a full table scan, whose sequence numbers are below all changes.
             is_outdated: self.notes.outdated.contains(&self.destination.name.pair()) || self.next_scan_row.is_some(),
         }
     }
@@ -43,7 +44,7 @@ impl Work {
         };
         let rows = self.rows().up_to(self.destination.sweep.filter(|_| *step == Step::Sweep).map(|sweep| sweep.up_to));
         let mut archive = match step {
-            // These rows are those of the interrupted scan.
+            // These rows come from an interrupted full table scan, so none needs to be preserved.
             Step::Clear => Archive::default(),
             _ => self.archive(&self.columns_of(&self.plan.table).await?),
         };
@@ -125,7 +126,7 @@ impl Work {
         }
         if let Some(name) = shard {
             let last = client.max_shard_sequence(Shard::new((database, table), name), mode).await?;
-            // A statement with this limit would hide or remove the rows of the scan.
+            // A sweep up to this sequence number would also hide or remove the rows of the coming full table scan.
             if self.next_scan_row.is_some() && self.next_scan_row <= last {
                 return Ok(Outcome::NeedsRestart);
             }

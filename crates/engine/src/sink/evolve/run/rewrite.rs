@@ -16,9 +16,9 @@ use crate::sink::evolve::fit::rewritten;
 use crate::sink::removal::{Archive, Permit, Reason, grant};
 use crate::topology::Outcome;
 
-/// The position of a copy whose table exists and is empty.
+/// The sentinel for the copy's progress when the new table exists but is still empty.
 const CREATED: i64 = i64::MIN;
-/// How often an incomplete copy is made again.
+/// The limit on attempts to copy the table if the copy turns out incomplete.
 const ATTEMPTS: u32 = 3;
 
 /// Whether Doris has rejected a change because the column decides where rows are stored.
@@ -45,16 +45,16 @@ impl Work {
         let (old, new) = (self.columns_of(table.1).await?, self.columns_of(into).await?);
         let Some(copied) = self.change.carried else { return self.create_rewritten(&old, into, change).await };
         let is_shared = self.claims.as_ref().is_some_and(|claims| claims.is_shared(&self.destination.name));
-        // Only a swap that keeps the old table leaves its name unused for a moment.
+        // The table may be missing only in the middle of a swap that archives the old table.
         if old.is_empty() && self.change.keep_as.is_none() {
             return Ok(Outcome::Refused("the table was dropped in Doris while it was being copied".to_owned()));
         }
-        // The copy was either swapped in or dropped.
+        // The new table is missing. If the target lacks the change, the new table was dropped rather than swapped in.
         if new.is_empty() && self.lacks_change(&old, change).await? {
             let why = "the copy was dropped in Doris";
             return Ok(if attempt < ATTEMPTS { Outcome::NeedsRewrite } else { Outcome::Refused(why.to_owned()) });
         }
-        // Otherwise the swap has begun.
+        // Copy rows while both tables exist. If one is missing, the swap has already begun.
         if !old.is_empty() && !new.is_empty() {
             let pairs = pairs([&old, &new], change);
             let columns = Vec::from_iter(pairs.iter().map(|[was, now]| (&*now.name, Copied::Column(&was.name))));

@@ -12,7 +12,8 @@ use crate::sink::shards::does_not_fit;
 use crate::topology::Outcome;
 
 impl Work {
-    /// `None`: the target is no shard, or the rest of the step is as for any target.
+    /// Executes the shard-specific part of a step. Returns `None` if the target is not a shard, or if the caller must
+    /// continue with the normal handling.
     pub(super) async fn run_for_shard(&self, step: &Step) -> Result<Option<Outcome>, SinkError> {
         if self.destination.shard.is_none() {
             return Ok(None);
@@ -67,7 +68,7 @@ impl Work {
             let comment = self.layout.comments.of_column(name).unwrap_or_default();
             match self.client.alter_table_commented(place, &change, comment, JOB_WAIT).await {
                 Err(e) if e.is_retryable() => return Err(e),
-                // Another shard may have been first. If not, the refill adds the column without a default.
+                // Another shard may have added the column first. If not, the refill adds the column without a default.
                 _ => found = self.client.column_default(place, name).await?,
             }
         }

@@ -1,4 +1,5 @@
-//! Ends a rebuild: carries over what only the old table has, or keeps that table, and puts the new one in its place.
+//! Finishes a rebuild by replacing the old table with the new one. Data that exists only in the old table is copied
+//! first, or else the old table is kept under another name.
 
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::{Copied, RowSet, StaleRows};
@@ -39,8 +40,8 @@ impl Work {
             || !self.client.has_any(rows.matching(&unfit.join(" OR "))).await?)
     }
 
-    /// Copies the next of the rows that a sweep with this permit would keep. Those that were read again lose against
-    /// their new versions.
+    /// Copies the next batch of rows that `permit` preserves into the new table. Rows from the new snapshot have higher
+    /// sequence numbers, so they are not overwritten.
     async fn carry(&self, old: &ExistingTable, permit: Permit<'_>) -> Result<Option<Outcome>, SinkError> {
         let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None)
             .after(self.change.carried);
@@ -53,7 +54,7 @@ impl Work {
         self.copy_part(rows, &old.columns, (&self.plan.table, &columns(&old.columns, changed))).await
     }
 
-    /// `None`: the new table is in place.
+    /// Replaces the old table with the new one. Returns `None` on completion, or else the progress or obstacle.
     async fn swap(&self, new: &ExistingTable) -> Result<Option<Outcome>, SinkError> {
         let (client, database, visible) = (&self.client, &*self.plan.database, &*self.destination.name.table);
         let (mut archive, mut has_own_values) = (Archive::default(), false);
@@ -67,7 +68,7 @@ impl Work {
             }
             archive = self.archive(&old.columns);
             let is_taken_over = self.notes.replaces.contains(&self.destination.name.pair());
-            // Another tool has no marks for the rows that it has kept.
+            // A table taken over from another tool may keep deleted rows without having a `keep_deleted` column.
             archive.has_marks |= is_taken_over && self.mark.is_some();
             let mut carried = extra.carried();
             carried.retain(|name| name != DELETED_AT);
