@@ -20,7 +20,7 @@ use crate::sink::shaper::Shaper;
 
 /// Bytes that an event of a [`BinlogStream`](millstream_wire::BinlogStream) keeps alive.
 const READ_BUFFER: usize = 256 * 1024;
-/// The encoders of this many targets stay in the cache.
+/// The number of targets whose encoders fit in the CPU cache together.
 pub(crate) const FEW_TARGETS: usize = 32;
 
 /// The buffer index that stands for [`Job::copies`].
@@ -60,7 +60,7 @@ pub(crate) struct Written {
     /// The number of changes for this target, and the size of their images.
     rows: usize,
     bytes: usize,
-    /// The [growth](Self::growth) of the target's last rows.
+    /// The expected ratio of encoded to raw size: the [growth](Self::growth) in the target's previous job.
     expected: Option<usize>,
     pub(crate) lines: Lines,
     /// The first row that could not be encoded without loss. No later row was written.
@@ -87,7 +87,8 @@ impl Written {
     fn make_room(&mut self) {
         match self.expected {
             Some(growth) => {
-                // A thirtieth more, or an eighth for a few rows. The limit is for rows that are quite unlike the last ones.
+                // Reserve about 3 % extra, or 12 % if there are few rows. Cap the ratio in case these rows differ
+                // greatly from the previous job's.
                 let divisor = if self.rows < 32 { 57 } else { 62 };
                 self.lines.reserve(self.rows, self.bytes.saturating_mul(growth.min(16 * 64)).div_euclid(divisor));
             }
@@ -177,8 +178,9 @@ pub(super) struct Job {
     gtids: String,
     files: Vec<Arc<str>>,
     buffers: Vec<Bytes>,
-    /// The images of its events, once it has many targets. Such a job is large. If it kept the stream's buffers, the allocator
-    /// would return them to the system after each job, and the next ones would cost page faults.
+    /// Copies of the events' row images, used once the job has many targets. Such a job is large. If it held on to the
+    /// stream's read buffers, the allocator would return them to the system after each job, and new buffers would cause
+    /// page faults.
     pub(super) copies: Vec<u8>,
     pub(super) written: Vec<Written>,
     /// Bytes of its events' images, and of the buffers that these keep alive.
@@ -273,7 +275,8 @@ impl Job {
         self.images.push(Image { before: number(before.len()), ..Image::new(op, after, data) });
     }
 
-    /// Keeps the rows that were read last. The task is to be [assigned](Self::assign) to each of their targets.
+    /// Adds the event that was read last to the job. The returned task must be [assigned](Self::assign) to each target
+    /// of its rows.
     #[inline]
     pub(super) fn keep(&mut self, change: &Change<'_>) -> Task {
         let Change { data, buffer, origin, at, seq, row, .. } = *change;
@@ -324,7 +327,7 @@ impl Job {
         self.written.len() > FEW_TARGETS
     }
 
-    /// `written` is an index into [`Self::written`].
+    /// Assigns a task to the target at index `written` in [`Self::written`].
     #[inline]
     pub(super) fn assign(&mut self, task: &Task, written: usize) {
         if let (Some(to), Some(images)) = (self.written.get_mut(written), self.images.get(task.images())) {
@@ -334,7 +337,8 @@ impl Job {
         self.tasks.push(Task { written: number(written), ..*task });
     }
 
-    /// A single buffer costs no extra memory, since it stays alive while its events are processed.
+    /// Whether the job holds more than one read buffer. A single buffer costs no extra memory, since it stays alive
+    /// anyway while its events are processed.
     pub(super) const fn has_several_buffers(&self) -> bool {
         self.buffers.len() > 1
     }
@@ -375,7 +379,8 @@ impl Job {
     )]
     pub(super) fn run(&mut self) -> u64 {
         if self.has_many_targets() {
-            // Each target's encoder is then fetched into the cache once. The sort is stable.
+            // Group the tasks by target, so that each encoder enters the CPU cache once. The stable sort keeps the row
+            // order.
             self.tasks.sort_by_key(|task| task.written);
         }
         let data_of = |task: &Task| {

@@ -26,11 +26,12 @@ const JOB_HELD: usize = 1 << 20;
 pub(crate) const LARGE_EVENT: usize = 256 * 1024;
 /// The most uncollected jobs. Results are collected in order, so one slow thread delays all later jobs.
 const MAX_PENDING_JOBS: usize = 16;
-/// The dispatching thread cannot keep more helpers busy, and each takes a few MiB.
+/// The maximum number of helper threads. The dispatching thread cannot keep more busy, and each uses a few MiB.
 const MOST_HELPERS: usize = 8;
-/// The number of copy buffers kept for reuse. No more maximum-size jobs exist at a time.
+/// The number of buffers for copied row images that are kept for reuse. At most this many maximum-size jobs exist at a
+/// time.
 const SPARE_COPIES: usize = 3;
-/// A new layout is compared with about this many earlier ones.
+/// The approximate number of recent row layouts that are searched for an identical one to share.
 const RECENT_LAYOUTS: usize = 64;
 
 /// Jobs that wait, and those that are done.
@@ -96,7 +97,7 @@ fn cached<T>(list: &mut Vec<Option<T>>, at: usize, fits: impl FnOnce(&T) -> bool
     list[at].get_or_insert_with(make)
 }
 
-/// How to split the rows of a table's schema.
+/// The cached row layout of one table schema, used to split an event into row images.
 #[derive(Debug)]
 struct TableLayout {
     schema: Arc<TableSchema>,
@@ -105,7 +106,7 @@ struct TableLayout {
 }
 
 impl TableLayout {
-    /// Shards share one layout, which then stays in the CPU cache.
+    /// Reuses an identical layout from `recent` if possible, so that shards share one copy in the CPU cache.
     #[cold]
     fn new(schema: &Arc<TableSchema>, recent: &mut VecDeque<Arc<RowLayout>>) -> Self {
         let layout = RowLayout::new(schema).map(|layout| {
@@ -120,7 +121,7 @@ impl TableLayout {
     }
 }
 
-/// What is kept of a target from one job to the next.
+/// A target's encoding state, cached from one job to the next.
 #[derive(Debug)]
 struct LastJob {
     encoder: ImageEncoder,
@@ -140,16 +141,17 @@ pub(crate) struct Encoding {
     copies: Vec<Vec<u8>>,
     /// An empty list, kept for its allocation.
     list: Vec<Written>,
-    /// By table, for the schema of its last event.
+    /// The row layout of each source table, for the schema of its latest event.
     layouts: Vec<Option<TableLayout>>,
-    /// The layouts that were made last, which equal tables share.
+    /// Recently created row layouts, kept so that tables with identical layouts can share one.
     recent: VecDeque<Arc<RowLayout>>,
     targets: Vec<Option<LastJob>>,
     /// The number of the next job.
     number: usize,
     /// Jobs below this number have been collected.
     taken: usize,
-    /// The most bytes of a job with many targets, and the bytes of the jobs that were submitted and not taken.
+    /// The size limit in bytes for a job with many targets. `pending` is the size of the submitted jobs that are not
+    /// collected yet.
     largest_job: usize,
     pending: usize,
     /// The runtime for helper threads, and their maximum number.
@@ -257,7 +259,8 @@ impl Encoding {
         }
     }
 
-    /// Reads the same memory as [`read`](Self::read) and [`push`](Self::push). The result means nothing.
+    /// Prefetches the memory that [`read`](Self::read) and [`push`](Self::push) use. The result only keeps the compiler
+    /// from removing the reads.
     #[inline]
     pub(crate) fn probe(&self, table: usize, target: usize, rows: &RowEncoder) -> Option<(bool, usize)> {
         let (of, last) = (self.layouts.get(table)?.as_ref()?, self.targets.get(target)?.as_ref()?);
@@ -385,7 +388,7 @@ mod tests {
 
     const UPDATE: u8 = 31;
 
-    /// An event of rows (key, value); those of an update are pairs.
+    /// Builds a rows event from (key, value) rows. For an update, before and after images alternate.
     fn event(ty: u8, rows: &[(i32, i32)]) -> Bytes {
         let mut raw = vec![0; 19];
         raw[4] = ty;

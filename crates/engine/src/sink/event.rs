@@ -30,7 +30,7 @@ pub(crate) enum SinkEvent {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Uploaded {
     pub(crate) txn: u64,
-    /// How often the table had too many versions.
+    /// How often Doris rejected the load because the table had too many tablet versions.
     pub(crate) too_many_versions: u32,
 }
 

@@ -1,4 +1,4 @@
-//! Applies what the source's catalog says of a table, its comments and its size, to the layout of a target.
+//! Applies a source table's comments and size to the layout of its target.
 
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::TargetTable;
@@ -11,7 +11,7 @@ use crate::schema::annotations::Annotation;
 /// A table is sized for this multiple of its source's present size, because it cannot get more buckets later.
 const GROWTH: u64 = 2;
 
-/// The columns of a target that show a source column: the name in the source, and the name in the target.
+/// The columns that a target copies from the source, as (source name, target name).
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ColumnNames(Vec<(String, String)>);
 
@@ -24,7 +24,7 @@ impl ColumnNames {
         Self(names.collect())
     }
 
-    /// The source's comments under the target's names. Each of these columns is listed, also without a comment.
+    /// Returns the source's comments under the target's column names. A column without a comment gets an empty one.
     pub(crate) fn comments(&self, source: &Annotation) -> Comments {
         let mut comments = source.comments.clone();
         let text = |name| source.comments.of_column(name).unwrap_or_default().to_owned();

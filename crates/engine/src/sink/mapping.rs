@@ -11,7 +11,7 @@ use millstream_doris_sink::table::FoundTable;
 use crate::schema::shape::{Origin, Shape};
 
 /// Added to the ordinals of a row that a [`Shaper`](super::shaper::Shaper) has produced. A source row that bypasses the
-/// shaper therefore lacks the computed columns, and never shows a replaced one.
+/// shaper therefore lacks the computed columns, and never exposes a masked column.
 pub(crate) const SHAPED: usize = 1 << 20;
 
 /// One target's view of a source table: without excluded columns, and with the target's shape.
@@ -31,7 +31,7 @@ pub(crate) struct RowMapping {
 pub(crate) type Ordinals<'m> = Option<&'m [Option<usize>]>;
 
 impl RowMapping {
-    /// `excluded` are ordinals in ascending order, none of them of the key.
+    /// Creates a mapping without the `excluded` ordinals, which must be sorted and must not include key columns.
     pub(crate) fn new(schema: &TableSchema, excluded: &[usize]) -> Self {
         if excluded.is_empty() {
             return Self::of(schema.clone(), None);
@@ -68,9 +68,9 @@ impl RowMapping {
         }
     }
 
-    /// Appends the columns with these target names to the key of an upsert target. A change of such a column deletes the
-    /// row under its old key. `verify` and repairs keep going by the source's key. Names that are in the key already
-    /// are skipped.
+    /// Appends the columns with these target names to the key of an upsert target. A change of such a column deletes
+    /// the row under its old key. `verify` and repairs still identify rows by the source's key. Names that are in the
+    /// key already are skipped.
     ///
     /// # Errors
     /// A column does not exist or has no stable value.
@@ -142,7 +142,7 @@ impl RowMapping {
         MappedRow { row, mapping: self }
     }
 
-    /// Where the copied columns of the source go.
+    /// Returns the target ordinal of each copied source column.
     #[inline]
     pub(crate) fn ordinals(&self) -> Ordinals<'_> {
         self.ordinals.as_deref()

@@ -55,7 +55,7 @@ pub(crate) enum Sink {
 }
 
 impl Sink {
-    /// Set with `sink.freshness_database`.
+    /// The writer for `ms_freshness`, if `sink.freshness_database` is set.
     pub(crate) const fn freshness(&self) -> Option<&doris::freshness::FreshnessTable> {
         if let Self::Doris(doris) = self { doris.freshness.as_ref() } else { None }
     }
@@ -70,7 +70,7 @@ impl Sink {
         if let Self::Doris(doris) = self { doris.publishing().unseen_loads() } else { Vec::new() }
     }
 
-    /// Set with `sink.on_bad_value = "null"`.
+    /// The writer for `ms_errors`, if `sink.on_bad_value = "null"` is set.
     pub(crate) const fn errors(&self) -> Option<&doris::error_log::ErrorLog> {
         if let Self::Doris(doris) = self { doris.errors.as_ref() } else { None }
     }
@@ -185,7 +185,7 @@ impl Sink {
         if let Self::Doris(doris) = self { doris.look(watched) } else { false }
     }
 
-    /// Fails if a changed ownership mark shows a takeover.
+    /// Fails if a change to the marker table shows that another process has taken over.
     pub(crate) fn is_owned(&self, mark: &Changed) -> Result<(), RunError> {
         if let Self::Doris(doris) = self { doris.is_owned(mark) } else { Ok(()) }
     }
@@ -284,7 +284,7 @@ impl Sink {
         if let Self::Doris(doris) = self { doris.wait_visible().await } else { Ok(()) }
     }
 
-    /// Renews the ownership marks. Call it after the intent to empty a target is durable.
+    /// Writes a new ownership mark to the marker tables. Call it after the intent to empty a target is durable.
     pub(crate) async fn will_empty<B: Backend>(&mut self, store: &mut Store<B>) -> Result<(), RunError> {
         if let Self::Doris(doris) = self { doris.will_empty(store).await } else { Ok(()) }
     }

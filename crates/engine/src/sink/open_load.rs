@@ -30,7 +30,7 @@ pub(crate) struct Upload {
     /// It was sealed from the same batch as the load before it.
     pub(crate) follows: bool,
     pub(crate) is_bulk: bool,
-    /// Set if it has the rows of shards of a merged table.
+    /// Set if this load combines the rows of a merged table's shards.
     pub(crate) shared: Option<Arc<Shared>>,
     pub(crate) label: Label,
     /// The `columns` header of a partial update, which differs from the target's own.
@@ -49,7 +49,7 @@ impl Upload {
         self.body.memory().saturating_add(self.huge)
     }
 
-    /// The format of its body.
+    /// Detects whether the load body is CSV or JSON.
     pub(crate) fn format(&self) -> Result<Format, RunError> {
         if let LoadBody::Memory(parts) = &self.body {
             return Ok(Format::of(parts.first().map_or(&[], |first| first)));
@@ -61,7 +61,7 @@ impl Upload {
 /// The additional data of a shared load.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    /// Its `columns` header. The first shard may have another one by now.
+    /// The load's `columns` header. It is stored because the first shard's columns may change after sealing.
     pub(crate) columns: String,
     pub(crate) parts: Vec<Part>,
 }
@@ -70,7 +70,7 @@ pub(crate) struct Shared {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Part {
     pub(crate) id: LoadId,
-    /// The label that the load has if this part is its first one.
+    /// The label that the shared load uses if this is its first part.
     pub(super) label: Label,
     pub(super) bytes: u64,
     pub(super) rows: u64,
@@ -103,7 +103,7 @@ impl Writer {
 /// One target table.
 pub(crate) struct OpenLoad {
     pub(crate) no: TargetNo,
-    /// Set if it shares its loads with the other shards of a merged table.
+    /// If the target shares loads with other shards: the number that identifies their merged table.
     pub(crate) shared_lane: Option<TargetNo>,
     pub(crate) mode: TableMode,
     pub(crate) database: String,
@@ -112,7 +112,7 @@ pub(crate) struct OpenLoad {
     pub(crate) visible: String,
     /// The `columns` header of its loads.
     pub(crate) columns: String,
-    /// Where its loads go first, if its database is atomic.
+    /// The staging table that receives the target's loads, if its database is atomic.
     pub(crate) staging: Option<Arc<Staging>>,
     /// Index of the source table.
     pub(crate) source: usize,
@@ -122,34 +122,35 @@ pub(crate) struct OpenLoad {
     pub(crate) mapping: RowMapping,
     /// Its state in the last closed epoch.
     pub(crate) last: TargetState,
-    /// Its ranges or its position may differ from `last`.
+    /// Whether the target's completed snapshot ranges or its position may differ from `last`.
     pub(crate) dirty: bool,
     /// The number of its loads in the filling epoch.
     pub(crate) loads: usize,
     /// Spilled rows, which precede those in its batch.
     pub(crate) spilled: Spilled,
-    /// Values in a file that the rows of its next load have references to.
+    /// Long column values in the spill file. The rows in the batch hold only references to them.
     pub(crate) long: Pieces,
     /// Changes that wait for the end of its full table scan.
     pub(crate) deferred: Deferred,
     /// Controls the frequency and size of its loads.
     pub(crate) throttle: Throttle,
-    /// The closing epoch skips it, so its rows wait for a later one.
+    /// The closing epoch skips this target, so its rows wait for a later one.
     pub(crate) held: bool,
-    /// Whether it takes rows, and whether its loads wait for a statement in Doris.
+    /// Whether the target accepts rows, and whether its loads are paused for a schema change in Doris.
     pub(crate) gate: Gate,
-    /// It may receive partial updates. Its epochs then close before a second load is needed, so that each update sees the row that it
-    /// changes.
+    /// The target may receive partial updates. Its epochs then close before a second load is needed, so that each
+    /// update sees the row that it changes.
     pub(crate) partial_updates: bool,
-    /// A load of the filling epoch may have rows that were not there before.
+    /// Whether a load of the filling epoch may insert new keys, which a partial update in another load would not find.
     pub(crate) created: bool,
     /// Its batch holds full scan rows, whose sequence numbers are below those of changes
     /// ([`Sequence::next_snapshot_seq`](crate::sink::sequence::Sequence::next_snapshot_seq)). No load holds both kinds, because recovery
     /// identifies a load by its sequence range.
     pub(crate) has_scan_rows: bool,
-    /// It has rows that accumulated while its table was altered. They go into one load, so that partial updates find them.
+    /// Rows accumulated while the Doris table was altered. They must go into one load, so that partial updates find the
+    /// rows that they change.
     pub(crate) gathered: bool,
-    /// Its snapshot is complete, so its rows do not wait for its interval.
+    /// The target's snapshot has just completed, so its pending rows do not wait for the flush interval.
     pub(crate) filled: bool,
     /// The epoch that has the last rows of its snapshot; 0 if that was before this attempt.
     pub(crate) filled_in: u64,
@@ -162,17 +163,19 @@ impl OpenLoad {
         format!("{}.{}", self.database, self.visible)
     }
 
-    /// Its name in a merged table.
+    /// The target's shard name, if it writes to a merged table.
     pub(crate) fn shard(&self) -> Option<&str> {
         self.writer.values().shard.as_deref()
     }
 
-    /// A name for its rows. Unlike [`name`](Self::name), it differs between the shards of a merged table.
+    /// The table name, followed by the shard name if there is one. Unlike [`name`](Self::name), it differs between the
+    /// shards of a merged table.
     pub(crate) fn rows_name(&self) -> String {
         rows_name((&self.database, &self.visible), self.shard())
     }
 
-    /// The number that stands for all targets which share its loads: its own, or that of the first shard of its table.
+    /// The target's *lane*: a number that identifies all targets that share its loads. It is the first shard's number
+    /// for a merged table, and otherwise the target's own.
     pub(crate) fn lane(&self) -> TargetNo {
         self.shared_lane.unwrap_or(self.no)
     }
@@ -228,8 +231,8 @@ impl OpenLoad {
         self.account.balances(0) && !(has_rows || stands_apart || self.dirty || self.loads > 0)
     }
 
-    /// Rows that the closing epoch leaves for a later load. The checkpoint does not pass them: the target keeps an earlier position, or
-    /// its full scan is not recorded as complete.
+    /// Counts the rows that the closing epoch leaves for a later load. The checkpoint does not cover them: the target
+    /// keeps an earlier position, or its full table scan is not recorded as complete.
     pub(crate) fn waiting_rows(&self) -> u64 {
         let held = match &self.writer {
             Writer::Doris { batch, .. } if self.held => count(batch.rows()).saturating_add(self.spilled.pushed()),
@@ -242,7 +245,7 @@ impl OpenLoad {
     pub(crate) const fn waits(&self) -> DeferPolicy {
         match (&self.writer, self.mode) {
             (Writer::Jsonl { .. }, _) => DeferPolicy::Everything,
-            // An epoch's staged rows are moved by one range of their numbers.
+            // An epoch's staged rows are moved as one sequence range, so scan rows and changes must not be mixed.
             (Writer::Doris { .. }, _) if self.staging.is_some() => DeferPolicy::Everything,
             (Writer::Doris { .. }, TableMode::Append) => DeferPolicy::Nothing,
             (Writer::Doris { .. }, TableMode::Upsert) => DeferPolicy::Deletes,

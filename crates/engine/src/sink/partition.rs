@@ -1,4 +1,4 @@
-//! Resolves a target's `partition`, and the further key columns of a table that a user has created.
+//! Resolves a target's `partition`, and the extra key columns of a table that a user has created.
 //!
 //! Doris needs the partition column of an upsert target in its key. [`RowMapping::with_extra_key`] then deletes the old
 //! row whenever that column changes, so the target keeps one row for each source key.
@@ -18,14 +18,14 @@ use crate::schema::hidden::is_among;
 pub(crate) struct Partitioning {
     /// The `partition` settings. The flag says whether a setting is skipped if the target lacks its column.
     settings: Vec<(Partition, bool)>,
-    /// The extra key columns of a table that existed before.
+    /// The extra key columns of a pre-existing Doris table.
     pub(crate) adopted: Vec<String>,
-    /// The source's latest column renames, which the names above may not know of.
+    /// Recent column renames in the source. `settings` and `adopted` may still use the old names.
     renames: Vec<(String, String)>,
     is_upsert: bool,
 }
 
-/// Whether every row has a value there that Doris accepts in a key.
+/// Whether the column is NOT NULL and has a type that Doris accepts in a key.
 fn can_be_key(column: &Column) -> bool {
     !column.nullable && column.ty != ColumnType::Json && doris_type(column, true).is_ok()
 }
@@ -46,7 +46,7 @@ impl Partitioning {
         Self { settings, adopted, renames: notes.renames.clone(), is_upsert }
     }
 
-    /// The column that has this name, or had it.
+    /// Finds a column by its current name, or by its name before a rename.
     fn find<'m>(&self, mapping: &'m RowMapping, name: &str) -> Option<(usize, &'m Column)> {
         let same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
         let named =
@@ -61,7 +61,7 @@ impl Partitioning {
     /// The `partition` setting does not fit the columns. The message has its key and a remedy.
     pub(crate) fn apply(&self, mapping: RowMapping) -> Result<RowMapping, String> {
         let table = format!("{}.{}", mapping.schema().database, mapping.schema().table);
-        // A column that can no longer be in the key leaves it. That rebuilds the target.
+        // Omit columns that are no longer valid in a key. The changed key then causes a rebuild.
         let adopted = self.adopted.iter().filter_map(|name| self.find(&mapping, name)).map(|(_, column)| column);
         let mut keys: Vec<String> =
             adopted.filter(|column| can_be_key(column)).map(|column| column.name.clone()).collect();
@@ -105,14 +105,14 @@ pub(crate) fn require_value(mapping: &RowMapping, plan: &mut TargetTable) {
     plan.columns.iter_mut().filter(|column| column.source == Source::Column(at)).for_each(|c| c.nullable = false);
 }
 
-/// The key columns of an existing table beyond those of `plan`, if they can be taken from each row. If some cannot,
-/// there are none, and [`differences`] says why.
+/// Returns the key columns that an existing table has in addition to those of `plan`. If any of them is unusable,
+/// returns an empty list, and [`differences`] reports why.
 pub(crate) fn further_keys(mapping: &RowMapping, plan: &TargetTable, found: &FoundTable) -> Vec<String> {
     let further = beyond(mapping, plan, found).filter(|columns| columns.iter().all(|column| can_be_key(column)));
     further.into_iter().flatten().map(|column| column.name.clone()).collect()
 }
 
-/// `None` unless the table's key is that of `plan` plus other columns of `mapping`.
+/// Returns the table's extra key columns, or `None` unless its key is that of `plan` plus columns of `mapping`.
 fn beyond<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &FoundTable) -> Option<Vec<&'m Column>> {
     let (planned, keys): (Vec<String>, _) =
         (plan.keys().map(|column| column.name.clone()).collect(), &found.table.keys);
@@ -123,8 +123,10 @@ fn beyond<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &FoundTable) -
     fits.then(|| keys.iter().filter(|name| !is_among(name, &planned)).map(column).collect())?
 }
 
-/// How an existing table differs from `plan`. With extra key columns, the order of the key is the user's choice. A partitioned history may
-/// require the values that its source requires.
+/// Lists how an existing table differs from `plan`.
+///
+/// With extra key columns, any key order is accepted. In a partitioned append target, date columns may be NOT NULL if
+/// they are NOT NULL in the source.
 pub(crate) fn differences(mapping: &RowMapping, plan: &TargetTable, found: &FoundTable) -> Vec<String> {
     let (further, mut found) = (beyond(mapping, plan, found), found.clone());
     if mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty()) && further.as_ref().is_some_and(Vec::is_empty) {

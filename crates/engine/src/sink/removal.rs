@@ -10,13 +10,13 @@ use crate::schema::shape::DELETED_AT;
 /// Why rows are to be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reason {
-    /// The source has removed them, and the settings replicate that.
+    /// The rows were removed in the source, and the settings replicate that removal.
     RemovedInSource,
-    /// A complete read of the source replaces them. The source has deleted those that it does not return.
+    /// A new snapshot replaces the rows. Any row that it does not return was deleted in the source.
     ReadAgain,
     /// Like `ReadAgain`, but the source may still have the missing rows: under another key or shard name, or outside a new filter.
     Reshaped,
-    /// The user has asked for exactly this.
+    /// The user explicitly requested the removal.
     Requested,
 }
 
@@ -25,13 +25,14 @@ pub(crate) enum Reason {
 pub(crate) struct Archive<'a> {
     /// It is an append target.
     pub(crate) is_history: bool,
-    /// It has the column of `keep_deleted`, even if that setting was removed since.
+    /// The table has the deletion time column of `keep_deleted`, even if that setting was removed since.
     pub(crate) has_marks: bool,
-    /// With `keep_deleted`: the time with which rows are marked now.
+    /// With `keep_deleted`: the deletion time to store in rows instead of removing them.
     pub(crate) mark: Option<&'a str>,
-    /// Unmarked rows up to this sequence number may be of dropped partitions, or from before the pipeline.
+    /// Rows up to this sequence number may exist only in Doris without being marked as deleted: they come from dropped
+    /// partitions or predate the pipeline.
     pub(crate) kept_up_to: Option<i64>,
-    /// Its rows were written under other settings, and must not stay among the new ones.
+    /// The existing rows were written under other settings, and must not be mixed with new rows.
     pub(crate) is_outdated: bool,
 }
 
@@ -46,7 +47,8 @@ pub(crate) struct Permit<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FullPermit(());
 
-/// `None`: the removal would lose rows that exist nowhere else, so they must be copied to another table first.
+/// Returns a permit for a removal, or `None` if it would lose rows that exist nowhere else. Those must be copied to
+/// another table first.
 pub(crate) const fn grant(reason: Reason, archive: Archive<'_>) -> Option<Permit<'_>> {
     let delete = if archive.has_marks { StaleRows::DeleteUnmarked(DELETED_AT) } else { StaleRows::Delete };
     let (rows, spared) = match (reason, archive.mark, archive.kept_up_to) {

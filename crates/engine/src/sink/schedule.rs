@@ -44,15 +44,17 @@ impl Recent {
     }
 }
 
-/// How long each owner of a merged table has for its load: two loads a second in all.
+/// The length of each pipeline's time slot for loading a merged table. Together they send two loads per second.
 const TURN: u64 = 500;
 
-/// This pipeline's share of a merged table. The wall clock is divided into periods, which begin one turn later for each
-/// owner, and the pipeline loads the table once in each.
+/// This pipeline's time slots for a merged table that several pipelines load.
+///
+/// The wall clock is divided into periods, and the pipeline loads the table once in each. The pipelines' periods are
+/// staggered by `TURN`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Turns {
     period: u64,
-    /// Added to the monotonic clock.
+    /// The offset that aligns the monotonic clock with this pipeline's periods.
     offset: u64,
 }
 
@@ -78,7 +80,7 @@ pub(crate) struct Schedule {
     last_close: u64,
     overflow: bool,
     recent: BTreeMap<String, Recent>,
-    /// The pipelines that share each database's `loads_per_minute`.
+    /// The number of pipelines that share each database's `loads_per_minute`.
     pipelines: BTreeMap<String, usize>,
     /// Merged tables that have other owners, each with the time of its last load.
     turns: FxHashMap<TargetNo, (Turns, Option<u64>)>,
@@ -113,7 +115,7 @@ impl Schedule {
         self.tick
     }
 
-    /// The close that is due.
+    /// Returns the kind of epoch close that is due now, if any.
     pub(crate) fn due(&self, now: u64) -> Option<Close> {
         if now.saturating_sub(self.last_close) >= self.tick {
             Some(Close::Regular)
@@ -136,7 +138,7 @@ impl Schedule {
         });
     }
 
-    /// Takes note of the other pipelines that load into the same databases and tables.
+    /// Records the other pipelines that load into the same databases and tables.
     pub(crate) fn share(
         &mut self,
         pipelines: BTreeMap<String, usize>,
@@ -181,7 +183,8 @@ impl Schedule {
         self.open_loads.saturating_sub(self.unpublished.len()).max(OPEN_LOADS.1)
     }
 
-    /// The least time between two loads of a target; 0 without strain, if it is the pipeline's turn.
+    /// Returns the minimum time between two loads of a target. It is 0 unless Doris is overloaded or the pipeline has
+    /// already used its time slot for a merged table.
     pub(crate) fn gap(&self, database: &str, target: TargetNo) -> u64 {
         let is_used = |(turns, last): &&(Turns, Option<u64>)| {
             last.is_some_and(|last| turns.number(last) >= turns.number(self.now))
@@ -190,7 +193,7 @@ impl Schedule {
         turn.max(self.strain_gap(database, target))
     }
 
-    /// Like `gap`, but for an urgent load, which does not wait for the pipeline's turn.
+    /// Like `gap`, but for an urgent load, which does not wait for the pipeline's time slot.
     pub(crate) fn strain_gap(&self, database: &str, target: TargetNo) -> u64 {
         let labels = self.recent.get(database).map_or(0, |recent| recent.gap(self.limit(database)));
         labels.max(self.unpublished.get(&target).map_or(0, |waited| (waited / 2).min(MINUTE)))
@@ -254,7 +257,7 @@ mod tests {
         let (owners, tick, no) = (16, 2000, TargetNo(1));
         let mut loads = Vec::new();
         for rank in 0..owners {
-            // Each has its own monotonic clock, and closes epochs at its own times.
+            // Each pipeline has its own monotonic clock, and closes epochs at its own times.
             let (mut schedule, mut throttle) = (Schedule::new(tick, 2000), Throttle::every(tick));
             let start = 1_700_000_000_000 + 777 * rank as u64;
             for now in (0..11 * MINUTE).step_by(2000) {

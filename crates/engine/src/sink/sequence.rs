@@ -35,7 +35,7 @@ impl Sequence {
         Ok(self.number(self.below)?.saturating_sub(HALF))
     }
 
-    /// The next `count` numbers; returns the first.
+    /// Reserves `count` consecutive sequence numbers and returns the first.
     pub(crate) fn next_of(&mut self, count: u32) -> Result<i64, RunError> {
         let first = self.number(self.n.saturating_add(1))?;
         self.n = self.n.saturating_add(i64::from(count));

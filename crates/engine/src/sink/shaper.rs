@@ -21,7 +21,7 @@ use crate::expr::{Computed, Context, Fault};
 use crate::schema::shape::{Formula, Origin, Shape};
 use crate::sink::mapping::SHAPED;
 
-/// Texts above this size are not kept for the next row.
+/// The maximum capacity that the text buffer keeps between rows.
 const KEPT_TEXT: usize = 1 << 20;
 
 /// A shaped row. Its ordinals are those of the target plus [`SHAPED`].
@@ -30,7 +30,7 @@ pub(crate) type ShapedRow<'v> = [(usize, ColumnValue<'v>)];
 /// A source row by ordinal, with `None` for a column that its image lacks.
 type SourceRow<'v> = [Option<ColumnValue<'v>>];
 
-/// Receives the changes of the target, each with the images that it has.
+/// A callback that receives each shaped change: its operation, before image and after image.
 pub(crate) type Write<'w> = dyn FnMut(Op, Option<&ShapedRow<'_>>, Option<&ShapedRow<'_>>) + 'w;
 
 /// A row cannot be shaped.
@@ -39,7 +39,7 @@ pub(crate) struct ShapeError {
     pub(crate) fault: Fault,
     /// The source table and the setting.
     subject: String,
-    /// The row's key. Key columns are never replaced, so this has no secret.
+    /// The row's key. Key columns are never masked, so this cannot reveal a masked value.
     key: String,
 }
 
@@ -72,16 +72,16 @@ pub(crate) type Shaped<T> = Result<T, Box<ShapeError>>;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SourceChange {
     pub(crate) op: Op,
-    /// A delete that is the first half of a key change. Such a row is never kept.
+    /// A delete that is the first half of a key change. `keep_deleted` does not apply to it.
     pub(crate) moved: bool,
     /// Microseconds since 1970 UTC.
     pub(crate) time: u64,
-    /// Whether the target wants the before image of an update, as JSON lines do.
+    /// Whether the target needs the before image of an update, as JSON lines do.
     pub(crate) both_images: bool,
 }
 
 impl SourceChange {
-    /// A row that was read has no commit time, and gets the time at which it is emitted.
+    /// Uses the row's commit time, or the current time for a snapshot row, which has none.
     pub(crate) fn of(meta: &RowMeta<'_>) -> Self {
         Self { op: meta.op, moved: false, time: meta.ts_micros.unwrap_or_else(now), both_images: false }
     }

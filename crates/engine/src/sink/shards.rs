@@ -1,4 +1,4 @@
-//! What the start and the lifecycle both do for one shard of a merged table.
+//! Checks on the shards of a merged table, used both at startup and during a run.
 
 use std::sync::Arc;
 
@@ -31,12 +31,13 @@ impl Members {
         plan: impl Fn(TargetNo) -> Option<Arc<TargetTable>>,
     ) -> Self {
         let loaded = topology.members(table).filter(|(_, shard)| !shard.is_quarantined() && !shard.awaits_refill());
-        // A shard that is being altered may still wait for its columns.
+        // Skip the column check for a shard that is being altered: its new columns may not exist yet.
         Self(loaded.map(|(no, shard)| (no, plan(no).filter(|_| shard.altering().is_none()))).collect())
     }
 
-    /// The shards that have lost rows or values, because the table or a column was dropped in Doris, each with the reason. Call this before
-    /// the table is created or grown, since that hides the loss from idle shards.
+    /// The shards that have lost rows or values, because the table or a column was dropped in Doris, each with the
+    /// reason. Call this before the table is recreated or columns are added, since that hides the loss from idle
+    /// shards.
     pub(crate) async fn damaged(
         &self,
         client: &DorisClient,

@@ -14,7 +14,7 @@ use super::spill::{SpillFile, lost};
 use crate::delivery::{LoadId, TargetNo};
 use crate::error::RunError;
 
-/// Ranges of stored bodies, one after the other.
+/// A load body that concatenates byte ranges of spilled load bodies.
 #[derive(Debug, Default)]
 struct Joined {
     /// Each piece has its offset in the joined body and its offset in its own body.
@@ -81,16 +81,16 @@ impl Open {
 #[derive(Default)]
 pub(crate) struct Sharing {
     loads: Vec<Open>,
-    /// The shards that have whole rows in a load that is open, each with its lane.
+    /// The shards that already have rows in a shared load that still accepts parts, as (merged table's lane, shard).
     present: FxHashSet<(TargetNo, TargetNo)>,
 }
 
 impl Sharing {
-    /// Adds a shard's load with these `columns`. Shards with other columns, or another format, get another load, and so
-    /// do those beyond `limit` bytes.
+    /// Adds a shard's load to a shared load with the same `columns` and format. Starts a new shared load if none
+    /// matches, or if it would exceed `limit` bytes.
     pub(crate) fn add(&mut self, part: Upload, columns: &str, limit: usize) -> Result<(), RunError> {
         let (lane, format, bytes) = (part.lane, part.format()?, part.body.size());
-        // A load has each key once, and a shard's loads keep their order.
+        // A shard's second batch starts new shared loads, so that no load repeats a key and the batches stay in order.
         if !part.follows && !self.present.insert((lane, part.id.target)) {
             self.loads.iter_mut().filter(|load| load.first.lane == lane).for_each(|load| load.is_open = false);
             self.present.retain(|(of, shard)| *of != lane || *shard == part.id.target);
@@ -146,7 +146,7 @@ fn with_parts(like: &Upload, body: LoadBody, shared: Shared) -> Upload {
     Upload { id, label, body, rows, sums: None, huge: 0, shared: Some(Arc::new(shared)), ..like.clone() }
 }
 
-/// The parts of a shared load that are still `wanted`, as up to two loads. None if it has only one part.
+/// Splits the `wanted` parts of a shared load into up to two loads. Returns no loads if it has only one part.
 pub(crate) fn halves(load: &Upload, wanted: &[LoadId], file: &mut SpillFile) -> Result<Vec<Upload>, RunError> {
     let Some(shared) = load.shared.as_deref().filter(|shared| shared.parts.len() > 1) else { return Ok(Vec::new()) };
     let (body, wanted) = (stored(load.body.clone(), file)?, BTreeSet::from_iter(wanted));

@@ -200,7 +200,7 @@ pub(crate) struct Spilled {
     /// A key may appear in several parts of the load. Doris keeps the row with the highest sequence number; finding it here
     /// takes quadratic time.
     pub(crate) keeps_duplicates: bool,
-    /// Set where CSV cannot carry one of the rows.
+    /// The converter to JSON, set if any row cannot be represented in CSV.
     to_json: Option<ToJson>,
 }
 
@@ -222,7 +222,7 @@ impl Spilled {
         self.parts.iter_mut().for_each(|part| part.sums = None);
     }
 
-    /// Its rows, replaced ones included.
+    /// Returns the number of rows added, including those superseded by a later row with the same key.
     pub(crate) const fn pushed(&self) -> u64 {
         self.rows.saturating_add(self.replaced)
     }
@@ -247,7 +247,8 @@ pub(crate) struct Sums {
     pub(crate) rest: Option<LoadBody>,
 }
 
-/// Whether a batch is sealed by way of the file: as JSON it may be many times as large as the memory that was counted for it.
+/// Whether a batch must be sealed through the spill file, because converting it to JSON may need many times its
+/// accounted memory.
 pub(crate) fn grows_when_sealed(batch: &Batch) -> bool {
     batch.bytes() > BUFFER && batch.needs_json().is_some() && batch.live().is_some()
 }
@@ -388,7 +389,7 @@ impl SpillFile {
         Ok(piece.into())
     }
 
-    /// Replaces the body's references with their `long` values.
+    /// Writes a copy of the load body in which references to spilled `long` values are replaced by the values.
     pub(crate) fn resolved(&mut self, encoder: &RowEncoder, body: &LoadBody, long: &Pieces) -> io::Result<Piece> {
         self.write(|out| encoder.resolve(body, long, out))
     }

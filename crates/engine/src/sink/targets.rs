@@ -8,13 +8,14 @@ use crate::delivery::TargetNo;
 use crate::sink::open_load::OpenLoad;
 use crate::slots::Slots;
 
-/// A target is active from the moment at which it may be changed until it is seen [at rest](OpenLoad::is_at_rest).
+/// All targets of a run. A target becomes active when it is borrowed mutably, and stays so until it is found
+/// [idle](OpenLoad::is_at_rest).
 #[derive(Default)]
 pub(crate) struct Targets {
     all: Slots<OpenLoad>,
     by_no: FxHashMap<TargetNo, usize>,
     active: BTreeSet<usize>,
-    /// The same as `active`, for the row path.
+    /// `active` as one flag per target, for a fast check on every row.
     is_active: Vec<bool>,
 }
 
@@ -58,7 +59,7 @@ impl Targets {
         self.by_no.get(&no).copied()
     }
 
-    /// The active ones with their indexes, in that order.
+    /// Returns the active targets with their indexes, in index order.
     pub(crate) fn active(&self) -> impl Iterator<Item = (usize, &OpenLoad)> {
         self.active.iter().filter_map(|index| Some((*index, self.all.get(*index)?)))
     }

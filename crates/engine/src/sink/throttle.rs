@@ -12,7 +12,7 @@ pub(crate) enum Close {
     Regular,
     /// Flushes targets that were due but did not fit into the last epoch.
     Overflow,
-    /// Flushes all targets: the run ends, or waits foreverything to be committed.
+    /// Flushes all targets: the run ends, or waits for everything to be committed.
     Flush,
 }
 
@@ -39,15 +39,15 @@ pub(crate) struct Throttle {
     clean: u32,
     /// Epochs skip the target until Doris accepts its pending loads.
     behind: bool,
-    /// The greatest age of its rows, as configured.
+    /// The configured maximum time that the target's rows wait for a load.
     age: u64,
     /// When the pending rows reach `age`.
     deadline: Option<u64>,
     /// The pending rows were due at the last regular close.
     overdue: bool,
-    /// Its partial update loads since an epoch last took its rows.
+    /// The number of partial update loads since the target was last flushed.
     partial_loads: u64,
-    /// When an epoch last took its rows.
+    /// When the target was last flushed.
     taken: Option<u64>,
 }
 
@@ -61,7 +61,7 @@ impl Throttle {
     /// loads while Doris is overloaded.
     pub(crate) fn is_due(&mut self, close: Close, now: u64, tick: u64, gap: u64) -> bool {
         if close == Close::Regular {
-            // The rows arrived after the previous close.
+            // The rows may have arrived just after the previous epoch closed, so count their age from then.
             let deadline = *self.deadline.get_or_insert_with(|| now.saturating_add(self.age).saturating_sub(tick));
             // Each set of columns needs its own load. This wait keeps the average at two loads per interval.
             let intervals = if self.partial_loads > 1 { self.partial_loads.saturating_add(1).div_ceil(2) } else { 0 };
@@ -84,7 +84,7 @@ impl Throttle {
         self.overdue
     }
 
-    /// An epoch has taken its rows.
+    /// Records that an epoch has flushed the target's rows.
     pub(crate) const fn taken(&mut self, now: u64) {
         (self.deadline, self.overdue, self.taken, self.partial_loads) = (None, false, Some(now), 0);
     }

@@ -10,7 +10,7 @@ use crate::config::TableValues;
 use crate::schema::default::{ColumnDefault, booleans};
 use crate::sink::mapping::RowMapping;
 
-/// The rules for the rows that `mapping` makes of the table `source`.
+/// Returns the value conversion rules for the columns that `mapping` copies from the table `source`.
 pub(crate) fn rules(
     settings: &TableValues,
     (source, defaults): (&TableSchema, &[ColumnDefault]),
@@ -49,7 +49,8 @@ pub(crate) const fn is_timestamp(column: &Column) -> bool {
     matches!(column.ty, ColumnType::Timestamp { .. } | ColumnType::OldTimestamp { .. })
 }
 
-/// Where clocks go back, two TIMESTAMP values have one local time, and two rows would become one.
+/// Finds TIMESTAMP key columns that are ambiguous in `zone`. When daylight saving time ends, two values have the same
+/// local time, so two rows would collapse into one.
 fn ambiguous_keys(mapping: &RowMapping, zone: &Zone) -> Vec<RefusedColumn> {
     let refused = |column: &Column| {
         let reason = format!(

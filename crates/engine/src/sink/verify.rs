@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-/// Number 1 stands for all loads before the counting began.
+/// Counts a target's sealed and committed loads. Load number 1 stands for all loads before the counting began.
 #[derive(Debug)]
 pub(crate) struct LoadCounter {
     pub(crate) target: usize,

@@ -6,7 +6,7 @@
 //!
 //! | Rule | Without it |
 //! |---|---|
-//! | The loads of a lane are committed one at a time, in the order in which they were cut | a shard's later part is visible, and an earlier one is lost |
+//! | The loads of a lane are committed one at a time, in the order in which they were sealed | a shard's later part is visible, and an earlier one is lost |
 //! | The targets of a lane are late together, and return to a checkpoint together | a commit shows rows of a shard that the checkpoint lacks |
 //! | A load is aborted only when none of its parts is left | one shard's quarantine loses the rows of the others |
 

@@ -18,15 +18,17 @@ use crate::sink::shaper::{ShapeError, Shaped, Shaper, SourceChange, Write};
 /// How the images of one version of a table are shaped for one target.
 #[derive(Debug)]
 pub(crate) struct ShapePlan {
-    /// The target's shape without its copied columns. Those of the key remain, after the computed ones.
+    /// The target's shape, reduced to the computed columns followed by the copied key columns.
     shape: Shape,
     computed: usize,
     source: Arc<TableSchema>,
     /// Finds the columns that `shape` reads. Without it, all columns are decoded.
     picker: Option<ColumnPicker>,
-    /// Set if the shape only has one extra key column, which this finds.
+    /// Locates the extra key column in a row image. Set only if the shape has one such column, no filter and no
+    /// computed columns.
     copied_key: Option<(ColumnPicker, Step)>,
-    /// An update whose after image is inside the filter replaces the target's row, whatever its before image is.
+    /// Whether an update whose after image passes the filter simply overwrites the target row, so that its before image
+    /// can be skipped.
     replaces: bool,
 }
 
@@ -80,11 +82,11 @@ impl ShapePlan {
     }
 }
 
-/// What a job needs for a shaped target, and what it counts.
+/// A job's plan, row counts and error for a target with a shape.
 #[derive(Debug)]
 pub(crate) struct Shaping {
     plan: Arc<ShapePlan>,
-    /// Changes that the filter rejected, and changes that became two.
+    /// The numbers of changes that the filter rejected, and of updates that were split into a delete and an insert.
     pub(crate) filtered: u64,
     pub(crate) added: u64,
     /// The first row that could not be shaped. No later row was written.
@@ -121,7 +123,7 @@ impl Written {
             let change = SourceChange { op: image.op, moved: image.moved, ..change };
             let count = Cell::new(0_u64);
             let write: &mut Write<'_> = &mut |op, old, new| {
-                // A row that `keep_deleted` marks is an update, made from the before image.
+                // With `keep_deleted`, a delete becomes an update that is built from the before image.
                 let image = if op == Op::Delete { before } else { after.or(before) };
                 let computed = new.or(old).and_then(|row| row.get(..plan.computed)).unwrap_or_default();
                 (meta.op, meta.row) = (op, row);
