@@ -33,7 +33,7 @@ pub(crate) struct Carried {
     pub(crate) writes_lines: bool,
     /// The source prints integral doubles in JSON as MySQL 5.7 does.
     pub(crate) plain_doubles: bool,
-    /// The source logs XA transactions after their rows can be seen.
+    /// The source may log an XA COMMIT after the transaction's rows have become visible.
     pub(crate) xa_is_logged_late: bool,
     pub(crate) history: HistoryTracker,
 }
@@ -57,7 +57,7 @@ impl Dispatcher {
         self.xa.logged_late = xa_is_logged_late;
     }
 
-    /// The tables that get rows, with their indexes.
+    /// The tables that are being replicated, with their indexes.
     pub(crate) fn tables(&self) -> impl Iterator<Item = (usize, &Captured)> {
         self.tables.entries()
     }
@@ -66,7 +66,7 @@ impl Dispatcher {
         self.tables.get(index)
     }
 
-    /// The targets that get rows.
+    /// The attached targets, which excludes quarantined ones.
     pub(crate) fn targets(&self) -> impl Iterator<Item = &OpenLoad> {
         self.outputs.targets()
     }
@@ -79,7 +79,7 @@ impl Dispatcher {
         self.outputs.target_mut(index)
     }
 
-    /// The index of a target that gets rows.
+    /// The index of a target, or `None` if it is not attached.
     pub(crate) fn find_target(&self, no: TargetNo) -> Option<usize> {
         self.outputs.index_of(no)
     }
@@ -88,7 +88,7 @@ impl Dispatcher {
         self.target(self.outputs.index_of(no)?)
     }
 
-    /// A target that has rows in a load. For a shared load, it is any of its shards.
+    /// A target that has rows in `load`. If several shards share the load, returns any one of them.
     pub(crate) fn target_of(&self, load: LoadId) -> Option<&OpenLoad> {
         self.delivery.parts(load).find_map(|part| self.numbered(part.target))
     }
@@ -141,18 +141,18 @@ impl Dispatcher {
         &self.closed_at
     }
 
-    /// The history up to the stream's position.
+    /// The fingerprint of the source's binlog up to the stream's position.
     pub(crate) fn history(&self) -> History {
         self.history.at(self.merge.position())
     }
 
-    /// The history to store with a checkpoint.
+    /// The binlog fingerprint and MariaDB GTID states to store with a checkpoint.
     pub(crate) fn history_for(&mut self, record: &EpochRecord) -> History {
         let standing = self.outputs.active().filter_map(|(_, target)| target.last.ahead.as_ref());
         self.history.checkpoint(record, standing.chain(self.delivery.late_places()))
     }
 
-    /// The history to store before tables are moved to `end`, the end of the pending statement.
+    /// The binlog history to store before any table's position advances to `end`, the end of the pending statement.
     pub(crate) fn history_with(&mut self, end: &TargetOffset) -> Option<History> {
         self.history.note_end(end)
     }

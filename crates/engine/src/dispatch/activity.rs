@@ -12,15 +12,15 @@ pub(crate) struct TableActivity {
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
     tables: Vec<TableActivity>,
-    /// Tables of which the open transaction has rows.
+    /// The tables that the open transaction has changed.
     touched: Vec<usize>,
     /// When the first and the latest transaction were committed.
     times: Option<(u64, u64)>,
     /// The source has reported the end of its binlog, and no transaction has arrived since.
     at_end: bool,
-    /// The microseconds that the latest transaction took from its origin to the source.
+    /// The replication delay of the latest transaction from its origin server to the source, in microseconds.
     transit: u64,
-    /// When the origin committed the latest transaction that the source has replicated from it.
+    /// If the source is a replica: the commit time of the latest replicated transaction on its origin server.
     pub(crate) origin_time: Option<u64>,
     /// The server ID of the latest table map, and of the latest transaction that changed a captured table.
     writer: (u32, Option<u32>),
@@ -77,7 +77,7 @@ impl Activity {
         self.writer.1
     }
 
-    /// The commit times of a transaction on the source and at its origin. 0 is unknown.
+    /// Records a transaction's commit times on the source and on its origin server. 0 means unknown.
     pub(super) const fn set_transit(&mut self, immediate: u64, original: u64) {
         if original != 0 && original != immediate {
             self.origin_time = Some(original);
@@ -85,7 +85,8 @@ impl Activity {
         self.transit = if original == 0 { 0 } else { immediate.saturating_sub(original) };
     }
 
-    /// In whole seconds, because the clocks of two servers differ a little.
+    /// The replication delay from the origin server to the source, rounded down to seconds because their clocks differ
+    /// slightly.
     pub(crate) const fn transit(&self) -> f64 {
         (self.transit / 1_000_000) as f64
     }

@@ -36,7 +36,7 @@ impl Dispatcher {
             && self.targets_in(group).any(|t| bulk.pauses_snapshot(t.lane()) || bulk.has(t.lane()) && is_stuck(t.no))
     }
 
-    /// For each table in bulk mode, whether the closing epoch takes its rows.
+    /// Decides for each table in bulk mode whether its buffered rows are loaded in the closing epoch.
     pub(super) fn select_bulk(&mut self, close: Close, late: &BTreeSet<TargetNo>) -> BTreeMap<TargetNo, bool> {
         if !self.outputs.bulk.is_active() {
             return BTreeMap::new();
@@ -53,7 +53,8 @@ impl Dispatcher {
         decisions.collect()
     }
 
-    /// Lets the closed epoch continue without its bulk loads. Call this before and after its checkpoint.
+    /// Postpones the closed epoch's bulk loads, so that the epoch does not wait for them. Call this before and after
+    /// writing the checkpoint.
     pub(crate) fn put_off_bulk_loads(&mut self) {
         let loads = self.outputs.bulk.loads().filter(|load| self.delivery.has_part(*load));
         for target in

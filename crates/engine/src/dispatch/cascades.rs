@@ -18,7 +18,7 @@ impl Dispatcher {
         &mut self.cascades
     }
 
-    /// The index of a table that gets rows, by the name that [`Cascades`] uses for it.
+    /// Looks up the index of a replicated table by the name that [`Cascades`] uses.
     pub(crate) fn find_table(&self, database: &str, table: &str) -> Option<usize> {
         self.names.find(database, table)
     }
@@ -39,7 +39,8 @@ impl Dispatcher {
         self.cascades.parent_rows(rows, captured).map_err(|e| self.broken(e))
     }
 
-    /// Stops the captured members of a MERGE table that is written to. Returns whether it is a MERGE table.
+    /// Fails the captured tables that underlie a MERGE table, after a write to it. Returns whether the table is a MERGE
+    /// table.
     pub(super) fn stop_members(&mut self, (database, table): (&str, &str)) -> bool {
         let members = self.cascades.members((database, table));
         for member in &members {
@@ -56,7 +57,8 @@ impl Dispatcher {
         !members.is_empty()
     }
 
-    /// Where Doris has extra key columns, a new row does not replace a kept row with the same source key. Rounds then remove the kept one.
+    /// Has cascade rounds remove duplicates from a target that retains rows which the source has dropped. With extra
+    /// key columns in Doris, a new row does not overwrite a retained row that has the same source key.
     pub(crate) fn watch_kept_keys(&mut self, no: TargetNo) {
         let Some(target) =
             self.numbered(no).filter(|t| t.mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty()))
@@ -76,7 +78,7 @@ impl Dispatcher {
         let Some(table_id) = unwanted::table_id(head) else { return Ok(()) };
         self.cascades.count(None);
         if self.cascades.is_parent(table_id) {
-            // The next attempt knows this parent before it opens the stream.
+            // After the restart, this parent table is known before the stream opens, so its rows are not skipped.
             return Err(RunError::away(
                 "a new foreign key needs rows that the binlog reader has skipped; reading them again",
             ));

@@ -94,7 +94,7 @@ impl Dispatcher {
         self.group(table).map_or_else(Vec::new, |(_, _, g)| g.targets.to_vec())
     }
 
-    /// The stream's position, between transactions or (for one table) inside one.
+    /// The stream's position. Inside a transaction, it includes how many changes of the table `source` were processed.
     pub(crate) fn here(&self, source: usize) -> TargetOffset {
         let open = self.transaction.as_ref().filter(|t| !t.known).map(|t| &t.origin.txn);
         let lost = self.again.as_ref();
@@ -140,7 +140,7 @@ impl Dispatcher {
         }
     }
 
-    /// Closes the filling epoch, between transactions. `false` if it could not be closed yet or there is nothing in it.
+    /// Closes the current epoch, between transactions. Returns `false` if the epoch is empty or cannot be closed yet.
     pub(crate) fn close_epoch(&mut self, output_bytes: Option<u64>) -> Result<bool, RunError> {
         if !self.delivery.may_close() || self.is_inside() {
             return Ok(false);
@@ -186,7 +186,7 @@ impl Dispatcher {
                 continue;
             }
             let mut state = self.merge.checkpoint(t.group);
-            // A late target has an explicit position until it catches up.
+            // A target with postponed loads stores its own position until it catches up with the stream.
             let behind = self.delivery.is_late(t.no);
             if behind {
                 state.ahead.get_or_insert_with(|| next.clone());

@@ -68,7 +68,7 @@ impl Dispatcher {
         let mut any = false;
         while let Some(id) = self.next_finished() {
             for target in self.targets_of(id) {
-                // Seal its last load before the table is marked Done.
+                // Seal the scan's last load before the table's key range is marked `Done`.
                 self.seal_load(target)?;
                 while self.outputs.flush_deferred(target)? {
                     self.seal_load(target)?;

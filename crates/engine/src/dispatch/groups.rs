@@ -17,15 +17,15 @@ pub(crate) const LOGGED_TABLES: usize = 20;
 /// The result of detaching a target.
 pub(crate) struct Detached {
     pub(crate) target: OpenLoad,
-    /// Its transactions that are still open in Doris.
+    /// The IDs of the target's transactions that are still open in Doris.
     pub(crate) open: Vec<u64>,
-    /// Its group and its table, if it was their last target.
+    /// The group that was removed because this was its last target. Likewise for `table`.
     pub(crate) group: Option<GroupId>,
     pub(crate) table: Option<usize>,
 }
 
 impl Dispatcher {
-    /// The index of a table that has a target which gets rows.
+    /// The index of a table, if at least one of its targets is attached.
     pub(crate) fn served(&self, name: &QualifiedName) -> Option<usize> {
         self.names.tables.get(&name.pair()).copied()
     }
@@ -37,7 +37,7 @@ impl Dispatcher {
         let index = self.tables.insert(Captured { version, groups: SmallVec::new(), snapshot_rows: 0 });
         self.names.tables.insert(name, index);
         self.ordinals.resize(self.tables.end(), 0);
-        // This is safe, because every transaction repeats its table maps.
+        // Clearing the cache is safe, because every transaction repeats its table maps.
         self.maps.clear();
         index
     }
@@ -92,7 +92,7 @@ impl Dispatcher {
         self.progressed.insert(table);
     }
 
-    /// Returns the target's group if that is empty now.
+    /// Removes a target from its group. If the group becomes empty, removes it too and returns its ID.
     fn leave_group(&mut self, target: usize) -> Option<GroupId> {
         let OpenLoad { source, group: id, .. } = *self.outputs.target(target)?;
         let groups = &mut self.tables.get_mut(source)?.groups;
@@ -106,7 +106,8 @@ impl Dispatcher {
         Some(id)
     }
 
-    /// Takes a target out of the stream and out of both epochs. The state must already say that it is quarantined or released.
+    /// Removes a target from the stream and from the current and closed epochs. Its quarantine or removal must already
+    /// be stored.
     pub(crate) fn detach(&mut self, no: TargetNo) -> Option<Detached> {
         let index = self.outputs.index_of(no)?;
         let group = self.leave_group(index);
@@ -137,7 +138,7 @@ impl Dispatcher {
                 }
             }
         }
-        // This is safe, because every transaction repeats its table maps.
+        // Clearing the cache is safe, because every transaction repeats its table maps.
         self.maps.clear();
     }
 
@@ -179,7 +180,7 @@ impl Dispatcher {
         Some((index, table, table.groups.iter().find(|group| group.id == id)?))
     }
 
-    /// Whether the destinations of all of a group's targets are ready for snapshot rows.
+    /// Whether the Doris tables of all targets in a group are ready for snapshot rows.
     pub(super) fn may_fill(&self, group: &Group) -> bool {
         group.targets.iter().all(|index| self.target(*index).is_some_and(|t| self.topology.may_read(t.no)))
     }

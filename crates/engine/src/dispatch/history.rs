@@ -8,7 +8,8 @@ use millstream_binlog::{Gtid, MariaGtid, MariaGtidList, Position};
 use crate::delivery::{EpochRecord, SourceOffset, TargetOffset, TxnId};
 use crate::offset::history::{Fingerprint, GtidsAt, History, ReadPosition, table_map_time};
 
-/// The most positions whose MariaDB GTIDs are kept in memory. Only a forgotten XA transaction keeps many alive.
+/// The maximum number of positions whose MariaDB GTID states are kept in memory. Many are needed only while an XA
+/// transaction stays prepared for a long time.
 const POSITIONS: usize = 20_000;
 
 #[derive(Clone, Copy)]
@@ -17,7 +18,7 @@ pub(super) enum Id {
     MariaDb(MariaGtid),
 }
 
-/// A [`Fingerprint`] that is cheap to make forevery transaction. Its time is 0 until it is known.
+/// A form of [`Fingerprint`] that is cheap to build for every transaction. `time` is 0 until it is known.
 #[derive(Clone, Copy)]
 struct Seen {
     id: Id,
@@ -27,9 +28,9 @@ struct Seen {
 
 #[derive(Default)]
 pub(crate) struct HistoryTracker {
-    /// As of the last closed epoch.
+    /// The history as of the last closed epoch.
     closed: History,
-    /// The latest position and fingerprint, apart from `latest`.
+    /// The position and fingerprint at the last call of `settle`. `latest` may be newer.
     now: History,
     /// The file that is being read, and its creation time.
     file: Option<(Arc<str>, u32)>,
@@ -39,7 +40,8 @@ pub(crate) struct HistoryTracker {
     /// MariaDB's GTID state after the last complete transaction, if it is known.
     state: Option<MariaGtidList>,
     positions: BTreeMap<Position, GtidsAt>,
-    /// Positions that tables may refer to, although no checkpoint does.
+    /// Positions whose GTID states are kept because a table's stored state may refer to them, even if no checkpoint
+    /// does.
     pinned: BTreeSet<Position>,
 }
 
@@ -104,7 +106,8 @@ impl HistoryTracker {
         }
     }
 
-    /// Remembers the position after the open transaction. Returns what must be stored before a table refers to it.
+    /// Records the GTID state after the open transaction. Returns the history that must be stored before a table's
+    /// state refers to `end`.
     pub(crate) fn note_end(&mut self, end: &TargetOffset) -> Option<History> {
         let (mut state, position) = (self.state.clone()?, end.passed.place()?.position.clone());
         let Id::MariaDb(gtid) = self.open?.id else { return None };
@@ -133,12 +136,13 @@ impl HistoryTracker {
         }
     }
 
-    /// Call this before the stream leaves a file.
+    /// Updates `now` to `position`. Call this before the stream moves to the next binlog file.
     pub(super) fn settle(&mut self, position: Option<&Position>) {
         self.now = self.at(position);
     }
 
-    /// An epoch is closed at `end`, which is at `position` of the current server.
+    /// Records that an epoch was closed at `end`. `position` is the same point as a file and offset on the current
+    /// server.
     pub(super) fn close(&mut self, end: &TargetOffset, position: Option<&Position>) {
         self.note(end);
         self.settle(position);

@@ -1,10 +1,12 @@
-//! Decides when `resync --layout` must give way, so that a copy that takes hours does not stop replication.
+//! Decides when to cancel the table copy of `resync --layout`, so that a copy that takes hours does not block
+//! replication.
 
 use super::Dispatcher;
 use crate::checkpoint::Altering;
 use crate::delivery::TargetNo;
 
-/// The waiting changes become one load, and Doris 2.1 accepts at most 10 GiB by default.
+/// The size limit for changes buffered during the copy. They become one load, and Doris 2.1 accepts at most 10 GiB by
+/// default.
 const MAX_WAITING_BYTES: usize = 4_000_000_000;
 
 impl Dispatcher {

@@ -65,7 +65,7 @@ use crate::topology::{TableEvent, Topology};
 /// The maximum number of cached table maps.
 const TABLE_MAPS: usize = 10_000;
 
-/// A row that waits: read by a chunk, or held from the stream.
+/// A row that waits until its snapshot chunk is emitted. It comes from the chunk's SELECT or from the binlog.
 #[derive(Clone, Debug)]
 pub(crate) enum BufferedRow {
     /// From a chunk's SELECT.
@@ -76,7 +76,7 @@ pub(crate) enum BufferedRow {
     Inserted(SharedRow),
     /// An update with partial images. A column missing from one image is in the other, or is unchanged.
     Updated { before: SharedRow, after: SharedRow },
-    /// A row, and an update of it.
+    /// A row (`base`) with a partial update (`by`) applied on top.
     Patched { base: Box<Self>, by: Box<Self> },
 }
 
@@ -93,7 +93,7 @@ pub(crate) struct Group {
 #[derive(Clone)]
 pub(crate) struct TableVersion {
     pub(crate) schema: Arc<TableSchema>,
-    /// The unique index by which rows are matched, without a primary key.
+    /// The unique index that identifies rows if the table has no primary key.
     pub(crate) index: Option<String>,
     /// Each column's default.
     pub(crate) defaults: Arc<[ColumnDefault]>,
@@ -104,7 +104,7 @@ pub(crate) struct TableVersion {
     pub(crate) access: Arc<TableReader>,
 }
 
-/// A captured table that has a target which gets rows.
+/// A captured table with at least one target that is not quarantined.
 pub(crate) struct Captured {
     pub(crate) version: TableVersion,
     pub(crate) groups: SmallVec<[Group; 1]>,
@@ -120,7 +120,7 @@ impl core::ops::Deref for Captured {
     }
 }
 
-/// What a TABLE_MAP's id stands for.
+/// The table that a table ID from a TABLE_MAP event refers to.
 enum Mapped {
     Captured {
         table: usize,
@@ -128,9 +128,9 @@ enum Mapped {
         /// The raw table map. An identical map need not be checked again.
         definition: Box<[u8]>,
     },
-    /// Matches the configuration but is not captured: it appeared later.
+    /// The table matches the configuration but is not captured, for example because it has just been created.
     Late,
-    /// All of its targets are quarantined.
+    /// The table's rows are skipped, for example because all of its targets are quarantined.
     Inactive,
     /// The table does not match the configuration.
     Other { definition: Box<[u8]> },
@@ -142,7 +142,7 @@ struct Transaction {
     origin: Origin,
     /// It started with BEGIN, so it ends with XID, COMMIT, ROLLBACK or XA PREPARE, not with its first statement.
     begun: bool,
-    /// It was processed before a restart, and is read again only to restore the XA state.
+    /// The transaction was processed before a restart, and is read again only to restore the XA state.
     known: bool,
     /// Its phase in a MariaDB two-phase ALTER TABLE.
     alter: Option<TwoPhaseAlter>,
@@ -162,7 +162,7 @@ pub(crate) enum Flow {
     Boundary,
 }
 
-/// Which tables the configuration wants, for tables that appear later.
+/// Matches the names of tables that appear during a run against `source.tables`.
 pub(crate) trait Wanted: Send + Sync {
     fn wants(&self, database: &str, table: &str) -> bool;
     /// Whether the configuration names this table explicitly.
@@ -181,13 +181,13 @@ pub(crate) struct Dispatcher {
     names: Names,
     /// The table of each group.
     table_of: FxHashMap<GroupId, usize>,
-    /// No id is used twice: a reader may still answer for a group that is gone.
+    /// The next group ID. IDs are never reused, because a snapshot reader may still return rows for a removed group.
     next_group: GroupId,
     /// Groups that are not live and use a full table scan.
     full_scans: BTreeSet<GroupId>,
-    /// Tables whose snapshots have begun, got rows or ended since the driver asked.
+    /// Tables whose snapshot has started, emitted rows or finished since the last call of `take_progressed`.
     progressed: BTreeSet<usize>,
-    /// Targets that are ahead of the stream are part of the filling epoch.
+    /// Whether the targets that are ahead of the stream were already marked dirty in the current epoch.
     ahead_are_dirty: bool,
     merge: Merge<BufferedRow>,
     delivery: Delivery,
@@ -212,7 +212,7 @@ pub(crate) struct Dispatcher {
     /// The source prints integral doubles in JSON as MySQL 5.7 does, and so must the stream.
     plain_doubles: bool,
     wanted: Box<dyn Wanted>,
-    /// Wanted tables that `sink.keyless` skips.
+    /// Tables that match the configuration but have no usable key, and are skipped because of `sink.keyless`.
     skipped: BTreeSet<crate::schema::ident::QualifiedName>,
     key: Vec<u8>,
     /// Collation weights of text keys.
@@ -228,7 +228,7 @@ pub(crate) struct Dispatcher {
     cascades: crate::cascades::Cascades,
 }
 
-/// An event that waits for weights.
+/// An event that waits for collation weights or for a catalog query.
 struct PendingEvent {
     raw: Bytes,
     /// The event comes from a compressed transaction.
@@ -381,7 +381,7 @@ impl Dispatcher {
             EventRef { checked: true, .. } => self.decoder.decode_again(raw.bytes),
             _ => self.decoder.decode(raw.bytes),
         };
-        // By reference: an event is large.
+        // Borrow the event, because it is too large to move cheaply.
         let event = match decoded {
             Ok(ref event) => event,
             Err(e) => return self.undecoded(raw, e),
@@ -527,7 +527,7 @@ impl Dispatcher {
                 }
                 self.table_map(map)
             }
-            // Its events follow.
+            // The events inside the compressed payload arrive separately, after this one.
             EventBody::TransactionPayload(_) => Ok(()),
             EventBody::Gtid(ref gtid) => {
                 let commit = gtid.immediate_commit_micros;
@@ -552,7 +552,8 @@ impl Dispatcher {
             EventBody::MariaGtid(ref gtid) if self.merge.judged().kind() == SourceKind::Position => {
                 let begins = self.begins(event);
                 self.history.begin(history::Id::MariaDb(gtid.gtid), 0, begins.offset);
-                // A restart reads again from the start of a transaction that is still prepared.
+                // If this XA transaction is still prepared at a restart, the binlog is read again from here, so record
+                // the GTID state.
                 if gtid.flags & MariaGtidEvent::PREPARED_XA != 0
                     && !self.merge.judged().contains(&TxnId::At(begins.clone()))
                 {
@@ -561,7 +562,7 @@ impl Dispatcher {
                 }
                 self.begin(TxnId::At(begins), Some(gtid.gtid.to_string().into()), written_at(event))?;
                 if let Some(open) = &mut self.transaction {
-                    // No BEGIN follows.
+                    // MariaDB logs no BEGIN: the GTID event replaces it.
                     open.begun = !gtid.is_standalone();
                     open.alter = gtid.alter;
                 }
@@ -572,7 +573,8 @@ impl Dispatcher {
             }
             EventBody::Xid(_) => self.end(),
             EventBody::Query(ref query) | EventBody::ExecuteLoadQuery(ref query) => {
-                // Servers that log no GTID, not even an anonymous one: a statement begins its transaction.
+                // If the server logs no GTID events, not even anonymous ones, the first statement begins the
+                // transaction.
                 if self.transaction.is_none() && self.merge.judged().kind() == SourceKind::Position {
                     self.begin(TxnId::At(self.begins(event)), None, written_at(event))?;
                 }

@@ -1,4 +1,4 @@
-//! Chooses the targets that an epoch takes, and lets it continue without those whose loads Doris does not accept.
+//! Chooses which targets are loaded in an epoch, and postpones the loads that Doris does not accept.
 
 use std::collections::BTreeMap;
 
@@ -7,15 +7,15 @@ use crate::delivery::TargetNo;
 use crate::sink::schedule::Schedule;
 use crate::sink::throttle::Close;
 
-/// What the shards of one merged table need of the epoch that closes.
+/// The combined state of a merged table's shards, which decides whether the closing epoch loads that table.
 #[derive(Default)]
 struct Lane {
     database: String,
-    /// Loads that it has in the epoch already.
+    /// The number of loads that the merged table already has in this epoch.
     loads: usize,
     has_rows: bool,
     is_urgent: bool,
-    /// A shard does not wait for the table's interval.
+    /// At least one shard must be flushed without waiting for the table's flush interval.
     is_hurried: bool,
     /// The shards that are not held by a schema change.
     shards: Vec<usize>,
@@ -52,7 +52,7 @@ impl Dispatcher {
                 // A target that already has loads in this epoch cannot be skipped.
                 false
             } else if t.gate.holds_loads() || t.throttle.is_behind() && !urgent {
-                // Its rows wait until the schema change ends or its late loads are accepted.
+                // The target's rows wait until its schema change ends or Doris accepts its postponed loads.
                 true
             } else if !waits || t.staging.is_some() || t.shared_lane.is_some() {
                 // An atomic database shows all of an epoch or nothing, and its loads leave no transaction open.
@@ -111,8 +111,8 @@ impl Dispatcher {
         first_refused.is_some()
     }
 
-    /// The closed epoch continues without a target whose loads are not accepted, and without the other shards of its table.
-    /// Returns the target's index; `None` if it does not block the epoch.
+    /// Postpones the loads of a target, and of the other shards of its table, so that the closed epoch can commit
+    /// without them. Returns the target's index, or `None` if it does not block the epoch.
     pub(crate) fn put_off(&mut self, target: TargetNo) -> Option<usize> {
         let index = self.outputs.index_of(target)?;
         let all = self.delivery.put_off_lane(target);
@@ -129,7 +129,8 @@ impl Dispatcher {
         is_any.then_some(index)
     }
 
-    /// After a close: if a merged table has late shards, its other shards are late too.
+    /// If one shard of a merged table has postponed loads, postpones the other shards too. Called after an epoch
+    /// closes.
     pub(super) fn keep_lanes_late(&mut self) {
         if !self.delivery.has_late() {
             return;

@@ -18,7 +18,7 @@ use crate::schema::default::ColumnDefault;
 use crate::schema::versioned;
 use crate::text::advice::argument;
 
-/// Values by ordinal, in order.
+/// Pairs of column ordinal and value, sorted by ordinal.
 type Values<'v> = Vec<(usize, ColumnValue<'v>)>;
 
 /// Merges two partial rows, preferring the values of `first`.
@@ -65,7 +65,7 @@ impl BufferedRow {
         }
     }
 
-    /// Whether an update of a row changes at least the columns that an earlier one of the same row did.
+    /// Whether this update sets every column that `earlier`, an update of the same row, has set.
     fn covers(&self, earlier: &Self) -> bool {
         let (Self::Updated { after: now, .. }, Self::Updated { after: then, .. }) = (self, earlier) else {
             return false;
@@ -192,7 +192,7 @@ impl Dispatcher {
         }
     }
 
-    /// Whether a row has the key by which it is matched. If not, its table fails.
+    /// Whether `values` contains all key columns. If not, fails the table's targets.
     fn has_key(&mut self, table: usize, schema: &TableSchema, values: &Values<'_>) -> bool {
         let Some(column) = missing(schema, schema.key.iter().copied(), values) else { return true };
         let what = format!("a before image lacks the key column {column}");

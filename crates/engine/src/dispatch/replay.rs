@@ -1,4 +1,5 @@
-//! Limits a replay of the binlog to the tables of resumed targets. Everything else has processed these transactions.
+//! Limits a binlog replay to the tables whose targets resume after a quarantine. All other tables have already
+//! processed these transactions.
 
 use super::{Dispatcher, Mapped};
 use crate::checkpoint::resume::ReplayHead;
@@ -7,7 +8,8 @@ use crate::schema::ident::QualifiedName;
 use crate::topology::TableEvent;
 
 impl Dispatcher {
-    /// The position at which the replay ends (the head), until every resumed target has committed it.
+    /// The position at which the replay ends (the head). It stays set until every resumed target has committed up to
+    /// it.
     pub(crate) fn replay_head(&self) -> Option<&ReplayHead> {
         self.replay_head.as_deref()
     }
@@ -16,12 +18,12 @@ impl Dispatcher {
         self.replay_head = head.map(Box::new);
     }
 
-    /// Whether the stream is still before the head.
+    /// Whether the stream has yet to reach the end of the replay.
     pub(crate) fn is_replaying(&self) -> bool {
         self.replay_head().is_some_and(|head| !self.merge.judged().is_superset(&head.offset))
     }
 
-    /// Whether the open transaction is before the head.
+    /// Whether the open transaction is part of the replay.
     #[inline]
     pub(super) fn is_replayed(&self) -> bool {
         self.replay_head()
@@ -39,8 +41,8 @@ impl Dispatcher {
         matches!(self.maps.get(&table_id), Some(Mapped::Captured { table, .. }) if self.has_passed(*table))
     }
 
-    /// Records that a cascade round is about to consume a table's suspect rows. The binlog cannot bring these cascades to its quarantined
-    /// targets.
+    /// Records that a table's quarantined upsert targets miss the cascade round that is about to run. Cascaded changes
+    /// are not in the binlog, so a replay cannot restore them.
     pub(crate) fn note_cascade_round(&mut self, table: &QualifiedName) {
         let stops = self.topology.find(table).into_iter().flat_map(|table| self.topology.resumable_of(table));
         let is_upsert =

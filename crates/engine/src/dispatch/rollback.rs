@@ -15,7 +15,7 @@ use crate::dispatch::Dispatcher;
 use crate::error::{REBUILD_HINT, RunError};
 use crate::metrics::Report;
 
-/// Counts the rollbacks that undid captured rows. The count outlives an attempt.
+/// The name of the report counter for rollbacks that undid captured rows. The count survives the restart of an attempt.
 const RULE: &str = "rolled_back";
 
 #[derive(Default)]
@@ -39,7 +39,8 @@ impl Rollbacks {
 }
 
 impl Dispatcher {
-    /// Starts to buffer the open transaction at its first table. Statements before that are handled as in any other transaction.
+    /// Starts to buffer the open transaction at its first TABLE_MAP event. Earlier statements are processed without
+    /// buffering.
     pub(super) fn buffer_transaction(&mut self, event: &Event<'_>) {
         let is_new = self.transaction.as_ref().is_some_and(|t| t.begun && !t.known);
         if matches!(event.body, EventBody::TableMap(_)) && is_new && !self.xa.is_open() {
@@ -47,7 +48,8 @@ impl Dispatcher {
         }
     }
 
-    /// The number of events that the open transaction has buffered, or else of its changes.
+    /// The number of buffered events in the open transaction or, if it is not buffered, the number of processed
+    /// changes.
     fn progress(&self) -> u64 {
         self.xa.buffered().unwrap_or_else(|| self.ordinals.iter().copied().map(u64::from).sum())
     }

@@ -108,7 +108,7 @@ impl Dispatcher {
         let mapped = match known.map(|name| self.topology.source(name)).transpose()? {
             Some(source) if source.is_captured() => Mapped::Inactive,
             Some(_) => Mapped::Late,
-            // It may have been dropped since.
+            // The table may have been dropped after the replayed transaction, so do not report it as new.
             None if self.is_replayed() => Mapped::Late,
             None if self.wants(database, table) && !self.is_skipped(database, table) => {
                 self.table_created(database, table);
@@ -277,7 +277,7 @@ impl Dispatcher {
         None
     }
 
-    /// Whether the merge needs collation weights to place this table's changes.
+    /// Whether collation weights are needed to find the snapshot key range that each change of this table falls into.
     fn needs_weights(&self, table: usize) -> bool {
         self.tables.get(table).is_some_and(|captured| {
             captured.groups.iter().any(|g| !g.plain && self.merge.needs_key(g.id))
@@ -329,7 +329,7 @@ impl Dispatcher {
         self.dispatch_change(table, schema, (op, false), before, after)
     }
 
-    /// `moved`: the change is the delete with which a key change begins.
+    /// Emits, holds or drops one change. `moved` marks the delete half of an update that changes the key.
     pub(crate) fn dispatch_change<I: RowImage>(
         &mut self,
         table: usize,
@@ -441,7 +441,8 @@ impl Dispatcher {
                             outputs.seal_load(*target, delivery, at, merge.durable_ranges(group.id))?;
                         }
                         if is_shaped {
-                            // Which changes wait for a full table scan depends on what the shape makes of this one.
+                            // The shape may change the operation, which decides whether the change is deferred until
+                            // the full table scan ends.
                             let policy = whole.and_then(|_| outputs.target(*target)).map(OpenLoad::waits);
                             let waits =
                                 |op| policy.is_some_and(|policy| merge.is_behind_rows(policy, op == Op::Delete));

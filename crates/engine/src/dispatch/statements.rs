@@ -94,11 +94,11 @@ impl Statements {
     }
 }
 
-/// A pending statement until everything before it is committed.
+/// A statement that is held until everything before it is committed.
 pub(crate) struct Held {
     transaction: Transaction,
     pub(crate) tables: Vec<ChangedTable>,
-    /// Its JSON lines.
+    /// The JSON Lines events to write for the statement.
     events: events::Events,
 }
 
@@ -250,7 +250,8 @@ impl Dispatcher {
         self.hold_for(tables, events)
     }
 
-    /// Older servers log the emptying of a MEMORY table by a restart as a DELETE statement.
+    /// Recognizes the DELETE that older servers log for a MEMORY table emptied by a restart, and converts it to a
+    /// TRUNCATE.
     fn implicit_truncate(&self, statement: &Statement, sql: &[u8]) -> Option<Statement> {
         let Statement::Dml { writes, .. } = statement else { return None };
         let name = &writes.tables.first()?.table;
@@ -288,7 +289,7 @@ impl Dispatcher {
         database: &str,
     ) -> Option<&'static str> {
         match self.transaction.as_ref().and_then(|t| t.alter) {
-            // The table is as before, and rows of it may follow.
+            // The ALTER has only started, so later row events still use the old schema.
             Some(TwoPhaseAlter::Start) => return Some("alter_begun"),
             Some(TwoPhaseAlter::Rollback { .. }) => return Some("alter_failed"),
             Some(TwoPhaseAlter::Commit { .. }) | None => {}
@@ -386,7 +387,7 @@ impl Dispatcher {
         Ok(tables)
     }
 
-    /// The table of a statement that changes nothing but defaults.
+    /// Builds the `ChangedTable` for a statement that changes only column defaults.
     fn with_defaults(&self, evolution: Box<Evolution>, text: &str) -> Option<ChangedTable> {
         let table = self.names.find(&evolution.schema.database, &evolution.schema.table);
         let table = table.filter(|table| !self.has_passed(*table))?;
@@ -444,7 +445,7 @@ impl Dispatcher {
         Ok(QualifiedName::of(&found.schema))
     }
 
-    /// Whether no table of the pending statement is still being altered for an earlier one.
+    /// Whether Doris has finished all earlier schema changes on the tables that the pending statement affects.
     pub(crate) fn is_ready_for_held(&self) -> bool {
         let sources = self.held_tables().iter().filter_map(|changed| self.topology.source(&changed.name).ok());
         let mut upserts = self.held_tables().iter().flat_map(|changed| self.topology.upserts_of(&changed.name));
@@ -452,8 +453,8 @@ impl Dispatcher {
             && upserts.all(|(_, table, _)| self.topology.exclusive_shard(&table).is_none())
     }
 
-    /// Whether everything before the pending statement is committed, apart from late loads of other tables. Those have their own positions,
-    /// as do targets that are being altered.
+    /// Whether everything before the pending statement is committed, except postponed loads of unaffected tables. Their
+    /// targets store their own positions, as do targets that are being altered.
     pub(crate) fn awaits_only_others(&self) -> bool {
         if !self.is_held() || !self.delivery.has_late() || !self.delivery.is_marked() || self.is_inside() {
             return false;
@@ -478,7 +479,7 @@ impl Dispatcher {
         targets.is_empty() || self.topology.may_quarantine(&targets, Cause::Source)
     }
 
-    /// Handles a table whose rows can no longer be decoded: describes it again, quarantines it, or stops the run.
+    /// Handles a table whose rows can no longer be decoded: reloads its schema, quarantines it, or stops the run.
     pub(crate) fn handle_schema_mismatch(&mut self, table: usize, what: &str) -> Result<(), RunError> {
         let indexes = self.of_table(table);
         let targets = || indexes.iter().filter_map(|index| self.target(*index));
@@ -540,7 +541,7 @@ impl Dispatcher {
         self.statements.held.is_some()
     }
 
-    /// The tables of the pending statement.
+    /// The tables that the pending statement changes.
     pub(crate) fn held_tables(&self) -> &[ChangedTable] {
         self.statements.held.as_ref().map_or(&[], |held| &held.tables)
     }

@@ -23,7 +23,7 @@ impl Dispatcher {
     /// Takes the next table event, with the transaction at which the run stops if it has to.
     pub(crate) fn next_event(&mut self) -> Option<(TableEvent, Option<TxnId>)> {
         while let Some((no, failure, txn)) = self.outputs.next_failed() {
-            // An earlier event may have released it.
+            // An earlier event may have quarantined or removed the target.
             if self.topology.gate(no).takes_rows() {
                 return Some((TableEvent::Failed(no, failure), txn.or_else(|| self.open_transaction())));
             }
@@ -49,7 +49,8 @@ impl Dispatcher {
             let progress = delivery
                 .progress(no, TargetState { ahead: Some(last.ahead.unwrap_or_else(|| closed_at.clone())), ..last });
             let mut state = xa.places.at(&progress.offset().passed);
-            // The stream has read everything before the resume point, and nothing was prepared there.
+            // The stream has read everything before the resume point and found no XA PREPARE, so a replay need not
+            // start earlier.
             state.read_from.take_if(|_| !xa.has_prepared && activity.times().is_some());
             Some(ResumePoint { progress, xa: state, as_of: as_of(no) })
         };
@@ -58,7 +59,8 @@ impl Dispatcher {
             .apply(event, &Context { now, sequence: outputs.sequence().upcoming().1, committed, resume_point, policy })
     }
 
-    /// Finds the tables that a statement creates, changes or drops, which the configuration wants and which get no rows.
+    /// Queues table events for a statement that creates, alters, renames or drops tables which match the configuration
+    /// but are not being replicated.
     pub(crate) fn track_ddl(&mut self, statement: &Statement, default_database: &str) {
         let mut appears = |name: &TableName| {
             self.table_created(name.database.as_deref().unwrap_or(default_database), &name.table);
@@ -96,7 +98,7 @@ impl Dispatcher {
         let key = name.in_database(default_database);
         self.migration_table_gone(&key);
         self.skipped.remove(&QualifiedName::from(&key));
-        // The statement waits for an idle table, as for one that gets rows.
+        // Idle tables need no event here: the statement is held and applied to them as to replicated tables.
         let name = QualifiedName::from(&key);
         if self.wanted.wants(&key.0, &key.1)
             && !self.topology.find(&name).is_some_and(|name| self.topology.is_idle(name))
@@ -105,7 +107,8 @@ impl Dispatcher {
         }
     }
 
-    /// Whether the configuration wants a table that is not a helper table of another one's migration.
+    /// Whether a table matches the configuration. Helper tables of an online migration match only if they are listed by
+    /// name.
     pub(crate) fn wants(&self, database: &str, table: &str) -> bool {
         let helps = || {
             let is_known = |(of, _)| self.topology.find(&QualifiedName::new(database, of)).is_some();
@@ -114,7 +117,7 @@ impl Dispatcher {
         self.wanted.wants(database, table) && !helps()
     }
 
-    /// Ignores the rows of a table without a key. A statement about it still has it described again.
+    /// Ignores the rows of a table without a usable key. A later DDL statement on the table still reloads its schema.
     pub(crate) fn skip_table(&mut self, name: &QualifiedName) {
         tracing::info!(table = %name, "table skipped: it has no usable key (sink.keyless = \"skip\")");
         self.skipped.insert(name.clone());
@@ -124,7 +127,8 @@ impl Dispatcher {
         !self.skipped.is_empty() && self.skipped.contains(&QualifiedName::new(database, table))
     }
 
-    /// Notes a table of a statement or of rows, if the configuration wants it and it gets no rows.
+    /// Queues an `Appeared` event for a table seen in the binlog, if it matches the configuration and is not being
+    /// replicated.
     pub(crate) fn table_created(&mut self, database: &str, table: &str) {
         if self.names.find(database, table).is_none()
             && !self.leaves_to_migration(database, table)
@@ -145,7 +149,7 @@ impl Dispatcher {
         self.xa.book.undecided().map(ToString::to_string).collect()
     }
 
-    /// Whether everything up to the open transaction has reached all targets of a table before a restart.
+    /// Whether all targets of a table already contain the open transaction, which is being read again after a restart.
     pub(crate) fn has_passed(&self, table: usize) -> bool {
         let Some(open) = &self.transaction else { return false };
         let passed = |group: &Group| self.merge.ahead(group.id).is_some_and(|at| at.passed.contains(&open.origin.txn));

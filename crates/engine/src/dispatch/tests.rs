@@ -89,7 +89,7 @@ fn table_map(id: u32) -> Bytes {
     event(19, 0, 300, &[&id.to_le_bytes()[..], &[0, 0, 1, 0, 1, b'd', 0, 1, b't', 0, 1, 3, 0, 0]].concat())
 }
 
-/// Ids of tables are forgotten at the next file, and before they are too many to keep; never inside a transaction.
+/// Cached table maps are cleared at each new binlog file and when the cache is full, but never inside a transaction.
 ///
 /// Bug: 86
 #[test]
@@ -160,7 +160,7 @@ fn unsupported_events_stop_the_run_with_a_specific_error() {
     }
 }
 
-/// A position beyond 4 GiB, where headers have wrapped.
+/// Positions stay correct beyond 4 GiB, where the 32-bit offset in event headers wraps around.
 ///
 /// Conformance: D9
 /// Bug: 81
@@ -219,12 +219,12 @@ fn transactions_without_gtids_are_identified_by_start_position() {
         assert!(!dispatcher.is_inside());
         assert_eq!(dispatcher.merge.judged(), &place(1200).into());
     }
-    // One statement, of a server that logs no GTIDs at all.
+    // A standalone statement from a server that logs no GTID events.
     let mut dispatcher = core_at(place(4).into());
     dispatcher.event(&rotate("binlog.000001")).unwrap();
     assert_eq!(dispatcher.event(&query("CREATE DATABASE x", 1200)).unwrap(), Flow::Boundary);
     assert_eq!(dispatcher.merge.judged(), &place(1200).into());
-    // The next file: nothing of the old one is needed any more.
+    // After a rotation, the position moves to the new file, so the old file is no longer needed.
     dispatcher.event(&rotate("binlog.000002")).unwrap();
     assert_eq!(dispatcher.merge.judged(), &Position::new("binlog.000002", 4).into());
 }
@@ -368,7 +368,8 @@ fn a_held_target_keeps_its_position_until_it_is_loaded() {
     assert!(dispatcher.is_clean(false));
 }
 
-/// More tables than a database may have running transactions: epochs take them in turn, and each is loaded.
+/// With more tables than Doris allows open transactions per database, epochs rotate through the tables until all are
+/// loaded.
 #[test]
 fn an_epoch_loads_no_more_targets_than_doris_allows() {
     let mut dispatcher = dispatcher();

@@ -32,7 +32,7 @@ struct Run {
     changes: Vec<[Option<Image>; 2]>,
 }
 
-/// Changes in the order of the stream.
+/// The changes that a tap has copied, in binlog order.
 #[derive(Debug, Default)]
 pub(crate) struct Tapped {
     runs: Vec<Run>,
@@ -40,7 +40,7 @@ pub(crate) struct Tapped {
     bytes: usize,
 }
 
-/// A row of a change.
+/// The before or after image of a copied change.
 #[derive(Clone, Copy)]
 pub(crate) enum TappedRow<'t> {
     Logged(&'t [u8], &'t Arc<TableSchema>),
@@ -128,7 +128,8 @@ pub(crate) struct Tap {
     pub(crate) broken: Option<TapBroken>,
     /// The stream's connection was lost since the last check.
     pub(crate) was_lost: bool,
-    /// A cascade round has begun on the table since the last check. A row that was read before may be older than the round's repair.
+    /// A cascade round has started on the table since the last check, so rows read earlier may be older than the
+    /// round's repairs.
     pub(crate) was_overtaken: bool,
 }
 
@@ -140,7 +141,7 @@ pub(crate) enum Lane {
     Round(usize),
 }
 
-/// The number of lanes.
+/// The number of taps that can be open at once: one for `verify`, and one for each concurrent cascade round.
 pub(crate) const LANES: usize = crate::sink::batcher::LOAD_COUNTERS;
 
 impl Lane {
@@ -163,7 +164,7 @@ pub(crate) struct Taps([Option<Tap>; LANES]);
 type Loads = [Option<u64>; LANES];
 
 impl Taps {
-    /// `None` if no tap copies the next change of the table.
+    /// For each tap, the load that will carry the table's next change. `None` if no tap copies that change.
     pub(super) fn load_of(&mut self, table: usize, outputs: &Batcher) -> Option<Loads> {
         let mut counters = outputs.counters.iter();
         let loads = self.0.each_mut().map(|tap| {
@@ -232,7 +233,7 @@ impl Tap {
 }
 
 impl Dispatcher {
-    /// Whether a target has all rows of its table, and gets every change.
+    /// Whether a target's snapshot is complete and every change is emitted to it directly.
     pub(crate) fn is_steady(&self, target: &OpenLoad) -> bool {
         self.topology.may_read(target.no) && self.merge.is_plain(target.group)
     }
@@ -258,12 +259,13 @@ impl Dispatcher {
         lane.of(&mut self.tap.as_mut()?.0).as_mut()
     }
 
-    /// A cascade round begins on a table.
+    /// Notifies the tap of `verify` that a cascade round has started on `table`.
     pub(crate) fn overtake_tap(&mut self, table: usize) {
         self.tap(Lane::Verify).into_iter().for_each(|tap| tap.was_overtaken |= tap.table == table);
     }
 
-    /// Runs at every turn of the loop, before tables are changed.
+    /// Removes the taps whose owner was dropped, and invalidates those whose table has changed. Runs in every iteration
+    /// of the main loop, before tables are changed.
     pub(crate) fn check_taps(&mut self) {
         let Some(mut taps) = self.tap.take() else { return };
         for lane in Lane::rounds().chain([Lane::Verify]) {
@@ -294,7 +296,7 @@ impl Dispatcher {
         let Some(OpenLoad { writer: Writer::Doris { encoder, .. }, mapping, .. }) = self.outputs.target(target) else {
             return Ok(());
         };
-        // The trial needs a batch: only there does the automatic format fall back to JSON for a row that CSV cannot carry.
+        // Test the encoding with a batch, because only a batch falls back to JSON for a row that CSV cannot represent.
         let trial = Batch::new(Mode::Upsert).push(&mut encoder.clone(), mapping.apply(row.iter().copied()), &meta);
         if !matches!(trial, Ok(Pushed::Whole)) {
             return Ok(());

@@ -49,7 +49,8 @@ struct Kept {
     /// The indexes of the captured tables.
     tables: BTreeSet<usize>,
     named: Named,
-    /// The hashes of its rows, if the server may log later changes to them before the XA COMMIT; and the tables where that happened.
+    /// Hashes of the changed rows, collected only if the server may log XA COMMIT late. `overtaken` lists the tables in
+    /// which a later change to such a row was logged first.
     changed: HashSet<u64>,
     overtaken: BTreeSet<usize>,
 }
@@ -116,7 +117,7 @@ impl Xa {
         self.logged_late && !self.kept.is_empty()
     }
 
-    /// For a stream that begins at `begin`.
+    /// Creates the XA state for a stream that starts at `begin`.
     pub(crate) fn new(
         book: XaTracker,
         room: XaBuffer,
@@ -276,7 +277,7 @@ impl Dispatcher {
     fn keep_rows(&mut self, table_id: u64, raw: &Bytes, inner: bool) -> Result<bool, RunError> {
         let table = match self.maps.get(&table_id) {
             Some(&Mapped::Captured { table, .. }) => Some(table),
-            // Its cascades become visible only at the commit.
+            // Buffer the rows of a foreign key's parent table too: their cascades become visible only at the commit.
             _ if self.cascades.is_parent(table_id) => None,
             _ => return Ok(false),
         };

@@ -22,7 +22,8 @@ pub(crate) struct XaBuffer {
 }
 
 impl XaBuffer {
-    /// `limit` bytes of memory, and files in `dir`. Files that an earlier run left are removed.
+    /// Creates a buffer that uses up to `limit` bytes of memory and then spills to `dir`. Removes spill files of
+    /// earlier runs.
     pub(crate) fn new(dir: &Path, limit: usize) -> io::Result<Self> {
         match fs::read_dir(dir) {
             Ok(entries) => {

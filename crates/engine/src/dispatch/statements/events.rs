@@ -11,7 +11,7 @@ use crate::reason::StopReason;
 use crate::schema::ddl::{Name, Statement};
 use crate::schema::secret::redacted;
 
-/// The lines of one statement: one for each table.
+/// The JSON Lines events for one statement: one line for each affected table.
 #[derive(Default)]
 pub(super) struct Events {
     tables: BTreeSet<Name>,

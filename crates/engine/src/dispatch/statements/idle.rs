@@ -1,5 +1,5 @@
-//! Finds the tables that a statement drops or renames while their targets get no rows. They then take the same path as
-//! tables that are replicated.
+//! Finds the idle tables that a statement drops or renames: those whose targets are all quarantined or detached. The
+//! statement is then handled as for a replicated table.
 
 use super::ChangedTable;
 use crate::dispatch::Dispatcher;
@@ -9,7 +9,8 @@ use crate::schema::ident::QualifiedName;
 impl Dispatcher {
     pub(super) fn idle_tables(&self, statement: &Statement, database: &str, text: &str) -> Vec<ChangedTable> {
         let find = |name: &TableName| self.topology.find(&QualifiedName::from(&name.in_database(database)));
-        // Each name that the statement takes away or gives to a table, in order, and whether it is gone.
+        // The affected names in statement order, each with `true` if it is dropped or renamed, and `false` if it is a
+        // new name.
         let (names, follow): (Vec<(Option<&QualifiedName>, bool)>, _) = match statement {
             Statement::Drop(names) => (names.iter().map(|name| (find(name), true)).collect(), Follow::Drop),
             Statement::DropDatabase(dropped) => {

@@ -1,5 +1,5 @@
-//! Remembers what earlier statements, including those of earlier runs, mean for the next one: online schema migrations
-//! in progress, and the position from which each schema is valid.
+//! Tracks state that statement handling needs from earlier statements and runs: online schema migrations in progress,
+//! and the position from which each schema is valid.
 
 use std::collections::BTreeMap;
 
@@ -46,18 +46,19 @@ impl Dispatcher {
         let mut processed = self.merge.judged().clone();
         self.replay_head.iter().for_each(|head| processed.union(&head.offset));
         past.migrations.rewind(&processed);
-        // The start finds the helper tables that still exist.
+        // Helper tables that still exist are discovered again at startup.
         past.migrations.left_out.clear();
         past.unsaved = past.migrations != *stored;
     }
 
-    /// Notes from which position a table's schema holds, if the stream has not reached that.
+    /// Records the position from which a table's schema is valid, if the stream has not reached it yet.
     pub(crate) fn note_since(&mut self, table: usize, notes: &TableNotes) {
         let since = notes.since.as_ref().filter(|since| !self.merge.judged().is_superset(since));
         self.statements.past.since.extend(since.map(|since| (table, since.clone())));
     }
 
-    /// Notes whether a table's schema is the catalog's, for a stream from `server`.
+    /// Records the binlog position at which a table's schema was read from the catalog, if it was. `server` is the
+    /// current source server.
     pub(crate) fn note_origin(&mut self, table: usize, notes: &TableNotes, server: &str) {
         let all = &mut self.statements.past.from_catalog;
         match &notes.from_catalog {

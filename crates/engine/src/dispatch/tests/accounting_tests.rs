@@ -51,7 +51,7 @@ pub(super) fn capturing(kind: Kind, spill_dir: &Path) -> Dispatcher {
 pub(super) const INSERT: u8 = 30;
 pub(super) const DELETE: u8 = 32;
 
-/// One transaction with a row event of these keys, each with a value of this many bytes.
+/// Processes a transaction that has one row for each of `keys`, each with a value of `bytes` bytes.
 pub(super) fn write(dispatcher: &mut Dispatcher, kind: u8, keys: &[i32], bytes: usize) {
     let mut rows = vec![7, 0, 0, 0, 0, 0, 1, 0, 2, 0, 2, 3];
     for key in keys {
@@ -119,7 +119,7 @@ fn a_row_that_is_lost_on_any_path_prevents_the_checkpoint() {
     }
 }
 
-/// The rows that a failed target drops count as given up only once its quarantine is recorded.
+/// The row accounting accepts that a failed target discards rows only after its quarantine is recorded.
 #[test]
 fn a_target_that_failed_and_is_not_quarantined_prevents_the_checkpoint() {
     for recorded in [true, false] {

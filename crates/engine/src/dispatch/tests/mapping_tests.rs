@@ -76,7 +76,7 @@ fn a_replaced_column_is_in_no_load() {
             rows(&mut dispatcher);
             let text = String::from_utf8(output(&mut dispatcher)).unwrap();
             assert!(!text.is_empty(), "{name}");
-            // As base64 or as hex.
+            // Look for the value in base64 and in hex.
             text.contains("eHh4eHh4") || text.contains("78787878")
         };
         assert!(shows_value(false), "{name}");
