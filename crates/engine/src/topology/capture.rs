@@ -1,4 +1,5 @@
-//! Transitions for source tables that appear, are described, are added, or disappear.
+//! Transitions for adding and removing source tables: discovery, reading the schema, attaching targets, and DROP or
+//! RENAME.
 
 use std::sync::Arc;
 
@@ -28,7 +29,8 @@ impl Topology {
         }
     }
 
-    /// Reads the catalog for a table without targets. Whatever was known of it is out of date.
+    /// Requests the schema of a table without targets from the source's catalog. This supersedes any earlier request or
+    /// result.
     pub(super) fn describe(&mut self, name: &QualifiedName) {
         self.last_ticket = self.last_ticket.wrapping_add(1);
         let state = CaptureState::Describing { ticket: self.last_ticket };
@@ -37,7 +39,8 @@ impl Topology {
         self.actions.push(TableAction::Describe { table: name.clone(), ticket: self.last_ticket });
     }
 
-    /// A table with a target that gets rows is left to [`TableEvent::Replaced`](super::TableEvent::Replaced), which waits for a barrier.
+    /// Handles a dropped or renamed table. A table that is still replicated is left to
+    /// [`TableEvent::Replaced`](super::TableEvent::Replaced), which waits until its loads are committed.
     pub(super) fn vanished(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
         let Some(name) = self.find(name).cloned() else { return Ok(()) };
         let source = self.source(&name)?;
@@ -52,7 +55,8 @@ impl Topology {
         Ok(())
     }
 
-    /// Handles a dropped database. As in `vanished`, tables that get rows wait for a barrier, and so do [idle](Self::is_idle) ones.
+    /// Handles a dropped database. Replicated and [idle](Self::is_idle) tables are handled later, once their loads are
+    /// committed.
     pub(super) fn database_dropped(&mut self, database: &str, context: &Context<'_>) -> Result<(), RunError> {
         let names =
             self.sources.keys().filter(|name| self.policy.case.same(&name.database, database) && !self.is_idle(name));
@@ -113,7 +117,8 @@ impl Topology {
                 if spelled == *name {
                     source.state = CaptureState::Described(description);
                 } else {
-                    // The statement spelled it in another case. Its notes are stored under the catalog's spelling.
+                    // The statement spelled the name in a different letter case. The table's state is stored under the
+                    // catalog's spelling.
                     self.forget(name);
                     self.appeared(&spelled);
                 }
@@ -145,7 +150,7 @@ impl Topology {
         Ok(())
     }
 
-    /// Begins to add a table whose fence the stream has passed.
+    /// Starts to add a table, once the stream has passed the position at which its schema was read.
     pub(super) fn add(
         &mut self,
         name: &QualifiedName,
@@ -212,7 +217,8 @@ impl Topology {
         }
     }
 
-    /// Captures a table. One write stores it with its targets and with the steps that its old destinations need.
+    /// Captures a table. One state write stores the table, its targets, and the steps to run on Doris tables that it
+    /// used before.
     fn attach(
         &mut self,
         name: &QualifiedName,
@@ -222,7 +228,7 @@ impl Topology {
     ) -> Result<(), RunError> {
         let Description { table, mut notes, routes, excluded, .. } = description;
         let request = self.requests.remove(name).unwrap_or_default();
-        // A restart may begin before this position, at a target that is being altered.
+        // A restart may read the binlog from an earlier position, because a target that is being altered lags behind.
         notes.since = self.is_altering().then(|| barrier.offset.passed.clone());
         let source = self.source_mut(name)?;
         let (renewal, was_refused) = (source.renewal.take(), source.refusal.take().is_some());
@@ -255,7 +261,8 @@ impl Topology {
                         self.begin_rebuild(&mut destination, since, requested, &renewal.statement);
                     }
                     Resumption::Continue => {
-                        // The rows of a full table scan are numbered below all changes, so no marker can precede them.
+                        // Rows of a full table scan have lower sequence numbers than all changes, so a truncate marker
+                        // row cannot precede them.
                         let marks = (context.policy)(name).marks_truncates && !table.whole;
                         let marker = Marker {
                             sequence: barrier.sequence.1.saturating_sub(1),

@@ -1,4 +1,4 @@
-//! Transitions for schema changes of destinations: their steps, rebuilds, and the table swap that ends a rebuild.
+//! Transitions for schema changes of Doris tables: their steps, rebuilds, and the table swap that ends a rebuild.
 
 use std::sync::Arc;
 
@@ -23,7 +23,8 @@ pub(crate) const MUST_ASK: &str = "it needs a new snapshot, and schema.reread = 
 impl Destination {
     pub(super) fn alter(&mut self, steps: Vec<Step>, statement: &str) {
         if steps.iter().any(|step| matches!(step, Step::Create | Step::Reset | Step::Clear)) {
-            // No stale row is left, and a full table scan numbers its rows below the sweep's limit.
+            // Cancel the sweep: these steps leave no stale rows, and it would delete the rows of a full table scan,
+            // whose sequence numbers are below its limit.
             self.sweep = None;
         }
         self.state = if steps.is_empty() {
@@ -35,7 +36,8 @@ impl Destination {
 }
 
 impl Topology {
-    /// Sends a destination's loads into a new table. Returns the tables of earlier work, which are left over.
+    /// Redirects a target's loads to a new Doris table. Returns the temporary tables of abandoned work, which must be
+    /// dropped.
     pub(super) fn begin_rebuild(
         &mut self,
         destination: &mut Destination,
@@ -52,7 +54,7 @@ impl Topology {
         leftover
     }
 
-    /// Starts a rebuild of a Doris table that existed before its target.
+    /// Starts a rebuild that replaces a pre-existing Doris table (`sink.on_existing`).
     pub(super) fn begin_replacement(&mut self, destination: &mut Destination) {
         self.begin_rebuild(destination, TargetOffset::default(), false, "sink.on_existing = replace");
     }
@@ -66,7 +68,7 @@ impl Topology {
     ) -> Result<Vec<QualifiedName>, RunError> {
         if self.destination(no)?.shard.is_some() {
             let whole = matches!(self.source(self.source_of(no)?)?.state, CaptureState::Captured { whole: true, .. });
-            // Before `Started`, the cause is a change of the settings.
+            // Before the `Started` event, a rebuild is caused by changed settings.
             let (is_started, leftovers) = (self.started, self.destination_mut(no)?.abandon_rebuild());
             self.destination_mut(no)?.refill_shard((whole, context.sequence), is_started, (requested, statement));
             return Ok(leftovers);
@@ -119,8 +121,8 @@ impl Topology {
         let mut leftovers = Vec::new();
         for (no, plan) in &plans {
             let destination = self.destination_mut(*no)?;
-            // The swap of a rebuild in the atomic database may be due, and has to wait for this change.
-            // A rebuild replaces whatever steps an earlier run has left.
+            // `Draining` is allowed because a rebuild in the atomic database may have to delay its swap for this
+            // change. A new rebuild is also allowed while altering: it replaces the unfinished steps of an earlier run.
             let is_ready = matches!(destination.state, DestinationState::Open | DestinationState::Draining);
             if !is_ready && (destination.is_quarantined() || plan.steps.first() != Some(&Step::Create)) {
                 return Err(impossible(format_args!(
@@ -237,7 +239,7 @@ impl Topology {
                 return self.recover_if_unserved(&name, context);
             }
             Outcome::Shared(why) => {
-                // The other pipeline may rewrite a merged table, after which a retry succeeds.
+                // The other pipeline that shares a merged table may rewrite it, after which a retry succeeds.
                 let cause = if destination.shard.is_some() { Cause::Rejection } else { Cause::Decision };
                 self.stop_at(no, (&change.statement, &why), cause, context)?;
                 return self.recover_if_unserved(&name, context);
@@ -274,13 +276,15 @@ impl Topology {
         self.advance(no, true)
     }
 
-    /// Handles a step that Doris has rejected. A table whose columns it will not change is rebuilt instead, where that loses nothing.
+    /// Handles a step that Doris has rejected. After a rejected column change, the table is rebuilt instead if that
+    /// loses no data.
     fn refused(&mut self, no: TargetNo, change: &Altering, why: &str, context: &Context<'_>) -> Result<(), RunError> {
         let (name, destination) = (self.source_of(no)?.clone(), self.destination(no)?);
         let (table, is_upsert) = (destination.name.clone(), destination.mode == TableMode::Upsert);
         let may_reread = (context.policy)(&name).reread != Reread::Ask;
         let notes = &mut self.source_mut(&name)?.notes;
-        // Any of the steps may be done, even the refused one. A column that was to be set aside has either name.
+        // Any step may have taken effect, even the rejected one. A column that was being renamed to preserve its data
+        // may therefore have its old or its new name.
         for step in &change.steps {
             match step {
                 Step::Rename { name, to } if is_among(to, &notes.kept_columns) => notes.kept_columns.push(name.clone()),

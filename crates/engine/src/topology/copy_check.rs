@@ -1,5 +1,5 @@
-//! Tables whose upsert targets are not known to be right, because a copy replaced the source table in an online
-//! migration. They are compared with the source in the background, and rebuilt if that cannot repair them.
+//! Tracks tables whose upsert targets need verification because an online migration replaced the source table with a
+//! copy. They are compared with the source in the background, and rebuilt if they cannot be repaired.
 
 use super::event::{CheckResult, Context};
 use super::state::SourceTable;
@@ -57,7 +57,7 @@ impl Topology {
         Ok(())
     }
 
-    /// At a barrier: rebuilds the upsert targets of a table that was found to differ.
+    /// Rebuilds the upsert targets of a table that differs from the source. Called at a `Barrier`.
     pub(super) fn rebuild_differing(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
         let why = self.differing.remove(name).unwrap_or_default();
         let source = self.source(name)?;

@@ -40,7 +40,7 @@ impl AllCommitted {
     }
 }
 
-/// A moment at which tables can be added and read again.
+/// A point between transactions where the loads are committed, so that tables can be added or resynced.
 #[derive(Clone, Debug)]
 pub(crate) struct Barrier {
     #[allow(dead_code, reason = "it only has to exist")]
@@ -52,16 +52,17 @@ pub(crate) struct Barrier {
     pub(crate) may_add: bool,
     /// New targets get no snapshot (`snapshot.mode = "never"`).
     pub(crate) skips_snapshot: bool,
-    /// The next sequence numbers of full scan rows, and of changes. The number just below the second one is unused.
+    /// The next sequence number for full table scan rows, and the next one for changes. The number just below the
+    /// latter is unused.
     pub(crate) sequence: (i64, i64),
-    /// Targets with a filter or extra key columns. Every refill of theirs is swept, as a missed change leaves a row outside the filter, or
-    /// twice.
+    /// Targets with a filter or extra key columns. Their refills always end with a sweep, because a missed change can
+    /// leave a duplicate or a row that no longer matches the filter.
     pub(crate) always_swept: Arc<BTreeSet<TargetNo>>,
     /// Merged tables that other pipelines may load too.
     pub(crate) shared: Arc<BTreeSet<QualifiedName>>,
 }
 
-/// A table as the catalog has it.
+/// A table's definition from the source's catalog, with its routes.
 #[derive(Clone, Debug)]
 pub(crate) struct Description {
     pub(crate) table: StoredTable,
@@ -69,17 +70,17 @@ pub(crate) struct Description {
     /// The end of the binlog at a time when the table had this definition.
     pub(crate) fence: Position,
     pub(crate) routes: Vec<(QualifiedName, TableMode)>,
-    /// Columns that no target gets.
+    /// Columns that are excluded from all targets.
     pub(crate) excluded: Vec<String>,
 }
 
-/// What a start adds to a table, which may be new itself.
+/// The schema, notes and new targets that the planner produced for a new or known table at startup.
 #[derive(Clone, Debug)]
 pub(crate) struct Planned {
     pub(crate) table: StoredTable,
     /// The state does not have this schema yet.
     pub(crate) is_new: bool,
-    /// A full resync: what the state has of the table and its targets no longer counts.
+    /// Set for a full resync, which discards the stored state of the table and its targets.
     pub(crate) is_reset: bool,
     pub(crate) notes: TableNotes,
     pub(crate) targets: Vec<NewTarget>,
@@ -97,15 +98,15 @@ pub(crate) struct NewTarget {
 /// The previous use of a new target's Doris table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// It was not a target. It is ready, unless the notes say that it is to be replaced.
+    /// The Doris table was not a target before. It is used as it is, unless `TableNotes::replaces` lists it.
     New,
     /// It belonged to this target before a full resync. It is emptied.
     Resynced,
-    /// A target in another mode. It is rebuilt, and the old table is kept.
+    /// The Doris table was a target in the other mode (upsert or append). It is rebuilt, and the old table is kept.
     OtherMode,
 }
 
-/// The catalog's answer.
+/// The result of looking up a table in the source's catalog.
 #[derive(Clone, Debug)]
 pub(crate) enum Described {
     Table(Box<Description>),
@@ -116,32 +117,33 @@ pub(crate) enum Described {
     Refused(String),
 }
 
-/// Why the new destinations of a table cannot be used.
+/// Why the new Doris tables for a source table cannot be created or used.
 #[derive(Clone, Debug)]
 pub(crate) enum NotCreated {
     /// The cause is temporary.
     Later(String),
     Refused(String),
-    /// Another pipeline owns these.
+    /// Another pipeline has claimed these Doris tables.
     Owned(String, Vec<(QualifiedName, TableMode)>),
 }
 
 /// The scope of a failure. It decides whether the run may continue without the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// Its table in Doris.
+    /// The failure affects only the target's Doris table.
     Destination,
-    /// The rows of its source table, so the table's other targets are about to fail too.
+    /// The failure is in the source table's rows, so the table's other targets are about to fail too.
     Source,
-    /// It needs the user's decision. The run continues even without any other target, so that it can receive the command.
+    /// The target needs a decision from the user. The run continues even if no other target is left, so that it can
+    /// receive the user's command.
     Decision,
-    /// Doris has rejected a statement for its table. Like a decision, but a later attempt may succeed.
+    /// Doris has rejected a statement on the target's table. Handled like `Decision`, but a retry may succeed.
     Rejection,
-    /// Its replay has delayed the other tables for this long, and continues later.
+    /// The target's binlog replay has delayed the other tables for this long, so it is paused and continues later.
     SliceEnded(Duration),
 }
 
-/// Why a target cannot get its rows.
+/// Why a target can no longer be replicated.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
     pub(crate) why: StopReason,
@@ -153,7 +155,7 @@ pub(crate) struct Failure {
 #[derive(Clone, Debug)]
 pub(crate) struct TargetPlan {
     pub(crate) steps: Vec<Step>,
-    /// Its rows are read again; into a new table if `steps` begin with [`Step::Create`].
+    /// The target needs a new snapshot. It goes into a new table if `steps` begins with [`Step::Create`].
     pub(crate) reread: bool,
     /// Stale rows are removed after that refill.
     pub(crate) sweep: Option<Sweep>,
@@ -165,7 +167,8 @@ pub(crate) struct TargetPlan {
 #[derive(Clone, Debug)]
 pub(crate) enum Outcome {
     Done,
-    /// The remaining steps, fitted to the table that Doris has, and the columns that the target keeps afterwards.
+    /// The remaining steps, adjusted to the actual schema in Doris, and the former source columns that the target
+    /// retains.
     Fitted {
         steps: Vec<Step>,
         kept: Vec<String>,
@@ -174,43 +177,44 @@ pub(crate) enum Outcome {
     Carried(i64),
     /// Rows up to this key are copied. The step continues.
     CopiedRange(Vec<String>),
-    /// The rebuilt table is in place. It has these columns in addition to those of the source, and the old table is kept under this name,
-    /// if at all.
+    /// The rebuilt table has replaced the old one. `extra` lists its columns that the source lacks. `old` is the old
+    /// table's new name, if it is kept.
     Swapped {
         extra: Vec<String>,
         old: Option<String>,
     },
     /// A rebuild would lose the values of these columns, which a user has added.
     WouldLose(Vec<String>),
-    /// The step would lose rows that the source cannot supply again, unless it gets a table to keep them in.
+    /// The step would delete rows that exist only in Doris, so it needs a dated backup table to save them in.
     NeedsDatedTable,
-    /// Only a copy of the table can make this change.
+    /// The change requires copying the rows into a new Doris table.
     NeedsRewrite,
     /// The step would remove data of another pipeline that shares the table.
     Shared(String),
     /// A merged table has the new column already, with another default.
     NeedsRefill,
-    /// A shard is to be emptied for a full table scan, and its rows have higher numbers than that scan would use. The run
-    /// must restart first, which gives it higher ones.
+    /// A shard must be emptied for a full table scan, but its rows have higher sequence numbers than the scan would
+    /// use. The run must restart first, which raises the scan's numbers.
     NeedsRestart,
-    /// The step would hide that members of its merged table are [damaged](TableEvent::Damaged). It runs after that is stored.
+    /// Shards of the merged table are [damaged](TableEvent::Damaged), and the step would hide the evidence. It runs
+    /// after the damage is stored.
     Damaged(Vec<(TargetNo, String)>),
     Refused(String),
 }
 
 impl Outcome {
-    /// The outcome of a step that was denied a removal permit.
+    /// The outcome of a step that was not permitted to delete rows.
     pub(crate) fn denied() -> Self {
         Self::Refused("it would remove rows that exist only in Doris".to_owned())
     }
 }
 
-/// How the comparison of an unchecked table ended.
+/// The result of comparing a table with the source after an online migration.
 #[derive(Clone, Debug)]
 pub(crate) enum CheckResult {
     /// Its upsert targets equal the source, possibly after repairs.
     Equal,
-    /// They differ, or could not be compared.
+    /// The targets differ from the source, or could not be compared.
     Differs(String),
     /// The stored schema is not the source's.
     SchemaDiffers(String),
@@ -229,23 +233,24 @@ pub(crate) enum TableEvent {
     Planned(Box<Planned>),
     /// At a start: changed settings affect the targets of a table that is not captured.
     RenewalChanged(Box<DetachedTable>),
-    /// At a start: a full resync is durable, so the requests for these tables are carried out.
+    /// At startup: a full resync has been stored, which fulfils the resync requests for these tables.
     ResyncBegun(Vec<QualifiedName>),
     /// The last checkpoint is recovered, and targets are at `states`. The `new` ones were created by this start.
     Started {
         states: BTreeMap<TargetNo, TargetState>,
         new: BTreeSet<TargetNo>,
     },
-    /// A matching table was created, or named by a statement or by rows.
+    /// A table that matches the configuration was created, or was seen in a statement or row event.
     Appeared(QualifiedName),
     /// A statement dropped or renamed a table.
     Vanished(QualifiedName),
     DatabaseDropped(String),
-    /// A table that gets no rows has lost a partition.
+    /// A partition was removed from a source table whose targets are all quarantined or detached.
     PartitionDropped(QualifiedName),
-    /// A table that is not captured gets the kept rows of a renamed shard, in these merged tables.
+    /// A shard was renamed to a table that is not captured yet. That table inherits the shard's retained rows in these
+    /// merged tables.
     Inherits(Box<DetachedTable>, Vec<QualifiedName>),
-    /// `renewal` is what the state has of an earlier table of this name.
+    /// The result of `TableAction::Describe`. `renewal` is the stored state of an earlier table with the same name.
     Described {
         table: QualifiedName,
         ticket: u64,
@@ -260,7 +265,7 @@ pub(crate) enum TableEvent {
         table: QualifiedName,
         result: Result<bool, NotCreated>,
     },
-    /// A statement changed a captured table. A target without a plan needs a decision, for the given reason.
+    /// A statement changed a captured table. An `Err` in `plans` says why that target needs a decision from the user.
     Changed {
         #[allow(dead_code, reason = "it only has to exist")]
         proof: AllCommitted,
@@ -287,7 +292,8 @@ pub(crate) enum TableEvent {
     ChangesLost {
         table: QualifiedName,
         gap: String,
-        /// No user has consented, so append targets stop, and removed masks stay in force.
+        /// The skip was not requested by a user, so append targets are quarantined, and masks removed from the
+        /// configuration still apply.
         is_automatic: bool,
         gone: bool,
         emptied: bool,
@@ -308,12 +314,12 @@ pub(crate) enum TableEvent {
         result: CheckResult,
     },
     Failed(TargetNo, Failure),
-    /// These members of a merged table have lost rows or values in Doris, each for its reason.
+    /// These shards of a merged table have lost rows or values in Doris. Each comes with the reason.
     Damaged(Vec<(TargetNo, String)>),
     ResyncRequested(Vec<(QualifiedName, Request)>),
     /// The time has come to retry a quarantined target.
     Retry(TargetNo),
-    /// A quarantined target waits for a request from now on. The next update of its table stores that.
+    /// A quarantined target is no longer retried automatically. This is stored with the next update of its table.
     RetryCancelled(TargetNo),
     /// At a start: a quarantined target continues from this state.
     Resumed(TargetNo, Box<TargetState>),
@@ -321,7 +327,7 @@ pub(crate) enum TableEvent {
     CannotResume(TargetNo, String),
     /// A cascade round runs without this quarantined target.
     CascadesMissed(TargetNo),
-    /// Doris does not accept a target's loads, so no barrier can come.
+    /// Doris does not accept a target's loads, so a `Barrier`, which needs them committed, cannot be reached.
     Blocked(TargetNo),
     ScanInterrupted(TargetNo),
     /// The answer to [`TableAction::FindLogEnd`].
@@ -343,7 +349,7 @@ pub(crate) enum TableAction {
     Persist(TableWrite),
     /// Read the catalog, and answer with [`TableEvent::Described`].
     Describe { table: QualifiedName, ticket: u64 },
-    /// Create or check these new destinations, and answer with [`TableEvent::Created`] before anything else happens.
+    /// Create or check these new Doris tables, and answer with [`TableEvent::Created`] before any other event.
     Create { description: Box<Description>, destinations: Vec<(QualifiedName, TableMode)> },
     /// Send a table's rows to these targets from now on.
     Attach { table: QualifiedName, targets: Vec<(TargetNo, TargetState)> },
@@ -351,7 +357,8 @@ pub(crate) enum TableAction {
     Detach(TargetNo),
     /// Encode these targets' rows by the stored schema from now on. With `reread`, their snapshot begins again.
     Reconfigure { targets: Vec<(TargetNo, TargetState)>, reread: bool },
-    /// A destination has another state or name: update its gate, and run its next step if it has one.
+    /// The state or name of a target's Doris table has changed: update the target's `Gate`, and run its next step, if
+    /// any.
     Advance(TargetNo),
     /// Drop the table of an abandoned rebuild, and answer with [`TableEvent::LeftoverDropped`].
     DropLeftover(QualifiedName),

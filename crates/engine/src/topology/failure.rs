@@ -1,4 +1,5 @@
-//! Transitions for targets that fail, and for tables that lose all of their targets until they are described again.
+//! Transitions for targets that fail, and for tables that are detached from their targets until their schema is
+//! reloaded.
 
 use super::event::{Cause, Context, Failure, TableAction};
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
@@ -14,19 +15,19 @@ use crate::schema::ident::QualifiedName;
 use crate::text::advice::argument;
 use crate::topology::names::name_hash;
 
-/// The position up to which the visible table is current.
+/// The position up to which the Doris table that users query is current. During a rebuild, that is the old table.
 pub(super) fn visible_up_to(no: TargetNo, destination: &Destination, context: &Context<'_>) -> TargetOffset {
     let frozen = destination.quarantine().map(|why| &why.at).or_else(|| destination.rebuild.as_ref()?.since.as_ref());
     frozen.cloned().or_else(|| (context.committed)(no).ahead).unwrap_or_default()
 }
 
 impl Topology {
-    /// Whether a table has a target that gets rows.
+    /// Whether a table has at least one target that is not quarantined.
     pub(crate) fn is_served(&self, source: &SourceTable) -> bool {
         self.targets_of(source).any(|(_, destination)| !destination.is_quarantined())
     }
 
-    /// Whether a table has tables in Doris, none of which gets rows.
+    /// Whether a source table has targets, but all of them are quarantined or detached.
     pub(crate) fn is_idle(&self, name: &QualifiedName) -> bool {
         self.sources
             .get(name)
@@ -48,12 +49,12 @@ impl Topology {
             .collect()
     }
 
-    /// The one rule for "quarantine, or stop": whether the run continues without these targets.
+    /// Whether these targets may be quarantined. If not, their failure stops the run. This is decided nowhere else.
     pub(crate) fn may_quarantine(&self, targets: &[TargetNo], cause: Cause) -> bool {
         let source = |no: &TargetNo| self.targets.get(no).map(|target| &target.source);
         // Without one of its tables an atomic database would show half of a transaction.
         let is_atomic = targets.iter().any(|no| self.destination(*no).is_ok_and(|d| d.is_atomic(&self.policy)));
-        // A resync is about to recover them.
+        // Quarantine is allowed if a pending resync is about to recover all of these targets.
         let is_recovered = |name: &QualifiedName| self.request(name).is_any();
         if !(is_atomic && self.started) && targets.iter().all(|no| source(no).is_some_and(is_recovered)) {
             return true;
@@ -65,8 +66,8 @@ impl Topology {
             Cause::Source => !targets.iter().any(|failed| source(failed) == source(no)),
             _ => !targets.contains(no),
         };
-        // With nothing else to replicate, a stop is better: the cause can be fixed, and no resync is needed.
-        // If the next start still finds it, that start continues.
+        // If nothing else is left to replicate, stop the run: the user can then fix the cause without a resync. If the
+        // failure recurs during the next startup, the target is quarantined.
         !self.started
             || matches!(cause, Cause::Decision | Cause::Rejection | Cause::SliceEnded(_))
             || self.targets.keys().any(|no| is_spared(no) && self.gate(*no).takes_rows())
@@ -125,7 +126,7 @@ impl Topology {
             }
             .log();
         }
-        // Durable before any checkpoint that no longer mentions the target.
+        // The quarantine must be durable before any checkpoint that omits the target.
         let update = self.update(&name, [(no, Some((context.committed)(no)))])?;
         self.persist(TableWrite::Update(Box::new(TableUpdate { leftovers: leftovers.clone(), ..update })));
         self.actions.push(TableAction::Detach(no));
@@ -166,14 +167,14 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         if self.sources.get(name).is_some_and(SourceTable::is_captured) {
-            // Its schema may be out of date.
+            // An idle table's stored schema may be out of date.
             let was_idle = self.is_idle(name);
             return self.release(name, statement, context, |renewal| {
                 (renewal.gone, renewal.altered) = (gone, was_idle);
                 renewal.notes.keeps_rows &= !emptied;
             });
         }
-        // A resync released the table while the statement waited.
+        // A resync detached the table from its targets while the statement was held.
         if gone {
             return self.vanished(name, context);
         }
@@ -181,7 +182,8 @@ impl Topology {
         Ok(())
     }
 
-    /// Changes are missing from here on: upsert targets are rebuilt, and an append target ends.
+    /// Handles a table whose changes can no longer be decoded: rebuilds its upsert targets and quarantines its append
+    /// targets.
     pub(super) fn rows_do_not_fit(
         &mut self,
         name: &QualifiedName,
@@ -204,7 +206,8 @@ impl Topology {
         self.release(name, what, context, |renewal| renewal.altered = true)
     }
 
-    /// Like `rows_do_not_fit`, unless the table was already read again for this very schema: that would repeat at every change.
+    /// Like `rows_do_not_fit`, but quarantines the targets if the same mismatch recurs after a schema reload. Otherwise
+    /// every change would trigger another rebuild.
     pub(super) fn rows_do_not_match(
         &mut self,
         name: &QualifiedName,
@@ -229,7 +232,8 @@ impl Topology {
         self.rows_do_not_fit(name, what, context)
     }
 
-    /// The table is captured again from the catalog, and its append targets note the gap.
+    /// Handles a gap in the binlog: reloads the table's schema from the catalog, and records the gap for its append
+    /// targets.
     pub(super) fn changes_lost(
         &mut self,
         name: &QualifiedName,
@@ -275,7 +279,8 @@ impl Topology {
         was_attached
     }
 
-    /// Ends the capture of a table. A renewal remembers its targets until a table of this name is added again.
+    /// Ends the capture of a table. A `DetachedTable` remembers its targets until a table with this name is added
+    /// again.
     pub(super) fn release(
         &mut self,
         name: &QualifiedName,

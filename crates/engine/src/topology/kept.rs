@@ -1,4 +1,4 @@
-//! Transitions that record which tables have rows that only Doris has.
+//! Transitions that track retained rows: rows that the source has dropped and that now exist only in Doris.
 
 use super::{Context, Destination, Topology};
 use crate::checkpoint::{DetachedTable, DetachedTarget, Step};
@@ -52,7 +52,8 @@ impl Topology {
         Ok(())
     }
 
-    /// Updates the notes after a step. `dated` is the table in which the step has saved rows, if any.
+    /// Updates the `TableNotes` after a step that may have removed rows. `dated` is the backup table in which the step
+    /// saved them, if any.
     pub(super) fn note_removal(
         &mut self,
         no: TargetNo,
@@ -67,7 +68,7 @@ impl Topology {
         let is_old_history = |(other, d): (TargetNo, &Destination)| {
             other != no && d.mode == TableMode::Append && (d.is_changing() || d.is_quarantined())
         };
-        // A swept or emptied history starts again with its snapshot.
+        // A swept or emptied append target restarts from its new snapshot, so earlier gaps no longer matter.
         let closes_gaps = mode == TableMode::Append
             && rebuild.is_none()
             && matches!(step, Some(Step::Sweep | Step::Reset))

@@ -115,8 +115,8 @@ impl Default for Policy {
     }
 }
 
-/// Source tables, the targets that connect them to destinations, and the requests that wait for them. A dropped table is not here: the
-/// stored state has what is needed if it is recreated.
+/// The state of all source tables, their targets and Doris tables (destinations), and pending resync requests. Dropped
+/// tables are only in the stored state, in case they are recreated.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Topology {
     policy: Policy,
@@ -124,29 +124,33 @@ pub(crate) struct Topology {
     sources: BTreeMap<QualifiedName, SourceTable>,
     targets: BTreeMap<TargetNo, Target>,
     destinations: BTreeMap<DestinationId, Destination>,
-    /// Each Doris table with its target, or with its shards as members.
+    /// The target that writes to each Doris table, or one target per shard for a merged table.
     tables: Writers<TargetNo>,
     /// Accepted resync requests.
     requests: BTreeMap<QualifiedName, Request>,
     sweep_fence: sweep::Fence,
     /// Tables of abandoned rebuilds that are still to be dropped.
     leftovers: BTreeSet<QualifiedName>,
-    /// The highest target number ever used, and the last ticket of a description.
+    /// The highest target number ever used. `last_ticket` is the ID of the latest `Describe` action.
     last_target: u32,
     last_ticket: u64,
-    /// Indexes, so that no turn of the loop visits every table: sources with work to do, and targets that are altered or rebuilt.
+    /// Source tables with pending work. This index and `changing` (targets being altered or rebuilt) save the main loop
+    /// from scanning all tables.
     pending: BTreeSet<QualifiedName>,
     changing: BTreeSet<TargetNo>,
-    /// Shards whose step needs their merged table to itself.
+    /// Shards whose schema change step needs exclusive access to their merged table.
     exclusive: BTreeSet<TargetNo>,
-    /// Merged tables whose shards may all have renamed a key column by now.
+    /// Merged tables to check for whether all of their shards have now renamed a key column.
     aliased: BTreeSet<QualifiedName>,
-    /// When quarantined targets are retried, in Unix seconds. It has none whose retry only waits for a barrier.
+    /// When each quarantined target is retried, in Unix seconds. Omits retries that are already due and only wait for a
+    /// `Barrier`.
     retry_times: BTreeMap<TargetNo, u64>,
-    /// Captured tables that must be compared with the source, and those of them that were found to differ, with why.
+    /// Captured tables that must be compared with the source. `differing` lists those that failed the comparison, with
+    /// the reason.
     unchecked: BTreeSet<QualifiedName>,
     differing: BTreeMap<QualifiedName, String>,
-    /// Targets, and the list of refused tables, that a start has to write again.
+    /// Targets whose stored state must be rewritten at startup. `stale_refusals` says the same of the list of refused
+    /// tables.
     outdated: BTreeSet<TargetNo>,
     stale_refusals: bool,
     /// Whether `Started` was applied. Until then, a start only quarantines targets.
@@ -233,7 +237,7 @@ impl Topology {
         Ok(core::mem::take(&mut self.actions))
     }
 
-    /// The name under which a table is known, as the source compares names.
+    /// Looks up the stored spelling of a table name, using the source's case sensitivity.
     pub(crate) fn find(&self, name: &QualifiedName) -> Option<&QualifiedName> {
         let exact = self.sources.get_key_value(name).map(|(name, _)| name);
         let case = self.policy.case;
@@ -260,7 +264,7 @@ impl Topology {
         found.ok_or_else(|| impossible(format_args!("target {} has no destination", target.0)))
     }
 
-    /// The targets of a table, with their destinations.
+    /// The targets of a source table, each with the state of its Doris table.
     pub(crate) fn targets_of<'t>(
         &'t self,
         source: &'t SourceTable,
@@ -280,7 +284,7 @@ impl Topology {
         self.destination(target).map_or(Gate::CLOSED, |destination| Gate::of(destination, &self.policy))
     }
 
-    /// Whether rows of the source may be read for a target.
+    /// Whether a target is ready to receive snapshot rows.
     pub(crate) fn may_read(&self, target: TargetNo) -> bool {
         self.destination(target).is_ok_and(|d| d.state == DestinationState::Open && !d.interrupted)
     }
@@ -290,7 +294,7 @@ impl Topology {
         !self.pending.is_empty() || !self.leftovers.is_empty() || !self.aliased.is_empty()
     }
 
-    /// Targets whose destinations are being altered, rebuilt or swept.
+    /// Targets whose Doris tables are being altered, rebuilt or swept.
     pub(crate) fn changing(&self) -> impl Iterator<Item = (TargetNo, &Destination)> {
         self.changing.iter().filter_map(|no| Some((*no, self.destination(*no).ok()?)))
     }
@@ -300,7 +304,7 @@ impl Topology {
         self.has_pending() || !self.changing.is_empty()
     }
 
-    /// Whether a statement in Doris is due or running.
+    /// Whether any target's loads are held for a pending or running statement in Doris.
     pub(crate) fn is_altering(&self) -> bool {
         self.changing().any(|(_, destination)| destination.is_held())
     }

@@ -36,7 +36,7 @@ enum Logged {
     Unclear,
 }
 
-/// A table in Doris. An append target has an identity, which emptying changes.
+/// A simulated Doris table. For an append target, `history` is an ID that changes when the table is emptied.
 #[derive(Clone, Debug, Default)]
 struct DorisTable {
     rows: Rows,
@@ -63,7 +63,7 @@ struct World {
     stale: BTreeSet<&'static str>,
     /// The settings have changed, and no start has stored that yet.
     has_new_settings: bool,
-    /// Actions that are left before the crash, and how many there were.
+    /// The action count at which the next crash happens. `actions` is the count so far.
     fuse: Option<usize>,
     actions: usize,
     run: Run,
@@ -269,7 +269,7 @@ impl World {
         let target = self.doris.get_mut(topology.destination(no).unwrap().loads_into()).unwrap();
         target.rows.extend(rows);
         self.sequence += 1;
-        // A full table scan numbers its rows below all changes.
+        // Rows of a full table scan have lower sequence numbers than all changes.
         target.numbers.extend(rows.iter().map(|row| (*row, if &*table == "whole" { 0 } else { self.sequence })));
         if &*table == "whole" {
             self.survive()?;

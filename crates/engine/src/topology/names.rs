@@ -15,7 +15,8 @@ pub(crate) fn rebuild_prefix(pipeline: u64, table: &str) -> String {
     format!("ms_new_{pipeline:016x}_{:016x}_", name_hash(table))
 }
 
-/// A name for a rebuild's new table. None is used twice, so a statement that Doris runs late finds nothing.
+/// Generates a unique name for a rebuild's new table, so that a delayed statement in Doris cannot affect a later
+/// rebuild.
 pub(crate) fn rebuild_name(pipeline: u64, table: &str, rng: &mut fastrand::Rng) -> String {
     format!("{}{:08x}", rebuild_prefix(pipeline, table), rng.u32(..))
 }
@@ -29,13 +30,13 @@ pub(super) fn utc(seconds: u64) -> String {
 /// The name under which `table` is kept when a rebuild replaces it at `now`, such as `orders_until_20261226_041500_3f9a`.
 pub(crate) fn dated_name(table: &str, now: u64, rng: &mut fastrand::Rng) -> String {
     let time = utc(now).replace(['-', ':', 'Z'], "").replace('T', "_");
-    // Two rebuilds may end in one second, and two long names may begin alike.
+    // Add a random suffix: two rebuilds may end in the same second, and two long names may be equal after truncation.
     let suffix = format!("_until_{time}_{:04x}", rng.u16(..));
     let stem = table.get(..table.floor_char_boundary(NAME_BYTES.saturating_sub(suffix.len()))).unwrap_or_default();
     format!("{stem}{suffix}")
 }
 
-/// The name prefix of a table's dated tables.
+/// The common prefix of the backup table names that `dated_name` generates for `table`.
 pub(crate) fn dated_prefix(table: &str) -> String {
     let name = dated_name(table, 0, &mut fastrand::Rng::with_seed(0));
     name.rsplit_once("19700101").map_or("", |(prefix, _)| prefix).to_owned()

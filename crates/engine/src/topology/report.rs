@@ -76,7 +76,8 @@ impl Topology {
         all
     }
 
-    /// A quarantined target of the atomic database that no request is about to recover. No run can begin without it.
+    /// Finds a quarantined target in the atomic database that has no pending resync. Such a target prevents the run
+    /// from starting.
     pub(crate) fn indispensable(&self) -> Option<&super::Destination> {
         let unrequested = self.sources.iter().filter(|(name, _)| !self.request(name).is_any());
         let mut destinations = unrequested.flat_map(|(_, source)| self.targets_of(source)).map(|(_, it)| it);
@@ -174,7 +175,8 @@ impl Topology {
         )
     }
 
-    /// What a table's destinations are waiting for. `hindrance` is why a target's last step failed.
+    /// Describes the sweep, schema change or rebuild in progress on a table's targets. `hindrance` returns why a
+    /// target's last step failed.
     pub(crate) fn activity<'h>(
         &self,
         source: &SourceTable,

@@ -13,8 +13,8 @@ use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 
 impl Topology {
-    /// The tables of a stored state that the configuration `wants`. [`TableEvent::Started`](super::TableEvent::Started) then resumes
-    /// their work.
+    /// Builds the topology from the stored state. `wants` says whether a table matches the configuration.
+    /// [`TableEvent::Started`](super::TableEvent::Started) then resumes unfinished work.
     pub(crate) fn restore(
         policy: Policy,
         (state, pending): (&StoredState, &PendingChanges),
@@ -69,7 +69,8 @@ impl Topology {
             Destination::new(QualifiedName::new(&target.sink.0, visible.unwrap_or(&target.sink.1)), target.mode, notes);
         let stored = || pending.rebuilds.get(&no).cloned().unwrap_or_default();
         destination.rebuild = visible.map(|_| Rebuild { table: target.sink.1.clone(), ..stored() });
-        // Earlier releases stored an interrupted scan as a request to empty the table, but kept this note.
+        // Earlier releases stored an interrupted scan as a truncate request. Unlike a user's request, it left
+        // `history_end` set.
         let was_interrupted =
             notes.history_end.is_some() && self.requests.get(&name).is_some_and(|request| request.truncate);
         if was_interrupted {

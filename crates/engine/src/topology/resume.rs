@@ -1,4 +1,5 @@
-//! Keeps the resume points of quarantined targets, and releases such targets when the stream is rewound for them.
+//! Stores the positions from which quarantined targets can resume, and lifts the quarantine when the stream is rewound
+//! to them.
 
 use std::time::Duration;
 
@@ -10,11 +11,12 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
-/// The most uncertain loads that a resume point lists. Loads are committed in order, so later ones are rarely in Doris.
+/// The maximum number of loads with an unknown outcome in a resume point. Loads are committed in order, so later ones
+/// are rarely in Doris.
 const MAX_LOADS: usize = 64;
 
 impl Topology {
-    /// The record of a target's present quarantine.
+    /// The resume point and related details of a target's current quarantine.
     pub(crate) fn stop_of(&self, no: TargetNo) -> Option<&Stop> {
         self.destination(no).ok()?.quarantine()?;
         self.source(self.source_of(no).ok()?).ok()?.notes.stops.iter().find(|stop| stop.target == no)
@@ -65,7 +67,7 @@ impl Topology {
         let stops = &mut self.source_mut(&name)?.notes.stops;
         let earlier = stops.extract_if(.., |stop| stop.target == no).last();
         let repeated = earlier.filter(|stop| stop.point.progress.offset() == point.progress.offset());
-        // A new attempt may not know the time of its first position.
+        // After a restart, the source time of this position may be unknown, so prefer the stored time.
         point.as_of = repeated.as_ref().and_then(|stop| stop.point.as_of).or(point.as_of);
         let slice = if let Cause::SliceEnded(length) = failure.cause { Some(length) } else { None };
         stops.push(Stop {
@@ -100,7 +102,8 @@ impl Topology {
         if self.resumable(no).is_some() { self.change_stop(no, |stop| stop.missed_cascades = true) } else { Ok(()) }
     }
 
-    /// When the next slice of a replay is due, in Unix seconds.
+    /// When a paused replay continues, in Unix seconds. A long replay runs in time slices so that other tables can
+    /// catch up.
     pub(super) fn next_slice(&self, no: TargetNo) -> Option<u64> {
         let length: Duration = self.resumable(no)?.slice?;
         // The other tables first catch up, which normally takes less than the slice did.
@@ -117,7 +120,7 @@ impl Topology {
         let name = self.source_of(no)?.clone();
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
         let notes = &mut self.source_mut(&name)?.notes;
-        // Starts may have moved the position from which the schema is valid along with the stream.
+        // Restarts may have advanced the position from which the schema is valid. Move it back to the resume point.
         notes.since.iter_mut().for_each(|since| since.intersect(&stop.point.progress.offset().passed));
         notes.frozen_columns.retain(|_| !is_last);
         if stop.missed_cascades {

@@ -1,4 +1,4 @@
-//! Decides what happens to a table's old destinations when a table with the same name is captured again.
+//! Decides what happens to the Doris tables of a former source table when a table with the same name is captured again.
 
 use super::Topology;
 use super::change::MUST_ASK;
@@ -39,7 +39,8 @@ impl<'r> Resumption<'r> {
 }
 
 impl Topology {
-    /// Why none of a table's old destinations may get its rows without a request.
+    /// Returns why the table cannot be added until the user requests a resync of its existing Doris tables, or `None`
+    /// if it can.
     pub(super) fn needs_decision(
         renewal: &DetachedTable,
         description: &Description,

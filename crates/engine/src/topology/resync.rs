@@ -51,8 +51,8 @@ impl Topology {
         Ok(())
     }
 
-    /// Carries out a request at once where no barrier is needed: no target of the table gets rows, or one that is to be emptied is
-    /// being altered, which may take hours.
+    /// Starts a resync or retry immediately if it need not wait for a `Barrier`. That is the case if all targets of the
+    /// table are quarantined, or if a target to be truncated is being altered, which may take hours.
     pub(super) fn recover_if_unserved(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
         let (source, request) = (self.source(name)?, self.request(name));
         let is_altered = |d: &Destination| {
@@ -75,7 +75,7 @@ impl Topology {
         self.release(name, "resync", context, |renewal| renewal.altered = true)
     }
 
-    /// Loads that Doris does not accept are not waited for if their table is to be emptied.
+    /// Discards the loads that Doris does not accept if a pending resync will replace the table's rows anyway.
     pub(super) fn blocked(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         if self.request(&name).starts_over() && !self.destination(no)?.is_atomic(&self.policy) {
@@ -98,7 +98,8 @@ impl Topology {
             let request = self.request(name);
             match &source.state {
                 CaptureState::Described(description) => {
-                    // A new shard may fit its merged table only after the changes of the others.
+                    // A new shard may match the merged table's schema only after the other shards' schema changes have
+                    // finished.
                     let waits = || {
                         source.renewal.is_none()
                             && description.routes.iter().any(|(table, _)| self.is_any_shard_held(table))
@@ -116,7 +117,8 @@ impl Topology {
         })
     }
 
-    /// Takes one table a step further. The barrier is applied again while [`wants_barrier`](Self::wants_barrier) holds.
+    /// Adds or resyncs one table that is ready. The caller repeats the event while
+    /// [`wants_barrier`](Self::wants_barrier) is true.
     pub(super) fn barrier(&mut self, barrier: Barrier, context: &Context<'_>) -> Result<(), RunError> {
         let Some((name, source)) = self.next_ready(barrier.here.as_ref(), barrier.may_add) else {
             return self.rename_key(&barrier, context);
@@ -201,7 +203,7 @@ impl Topology {
             all.map(|(no, state)| (*no, Some(state.clone()))).chain(copied.iter().map(|no| (*no, None))),
         )?;
         for target in update.targets.iter_mut().filter(|t| self.destination(t.no).is_ok_and(Destination::is_replaced)) {
-            // A shared load may have brought a quarantined shard rows that no checkpoint lists.
+            // A load shared with other shards may have written rows of a quarantined shard that no checkpoint lists.
             target.last = target.rebuild.is_none().then(|| barrier.sequence.1.saturating_sub(1));
         }
         self.commit(TableUpdate { leftovers, ..update });

@@ -1,9 +1,10 @@
 //! Retries targets that are quarantined for a cause inside Doris, at growing intervals. A target
 //! [resumes](super::resume) from the binlog if it can, and is rebuilt otherwise.
 //!
-//! Such a rebuild is a resync that nobody has asked for, so it must lose nothing. It is never used for a history or for kept rows, and a
-//! column that a user has added still stops the rebuild. Each attempt reads the whole source table, so the wait before the next one
-//! doubles, and is several times as long as the failed attempt took.
+//! The user did not request such a rebuild, so it must lose no data. It is never used for append targets or for targets
+//! that retain rows which the source has dropped, and a column that a user has added still stops it. Each attempt reads
+//! the whole source table, so the wait before the next one doubles, and is several times as long as the failed attempt
+//! took.
 
 use super::Topology;
 use super::event::Context;
@@ -13,9 +14,10 @@ use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 
-/// Seconds of the longest interval. A target that stays healthy for as long begins with the shortest one again.
+/// The maximum retry interval in seconds. The backoff is reset once a target has been healthy for this long.
 const DAY: u64 = 86_400;
-/// The longest interval between two replays, which are cheap, and possible only while the source has the binlogs.
+/// The maximum interval between two replays in seconds. It is short because replays are cheap and need binlogs that may
+/// be purged.
 const MAX_REPLAY_INTERVAL: u64 = 1800;
 /// The wait after a failed attempt is at least this multiple of its duration.
 const REST: u64 = 4;
@@ -78,7 +80,7 @@ impl Topology {
 
     /// A target whose rebuild is due at `now`, and has not begun.
     pub(crate) fn due_retry(&self, now: u64) -> Option<TargetNo> {
-        // Rebuilding a table that gets no rows would discard the resume points of its other targets.
+        // Rebuilding a table whose targets are all quarantined would discard the resume points of its other targets.
         let waits = |no: TargetNo| {
             let is_replayed = |name| {
                 self.is_idle(name) && self.resumable_of(name).any(|stop| self.retry_times.contains_key(&stop.target))
@@ -110,7 +112,8 @@ impl Topology {
         )
     }
 
-    /// Begins a retry that is due. Like a resync, it waits for a barrier if the table has a target that gets rows.
+    /// Starts a retry that is due. Like a resync, it waits for a `Barrier` unless all targets of the table are
+    /// quarantined.
     pub(super) fn retry(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         if self.retry_times.remove(&no).is_none() {
             return Ok(());
@@ -120,7 +123,8 @@ impl Topology {
         self.recover_if_unserved(&name, context)
     }
 
-    /// Counts the attempts that are about to begin for a table's targets. The write that begins them stores this.
+    /// Increments the attempt count of each target whose retry is due, and returns these targets. The caller stores the
+    /// counts when it starts the rebuilds.
     pub(super) fn begin_retries(&mut self, name: &QualifiedName, now: u64) -> Result<Vec<TargetNo>, RunError> {
         let mut begun = Vec::new();
         for no in self.source(name)?.targets.clone() {

@@ -9,7 +9,8 @@ impl Bench {
         self.apply(TableEvent::Failed(no, failure(cause)));
     }
 
-    /// Waits for the next retry, which a restart must find too, and begins it. Returns the seconds of the wait.
+    /// Advances the clock to the next retry, checks that a restart would schedule it too, and starts it. Returns the
+    /// wait in seconds.
     fn retry(&mut self) -> u64 {
         let (due, _) = self.topology.next_retry(UPSERT).unwrap();
         for topology in [&self.topology, &restored(&self.store, 1)] {

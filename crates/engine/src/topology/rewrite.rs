@@ -1,4 +1,5 @@
-//! Transitions for the changes that affect a Doris table as a whole: a rewrite, and the rename of a merged table's key.
+//! Transitions for changes that affect a whole Doris table: a rewrite, which copies it into a new table inside Doris,
+//! and the rename of a merged table's key column.
 //!
 //! One shard runs such a step. The other shards of its table are held meanwhile, and run no steps.
 
@@ -17,7 +18,7 @@ impl Destination {
             && matches!(self.altering().and_then(Altering::step), Some(Step::Rewrite { .. } | Step::Rename { .. }))
     }
 
-    /// The copy that a rewrite fills.
+    /// The new table into which a running rewrite copies the rows.
     pub(super) fn rewritten_table(&self) -> Option<QualifiedName> {
         let Step::Rewrite { table, .. } = self.altering()?.step()? else { return None };
         Some(QualifiedName::new(&self.name.database, table))
@@ -25,7 +26,7 @@ impl Destination {
 }
 
 impl Topology {
-    /// The shard that has a merged table to itself.
+    /// The shard whose current step has exclusive access to a merged table, if any.
     pub(crate) fn exclusive_shard(&self, table: &QualifiedName) -> Option<TargetNo> {
         self.exclusive.iter().copied().find(|no| self.destination(*no).is_ok_and(|shard| shard.name == *table))
     }
@@ -42,7 +43,8 @@ impl Topology {
         }
     }
 
-    /// Runs after every event. The hold need not be stored, since a start finds the step that causes it.
+    /// Holds the loads of the other shards while one shard has exclusive access. Runs after every event. The hold is
+    /// not stored, because a restart derives it from the stored step.
     pub(super) fn hold_other_shards(&mut self) -> Result<(), RunError> {
         self.aliased = self.aliased.iter().filter(|table| !self.agreed_renames(table).is_empty()).cloned().collect();
         for no in Vec::from_iter(self.exclusive.iter().copied().filter(|_| self.started)) {

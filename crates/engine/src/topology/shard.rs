@@ -17,7 +17,7 @@ use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
 impl Destination {
-    /// Begins to replace all rows of a shard. `next` is the next sequence number of a change.
+    /// Starts to replace all rows of a shard. `next` is the sequence number that the next change will have.
     pub(super) fn refill_shard(
         &mut self,
         (whole, next): (bool, i64),
@@ -37,7 +37,7 @@ impl Destination {
         self.rebuild.is_some() || self.shard.is_some() && (self.sweep.is_some() || self.is_reset())
     }
 
-    /// Whether it is a shard whose rows are about to be replaced, and has got none of the new ones.
+    /// Whether this is a shard whose refill is scheduled but has not loaded any rows yet.
     pub(crate) fn awaits_refill(&self) -> bool {
         self.is_replaced() && self.altering().is_some_and(|change| matches!(*change.steps, [Step::Adopt | Step::Reset]))
     }
@@ -49,7 +49,7 @@ impl Topology {
         self.tables.shards(&table.to_string()).filter_map(|no| Some((*no, self.destination(*no).ok()?)))
     }
 
-    /// Quarantines the members of a merged table that have lost rows or values in Doris.
+    /// Quarantines the shards of a merged table that have lost rows or values in Doris.
     pub(super) fn damaged(&mut self, members: Vec<(TargetNo, String)>, context: &Context<'_>) -> Result<(), RunError> {
         for (no, text) in members {
             let table = self.destination(no).map(|shard| shard.name.clone());
@@ -57,7 +57,7 @@ impl Topology {
             for member in Vec::from_iter(all.filter(|member| self.resumable(*member).is_some())) {
                 self.cannot_resume(member, "its merged table has lost rows or values in Doris")?;
             }
-            // Its table may have been released or resynced meanwhile.
+            // The shard may have been detached or resynced in the meantime.
             if self.destination(no).is_ok_and(|shard| !shard.awaits_refill()) {
                 self.failed(no, &Failure { why: StopReason::TargetChanged, text, cause: Cause::Rejection }, context)?;
             }
@@ -65,7 +65,8 @@ impl Topology {
         Ok(())
     }
 
-    /// A shard has a new column, and its rows in Doris do not have the source's value in it.
+    /// Refills a shard whose rows in Doris have the wrong value in a newly added column, because the merged table has a
+    /// different default.
     pub(super) fn needs_refill(
         &mut self,
         no: TargetNo,

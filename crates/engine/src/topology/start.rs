@@ -1,4 +1,5 @@
-//! Transitions of a start, before any target gets rows: removal, first capture and full resync.
+//! Transitions at startup, before replication begins: removing tables, capturing them for the first time, and a full
+//! resync.
 
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ impl Topology {
         Ok(())
     }
 
-    /// Removes `targets`, and from the state also `tables`.
+    /// Removes `targets` from the topology, and both `targets` and `tables` from the stored state.
     fn discard(&mut self, tables: Vec<QualifiedName>, targets: Vec<TargetNo>) -> Result<(), RunError> {
         let mut leftovers = Vec::new();
         for no in &targets {
@@ -93,7 +94,7 @@ impl Topology {
         Ok(())
     }
 
-    /// A shard that is about to be emptied may have got another name.
+    /// Applies changed shard names. The name of a shard may change when it is about to be emptied.
     fn rename_shards(&mut self, name: &QualifiedName) -> Result<(), RunError> {
         let source = self.source(name)?;
         let renamed = self.targets_of(source).filter_map(|(no, destination)| {
@@ -135,7 +136,7 @@ impl Topology {
         for name in &tables {
             self.requests.remove(name);
             self.touched.insert(name.clone());
-            // The source no longer has it, and the stream skips the statement that says so.
+            // The source no longer has this table, and the full resync skips the statement that removed it.
             if self.sources.get(name).is_some_and(|source| !source.is_captured()) {
                 self.persist(TableWrite::Gone(name.clone()));
                 self.forget(name);

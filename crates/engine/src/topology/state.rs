@@ -1,4 +1,4 @@
-//! The states of source tables and destinations. Only this module's parent and siblings can change them.
+//! The states of source tables and of Doris tables (destinations). Only the `topology` module can change them.
 
 use std::sync::Arc;
 
@@ -18,11 +18,11 @@ pub(crate) struct SourceTable {
     pub(crate) state: CaptureState,
     /// Empty unless it is captured.
     pub(super) targets: Vec<TargetNo>,
-    /// The table's notes while it is captured.
+    /// The table's stored metadata while it is captured.
     pub(crate) notes: TableNotes,
     /// Its former targets and notes, while it is not captured.
     pub(crate) renewal: Option<Box<DetachedTable>>,
-    /// Why it could not be captured the last time. It stays while the table is described again.
+    /// Why the last attempt to capture the table failed. It stays set while the schema is read again.
     pub(crate) refusal: Option<String>,
 }
 
@@ -31,12 +31,12 @@ impl SourceTable {
         Self { state, targets: Vec::new(), notes: TableNotes::default(), renewal: None, refusal: None }
     }
 
-    /// Its notes, also while it is not captured.
+    /// The table's stored metadata, whether it is captured or detached.
     pub(crate) fn past(&self) -> &TableNotes {
         self.renewal.as_ref().map_or(&self.notes, |renewal| &renewal.notes)
     }
 
-    /// Its routes to Doris tables that another pipeline must release first.
+    /// The Doris tables that another pipeline must release before this table can be captured.
     pub(crate) fn awaited(&self) -> &[(QualifiedName, TableMode)] {
         if let CaptureState::Refused { awaited } = &self.state { awaited } else { &[] }
     }
@@ -46,19 +46,23 @@ impl SourceTable {
     }
 }
 
-/// Only `Captured` and the reason of `Refused` are stored. A start describes every other table again.
+/// The progress of capturing a source table. Only `Captured` and the reason for `Refused` are stored; the schemas of
+/// uncaptured tables are read again at startup.
 #[derive(Clone, Debug)]
 pub(crate) enum CaptureState {
-    /// The catalog is being read. An answer with another ticket is out of date.
+    /// The schema is being read from the catalog. `ticket` identifies the request, so that outdated answers are
+    /// ignored.
     Describing { ticket: u64 },
-    /// It is added at the first barrier after its fence, unless a statement about it comes first.
+    /// The schema is known. The table is added at the first `Barrier` after the position at which the schema was read,
+    /// unless a statement changes the table first.
     Described(Box<Description>),
-    /// It is not in the catalog. If the binlog does not drop it up to this position, a privilege is missing.
+    /// The table is not in the catalog. If the binlog does not drop it by `until`, the source user lacks the privilege
+    /// to see it.
     Invisible { until: Position },
-    /// Its new destinations are being created, during a barrier.
+    /// The new Doris tables are being created while the stream is paused.
     Creating { description: Box<Description>, barrier: Box<super::Barrier> },
-    /// It cannot be captured. A statement about it, a resync request or a start describes it again. So does the
-    /// release of the `awaited` Doris tables, which another pipeline owns.
+    /// The table cannot be captured. It is retried after a DDL statement on it, a resync request or a restart, and when
+    /// another pipeline releases the `awaited` Doris tables.
     Refused { awaited: Vec<(QualifiedName, TableMode)> },
     /// Its rows go to the targets that are not quarantined. If there is none, statements are not applied and `schema` may be out of
     /// date.
@@ -69,7 +73,7 @@ impl CaptureState {
     pub(super) const REFUSED: Self = Self::Refused { awaited: Vec::new() };
 }
 
-/// A destination has one target, and is numbered like it.
+/// Identifies a `Destination`. Each has exactly one target and uses that target's number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct DestinationId(u32);
 
@@ -79,7 +83,8 @@ impl DestinationId {
     }
 }
 
-/// The route from one source table into one destination. It keeps its number when its table is replaced or resynced.
+/// The route from one source table to one Doris table or shard. It keeps its number when the source table is replaced
+/// or resynced.
 #[derive(Clone, Debug)]
 pub(super) struct Target {
     pub(super) source: QualifiedName,
@@ -91,7 +96,7 @@ pub(super) struct Target {
 pub(crate) struct Destination {
     /// The table that readers see.
     pub(crate) name: QualifiedName,
-    /// Its name in that table, if that is a merged one.
+    /// The shard name, if the Doris table is a merged table.
     pub(crate) shard: Option<Arc<str>>,
     pub(crate) mode: TableMode,
     pub(crate) state: DestinationState,
@@ -99,26 +104,28 @@ pub(crate) struct Destination {
     pub(crate) rebuild: Option<Rebuild>,
     /// Set from the start of a refill until its stale rows are removed.
     pub(crate) sweep: Option<Sweep>,
-    /// Its full table scan was interrupted: it is emptied and read again at the next barrier. Not stored, since a start sees that the scan
-    /// is not complete.
+    /// A full table scan was interrupted, so the table is emptied and scanned again at the next `Barrier`. Not stored,
+    /// because a restart detects the incomplete scan.
     pub(crate) interrupted: bool,
-    /// It is quarantined, and is rebuilt at the next barrier. Not stored, since a start sees that the time has come.
+    /// The target is quarantined and is rebuilt at the next `Barrier`. Not stored, because a restart recomputes when
+    /// the retry is due.
     pub(super) retry_due: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum DestinationState {
     Open,
-    /// Statements run in Doris, one at a time. It gets no load until the last one is done.
+    /// Statements run on the Doris table, one at a time. Loads are held until the last one has finished.
     Altering(Altering),
-    /// Its rebuild, or the refill before a sweep, has all rows, and the last loads are being committed. Stored as `Open`.
+    /// A rebuild, or the refill before a sweep, has read all rows, and its last loads are being committed. Stored as
+    /// `Open`.
     Draining,
     /// It gets no rows until it is resynced or retried.
     Quarantined(Quarantine),
 }
 
 impl Destination {
-    /// `notes` are those of its source table.
+    /// Creates a destination in the `Open` state. The source table's `notes` supply the shard name.
     pub(super) fn new(name: QualifiedName, mode: TableMode, notes: &TableNotes) -> Self {
         Self {
             shard: notes.shard((&name.database, &name.table)).map(Arc::from),
@@ -178,7 +185,7 @@ impl Destination {
         policy.atomic.as_deref() == Some(&*self.name.database)
     }
 
-    /// Gives up its rebuild and its rewrite, and returns the tables that are left over.
+    /// Cancels any rebuild or rewrite, and returns their temporary tables, which must be dropped.
     pub(super) fn abandon_rebuild(&mut self) -> Vec<QualifiedName> {
         let rebuilt = self.rebuild.take().map(|rebuild| QualifiedName::new(&self.name.database, &rebuild.table));
         rebuilt.into_iter().chain(self.rewritten_table()).collect()
@@ -199,8 +206,8 @@ impl Destination {
     }
 }
 
-/// Whether a target's rows are loaded, held or dropped: a copy of its destination's state for the row path. Only the topology opens or
-/// holds a gate.
+/// Whether a target's rows are loaded, held or dropped. It caches the `DestinationState` for row processing. Only the
+/// topology opens or holds a gate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Gate {
     takes_rows: bool,

@@ -20,7 +20,8 @@ use crate::error::RunError;
 
 const STATEMENT: &str = "the removal of its stale rows";
 
-/// Where the binlog ended after the latest request for a sweep. Not stored, since a start asks again.
+/// The end of the binlog after the latest sweep request. The refill starts only after the stream has passed it. Not
+/// stored, because a restart queries it again.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Fence {
     ticket: u64,
@@ -45,7 +46,7 @@ impl Fence {
 }
 
 impl Destination {
-    /// A refill begins. Its sweep includes that of an earlier refill.
+    /// Schedules the sweep for a refill that is starting, and merges it with any pending sweep.
     pub(super) fn add_sweep(&mut self, sweep: Sweep) {
         let reshaped = sweep.reshaped || self.sweep.is_some_and(|earlier| earlier.reshaped);
         let missed_deletes = sweep.missed_deletes || self.sweep.is_some_and(|earlier| earlier.missed_deletes);
@@ -54,15 +55,15 @@ impl Destination {
 }
 
 impl Topology {
-    /// Whether a target needs a new rebuild where a refill and a sweep are wanted. The table of a rebuild that is under way
-    /// has no readers, so starting again is simpler than sweeping it.
+    /// Whether a target must be rebuilt instead of refilled and swept: it uses a full table scan, or is already being
+    /// rebuilt. A rebuild's new table has no readers, so starting again is simpler than sweeping it.
     pub(super) fn cannot_be_swept(&self, no: TargetNo) -> Result<bool, RunError> {
         let source = self.source(self.source_of(no)?)?;
         let is_scanned = matches!(source.state, CaptureState::Captured { whole: true, .. });
         Ok(is_scanned || self.destination(no)?.rebuild.is_some())
     }
 
-    /// The plan for a schema change, or a rebuild if the target has a sweep to come that cannot work.
+    /// Returns `plan`, or a plan to rebuild the target if it needs a sweep but cannot be swept.
     pub(super) fn sweep_or_rebuild(&self, no: TargetNo, plan: TargetPlan) -> Result<TargetPlan, RunError> {
         if plan.sweep.or(self.destination(no)?.sweep).is_none() || !self.cannot_be_swept(no)? {
             return Ok(plan);
@@ -71,7 +72,7 @@ impl Topology {
         Ok(TargetPlan { steps: vec![Step::Create], reread: true, sweep: None, state })
     }
 
-    /// The refill is committed.
+    /// Starts the sweep, once the refill is committed.
     pub(super) fn begin_sweep(&mut self, no: TargetNo) -> Result<(), RunError> {
         self.destination_mut(no)?.alter(vec![Step::Sweep], STATEMENT);
         self.advance(no, true)

@@ -158,7 +158,7 @@ impl Bench {
         TableEvent::StepEnded(UPSERT, Outcome::Swapped { extra: Vec::new(), old: None })
     }
 
-    /// `d.t` and its upsert target in the state of this name.
+    /// Creates a bench in which `d.t` and its upsert target are in the named state.
     pub(super) fn in_state(state: &str) -> Self {
         let from = |before, event: &dyn Fn(&Self) -> TableEvent| {
             let mut bench = Self::in_state(before);
@@ -212,7 +212,7 @@ fn every_event_in_every_state_keeps_the_invariants_or_is_an_internal_error() {
         let ended = |outcome| TableEvent::StepEnded(UPSERT, outcome);
         let requested = |request| TableEvent::ResyncRequested(vec![(t(), request)]);
         let schema = std::sync::Arc::new(table("t", false).schema);
-        // Each with the states in which it is possible.
+        // Each event, with the states in which it is valid.
         let events: Vec<(TableEvent, &[&str])> = vec![
             (TableEvent::Appeared(t()), &all),
             (TableEvent::Vanished(t()), &all),

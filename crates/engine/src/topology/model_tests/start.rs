@@ -1,4 +1,4 @@
-//! The model's starts, with the real planner: the first one, a restart, new settings and a full resync.
+//! Simulates startup with the real planner: the first start, a restart, changed settings and a full resync.
 
 use std::sync::LazyLock;
 
@@ -61,7 +61,7 @@ impl World {
             writes.extend(TABLES.into_iter().flat_map(|table| self.reshape(table)));
         }
         self.store.write_tables(ERA, &writes, Vec::new()).unwrap();
-        // The user drops the tables that are no targets any more.
+        // The user drops the Doris tables that are no longer targets.
         self.doris.retain(|table, _| plan.routing.released.iter().all(|target| pending.visible(target).1 != *table));
         self.survive()?;
         if past != StartMode::Kept {
