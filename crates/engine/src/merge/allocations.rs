@@ -113,7 +113,7 @@ fn keys_and_verdicts_take_no_allocation() {
         counts.set(seen);
         used.count_total
     };
-    // Emitted, not read yet, or seen by the chunk's SELECT.
+    // No allocation for changes that are emitted, are in an unread range, or were seen by the chunk's SELECT.
     assert_eq!(pass(&mut merge, gtid(2), ChangeKind::Put), 0);
     assert_eq!(counts.get(), [3_400, 3_300, 3_300, 0]);
     merge.commit(at(10));

@@ -36,7 +36,8 @@ pub type Onto<R> = fn(R, R) -> R;
 /// The stages of a chunk, in the order in which they must occur.
 #[derive(Clone, Debug)]
 enum Stage<R> {
-    /// The range is marked as Reading. D is known, but LW is not.
+    /// The range is marked as `Reading`, and LW is not known yet. LW must include `covers`, the transactions processed
+    /// so far.
     Opened { covers: SourceOffset },
     /// LW is known; the SELECT may run.
     Fenced { lw: SourceOffset },
@@ -181,7 +182,8 @@ impl<R> Chunk<R> {
         self.held_bytes = bytes;
     }
 
-    /// Sets LW. Returns it as `Err` if it does not cover D, or if LW was already set.
+    /// Sets LW. Returns it as `Err` if it lacks a transaction processed before the chunk was opened, or if LW was
+    /// already set.
     pub(crate) fn fence(&mut self, lw: SourceOffset, must_cover: bool) -> Result<(), SourceOffset> {
         match &self.stage {
             Stage::Opened { covers } if !must_cover || lw.is_superset(covers) => {

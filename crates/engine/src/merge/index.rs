@@ -63,7 +63,7 @@ impl<R> Merge<R> {
                 .get(table)
                 .is_some_and(|t| t.ahead.is_none() && t.ranges.is_live() && t.ranges.watermarks() == 0)
         };
-        // Among thousands of tables, looking at one costs several cache misses.
+        // Check the index first: with thousands of tables, a table lookup costs several cache misses.
         let all_are = self.index.not_live.is_empty() && self.index.marked.is_empty() && self.index.ahead.is_empty();
         debug_assert!(!all_are || look(), "the index is out of date");
         all_are || look()

@@ -73,7 +73,7 @@ pub struct ChunkId(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum DropRule {
-    /// Its range is Unread, so a later chunk will see it.
+    /// The change's key range is `Unread`, so a later chunk will include the change.
     Unread,
     /// The chunk's SELECT saw it: its transaction is in LW.
     InLowWatermark,
@@ -81,7 +81,7 @@ pub enum DropRule {
     Held,
     /// It was already delivered before a restart.
     AlreadyDelivered,
-    /// It is at or before the watermark of its range.
+    /// The snapshot already contains the change: it is at or before the watermark of its key range.
     BelowHighWatermark,
 }
 
@@ -137,7 +137,7 @@ pub struct Entry<R> {
 pub struct Opening {
     /// The chunk.
     pub chunk: ChunkId,
-    /// The transactions processed so far (D). LW must cover them.
+    /// The transactions processed so far. The chunk's low watermark must include them.
     pub covers: SourceOffset,
 }
 
@@ -162,22 +162,23 @@ pub struct Merge<R> {
     index: index::Index,
     chunks: BTreeMap<ChunkId, Chunk<R>>,
     next_chunk: u64,
-    /// S0 and every transaction that ended since.
+    /// All transactions before the start of the stream, and all that were processed since.
     judged: SourceOffset,
     current: Option<TxnId>,
     /// The current transaction is an XA COMMIT or XA ROLLBACK.
     decides_xa: bool,
     /// The XA transaction that is being committed or rolled back.
     decides: Option<Xid>,
-    /// Whether low watermarks cover XA decisions.
+    /// Whether a low watermark that includes an XA COMMIT or XA ROLLBACK guarantees that its result is visible.
     lw_covers_xa: bool,
     position: Option<Position>,
-    /// No chunk is opened before the stream has passed it.
+    /// The position that the stream must pass before any chunk is opened.
     start_fence: Option<Position>,
 }
 
 impl<R> Merge<R> {
-    /// Creates a merge that begins at `start`, which is S0 or a checkpoint's position. `start_fence` is P0.
+    /// Creates a merge for a stream that begins at `start`, the initial position or a checkpoint's. No chunk is opened
+    /// until the stream has passed `start_fence`.
     #[must_use]
     pub const fn new(start: SourceOffset, start_fence: Option<Position>, rules: Rules) -> Self {
         Self {
@@ -196,8 +197,8 @@ impl<R> Merge<R> {
         }
     }
 
-    /// Declares that LW does not cover XA decisions (`ChunkReadMode::covers_xa`), so none is treated as part of LW. A
-    /// decision in D was processed before the chunk was opened, and is not processed again.
+    /// Declares that an XA COMMIT or XA ROLLBACK in LW may not be visible yet (`ChunkReadMode::covers_xa`), so none is
+    /// treated as part of LW. Those processed before a chunk was opened are not processed again.
     pub const fn lw_lacks_xa(&mut self) {
         self.lw_covers_xa = false;
     }
@@ -238,7 +239,7 @@ impl<R> Merge<R> {
         self.reindex(table);
     }
 
-    /// Returns the transactions processed so far: S0 and all that have ended since.
+    /// Returns the transactions processed so far, including all before the start of the stream.
     #[must_use]
     pub const fn judged(&self) -> &SourceOffset {
         &self.judged
@@ -300,7 +301,7 @@ impl<R> Merge<R> {
         self.tables.get(table).and_then(|t| t.ahead.as_ref())
     }
 
-    /// Whether any table was delivered further than the stream is.
+    /// Whether any table's delivered position is ahead of the stream.
     #[must_use]
     pub fn is_any_ahead(&self) -> bool {
         !self.index.ahead.is_empty()
@@ -333,7 +334,8 @@ impl<R> Merge<R> {
         TargetState { ahead, done: self.durable_ranges(table), may_hold_more: self.keeps_emitting(table) }
     }
 
-    /// Whether a chunk of the table may be opened now: the stream has passed P0 and has reached the table's position.
+    /// Whether a chunk of the table may be opened now: the stream has passed `start_fence` and has reached the table's
+    /// position.
     #[must_use]
     pub fn may_open(&self, table: GroupId) -> bool {
         let fence = self.is_start_passed() || !self.rules.hold(Broken::StartFence);
@@ -374,7 +376,8 @@ impl<R> Merge<R> {
         self.current.is_none() || !self.rules.hold(Broken::BetweenTransactions)
     }
 
-    /// Marks `range` as Reading and captures D. Returns `None` if it may not be opened now or is not entirely Unread.
+    /// Opens a chunk: marks `range` as `Reading` and records the transactions processed so far. Returns `None` if the
+    /// range may not be opened now or is not entirely `Unread`.
     pub fn open(&mut self, table: GroupId, range: KeyRange) -> Option<Opening> {
         let unread = self.ranges(table).is_some_and(|ranges| ranges.is_one(&range, &RangeState::Unread));
         if !self.may_open(table) || !unread || self.reads_whole(table) {
@@ -388,8 +391,8 @@ impl<R> Merge<R> {
         Some(Opening { chunk, covers })
     }
 
-    /// Sets a chunk's LW. Returns `false` if LW does not cover D yet and must be read again, or if the chunk was
-    /// abandoned (see [`Merge::is_open`]).
+    /// Sets a chunk's LW. Returns `false` if LW must be read again because it lacks a transaction processed before the
+    /// chunk was opened, or if the chunk was abandoned (see [`Merge::is_open`]).
     pub fn fence(&mut self, chunk: ChunkId, lw: SourceOffset) -> bool {
         let must_cover = self.rules.hold(Broken::LwCoversD);
         self.chunks.get_mut(&chunk).is_some_and(|c| c.fence(lw, must_cover).is_ok())
@@ -424,8 +427,8 @@ impl<R> Merge<R> {
         c.read(range, rows, hw)
     }
 
-    /// Sets whether a chunk is kept from entering although the stream has reached its HW. This is needed if its SELECT
-    /// may have seen changes that are not in the binlog yet. Those that arrive before the chunk enters are applied to
+    /// Sets whether a chunk is withheld from the output even after the stream has reached its HW. This is needed if its
+    /// SELECT may have seen changes that are not in the binlog yet. Changes that arrive in the meantime are applied to
     /// its rows like all held changes.
     pub fn hold_back(&mut self, chunk: ChunkId, held_back: bool) {
         if let Some(c) = self.chunks.get_mut(&chunk) {
@@ -476,8 +479,8 @@ impl<R> Merge<R> {
     }
 
     /// Begins a transaction. If a lost connection interrupts it, it stays open until it is read again; the caller then
-    /// begins it a second time and skips the changes already processed. No chunk is opened or enters in the meantime,
-    /// because D would lack changes that were dropped and will not be processed again.
+    /// begins it a second time and skips the changes already processed. No chunk is opened or emitted in the meantime,
+    /// because it could miss changes that were dropped and will not be processed again.
     pub fn begin(&mut self, txn: TxnId) {
         self.current = Some(txn);
         self.decides_xa = false;

@@ -229,7 +229,7 @@ impl RangeSet {
 
     /// The ranges in a state that `want` accepts.
     pub fn matching(&self, want: impl Fn(&RangeState) -> bool) -> Vec<KeyRange> {
-        // A live table has one range, and each epoch keeps several copies of it.
+        // Allocate exactly one element: a live table has one range, and each epoch keeps several copies of the result.
         let mut ranges = Vec::with_capacity(1);
         ranges.extend(self.iter().filter(|(_, s)| want(s)).map(|(r, _)| r));
         ranges
@@ -330,7 +330,7 @@ impl RangeSet {
 
     fn join(&mut self, same: impl Fn(&RangeState, &RangeState) -> bool) {
         let (mut from, mut to) = (0_usize, 0_usize);
-        // `dedup_by` hands (later, earlier): the earlier one stays and takes the later one's bound.
+        // `dedup_by` passes the later range first. The earlier range is kept and extended to the later one's bound.
         self.ranges.dedup_by(|later, earlier| {
             let join = same(&earlier.state, &later.state);
             from = from.saturating_add(1);

@@ -6,7 +6,7 @@ use millstream_binlog::{Gtid, GtidSet};
 use crate::merge::*;
 
 const T: GroupId = GroupId(1);
-/// Keys 0 to 5; the table is read in two ranges, up to and above this one.
+/// The key at which the table, with keys 0 to 5, is split into two ranges.
 const CUT: u8 = 2;
 
 /// Transaction `n`, from 1.
@@ -70,7 +70,7 @@ fn judge(merge: &mut Merge<u64>, sink: &mut Sink, n: u64, changes: &[(u8, Option
 /// duplicate changes.
 ///
 /// Each SELECT sees a subset of the transactions. Its LW is a subset of those, possibly with gaps, and always includes
-/// D.
+/// the transactions processed before the chunk was opened.
 fn history(seed: u64, rules: Rules) -> (bool, u64) {
     const LAST: u64 = 12;
     let mut rng = fastrand::Rng::with_seed(seed);

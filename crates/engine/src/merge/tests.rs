@@ -85,8 +85,8 @@ fn a_transaction_that_is_cut_off_stays_open() {
     let mut m = merge();
     m.begin(gtid(2));
     assert_eq!(change(&mut m, 0, 1, Some(1)), Verdict::Drop(DropRule::Unread));
-    // The connection is lost here. A chunk that opened now would have a D without transaction 2, and its LW might lack
-    // it too: the change that was dropped would be lost.
+    // The connection is lost here. The LW of a chunk opened now would not have to include transaction 2, so the dropped
+    // change could be lost.
     assert!(!m.may_open(T) && m.open(T, KeyRange::default()).is_none());
     m.begin(gtid(2));
     m.commit(at(20));
@@ -117,7 +117,7 @@ fn table_ahead_of_the_stream_drops_delivered_changes_and_opens_no_chunk() {
 
 #[test]
 fn a_table_cannot_be_cut_inside_two_transactions_at_once() {
-    // Delivered up to inside of transaction 3; on the new server transaction 4 comes first.
+    // Transaction 3 was partly delivered. After the failover, transaction 4 comes before it.
     let ahead = TargetOffset { passed: set([1, 2]), partial: Some(PartialTxn { txn: gtid(3), rows: 1 }) };
     let mut m: Merge<u32> = Merge::new(set([1, 2]), None, Rules::default());
     m.add_table(T, &[KeyRange::default()], false, Some(ahead));
@@ -208,7 +208,7 @@ fn xa_decision_is_held_if_lw_does_not_cover_xa() {
             m.lw_lacks_xa();
         }
         let chunk = open_all(&mut m).chunk;
-        // Decided before LW is known, and after.
+        // One XA transaction commits before LW is known, and one after.
         m.begin(gtid(2));
         m.decides_xa();
         change(&mut m, 0, 1, Some(5));

@@ -6,16 +6,16 @@ use std::sync::Arc;
 
 use crate::merge::xa::{XaCheckpoint, Xid};
 
-/// An upper bound on the number of transactions that are decided but not yet visible.
+/// An upper bound on the number of XA transactions whose commit or rollback is logged but not yet visible.
 const AT_ONCE: usize = 50_000;
 
-/// XA transactions whose decision the stream has processed, but which may not be visible yet. A chunk's LW is read only
-/// after XA RECOVER lists none of them.
+/// XA transactions whose commit or rollback the stream has processed, but which may not be visible yet. A chunk's LW is
+/// read only after XA RECOVER lists none of them.
 #[derive(Debug, Default)]
 pub struct RecentXaDecisions {
-    /// `None`: LW covers XA decisions too.
+    /// `None` if no tracking is needed, because LW also covers XA COMMIT and XA ROLLBACK.
     recent: Option<Arc<BTreeSet<Xid>>>,
-    /// In the order of their decisions.
+    /// The same transactions, in the order in which they committed or rolled back.
     order: VecDeque<Xid>,
 }
 

@@ -15,8 +15,9 @@
 //!   there is nothing to process, or whether rows are missing. **XA ROLLBACK**: discard the rows. In both cases, call
 //!   [`XaTracker::decided`] after the transaction ends.
 //! - Call [`XaTracker::passed`] after every transaction, rotate event and heartbeat.
-//! - Between transactions, once the stream has passed P0 and while [`XaTracker::wants_list`] is true: read
-//!   `XA RECOVER`, the end of the binlog, and `XA RECOVER` again. Pass all results to [`XaTracker::listed`].
+//! - Between transactions, once the stream has passed the merge's `start_fence` position and while
+//!   [`XaTracker::wants_list`] is true: read `XA RECOVER`, the end of the binlog, and `XA RECOVER` again. Pass all
+//!   results to [`XaTracker::listed`].
 //! - Open a chunk only if [`XaTracker::may_open`] allows it.
 //! - **A table that is added later**: call [`XaTracker::fence`] at the moment from which its rows are kept.
 //! - **A checkpoint** stores the result of [`XaPlaces::close`]: [`XaTracker::place`] for its start position and for its
@@ -41,9 +42,9 @@ pub use crate::offset::{XaCheckpoint, Xid};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Decision {
-    /// Its rows are kept.
+    /// The transaction's rows are buffered.
     Kept,
-    /// It has no row of a captured table.
+    /// The transaction changed no captured table.
     WithoutRows,
     /// Its PREPARE was not seen.
     Unseen,
@@ -53,7 +54,7 @@ pub enum Decision {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum XaCommit {
-    /// Process the kept rows as part of this transaction.
+    /// Process the buffered rows as part of this transaction.
     Judge,
     /// No action: it was already processed, or it changed no captured table.
     Nothing,
@@ -87,8 +88,9 @@ enum List {
         /// The listed transactions. `end` is the end of the binlog after the query.
         listed: BTreeSet<Xid>,
         end: Position,
-        /// Listed transactions whose PREPARE and decision have not been seen. Once one leaves the list, it maps to the
-        /// end of the binlog at that time, which covers its decision if that is logged at all.
+        /// Listed transactions for which the stream has seen no XA PREPARE, COMMIT or ROLLBACK. When XA RECOVER stops
+        /// listing one, its value becomes the current end of the binlog. Its commit or rollback, if logged at all,
+        /// precedes that position.
         waits: BTreeMap<Xid, Option<Position>>,
     },
 }
@@ -100,15 +102,14 @@ pub struct XaTracker {
     /// Until the stream passes this position, it is rereading transactions that were already processed.
     rereads: Option<(XaCheckpoint, Position)>,
     list: List,
-    /// For each table that was added without Done ranges, the transactions that were undecided then. Their rows for it
-    /// were not kept.
+    /// For each table that was added without `Done` ranges, the transactions that were prepared at that time. Its
+    /// snapshot waits for them, because their changes to it were not buffered.
     fences: BTreeMap<GroupId, BTreeSet<Xid>>,
 }
 
 impl XaTracker {
-    /// Creates a tracker for a stream that begins at the position of `place`. `log_end` must be at or after everything
-    /// processed earlier. `lists` means that the server writes XA PREPARE to the binlog and that `XA RECOVER` can be
-    /// used.
+    /// Creates a tracker from the stored XA state `place`. `log_end` must be at or after everything processed earlier.
+    /// `lists` means that the server writes XA PREPARE to the binlog and that `XA RECOVER` can be used.
     #[must_use]
     pub fn new(place: XaCheckpoint, log_end: Position, lists: bool) -> Self {
         let list = if lists { List::Wanted } else { List::None };
@@ -210,8 +211,8 @@ impl XaTracker {
             List::None => false,
             // A table that waits for XA RECOVER has not been read yet, even if its target has rows.
             List::Wanted => true,
-            // Nor is it read while it waits for this transaction. An unlisted one at or before `end` was already
-            // visible, so the chunks see it.
+            // A table that waits for this transaction has not been read either. An unlisted transaction that committed
+            // at or before `end` was already visible, so the chunks see it.
             List::Read { listed, end, waits } => waits.contains_key(xid) || position <= end && !listed.contains(xid),
         };
         started.into_iter().find(|table| !(seen && self.fences.contains_key(table)))
@@ -228,7 +229,7 @@ impl XaTracker {
         self.fences.insert(table, self.undecided.keys().filter(|xid| may_have_rows(xid)).cloned().collect());
     }
 
-    /// A table is no longer read.
+    /// Stops tracking a table that was removed.
     pub(crate) fn forget(&mut self, table: GroupId) {
         self.fences.remove(&table);
     }

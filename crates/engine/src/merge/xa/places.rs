@@ -6,10 +6,11 @@ use std::collections::VecDeque;
 use crate::delivery::{SourceOffset, XaChange};
 use crate::merge::xa::{XaCheckpoint, XaTracker};
 
-/// The epoch ends at which a target may still be, each with the XA state needed to restart there.
+/// The end positions of past epochs at which a lagging target may still be, each with the XA state needed to restart
+/// there.
 #[derive(Debug)]
 pub struct XaPlaces {
-    /// Oldest first; the last is that of the last epoch. Never empty.
+    /// Ordered from the oldest epoch to the latest. Never empty.
     places: VecDeque<(SourceOffset, XaCheckpoint)>,
     /// The position that every target has reached.
     least: SourceOffset,
