@@ -1,5 +1,5 @@
-//! What the state remembers about the binlog that was read, so that a start can tell whether a server has the same
-//! history. Positions and GTIDs alone cannot tell: a server that loses transactions uses them again.
+//! Stored fingerprints of the binlog that was read, used at startup to check that the server has the same history.
+//! Positions and GTIDs are not enough, because a server that loses transactions reuses them.
 
 use millstream_binlog::Position;
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ pub(crate) struct ReadPosition {
 /// Identifies a transaction on every server that has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Fingerprint {
-    /// Empty if it has none.
+    /// The transaction's GTID, or an empty string if it has none.
     pub(crate) gtid: String,
     /// In microseconds of Unix time: its commit time at its origin (MySQL 8.0 and later), or else the time of its first
     /// table map. Replicas keep both.

@@ -23,8 +23,8 @@ pub enum TxnId {
     /// By its GTID.
     #[serde(rename = "gtid", with = "gtid_text")]
     Gtid(Gtid),
-    /// By its start position in the server's binlog. The binlog never ends inside a transaction, because one lock
-    /// covers both. A position after the start is therefore at or after the end.
+    /// By its start position in the server's binlog. The server reports the end of the binlog under the same lock that
+    /// it holds to write a transaction, so a reported position after the transaction's start is at or after its end.
     #[serde(rename = "begins", with = "position_text")]
     At(Position),
 }

@@ -21,7 +21,7 @@ pub struct PartialTxn {
     /// The transaction.
     #[serde(flatten)]
     pub txn: TxnId,
-    /// The table's changes in the transaction with a lower ordinal precede this position.
+    /// How many of the transaction's changes to the table precede this position.
     pub rows: u32,
 }
 

@@ -35,11 +35,11 @@ impl fmt::Display for Xid {
 /// The XA state that a checkpoint stores for one position of the stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct XaCheckpoint {
-    /// The position R from which a restart reads, so that it sees the rows of all undecided transactions again. `None`
+    /// The position from which a restart reads, so that it sees the rows of all prepared transactions again. `None`
     /// means the checkpoint's own position.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_from: Option<SourceOffset>,
-    /// The transactions that are undecided at R and changed no captured table.
+    /// The transactions that are still prepared at `read_from` and changed no captured table.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub without_rows: BTreeSet<Xid>,
 }
