@@ -88,8 +88,8 @@ async fn show(connection: &mut Connection, name: &QualifiedName) -> Result<Defin
     }
 }
 
-/// The databases of `tables`, and the lower-case names of the tables in them that have a foreign key. `None` if the
-/// server cannot tell, or if it is not worth asking.
+/// Returns the databases of `tables`, and the lower-case names of the tables in them that have a foreign key. `None` if
+/// the server is not MySQL 8.0 or later, or if there are too few tables for the query to pay off.
 async fn children(
     connection: &mut Connection,
     tables: &BTreeSet<QualifiedName>,

@@ -17,7 +17,8 @@ impl Lookup {
             // The `_bin` collations of utf8mb4, latin1, ascii and utf8mb3, and `utf8mb4_0900_bin`.
             (_, 46 | 47 | 65 | 83 | 309) => Self::Exact,
             (ColumnType::Char { .. } | ColumnType::VarChar { .. }, collation) => match collation {
-                // Their default, general and Unicode collations, in MySQL and in MariaDB. A language's rules can equate other letters.
+                // The default, general and Unicode collations of these character sets, in MySQL and MariaDB.
+                // Language-specific collations are excluded because they can treat different letters as equal.
                 8 | 11 | 33 | 45 | 48 | 49 | 192 | 214 | 224 | 246 | 255 | 278 | 305 | 2048..=2055 | 2304..=2311 => {
                     Self::IgnoringCase
                 }

@@ -18,17 +18,17 @@ enum Mutant {
     NoSourceLookup,
     /// A delete by a repair is not treated as a parent delete.
     RepairsAreNoDeletes,
-    /// An insert into a middle table is not suspect.
+    /// An insert into a table that is both a child and a parent adds no suspect values.
     InsertsAreNotSuspect,
-    /// Values do not pass on to a table that references columns of a foreign key.
+    /// Suspect values are not propagated to a table that references the columns of a foreign key.
     NoPropagation,
-    /// A middle table that Doris lacks is treated like any other.
+    /// Cascades are traced through an intermediate table even if its rows are not in Doris.
     NoTraceCheck,
-    /// A round ends before the stream has passed what its reads have seen.
+    /// A round ends before the stream has reached the high watermark of the round's reads.
     NoWaitForHighWatermark,
     /// Suspects are removed before their repairs are visible.
     NoWaitAfterRepairs,
-    /// Suspects are not part of the state.
+    /// Suspect values are not stored, so a crash loses them.
     NotStored,
 }
 
@@ -338,7 +338,7 @@ const FAMILIES: [&[&str]; 6] = [
 /// Whether Doris equals the source at the end of one history.
 fn ends_equal(graph: &Graph, tables: &[&str], seed: u64, mutant: Option<Mutant>) -> bool {
     let mut world = world(graph, seed, mutant);
-    // A history ends in a burst, which later rounds cannot repair by chance.
+    // Stop the writes abruptly, so that no later round repairs an error by chance.
     let (rate, steps) = (world.rng.u8(5..60), world.rng.u64(50..400));
     for now in 0..100_000 {
         if now < steps && world.rng.u8(..100) < rate {

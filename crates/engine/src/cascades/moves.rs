@@ -1,5 +1,6 @@
-//! Remembers the values that `ON UPDATE CASCADE` has replaced, so that `keep_deleted` does not mark a row whose key has
-//! changed. They may be secrets, so they are not stored. A row whose move is forgotten is marked, which loses nothing.
+//! Remembers the values that `ON UPDATE CASCADE` has replaced, so that `keep_deleted` does not mark a row as deleted
+//! when only its key changed. The values may be sensitive, so they stay in memory. If one is forgotten, the old row is
+//! marked as deleted, which loses no data.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ const MOST_MOVES: usize = 10_000;
 /// How many consecutive changes of one value are followed.
 const LONGEST_CHAIN: usize = 16;
 
-/// The new value by table, column and old value in lower case.
+/// Maps a table, a column and the old value in lower case to the new value.
 #[derive(Debug, Default)]
 pub(super) struct Moves(BTreeMap<(QualifiedName, String, String), String>);
 

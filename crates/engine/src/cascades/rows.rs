@@ -68,7 +68,7 @@ pub(super) struct ParentEvent<'e> {
 }
 
 impl ParentEvent<'_> {
-    /// Makes the keys that the event adds suspects of its own table.
+    /// Marks each key that the event inserts as suspect, so that a cascade round checks that key in the same table.
     pub(super) fn note_new_keys(&self, suspects: &mut Suspects, now: u64) -> Result<(), Error> {
         let Some((schema, row_end)) = self.schema else { return Ok(()) };
         let key = || schema.key.iter().filter_map(|at| schema.columns.get(*at));
@@ -129,7 +129,7 @@ impl ParentEvent<'_> {
         // No child references NULL.
         let is_referenced = |image: &&Image<'_>| !image.contains(&Some(ColumnValue::Null));
         let acts = |action: Action| action != Action::None && may_cascade(self.rows);
-        // Only the key is certain to be the same in the row that an insert overwrites.
+        // If an insert overwrites a stale row in Doris, only the key columns are known to be equal in both rows.
         let is_in_key = ordinals.iter().all(|at| schema.key.contains(at));
         let may_overwrite = stale.deeper().oldest().is_some();
         for change in self.rows.rows(schema) {

@@ -1,4 +1,4 @@
-//! Decides for which tables cascades are followed, and summarizes the others in one warning.
+//! Decides for which tables cascades are replicated, and lists the remaining tables in one warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,8 @@ const NAMED: usize = 5;
 pub(crate) struct Scope {
     config: Arc<Config>,
     case: NameCase,
-    /// Whether cascades are followed where the configuration does not say. It is false for older pipelines.
+    /// Whether cascades are replicated if the configuration does not specify it. False for pipelines created before
+    /// this feature.
     by_default: bool,
 }
 
@@ -31,7 +32,7 @@ enum Reason {
     Hidden(QualifiedName),
 }
 
-/// The tables that cascades change, but not in all of their targets. Each has one of its keys as an example.
+/// The tables with a target to which cascades are not replicated, each with one of its foreign keys as an example.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Unfollowed(BTreeMap<(Reason, QualifiedName), Option<ForeignKey>>);
 
@@ -64,7 +65,7 @@ impl Scope {
         self.config.table_rules.capture().allows_any_read_lock()
     }
 
-    /// Why no target of a captured table is repaired.
+    /// Why cascades are not replicated to any target of a captured table, or `None` if they are.
     fn refusal(&self, name: &QualifiedName) -> Option<Reason> {
         let Sink::Doris(_) = &self.config.sink else { return Some(Reason::Lines) };
         match self.config.table_rules.cascades(&name.database, &name.table, self.case) {
@@ -79,7 +80,7 @@ impl Scope {
         self.config.routes.targets(&name.database, &name.table, self.case).iter().any(|target| target.mode == mode)
     }
 
-    /// Whether cascades are followed into the table's upsert targets.
+    /// Whether cascades are replicated to the table's upsert targets.
     pub(crate) fn follows(&self, name: &QualifiedName) -> bool {
         self.captures(name) && self.refusal(name).is_none()
     }
@@ -119,7 +120,7 @@ impl Unfollowed {
         Self(now.0.into_iter().filter(|(entry, key)| self.0.insert(entry.clone(), key.clone()).is_none()).collect())
     }
 
-    /// `None` if every cascade is followed.
+    /// The warning text, or `None` if all cascades are replicated.
     pub(crate) fn warning(&self) -> Option<String> {
         let mut groups: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         let mut hidden = Vec::new();

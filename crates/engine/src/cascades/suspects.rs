@@ -11,7 +11,7 @@ use crate::schema::ident::QualifiedName;
 /// The values of a foreign key's columns, as text ([`value_text`](super::value_text)).
 pub(crate) type Value = Vec<String>;
 
-/// With more suspects than this, a table is compared as a whole.
+/// With more suspect values than this, the whole table is compared instead.
 const MAX_VALUES: usize = 10_000;
 /// The limit on the total size of all tables' suspects, which are saved in the state.
 const MAX_BYTES: usize = 1 << 20;
@@ -30,7 +30,8 @@ impl Origins {
         Self(core::array::from_fn(|level| (level == 0).then_some(now)))
     }
 
-    /// Moves the oldest origin to the last level, so that it propagates no further.
+    /// Keeps only the oldest time and moves it to the last cascade level, so that the suspect value propagates no
+    /// further.
     pub(super) fn last(self) -> Self {
         Self(core::array::from_fn(|level| self.oldest().filter(|_| level == LEVELS - 1)))
     }
@@ -60,7 +61,7 @@ pub(crate) struct Work {
     /// Column names, each with its suspect values.
     pub(crate) values: Vec<(Vec<String>, BTreeSet<Value>)>,
     bytes: usize,
-    /// Set when its round begins: the columns that cascades update, each with whether they set it to NULL.
+    /// The columns that cascades update, each with whether they set it to NULL. Filled in when the round starts.
     #[serde(skip)]
     pub(crate) updated: BTreeMap<String, bool>,
 }
@@ -98,7 +99,7 @@ impl Work {
     }
 }
 
-/// The suspects in the state. A table may appear twice: for its running round, and for the next one.
+/// The stored form of the suspect values. A table may appear twice: for its running round, and for the next one.
 pub(crate) type Stored = Vec<((String, String), Work)>;
 
 #[derive(Debug, Default)]
@@ -107,7 +108,7 @@ pub(super) struct Suspects {
     pending: BTreeMap<QualifiedName, Work>,
     /// The suspects of running rounds. They are removed when the repairs are visible.
     running: BTreeMap<QualifiedName, Work>,
-    /// Tables whose descendants were marked as a whole since the last parent change.
+    /// Tables whose descendants were already scheduled for a full comparison since the last parent change.
     untraced: BTreeSet<QualifiedName>,
     /// An upper bound on the size of `pending`.
     bytes: usize,
@@ -148,7 +149,7 @@ impl Suspects {
         self.pending.values().chain(self.running.values()).filter_map(|work| work.origins.oldest()).min()
     }
 
-    /// The parent changes because of which `table` may have stale rows in Doris.
+    /// The times of the parent changes whose cascades may have left stale rows of `table` in Doris.
     pub(super) fn origins(&self, graph: &Graph, table: &QualifiedName) -> Origins {
         if self.is_empty() {
             return Origins::default();
@@ -157,7 +158,8 @@ impl Suspects {
         works.flatten().fold(Origins::default(), |all, work| all.join(work.origins))
     }
 
-    /// Notes suspect values of a table's columns. `None` means that they are not known, so every row is suspect.
+    /// Schedules a check of the table's rows whose `columns` equal `value`. If the value is unknown (`None`), all rows
+    /// are checked.
     pub(super) fn note(&mut self, table: &QualifiedName, columns: &[String], value: Option<Value>, origins: Origins) {
         if origins.oldest().is_none() {
             return;
@@ -178,14 +180,15 @@ impl Suspects {
         }
     }
 
-    /// The binlog has a delete of a parent row, or a change of its referenced columns from or to `value`.
+    /// Records that a parent row with `value` was deleted, or that its referenced columns changed from or to `value`.
     pub(super) fn parent_changed(&mut self, key: &ForeignKey, value: Option<Value>, now: u64) {
         self.untraced.clear();
         self.note(&key.child, &key.columns, value, Origins::at(now));
     }
 
-    /// A row of a parent table is written under a new key. If a cascade has deleted an earlier row with that key, this
-    /// overwrites the only trace of it in Doris. `origins` are those of the parent table.
+    /// Records that a parent row was written under a new key. It may overwrite a stale row in Doris that a cascade had
+    /// deleted in the source, which would hide that delete, so its children must be checked. `origins` are those of the
+    /// parent table.
     pub(super) fn parent_inserted(&mut self, key: &ForeignKey, value: Option<Value>, origins: Origins) {
         if key.on_delete != Action::None {
             self.note(&key.child, &key.columns, value, origins.deeper());
@@ -194,7 +197,7 @@ impl Suspects {
 
     /// A repair deletes a row of a parent table, which a cascade has deleted in the source.
     pub(super) fn parent_repaired(&mut self, key: &ForeignKey, value: Option<Value>, origins: Origins, now: u64) {
-        // Unlike an insert this is a real difference, so it is followed whatever its level.
+        // Unlike an insert, a repair proves that a cascade happened, so it propagates even beyond the last level.
         let deeper = Some(origins.deeper()).filter(|deeper| deeper.oldest().is_some());
         if key.on_delete != Action::None {
             self.note(&key.child, &key.columns, value, deeper.unwrap_or_else(|| Origins::at(now)));
@@ -206,8 +209,8 @@ impl Suspects {
         tables.into_iter().for_each(|table| self.note(table, &[], None, origins.last()));
     }
 
-    /// A cascade is traced through the rows that a middle table has in Doris. Where `is_traceable` says that rows may
-    /// be missing there, all tables below it are marked as a whole.
+    /// Schedules a full comparison for the descendants of each intermediate table that is not `is_traceable`.
+    /// Multi-level cascades are traced through that table's rows in Doris, which fails if rows are missing there.
     pub(super) fn check_traces(&mut self, graph: &Graph, is_traceable: impl Fn(&QualifiedName) -> bool) {
         let suspect = self.pending.iter().chain(&self.running);
         let mut lost = Vec::new();
@@ -262,7 +265,7 @@ impl Suspects {
         }
     }
 
-    /// The repairs of a round are visible.
+    /// Ends a round whose repairs are visible in Doris.
     ///
     /// A cascade that changes referenced columns continues into the next table, and leaves no deleted row to trace. The
     /// round's values therefore become suspects there. This must happen after the round: until then, rows may be

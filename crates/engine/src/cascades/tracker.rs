@@ -28,10 +28,12 @@ struct Parent {
     schema: Option<(TableSchema, Option<usize>)>,
 }
 
-/// When a table's definition was read. The catalog is ahead of the stream, so statements up to `end` may be in it.
+/// The binlog position at which a table's definition was read. The catalog is ahead of the stream, so the definition
+/// may include statements up to `end`.
 struct Reading {
     end: Arc<Position>,
-    /// [`Cascades::unlogged`] at the last statement about the table, or else at the reading.
+    /// The value of [`Cascades::unlogged`] at the last DDL statement on the table or, without one, when its definition
+    /// was read.
     unlogged: u64,
 }
 
@@ -49,7 +51,7 @@ pub(crate) struct Cascades {
     suspects: Suspects,
     moves: Moves,
     unions: Unions,
-    /// Tables in which every inserted key becomes a suspect.
+    /// Tables in which a cascade round checks every inserted key.
     watched: BTreeSet<QualifiedName>,
     /// The number of row events, of any table, that can have caused cascades that are not in the binlog.
     unlogged: u64,
@@ -58,7 +60,8 @@ pub(crate) struct Cascades {
 }
 
 impl Cascades {
-    /// `tables` were read when the binlog ended at `end`. `is_resumed`: earlier runs may have seen cascades.
+    /// Creates the tracker from definitions that were read when the binlog ended at `end`. `is_resumed` means that
+    /// earlier runs may have seen cascades.
     pub(crate) fn new(
         scope: Scope,
         (tables, end): (BTreeMap<QualifiedName, Definition>, Position),
@@ -96,7 +99,8 @@ impl Cascades {
         self.suspects.note_whole(self.graph.descendants(&scope.name(database, table)), Origins::at(self.now));
     }
 
-    /// Makes each key that is inserted into the table a suspect. `is_read`: a snapshot is inserting all of them.
+    /// Makes cascade rounds check every key inserted into the table. `is_read` means that a snapshot is in progress, so
+    /// the whole table is compared.
     pub(crate) fn watch_keys(&mut self, (database, table): (&str, &str), is_read: bool) {
         let Some(name) = self.scope.as_ref().map(|scope| scope.name(database, table)) else { return };
         self.suspects.note_whole(is_read.then_some(&name), Origins::at(self.now));
@@ -118,7 +122,7 @@ impl Cascades {
         self.now
     }
 
-    /// Whether the stream must wait for definitions.
+    /// Whether the stream must wait until table definitions are read from the source.
     #[inline]
     pub(crate) fn is_waiting(&self) -> bool {
         !self.unread.is_empty()
@@ -199,7 +203,7 @@ impl Cascades {
     }
 
     fn table_changed(&mut self, table: &QualifiedName, drops_key: bool, here: &Position) {
-        // A child's definition names the parent and its columns.
+        // Reload the children too, because their foreign keys refer to this table and its columns by name.
         let affected: Vec<_> = self.graph.keys_to(table).iter().map(|key| &key.child).chain([table]).cloned().collect();
         let was_ahead = |reading: &Reading| *reading.end >= *here && reading.unlogged != self.unlogged;
         if affected.iter().filter_map(|name| self.readings.get(name)).any(was_ahead) {
@@ -228,7 +232,7 @@ impl Cascades {
         let parent =
             name.filter(|name| !self.graph.keys_to(name).is_empty() || self.watched.contains(name)).map(|name| {
                 let known = self.tables.get(&name).and_then(|table| table.schema.as_ref());
-                // The key is not needed, and the binlog may name another one than the catalog.
+                // Use the binlog's primary key, which may differ from the catalog's. It does not matter for cascades.
                 let key = map.schema().map(|logged| logged.key).unwrap_or_default();
                 let schema = known.and_then(|(schema, row_end)| {
                     Some((map.resolve(&TableSchema { key, ..(**schema).clone() }).ok()?, *row_end))
@@ -271,7 +275,8 @@ impl Cascades {
         self.unlogged = self.unlogged.wrapping_add(rows.is_none_or(may_cascade).into());
     }
 
-    /// Notes the suspects of a parent's row event. `captured` is its schema if the table is captured.
+    /// Records the values in a parent table's row event that may have cascaded to its children. `captured` is the
+    /// parent's schema if it is captured.
     pub(crate) fn parent_rows(
         &mut self,
         rows: &RowsEvent<'_>,
@@ -299,7 +304,7 @@ impl Cascades {
         }
     }
 
-    /// Whether cascades can change the table, and are followed.
+    /// Whether cascades can change the table and are replicated for it.
     pub(crate) fn is_child(&self, table: &QualifiedName) -> bool {
         !self.graph.keys_of(table).is_empty() && self.follows(table)
     }
@@ -308,7 +313,7 @@ impl Cascades {
         self.graph.children().next().is_some()
     }
 
-    /// The tables that have suspects.
+    /// The tables with a pending or running cascade round.
     pub(crate) fn suspect_tables(&self) -> BTreeSet<&QualifiedName> {
         self.suspects.tables()
     }
@@ -327,7 +332,8 @@ impl Cascades {
         self.suspects.waiting().into_iter().map(|(table, work)| (table.clone(), work.whole)).collect()
     }
 
-    /// Call this in every iteration of the loop, before tables are changed or chunks are emitted.
+    /// Schedules full comparisons where a cascade cannot be traced through an intermediate table. Call this in every
+    /// iteration of the main loop, before tables are changed or chunks are emitted.
     pub(crate) fn check_traces(&mut self, is_traceable: impl Fn(&QualifiedName) -> bool) {
         let scope = &self.scope;
         self.suspects.check_traces(&self.graph, |table| {
@@ -335,7 +341,8 @@ impl Cascades {
         });
     }
 
-    /// Replaces the suspects that are values of withheld columns, in the child or in its parent, by the whole table.
+    /// Discards the suspect values of columns for which `is_withheld` is true in the child or its parent, so that they
+    /// are not stored. The whole table is compared instead.
     pub(crate) fn withhold(&mut self, is_withheld: impl Fn(&QualifiedName, &str) -> bool) {
         let graph = &self.graph;
         self.suspects.withhold(|table, column| {

@@ -1,4 +1,5 @@
-//! Tracks MERGE tables. The binlog names such a table for a write, and not the MyISAM table that gets the row.
+//! Tracks MERGE tables. The binlog records a write under the MERGE table's name, not under the MyISAM table that stores
+//! the row.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,7 @@ use super::scope::Scope;
 use crate::schema::ddl::{Statement, TableName, union_members};
 use crate::schema::ident::{QualifiedName, quoted};
 
-/// The members of each MERGE table.
+/// The underlying tables of each MERGE table.
 #[derive(Debug, Default)]
 pub(crate) struct Unions(BTreeMap<QualifiedName, Vec<QualifiedName>>);
 
