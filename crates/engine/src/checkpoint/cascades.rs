@@ -1,4 +1,5 @@
-//! Stores whether a pipeline follows foreign key cascades by default, and the suspects that are not yet repaired.
+//! Stores whether a pipeline replicates foreign key cascades by default, and the unrepaired suspects: foreign key
+//! values whose child rows a cascade may have changed without binlog events.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -9,7 +10,7 @@ use crate::checkpoint::{Backend, Store, StoreError, decode, encode};
 const SUSPECTS: &str = "cascade_suspects";
 
 impl<B: Backend> Store<B> {
-    /// False for a pipeline that began before cascades were followed.
+    /// Whether `source.cascades` defaults to `follow`. It does not in pipelines that are older than this default.
     pub(crate) fn follows_cascades(&self) -> Result<bool, StoreError> {
         Ok(self.backend.value(FOLLOW_CASCADES)?.is_some())
     }
@@ -18,7 +19,8 @@ impl<B: Backend> Store<B> {
         self.backend.value(SUSPECTS)?.map_or_else(|| Ok(T::default()), |text| decode(SUSPECTS, &text))
     }
 
-    /// Stores the suspects. They are durable by the next checkpoint or, with `at_once`, on return.
+    /// Stores the foreign key values whose child rows may need repair. The write is durable by the next checkpoint or,
+    /// with `at_once`, on return.
     pub(crate) fn set_suspects<T: Serialize>(
         &mut self,
         era: u32,

@@ -1,5 +1,5 @@
-//! Stores the unfinished work on targets that follows a schema change in the source. Each part has its own key,
-//! separate from the value of its target or table.
+//! Stores the unfinished work on targets after a schema change in the source. Each kind of work has its own state key,
+//! separate from the entry for its target or table.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,14 +70,14 @@ pub(crate) enum Step {
     Replace,
     /// Truncates the table on request. It is created if missing, and replaced if its columns differ from the source's.
     Reset,
-    /// The rows of an interrupted full table scan are removed.
+    /// Removes the rows of an interrupted full table scan.
     Clear,
     /// Uses the existing table, or creates it. An append target also gets its missing columns.
     Adopt,
     /// Runs the target's [`Sweep`].
     Sweep,
-    /// Copies the rows into `table` and swaps it in, for a change that Doris cannot make in place: `change`, or else
-    /// the types that a shard needs.
+    /// Copies the rows into the new table `table` and swaps it in, for a change that Doris cannot make in place. If
+    /// `change` is `None`, the new table has the column types that a shard needs.
     Rewrite {
         table: String,
         change: Option<Box<Self>>,
@@ -89,7 +89,7 @@ pub(crate) enum Step {
     Mark(Marker),
 }
 
-/// The row of [`Step::Mark`].
+/// The row that [`Step::Mark`] adds to an append target.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Marker {
     pub(crate) sequence: i64,
@@ -150,15 +150,15 @@ pub(crate) struct Altering {
     /// The key up to which the step has copied the rows of an upsert table, as SQL literals.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) copied_key: Vec<String>,
-    /// A user has asked for this shard to be read again, which allows rewriting a table that other pipelines share.
+    /// Whether a user requested a resync of this shard, which permits rewriting a table shared with other pipelines.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) requested: bool,
 }
 
 impl Altering {
-    /// The `statement` of a change without which the target stays correct.
+    /// The `statement` value for a layout change. The target stays correct if such a change is abandoned.
     pub(crate) const LAYOUT: &str = "resync --layout";
-    /// The `statement` of a change that may remove every row.
+    /// The `statement` value for a requested truncation, which may remove every row.
     pub(crate) const TRUNCATE: &str = "resync --truncate";
 
     pub(crate) fn step(&self) -> Option<&Step> {
@@ -166,16 +166,16 @@ impl Altering {
     }
 }
 
-/// The table that is filled to replace a destination.
+/// A rebuild in progress: a new Doris table is being filled to replace the target's current table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Rebuild {
     /// The new table, which is stored as the target's table during the rebuild.
     #[serde(skip)]
     pub(crate) table: String,
-    /// The position up to which the old table has its rows.
+    /// The binlog position up to which the old table was loaded.
     pub(crate) since: Option<TargetOffset>,
-    /// A user asked for it, so it does not wait for a decision.
+    /// Whether a user requested the rebuild, in which case it needs no further confirmation.
     pub(crate) requested: bool,
 }
 
@@ -184,15 +184,17 @@ pub(crate) struct Rebuild {
 pub(crate) struct Sweep {
     /// The last sequence number before the refill.
     pub(crate) up_to: i64,
-    /// The target's shape has changed, so the source may still have the stale rows. Otherwise a resync asked for it.
+    /// True if a shape change caused the sweep, so the stale rows may still exist in the source. False if a resync
+    /// requested it.
     pub(crate) reshaped: bool,
-    /// With `reshaped`: the settings are the same, but deletes may have been missed, so `keep_deleted` marks the stale rows.
+    /// Set with `reshaped` if the settings are unchanged but deletes may have been missed. `keep_deleted` then marks
+    /// the stale rows as deleted.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) missed_deletes: bool,
 }
 
 impl Sweep {
-    /// For a refill whose rows are numbered from `next` on.
+    /// Creates the sweep for a refill whose sequence numbers start at `next`.
     pub(crate) const fn before(next: i64, reshaped: bool) -> Self {
         Self { up_to: next.saturating_sub(1), reshaped, missed_deletes: false }
     }
@@ -223,7 +225,7 @@ impl PendingChanges {
         self.notes.get(&(database.to_owned(), table.to_owned())).cloned().unwrap_or_default()
     }
 
-    /// The table that the readers of a target see.
+    /// The Doris table that users query. During a rebuild, this is the old table.
     pub(crate) fn visible(&self, target: &StoredTarget) -> (String, String) {
         (target.sink.0.clone(), self.beside.get(&target.target).unwrap_or(&target.sink.1).clone())
     }
@@ -243,7 +245,7 @@ impl PendingChanges {
             || self.altering.get(&target.target).is_some_and(|change| change.steps.iter().any(empties))
     }
 
-    /// The highest target number in use. Targets of tables that are not captured at present keep theirs.
+    /// The highest target number in use, including the numbers reserved for tables that are currently not captured.
     pub(crate) fn last_target(&self, state: &StoredState) -> u32 {
         let detached = self.renewals.iter().flat_map(|renewal| &renewal.detached).map(|target| target.no);
         state.targets.iter().map(|target| target.target).chain(detached).map(|no| no.0).max().unwrap_or(0)
@@ -258,7 +260,7 @@ struct Before {
     table: schema::StoredSchema,
 }
 
-/// A table at the start position.
+/// A table's schema as of the binlog position at which the run starts.
 #[derive(Clone, Debug)]
 pub(crate) struct Rewind {
     pub(crate) name: QualifiedName,
@@ -286,7 +288,7 @@ pub(crate) fn keys_of_table(database: &str, table: &str) -> [String; 2] {
     [named(NOTES, database, table), named(BEFORE, database, table)]
 }
 
-/// Encodes a table and its notes. Returns the values to write and the keys to remove.
+/// Encodes a table and its `TableNotes`. Returns the values to write and the keys to remove.
 #[allow(clippy::type_complexity, reason = "as a backend takes it")]
 pub(super) fn written(
     table: &StoredTable,
@@ -303,7 +305,7 @@ pub(super) fn written(
 }
 
 impl<B: Backend> Store<B> {
-    /// Whether this is the first run of an existing pipeline that applies schema changes.
+    /// Records that the pipeline applies schema changes. Returns `true` if no earlier run has recorded this.
     pub(crate) fn begins_to_follow(&mut self, era: u32) -> Result<bool, StoreError> {
         if self.backend.value(FOLLOWS)?.is_some() {
             return Ok(false);
@@ -339,7 +341,7 @@ impl<B: Backend> Store<B> {
         Ok((stored, self.decoded(&named(NOTES, database, table))?.unwrap_or_default()))
     }
 
-    /// What is known of a table that is not captured any more.
+    /// Reads the stored entry for a table that is no longer captured.
     pub(crate) fn renewal(&self, database: &str, table: &str) -> Result<Option<DetachedTable>, StoreError> {
         self.decoded(&named(RENEWAL, database, table))
     }
@@ -414,7 +416,7 @@ impl<B: Backend> Store<B> {
         Ok(found)
     }
 
-    /// The key of a table's earlier schemas, if a start needs none of them once `notes` are stored.
+    /// Returns the state key for a table's earlier schemas, if storing `notes` makes all those schemas obsolete.
     pub(super) fn outdated_schemas(
         &self,
         name: &QualifiedName,
@@ -425,8 +427,8 @@ impl<B: Backend> Store<B> {
         Ok(self.decoded::<Vec<Before>>(&key)?.is_some_and(|all| all.iter().all(is_followed)).then_some(key))
     }
 
-    /// Stores a schema change that alters no target and that no target has passed yet. `before` is the old schema.
-    /// Returns `false`, without writing, if too many versions are stored.
+    /// Stores a schema change that needs no ALTER in Doris and lies beyond every target's position. `before` is the old
+    /// schema. Returns `false`, without writing, if too many versions are stored.
     pub(crate) fn evolve_at(
         &mut self,
         era: u32,
@@ -448,7 +450,7 @@ impl<B: Backend> Store<B> {
         Ok(true)
     }
 
-    /// Returns the table's schema as of `place`, if earlier versions are stored.
+    /// Returns the table's schema as of the binlog position `place`, if earlier versions are stored.
     pub(crate) fn as_of(&self, name: &QualifiedName, place: &SourceOffset) -> Result<Option<Rewind>, StoreError> {
         let key = named(BEFORE, &name.database, &name.table);
         let Some(all) = self.decoded::<Vec<Before>>(&key)? else { return Ok(None) };

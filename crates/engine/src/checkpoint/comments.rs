@@ -10,12 +10,12 @@ use crate::delivery::TargetNo;
 
 const COMMENTS: &str = "comments/";
 
-/// The default stands for a source table without comments.
+/// The comments that were copied to one target. The default value represents a source table without comments.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CopiedComments {
     /// A digest of the Doris table's identity and all comments intended for it.
     pub(crate) digest: u32,
-    /// A hash of each text.
+    /// A hash of each comment's text.
     pub(crate) texts: BTreeSet<u32>,
 }
 

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::delivery::TableMode;
 
-/// A target that has clear text in a hidden column. The entry stays until neither the target nor its dated tables have
-/// any.
+/// A target that still holds clear text in a masked or excluded column. The entry is kept until the clear text is
+/// removed from both the target and its dated backup tables.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Exposure {
     pub(crate) source: (String, String),
@@ -13,8 +13,8 @@ pub(crate) struct Exposure {
     pub(crate) mode: TableMode,
     pub(crate) shard: Option<String>,
     pub(crate) column: String,
-    /// The highest sequence number of such a row.
+    /// The highest sequence number that a row with clear text can have.
     pub(crate) up_to: i64,
-    /// The tables in which the last search found such values, each with the SQL statement that removes them.
+    /// The tables in which the last search found clear text, each with the SQL statement that removes them.
     pub(crate) found: Vec<(String, String)>,
 }

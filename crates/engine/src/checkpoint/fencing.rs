@@ -1,9 +1,9 @@
 //! Detects that a state directory is an old copy, or that another copy of it was used since. This module does no I/O.
 //!
-//! Every start writes a [`Mark`] to Doris, where all copies of a state see the same one. A start replaces the mark that
-//! it read, which only one start can do, and uses a higher era. Eras are therefore unique across copies. Within an era
-//! that this state knows, the rows reveal what other copies wrote: the state stores the highest checkpointed sequence
-//! number of every target.
+//! Every start writes a fencing token, the [`Mark`], to Doris, where all copies of the state can see it. A start
+//! replaces the mark that it read with one that has a higher era. Only one start can succeed in this, so eras are
+//! unique across copies. Within a known era, sequence numbers reveal the rows written from another copy, because the
+//! state stores each target's highest checkpointed sequence number.
 
 use core::fmt;
 use core::str::FromStr;
@@ -29,7 +29,7 @@ pub fn era_of(number: i64) -> u32 {
     u32::try_from(number.saturating_add(HALF) >> SEQUENCE_BITS).unwrap_or(0)
 }
 
-/// Identifies one start. It is stored in Doris as a column name.
+/// A fencing token that identifies one start. It is stored in Doris as a column name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(clippy::exhaustive_structs, reason = "made by starts")]
 pub struct Mark {
@@ -74,7 +74,7 @@ impl<'de> Deserialize<'de> for Mark {
     }
 }
 
-/// How a mark found in Doris relates to this state.
+/// How a fencing mark found in Doris relates to this state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(clippy::exhaustive_enums, reason = "each has its consequence")]
 pub enum Standing {
@@ -86,20 +86,20 @@ pub enum Standing {
     Behind,
 }
 
-/// The maximum number of marks remembered for starts that were not accepted.
+/// The maximum number of fencing marks remembered for starts that did not pass the startup checks.
 const TRIES: usize = 32;
 
-/// The start history of a state.
+/// The fencing history of the starts from this state. It is unrelated to the table claims in `ms_claims`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Claims {
-    /// Rows with a sequence number below this one are known, or were checked by an accepted start.
+    /// Rows with lower sequence numbers are accounted for by this state, or have passed the checks at a start.
     pub known: i64,
     /// The era of the last start.
     pub begun: u32,
-    /// The marks that this state may have written to Doris.
+    /// The fencing marks that this state may have written to Doris.
     pub marks: Vec<Mark>,
-    /// Another copy of the state was used before the last start, and that start has not been accepted yet.
+    /// Whether the last start found that another copy of the state had been used. `accept` clears this.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub behind: bool,
     /// The last run made loads visible before their checkpoint, so targets may hold rows that no checkpoint covers.
@@ -108,8 +108,8 @@ pub struct Claims {
 }
 
 impl Claims {
-    /// Returns the claims of a state that was last started, in `era`, by a version that wrote no marks. Nothing more is
-    /// known about its rows.
+    /// Returns the fencing history for a state whose last start, in `era`, was by a release without fencing marks. All
+    /// rows up to that era are assumed to be accounted for.
     #[must_use]
     pub const fn without(era: u32) -> Self {
         let known = first_number(era.saturating_add(1));
@@ -136,7 +136,7 @@ impl Claims {
         seen.fold(self.begun, u32::max).saturating_add(1)
     }
 
-    /// Records a mark that a start is about to write.
+    /// Records the fencing mark that a start is about to write to Doris.
     pub(crate) fn claim(&mut self, mark: Mark, behind: bool) {
         self.behind |= behind;
         self.begun = mark.era;
@@ -147,7 +147,8 @@ impl Claims {
         self.marks.push(mark);
     }
 
-    /// Accepts the current start. `left` has the marks of earlier starts that it could not replace.
+    /// Records that the current start has passed its checks. `left` lists the earlier fencing marks that remain in
+    /// Doris because they could not be replaced.
     pub(crate) fn accept(&mut self, early: bool, left: &[Mark]) {
         self.known = first_number(self.begun);
         let begun = self.begun;
@@ -156,13 +157,14 @@ impl Claims {
     }
 }
 
-/// How much of a target's content a state accounts for.
+/// Which rows in a target are covered by this state's checkpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "both are needed together")]
 pub struct Reach {
     /// The highest sequence number that the state accounts for.
     pub number: i64,
-    /// Whether a checkpoint has recorded rows for the target. Rows loaded by versions without marks do not count.
+    /// Whether a checkpoint has recorded rows for the target. Rows loaded by releases without fencing marks do not
+    /// count.
     pub rows: bool,
 }
 

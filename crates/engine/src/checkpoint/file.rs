@@ -14,7 +14,7 @@ use crate::config::{Config, Sink};
 use upgrade::Upgrade;
 
 const VALUES: TableDefinition<'_, &str, &str> = TableDefinition::new("values");
-/// From this many sorted keys on, one scan is faster than a lookup for each.
+/// With at least this many sorted keys, one range scan is faster than a lookup per key.
 const MANY_KEYS: usize = 256;
 
 /// A backend that uses one redb file. The file is locked while it is open.

@@ -43,11 +43,11 @@ pub(super) fn places(record: &mut EpochRecord) -> impl Iterator<Item = &mut Targ
         .chain(record.loads.iter_mut().map(|load| &mut load.end.coordinate))
 }
 
-/// The bases of a state, by their numbers.
+/// The stored base GTID sets, indexed by base number.
 #[derive(Debug, Default)]
 pub(super) struct Bases(BTreeMap<u64, GtidSet>);
 
-/// The writes that must be applied together with the shortened positions.
+/// The base sets to add and remove. They must be written atomically with the positions that refer to the bases.
 #[derive(Default)]
 pub(super) struct Changes {
     pub(super) batch: Vec<(String, String)>,
@@ -93,7 +93,8 @@ impl Bases {
         Ok(changes)
     }
 
-    /// Finds a base that `set` exceeds only slightly. Returns its number and the remainder.
+    /// Finds a base that is a subset of `set` and lacks only a few intervals. Returns the base number and those
+    /// intervals.
     fn beyond(&self, set: &GtidSet) -> Option<(u64, GtidSet)> {
         self.0.iter().rev().filter(|(_, base)| set.is_superset(base)).find_map(|(number, base)| {
             let mut rest = set.clone();
@@ -102,7 +103,7 @@ impl Bases {
         })
     }
 
-    /// Drops the bases that no stored value refers to, and adds those that `sets` lack.
+    /// Removes unreferenced bases, and adds a base for each of `sets` that has no suitable one.
     fn renew(
         &mut self,
         values: &BTreeMap<String, String>,
@@ -193,7 +194,7 @@ mod tests {
         for epoch in 1..20 {
             let (previous, next) = (with_gaps(3000 + epoch * 20), with_gaps(3020 + epoch * 20));
             let behind = TargetState { ahead: Some(previous.clone()), ..TargetState::default() };
-            // The first target stays where the first epoch left it.
+            // The first target's position advances only in the first epoch.
             let change = |no| TargetChange { target: TargetNo(no), previous: behind.clone(), next: behind.clone() };
             let (targets, loads, xa) =
                 ((u32::from(epoch > 1)..100).map(change).collect(), Vec::new(), XaChange::default());

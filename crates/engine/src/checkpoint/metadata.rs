@@ -8,7 +8,7 @@ use crate::checkpoint::{Backend, Store, StoreError, encode};
 /// The key of a metadata value.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum MetadataKey {
-    /// Why the last run ended, if not by request.
+    /// Why the last run ended, unless a user stopped it.
     LastStop,
     /// The number of rows read so far for each unfinished snapshot.
     SnapshotRows,
@@ -22,13 +22,14 @@ pub(crate) enum MetadataKey {
     History,
     /// The GTIDs that `millstream accept` has declared harmless.
     Accepted,
-    /// The minimum era of the next start, because a table that is to be added has higher sequence numbers.
+    /// The minimum era for the next start. It is set if an existing Doris table that is to become a target contains
+    /// higher sequence numbers than the current era's.
     LeastEra,
-    /// The Doris databases in which the pipeline may have claims.
+    /// The Doris databases in which the pipeline may have entries in `ms_claims`.
     ClaimDatabases,
     /// A [`Lineage`](crate::schema::lineage::Lineage).
     Lineage,
-    /// The columns that were loaded in clear text before they were hidden.
+    /// The columns that were loaded in clear text before they were masked or excluded.
     Exposures,
     /// A [`ResumeRequest`](super::resume::ResumeRequest).
     Resume,
@@ -36,24 +37,24 @@ pub(crate) enum MetadataKey {
     ReplayHead,
     /// Whether the pending [`Rebuild`](Self::Rebuild) was requested by `source.on_purged` rather than by a user.
     RebuildIsAutomatic,
-    /// The last load of each table that may not have been visible at the last checkpoint.
+    /// For each Doris table, the last load that may not yet have been visible at the last checkpoint.
     Unpublished,
     /// A [`RebuildWhen`].
     Rebuild,
 }
 
-/// When the next start skips to the current binlog position and rebuilds all targets.
+/// The condition under which the next start skips to the current binlog position and rebuilds all targets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RebuildWhen {
-    /// `resync --all --rebuild`.
+    /// Unconditionally (`resync --all --rebuild`).
     Always,
     /// `resync --all --sweep`: only if the binlogs that a sweep needs were purged.
     Purged,
 }
 
 impl MetadataKey {
-    /// Whether it only informs users or avoids repeated work, so that losing it is harmless.
+    /// Whether losing the value is harmless, because it only informs users or avoids repeated work.
     const fn is_expendable(self) -> bool {
         match self {
             Self::LastStop | Self::SnapshotRows | Self::CheckedTargets | Self::Worker | Self::ProtectedTables => true,
@@ -94,7 +95,7 @@ impl MetadataKey {
 }
 
 impl<B: Backend> Store<B> {
-    /// An unreadable value is an error, unless it is expendable.
+    /// Reads a metadata value. An unreadable value is an error, unless losing it is harmless.
     pub(crate) fn metadata<T: DeserializeOwned>(&self, metadata: MetadataKey) -> Result<Option<T>, StoreError> {
         match self.decoded(metadata.key()) {
             Err(_) if metadata.is_expendable() => Ok(None),
@@ -106,7 +107,7 @@ impl<B: Backend> Store<B> {
         self.stage(&[encode(metadata.key(), value)?], &[])
     }
 
-    /// Waits until everything that was set is durable.
+    /// Waits until all staged writes are durable.
     pub(crate) fn flush(&mut self) -> Result<(), StoreError> {
         if self.lease().is_some() { self.backend.write(&[]) } else { Ok(()) }
     }

@@ -103,7 +103,7 @@ pub enum StoreError {
     /// Another process has written the state object.
     #[error("{owner} has taken this pipeline over")]
     TakenBy {
-        /// The host and process ID of the new owner.
+        /// The host and process ID of the new active process.
         owner: String,
     },
     /// The object store is unreachable.
@@ -211,7 +211,7 @@ const EMPTIED: &str = "emptied";
 /// The key that holds the new location of a moved state.
 const MOVED: &str = "moved";
 
-/// A target's highest checkpointed sequence number. Versions without marks neither write nor preserve it.
+/// A target's highest checkpointed sequence number. Releases without fencing marks neither write nor preserve it.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Reached {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -356,7 +356,7 @@ impl<B: Backend> Store<B> {
         )
     }
 
-    /// Returns the start history of this state.
+    /// Returns the fencing history of the starts from this state.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -365,14 +365,14 @@ impl<B: Backend> Store<B> {
         let stored = self.backend.value(CLAIMS)?.map(|text| decode::<Claims>(CLAIMS, &text)).transpose()?;
         Ok(match stored {
             Some(claims) if claims.begun == era => claims,
-            // A version that writes no marks has run since.
+            // A release without fencing marks has run since this history was stored.
             Some(claims) => Claims { marks: claims.marks, ..Claims::without(era) },
             None => Claims::without(era),
         })
     }
 
-    /// Starts the era of `mark`. The era is durable before the mark is written to Doris. `behind` means that another
-    /// copy of the state was used after this one; this is remembered until [`accept`](Self::accept).
+    /// Begins the era of the fencing mark `mark`. The era is durable before the mark is written to Doris. `behind`
+    /// means that another copy of the state was used after this one; this is remembered until [`accept`](Self::accept).
     ///
     /// # Errors
     /// [`StoreError`].
@@ -385,9 +385,9 @@ impl<B: Backend> Store<B> {
         self.backend.write(&[encode(ERA, &mark.era)?, encode(CLAIMS, &claims)?])
     }
 
-    /// Accepts the start that claimed `era`: the rows from earlier eras in the targets are known or were checked.
-    /// `early` means that this run makes loads visible before their checkpoint. `left` lists the marks of earlier
-    /// starts that it could not replace.
+    /// Records that the start of `era` has passed its checks: all target rows from earlier eras are accounted for.
+    /// `early` means that this run makes loads visible before their checkpoint. `left` lists the earlier fencing marks
+    /// that could not be replaced in Doris.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -398,7 +398,7 @@ impl<B: Backend> Store<B> {
         self.backend.write(&[encode(CLAIMS, &claims)?])
     }
 
-    /// Returns how much of each target's content this state accounts for.
+    /// Returns, for each target, which rows are covered by this state's checkpoints.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -603,8 +603,8 @@ impl<B: Backend> Store<B> {
         if batch.is_empty() && remove.is_empty() { Ok(()) } else { self.backend.apply(batch, remove) }
     }
 
-    /// Discards everything before `stream`. No restart goes back to an earlier position, even if the last checkpoint
-    /// was not committed.
+    /// Makes `stream` the restart position, and clears the XA state. No restart goes back to an earlier position, even
+    /// if the last checkpoint was not committed.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -627,7 +627,8 @@ impl<B: Backend> Store<B> {
         Ok((decode(&key, &text)?, decode::<Reached>(&key, &text)?.last))
     }
 
-    /// Writes values to a file at once, and to an object store with the next write.
+    /// Applies a batch. A state file is written immediately; for an object store, the batch is sent with the next
+    /// write.
     fn stage(&mut self, batch: &[(String, String)], remove: &[String]) -> Result<(), StoreError> {
         let Some(lease) = self.lease() else { return self.apply(batch, remove) };
         lease.stage(batch, remove);

@@ -26,7 +26,7 @@ fn has_state(values: &BTreeMap<String, String>) -> bool {
     values.contains_key(state::NAME)
 }
 
-/// Moves the state to `place`, whose backend is `to`. `beside` copies the associated files.
+/// Moves the state into the backend `to`, whose location is `place`. The callback `beside` copies the associated files.
 pub(crate) fn carry(
     from: &mut impl Backend,
     (to, place): (&mut impl Backend, &str),

@@ -27,31 +27,33 @@ pub(crate) struct LogPlace {
 pub(crate) struct TableNotes {
     /// Names of excluded columns that were renamed or dropped ([`renamed_after`](crate::schema::hidden::renamed_after)).
     pub(crate) excluded: Vec<String>,
-    /// What became of the columns that shape settings name.
+    /// The renames and drops of the columns that shape settings refer to.
     #[serde(skip_serializing_if = "ColumnHistory::is_empty")]
     pub(crate) shaped: ColumnHistory,
-    /// Targets that a user has created with more key columns than the source has, each with those columns.
+    /// The user-created targets whose key has more columns than the source's key, and the extra columns for each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) adopted_keys: Vec<((String, String), Vec<String>)>,
-    /// The table's merged targets, each with its shard name there.
+    /// The merged Doris tables that this table is loaded into, and its shard name in each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) shards: Vec<((String, String), String)>,
-    /// Shard names from before a `resync --truncate`, until their rows are removed.
+    /// The shard names used before a `resync --truncate`. They are kept until their rows are removed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) former_shards: Vec<((String, String), String)>,
     /// Columns that were dropped in the source but are kept in upsert targets.
     pub(crate) kept_columns: Vec<String>,
     /// Columns that were dropped in the source but are kept in append targets.
     pub(crate) kept_in_history: Vec<String>,
-    /// Upsert targets have unmarked rows that the source lacks: those of dropped partitions, or from before the pipeline.
+    /// Whether upsert targets keep rows that are missing from the source but not marked as deleted: rows from dropped
+    /// partitions, or rows that predate the pipeline.
     pub(crate) keeps_rows: bool,
-    /// The highest sequence number that such a row can have. Earlier releases did not store it.
+    /// The highest sequence number that a kept row (see `keeps_rows`) can have. Earlier releases did not store it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last_kept: Option<i64>,
-    /// Upsert targets whose rows were written under other settings, until their next swap or sweep.
+    /// Upsert targets with rows that were written under earlier settings. A rebuild or sweep removes the entry.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) outdated: BTreeSet<(String, String)>,
-    /// Targets that would get a hidden column in clear text under the present settings. Only a resync continues them.
+    /// Targets into which the current settings would load a formerly masked or excluded column in clear text. They stay
+    /// stopped until a resync.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) unmasked: BTreeSet<(String, String)>,
     /// Key and partition columns that still have an earlier name in a merged table.
@@ -60,32 +62,33 @@ pub(crate) struct TableNotes {
     /// An upsert target has `keep_deleted`. Each start sets this from the configuration.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) keeps_deleted: bool,
-    /// Append targets lack rows that came with a partition.
+    /// Whether append targets lack rows that `EXCHANGE PARTITION` added.
     pub(crate) history_lacks_rows: bool,
     /// Set if append targets hold the history of an earlier table with this name, which a restarted full scan must
-    /// preserve. It has the first sequence numbers of the current table's snapshot rows and of its changes.
+    /// preserve. The values are the current table's first sequence numbers for snapshot rows and for changes.
     pub(crate) history_end: Option<(i64, i64)>,
     /// Doris columns that a rebuild may omit, because they were renamed or are to be dropped.
     pub(crate) superseded: Vec<String>,
     /// The position after a DDL statement. Earlier rows are already in the targets, and may have a different schema.
     pub(crate) since: Option<SourceOffset>,
-    /// Set if the schema was read from the catalog. It may already reflect statements up to this position.
+    /// Set if the schema was read from the catalog. The schema may already reflect statements up to this position.
     pub(crate) from_catalog: Option<LogPlace>,
     /// The last DDL statement that was applied, and the action taken.
     pub(crate) last: Option<String>,
-    /// The source's columns when targets were quarantined: their tables in Doris still have these.
+    /// The source's column names at the time of a quarantine. The quarantined Doris tables still have these columns.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) frozen_columns: Vec<String>,
-    /// Tables that rebuilds have replaced and kept, each with its database.
+    /// The old Doris tables that were kept after rebuilds, as (database, table).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) old_tables: Vec<(String, String)>,
-    /// Doris rejected a rebuild, so only emptying can recover a target.
+    /// Whether Doris rejected a rebuild, so that a target can be recovered only by truncating it.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) rebuild_refused: bool,
-    /// The latest column renames as (old, new), oldest first. A rebuild needs those that the old table has missed.
+    /// The latest column renames as (old, new), oldest first. A rebuild needs the renames that were not applied to the
+    /// old Doris table.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) renames: Vec<(String, String)>,
-    /// Targets that have been quarantined for a cause inside Doris.
+    /// The automatic retry state of each target that was quarantined because of a problem in Doris.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) retries: Vec<Retry>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -93,13 +96,13 @@ pub(crate) struct TableNotes {
     /// The upsert targets must be compared with the source. The number identifies this request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unchecked: Option<u64>,
-    /// When and where the stream skipped changes, which the append targets therefore lack.
+    /// The time and position of each binlog gap. Append targets lack the changes in these gaps.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) gaps: Vec<String>,
     /// A digest of the last mismatch between the binlog's rows and the schema.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) mismatch: Option<u64>,
-    /// Tables in Doris, each with its database, that are older than their targets and have not been replaced yet. They get no loads.
+    /// Pre-existing Doris tables that are waiting to be replaced, as (database, table). Nothing is loaded into them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) replaces: Vec<(String, String)>,
 }
@@ -124,7 +127,7 @@ pub(crate) struct Retry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RetryPhase {
-    /// It was quarantined at `since`, after a failed attempt that took `spent` seconds.
+    /// The target was quarantined at `since`, after a failed attempt that took `spent` seconds.
     Waiting {
         since: u64,
         spent: u64,
@@ -150,11 +153,11 @@ fn add_names(to: &mut Vec<String>, names: impl IntoIterator<Item = String>) {
 
 impl TableNotes {
     pub(crate) const SCHEMA_CHANGED: &str = "the table's schema or settings have changed for its other targets";
-    /// What `last` says after the name of a target whose rebuild begins.
+    /// The text that follows a target's name in `last` when the target's rebuild begins.
     pub(crate) const REBUILDING: &str =
         "is being rebuilt in a new table (the old table keeps its last consistent rows until the rebuild finishes)";
 
-    /// The columns that targets of this mode keep.
+    /// The columns that were dropped in the source but are kept in targets of this mode.
     pub(crate) const fn kept_mut(&mut self, mode: TableMode) -> &mut Vec<String> {
         match mode {
             TableMode::Upsert => &mut self.kept_columns,
@@ -181,7 +184,7 @@ impl TableNotes {
         self.adopted_keys.extend((!columns.is_empty()).then(|| ((sink.0.to_owned(), sink.1.to_owned()), columns)));
     }
 
-    /// The columns that any target keeps.
+    /// The columns that were dropped in the source but are kept in at least one target.
     pub(crate) fn all_kept(&self) -> Vec<String> {
         let all: BTreeSet<&String> = self.kept_columns.iter().chain(&self.kept_in_history).collect();
         all.into_iter().cloned().collect()
@@ -198,7 +201,7 @@ impl TableNotes {
         (self.keeps_rows, self.history_lacks_rows, self.rebuild_refused, self.last) = (false, false, false, None);
     }
 
-    /// The upsert targets keep rows that the source lacks, with sequence numbers up to this one.
+    /// Records that upsert targets keep rows that are missing from the source, with sequence numbers up to `up_to`.
     pub(crate) fn keep_rows(&mut self, up_to: i64) {
         (self.last_kept, self.keeps_rows) = (self.last_kept.max(Some(up_to)), true);
     }
@@ -218,8 +221,8 @@ impl TableNotes {
         self.replaces.contains(&target.sink) && target.state.done.is_empty()
     }
 
-    /// The existing table `sink` is to be replaced by one with these columns. They include all of its own, and the
-    /// source may rename or drop them before the swap.
+    /// Schedules the existing Doris table `sink` for replacement by a table with `columns`. The list includes all
+    /// columns of the existing table; the source may rename or drop them before the swap.
     pub(crate) fn replace(&mut self, sink: (String, String), columns: impl IntoIterator<Item = String>) {
         self.replaces.retain(|name| *name != sink);
         self.replaces.push(sink);
@@ -257,7 +260,7 @@ impl TableNotes {
         self.renames.drain(..self.renames.len().saturating_sub(RENAMES));
     }
 
-    /// A rebuild has replaced a table, and kept it under the name `old`, if at all.
+    /// Records and logs that a rebuild kept the old Doris table under the name `old`. Does nothing for `None`.
     pub(crate) fn keep_old_table(&mut self, database: &str, old: Option<String>) {
         let Some(old) = old.map(|old| (database.to_owned(), old)).filter(|old| !self.old_tables.contains(old)) else {
             return;
@@ -279,7 +282,7 @@ impl TableNotes {
     /// ones.
     pub(crate) fn reconcile(&mut self, before: &[String], now: &[String], keep: bool) {
         add_names(&mut self.kept_columns, before.iter().filter(|name| keep && !is_among(name, now)).cloned());
-        // The source may also drop or rename the others before the old table is replaced.
+        // The source may also drop or rename the remaining columns before the old table is replaced.
         self.supersede(before.iter().cloned());
     }
 

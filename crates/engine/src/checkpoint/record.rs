@@ -1,4 +1,4 @@
-//! Writes the checkpoint of an epoch, and the positions of the stream and the targets that follow from it.
+//! Writes an epoch's checkpoint, together with the resulting stream and target positions.
 
 use rustc_hash::FxHashMap;
 
@@ -11,12 +11,14 @@ use crate::delivery::{CommitPermit, EpochRecord, TargetChange, TargetNo, TargetS
 use crate::offset::TargetOffset;
 use crate::offset::history::History;
 
-/// The last sequence numbers of shards whose state did not change, so that busy shards cost one write together.
+/// The state key for the last sequence numbers of shards whose state is otherwise unchanged. Sharing one value avoids a
+/// write per shard.
 pub(super) const SHARDS_LAST: &str = "shards_last";
-/// [`SHARDS_LAST`] keeps up to this many other shards for each one in the checkpoint. With more, their own values are updated.
+/// [`SHARDS_LAST`] may list this many idle shards per active shard. Above that, the idle shards' sequence numbers are
+/// moved to their own state entries.
 const IDLE_PER_BUSY: usize = 4;
 
-/// Splits a target's stored `text` into its last sequence number and what comes before that.
+/// Splits a target's stored JSON into the text before the `last` field, and that field's sequence number.
 fn split_last(text: &str) -> Option<(&str, i64)> {
     let (head, last) = text.strip_suffix('}')?.rsplit_once(r#","last":"#)?;
     Some((head, last.parse().ok()?))
@@ -26,8 +28,8 @@ fn with_last(head: &str, last: i64) -> String {
     format!(r#"{head},"last":{last}}}"#)
 }
 
-/// Whether the `head` of a target's text has the encoded `state`. That is true of nearly all targets in an epoch, and saves
-/// decoding them.
+/// Whether `head`, as returned by `split_last`, ends with the encoded `state`. This holds for nearly all targets in an
+/// epoch, whose JSON then need not be decoded.
 fn has_state(head: &str, state: &str) -> bool {
     head.strip_suffix(state).is_some_and(|before| before.ends_with(r#","state":"#))
 }
@@ -100,7 +102,7 @@ impl<B: Backend> Store<B> {
         Ok(())
     }
 
-    /// The values to write for the changes of a checkpoint. `loads` are the last sequence numbers of its loads.
+    /// Encodes the target entries that a checkpoint changes. `loads` lists each load's target and last sequence number.
     fn changed_targets(
         &self,
         changes: &[TargetChange],
@@ -154,7 +156,7 @@ impl<B: Backend> Store<B> {
         kept(&StoredTarget { state: state.clone(), ..stored }, last.max(brought))
     }
 
-    /// Marks the checkpoint of `epoch` as committed. In an object store, the mark is written with the next checkpoint
+    /// Marks the checkpoint of `epoch` as committed. In an object store, this flag is written with the next checkpoint
     /// or heartbeat.
     ///
     /// # Errors

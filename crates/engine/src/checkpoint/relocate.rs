@@ -1,5 +1,5 @@
-//! Replaces every binlog position in the state with one atomic write. A start does this when the positions have a
-//! different form on the server that it continues from.
+//! Replaces every binlog position in the state with one atomic write. This is needed at startup if the current source
+//! server identifies the same positions differently.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::delivery::{EpochRecord, TargetNo, TargetOffset, TargetState, XaChange
 use crate::offset::XaCheckpoint;
 use crate::offset::history::History;
 
-/// The positions of a pipeline whose last epoch is recovered.
+/// The new positions to store. The pipeline's last epoch must already be recovered.
 #[derive(Clone, Debug)]
 pub(crate) struct Relocation {
     pub(crate) source: SourceState,
@@ -21,7 +21,7 @@ pub(crate) struct Relocation {
     pub(crate) xa: XaCheckpoint,
     pub(crate) notes: BTreeMap<(String, String), TableNotes>,
     pub(crate) history: History,
-    /// Whether transactions keep their IDs, so that those of online migrations in progress stay valid.
+    /// Whether transaction IDs are unchanged, so that the IDs stored for running online migrations stay valid.
     pub(crate) keeps_ids: bool,
     /// The request that this write completes.
     pub(crate) completes: Option<MetadataKey>,
@@ -37,7 +37,7 @@ impl<B: Backend> Store<B> {
         self.apply(&batch, &removed)
     }
 
-    /// Rewinds the stream, and stores the `writes` that resume targets, in one write.
+    /// Atomically rewinds the stream position and stores `writes`, which resume quarantined targets.
     pub(crate) fn begin_replay(
         &mut self,
         era: u32,
@@ -55,7 +55,8 @@ impl<B: Backend> Store<B> {
         Ok(self.target(target)?.1)
     }
 
-    /// Removes the format number from `values` during a replay, whose format is the highest.
+    /// Removes the format number from `values` during a binlog replay, so that the replay's higher number is not
+    /// overwritten.
     pub(super) fn keeping_format(
         &self,
         mut values: Vec<(String, String)>,
@@ -66,7 +67,7 @@ impl<B: Backend> Store<B> {
         Ok(values)
     }
 
-    /// Ends a replay, once no target needs the binlog before the replay head.
+    /// Ends a binlog replay. Call this once all targets have reached the position from which the stream was rewound.
     pub(crate) fn end_replay(&mut self, era: u32) -> Result<(), StoreError> {
         self.own(era)?;
         self.apply(&[encode(FORMAT, &WITH_SHAPES)?], &[MetadataKey::ReplayHead.key().to_owned()])

@@ -10,11 +10,11 @@ use crate::schema::ident::QualifiedName;
 /// The pending user requests for a table. They accumulate until they are executed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Request {
-    /// Read its upsert targets again, over the rows that they have.
+    /// Take a new snapshot that overwrites the existing rows in the table's upsert targets.
     pub(crate) refill: bool,
-    /// After that, remove the rows that were not written again.
+    /// After the refill, remove the rows that it did not overwrite.
     pub(crate) sweep: bool,
-    /// Rebuild all of its targets, with the schema of the catalog.
+    /// Rebuild all targets, using the schema in the source's catalog.
     pub(crate) rebuild: bool,
     /// Apply the configured layout to its targets. This does not read the source or authorize any other change.
     pub(crate) layout: bool,
@@ -48,7 +48,7 @@ impl Request {
         self.refill || self.recover
     }
 
-    /// Whether the table is released and captured again.
+    /// Whether the request detaches the table and then captures it from scratch.
     pub(crate) const fn starts_over(self) -> bool {
         self.truncate || self.rebuild
     }
@@ -76,7 +76,7 @@ pub(crate) enum Unfinished {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DetachedTarget {
     pub(crate) no: TargetNo,
-    /// The table that readers see.
+    /// The Doris table that users query, not the new table of a rebuild.
     pub(crate) sink: (String, String),
     pub(crate) mode: TableMode,
     /// The position up to which the target is loaded.
@@ -94,7 +94,7 @@ pub(crate) struct DetachedTable {
     pub(crate) table: String,
     /// The statement that caused the table to be detached.
     pub(crate) statement: String,
-    /// The Doris tables that it owns, regardless of their content.
+    /// The Doris tables that belong to this source table, regardless of their content.
     pub(crate) targets: Vec<(String, String)>,
     /// The state of those targets. Earlier releases did not store it.
     #[serde(default)]
@@ -107,7 +107,7 @@ pub(crate) struct DetachedTable {
     /// The table was altered rather than replaced, so missing columns count as dropped.
     #[serde(default)]
     pub(crate) altered: bool,
-    /// How earlier releases stored [`Request::TRUNCATE`] for it.
+    /// A pending [`Request::TRUNCATE`], in the form that earlier releases stored.
     #[serde(default)]
     pub(crate) asked: bool,
     /// The table no longer exists in the source, but may be recreated.
@@ -137,9 +137,9 @@ impl DetachedTable {
         }
     }
 
-    /// The notes with which the table is captured again.
+    /// Returns the `TableNotes` to use when the table is captured again.
     pub(crate) fn next_notes(&self) -> TableNotes {
-        // If it was altered, `statement` may include advice that has been followed by now.
+        // For an altered table, `statement` may include advice to the user that is obsolete by now.
         let cause = if self.altered {
             "its schema was reloaded".to_owned()
         } else {
@@ -154,9 +154,9 @@ impl DetachedTable {
         self.detached.push(target);
     }
 
-    /// Whether a table in Doris belongs to it.
+    /// Whether the Doris table `destination` belongs to this source table.
     pub(crate) fn owns(&self, destination: &QualifiedName) -> bool {
-        // Earlier releases stored the name of an abandoned rebuild instead of the table's own.
+        // Earlier releases stored the temporary table name from an abandoned rebuild instead of the target's name.
         let is_it = |table: &str| table == &*destination.table || self.asked && table.starts_with("ms_new_");
         self.targets.iter().any(|(database, table)| *database == *destination.database && is_it(table))
     }

@@ -9,7 +9,8 @@ use crate::delivery::{Progress, TargetNo};
 use crate::offset::history::History;
 use crate::offset::{SourceOffset, XaCheckpoint};
 
-/// Where a quarantined target continues. It is valid only while the stored schema and shape are those at its position.
+/// The position from which a quarantined target can resume. It is valid only while the stored schema and shape still
+/// match that position.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ResumePoint {
     pub(crate) progress: Progress,
@@ -18,38 +19,40 @@ pub(crate) struct ResumePoint {
     pub(crate) as_of: Option<u64>,
 }
 
-/// The last quarantine of a target. An earlier release drops this when it rewrites the notes, which means a rebuild.
+/// A target's last quarantine. Earlier releases discard this entry when they rewrite `TableNotes`; the target then
+/// needs a rebuild.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Stop {
     pub(crate) target: TargetNo,
     pub(crate) point: ResumePoint,
-    /// Why the point cannot be used. It is empty after the target has resumed.
+    /// Why the target cannot resume from `point`: `None` if it can, and an empty string if it has already resumed.
     pub(crate) obstacle: Option<String>,
-    /// No load of the target has a higher sequence number.
+    /// An upper bound on the sequence numbers loaded into the target.
     pub(crate) last_sequence: i64,
     /// The retries that have failed at this position.
     pub(crate) failures: u32,
-    /// A cascade round has run without the target.
+    /// Whether the target missed a repair of foreign key cascades while it was quarantined.
     pub(crate) missed_cascades: bool,
-    /// Set between two slices of a replay: their length, which is also the pause between them.
+    /// Set while a replay is paused between two time slices. The value is the length of both a slice and a pause.
     pub(crate) slice: Option<Duration>,
 }
 
-/// A request to resume these targets at the next start of an attempt.
+/// A request to resume quarantined targets when the pipeline next starts or restarts.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ResumeRequest {
     pub(crate) targets: BTreeSet<TargetNo>,
     pub(crate) max_delay: Option<Duration>,
     /// A user made the request, so it never falls back to a rebuild.
     pub(crate) is_manual: bool,
-    /// A running pipeline does not restart for it before this Unix time.
+    /// The earliest Unix time at which a running pipeline restarts to execute the request.
     pub(crate) not_before: u64,
-    /// How often it was postponed.
+    /// How many times the request was postponed.
     #[serde(default)]
     pub(crate) postponed: u32,
 }
 
-/// Where the stream was before it was rewound for resumed targets. Transactions before it affect only their tables.
+/// The stream's position before it was rewound to replay the binlog for resumed targets. Transactions before this
+/// position are applied only to the tables being resumed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ReplayHead {
     pub(crate) offset: SourceOffset,

@@ -63,8 +63,8 @@ pub fn with_interrupted(
     all
 }
 
-/// Returns a target's state at the start of a resync. No range is Done, and the target may hold any rows unless it is
-/// emptied.
+/// Returns a target's state at the start of a resync. No key range counts as copied, and the target may hold any rows
+/// unless it is emptied.
 #[must_use]
 pub fn restarted(mode: TableMode, before: &TargetState, empty: bool) -> TargetState {
     TargetState { ahead: before.ahead.clone(), done: Vec::new(), may_hold_more: !empty && mode == TableMode::Upsert }

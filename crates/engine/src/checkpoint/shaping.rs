@@ -7,10 +7,11 @@ use super::{Backend, Store, StoreError, TableWrite, encode};
 use crate::config::Shaping;
 
 const SHAPING: &str = "shaping";
-/// The settings include `exclude`. Earlier releases did not store it.
+/// The state key that is present if the stored settings include `exclude`, which earlier releases omitted.
 const WITH_EXCLUDES: &str = "remark/with_excludes";
 
-/// The `sink.hash_version` of the last run. Releases that did not store it had other results for some expressions.
+/// The state key for the last run's `sink.hash_version`. Releases that did not store it evaluated some expressions
+/// differently.
 const HASH_VERSION: &str = "remark/hash_version";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,8 +22,8 @@ pub(crate) struct StoredShaping {
 }
 
 impl<B: Backend> Store<B> {
-    /// Reads the stored settings; none means no shaping. Settings that earlier releases did not store are taken from
-    /// `present`.
+    /// Reads the stored shape settings, which are empty by default. Settings that earlier releases did not store are
+    /// taken from the current configuration, `present`.
     pub(crate) fn shaping(&self, present: &Shaping) -> Result<StoredShaping, StoreError> {
         let mut stored: StoredShaping = self.decoded(SHAPING)?.unwrap_or_default();
         if self.backend.value(WITH_EXCLUDES)?.is_none() {
@@ -31,7 +32,7 @@ impl<B: Backend> Store<B> {
         Ok(stored)
     }
 
-    /// Whether the last run had the expressions of earlier releases, and its `sink.hash_version`.
+    /// Returns whether the last run evaluated expressions with legacy semantics, and which `sink.hash_version` it used.
     pub(crate) fn semantics(&self) -> Result<(bool, u8), StoreError> {
         if let Some(version) = self.decoded(HASH_VERSION)? {
             return Ok((false, version));
@@ -40,8 +41,8 @@ impl<B: Backend> Store<B> {
         Ok((is_legacy, if is_legacy { 1 } else { 2 }))
     }
 
-    /// Atomically stores the settings of a start and its transitions. Versions that would ignore such settings cannot
-    /// open the state from then on.
+    /// Atomically stores this run's shape settings and the table state changes in `writes`. Releases that would ignore
+    /// shape settings can no longer open a state that contains them.
     pub(crate) fn reshape(
         &mut self,
         era: u32,

@@ -1,5 +1,5 @@
-//! Keeps the checkpoint small if it has many shards. Their loads and changes are nearly equal, so the checkpoint keeps
-//! one of each kind, and a second value lists only what differs for the others.
+//! Keeps a checkpoint with many shards small. The shards' load and target entries are nearly identical, so the
+//! checkpoint stores one representative, and a separate state value lists how the others differ.
 //!
 //! A state with such a list has at least format 3.
 
@@ -12,18 +12,18 @@ use super::{Backend, RECORD, Store, StoreError, decode, encode};
 use crate::delivery::{EpochRecord, LoadId, LoadRecord, TargetChange, TargetNo};
 
 const REPEATS: &str = "record_shards";
-/// A change is compared with this many earlier ones. The shards of different tables may alternate.
+/// The number of preceding target changes to search for a duplicate. Shards from different tables may be interleaved.
 const LOOK_BACK: usize = 16;
 
-/// Target, part, first and last sequence number, rows.
+/// The per-shard fields of a load: target, part number, first and last sequence number, and row count.
 type Part = (TargetNo, u16, i64, i64, u64);
 
-/// The entries omitted from a checkpoint, by the index of the entry that they repeat.
+/// The duplicate entries omitted from a checkpoint, keyed by the index of the entry that represents them.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Repeats {
     loads: BTreeMap<usize, Vec<Part>>,
     targets: BTreeMap<usize, Vec<TargetNo>>,
-    /// The state has such a list already. It must then be replaced with every checkpoint.
+    /// Whether a `Repeats` value is already stored. If so, every checkpoint must overwrite it.
     #[serde(skip)]
     replaces: bool,
 }
@@ -46,7 +46,7 @@ impl Repeats {
         self.is_stored().then(|| encode(REPEATS, self)).into_iter().chain(format).collect()
     }
 
-    /// The other targets with the change at this index.
+    /// The omitted targets whose change equals the checkpoint's change at index `at`.
     pub(super) fn targets_like(&self, at: usize) -> &[TargetNo] {
         self.targets.get(&at).map_or(&[], Vec::as_slice)
     }
@@ -104,7 +104,7 @@ impl Repeats {
 }
 
 impl<B: Backend> Store<B> {
-    /// Splits a new checkpoint into the two parts that are stored.
+    /// Splits a checkpoint into a deduplicated checkpoint and the list of omitted entries.
     pub(super) fn compact(&self, record: &EpochRecord) -> Result<(EpochRecord, Repeats), StoreError> {
         let mut repeats = Repeats { replaces: self.backend.value(REPEATS)?.is_some(), ..Repeats::default() };
         let loads = repeats.take_loads(&record.loads);
@@ -114,7 +114,7 @@ impl<B: Backend> Store<B> {
     }
 }
 
-/// Reads the whole checkpoint.
+/// Reads the checkpoint, and restores the entries that were omitted as duplicates.
 pub(super) fn read_record(values: &BTreeMap<String, String>) -> Result<Option<EpochRecord>, StoreError> {
     let Some(mut record) = values.get(RECORD).map(|text| decode(RECORD, text)).transpose()? else { return Ok(None) };
     if let Some(text) = values.get(REPEATS) {
@@ -151,8 +151,8 @@ mod tests {
         store
     }
 
-    /// A checkpoint whose targets cycle through `tables` tables. Every hundredth is in its snapshot, and every seventh
-    /// was held.
+    /// A checkpoint whose targets cycle through `tables` tables. Every hundredth target has an unfinished snapshot, and
+    /// every seventh was held.
     fn record(epoch: u64, targets: u32, tables: u32) -> EpochRecord {
         let done =
             |no: u32| vec![KeyRange { lo: None, hi: no.is_multiple_of(100).then(|| no.to_be_bytes().to_vec().into()) }];

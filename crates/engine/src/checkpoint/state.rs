@@ -32,14 +32,14 @@ pub(super) const RESYNC: &str = "resync/";
 pub struct SourceState {
     /// `@@server_uuid`.
     pub server_uuid: String,
-    /// The start position P0, as (file, offset). No chunk is opened before the stream has passed it. It is valid only
-    /// on that server.
+    /// The binlog position at which the pipeline started on this server, as (file, offset). No chunk is opened before
+    /// the stream has passed it.
     pub fence: Option<(String, u64)>,
 }
 
 impl SourceState {
-    /// Returns the state for the current server, whose binlog ends at `end`. If the server has changed, the old P0 is
-    /// meaningless and `end` replaces it.
+    /// Returns the state for the current server, whose binlog ends at `end`. If the server has changed, the old start
+    /// position is meaningless and `end` replaces it.
     #[must_use]
     pub fn followed(before: Option<&Self>, server_uuid: &str, end: &Position) -> Self {
         match before {
@@ -48,7 +48,7 @@ impl SourceState {
         }
     }
 
-    /// Returns the start position P0.
+    /// Returns the binlog position that the stream must pass before any chunk is opened.
     #[must_use]
     pub fn fence(&self) -> Option<Position> {
         self.fence.as_ref().map(|(file, offset)| Position::new(file.as_str(), *offset))
@@ -66,7 +66,7 @@ pub struct StoredTarget {
     pub sink: (String, String),
     /// Whether it is an upsert or an append target.
     pub mode: TableMode,
-    /// Its position and completed ranges.
+    /// The target's binlog position, and the key ranges that its snapshot has completed.
     pub state: TargetState,
     /// Set while the target is quarantined.
     #[serde(default, skip_serializing_if = "Option::is_none")]

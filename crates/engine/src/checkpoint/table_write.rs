@@ -1,4 +1,4 @@
-//! Stores the state transitions of tables. Each transition of the topology is one atomic write.
+//! Stores the table state transitions that `Topology` produces. Each transition is one atomic write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ pub(crate) enum TableWrite {
     Update(Box<TableUpdate>),
     /// Updates several tables without changing their schemas.
     Updates(Vec<TableUpdate>),
-    /// A table is no longer captured, and its targets move into `renewal`. Its pending requests are kept.
+    /// A table is no longer captured. Its targets are stored in the `DetachedTable`, and its pending requests are kept.
     Released {
         renewal: Box<DetachedTable>,
         leftovers: Vec<QualifiedName>,
@@ -30,10 +30,10 @@ pub(crate) enum TableWrite {
     Gone(QualifiedName),
     /// Adds to the stored requests.
     Requests(Vec<(QualifiedName, Request)>),
-    /// All tables that cannot be captured.
+    /// Replaces the list of tables that cannot be captured.
     Refusals(Vec<NotFollowed>),
     LeftoverDropped(QualifiedName),
-    /// These tables, with their requests, and these targets leave the state. Their tables in Doris stay.
+    /// Removes these source tables, their requests and these targets from the state. The Doris tables are not dropped.
     Forgotten {
         tables: Vec<QualifiedName>,
         targets: Vec<TargetNo>,
@@ -41,11 +41,11 @@ pub(crate) enum TableWrite {
     },
     /// A table goes back to the schema that it had at the start position, and its earlier schemas are removed.
     Rewound(Box<TableUpdate>),
-    /// The requests for these tables are carried out.
+    /// Removes the completed requests for these tables.
     RequestsDone(Vec<QualifiedName>),
 }
 
-/// A captured table, and some of its targets.
+/// The new state of a captured table and of some of its targets.
 #[derive(Clone, Debug)]
 pub(crate) struct TableUpdate {
     pub(crate) name: QualifiedName,
@@ -62,7 +62,7 @@ pub(crate) struct TableUpdate {
 #[derive(Clone, Debug)]
 pub(crate) struct TargetUpdate {
     pub(crate) no: TargetNo,
-    /// The table that readers see.
+    /// The Doris table that users query, not the new table of a rebuild.
     pub(crate) name: QualifiedName,
     pub(crate) mode: TableMode,
     /// `None` keeps the state from the last checkpoint.
@@ -71,7 +71,7 @@ pub(crate) struct TargetUpdate {
     pub(crate) altering: Option<Altering>,
     pub(crate) rebuild: Option<Rebuild>,
     pub(crate) sweep: Option<Sweep>,
-    /// The highest sequence number that the target has from an earlier source table.
+    /// The highest sequence number that was loaded into the target from an earlier source table.
     pub(crate) last: Option<i64>,
 }
 
@@ -271,8 +271,8 @@ impl<B: Backend> Store<B> {
         batch.request(name, request)
     }
 
-    /// Earlier releases left a quarantined target in the state when its table was replaced or dropped. Moves each into its table's
-    /// renewal. Returns whether there was one.
+    /// Moves orphaned targets into their source table's `DetachedTable`, and returns whether there were any. Earlier
+    /// releases orphaned a quarantined target when its source table was replaced or dropped.
     pub(crate) fn adopt_orphans(&mut self, state: &StoredState) -> Result<bool, StoreError> {
         let tables: BTreeSet<_> = state.tables.iter().map(|t| (&t.schema.database, &t.schema.table)).collect();
         let mut any = false;

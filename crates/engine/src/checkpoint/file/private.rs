@@ -40,7 +40,7 @@ pub(super) fn is_ours(dir: &Path) -> Result<(), String> {
     ))
 }
 
-/// Network file systems may give all files to one user.
+/// Returns the user who owns newly created files in `dir`. Network file systems may map all users to one.
 fn owner_of_new_files(dir: &Path) -> io::Result<u32> {
     let path = dir.join(format!("{FILE}.{}", std::process::id()));
     let made = create(&path)?.metadata();

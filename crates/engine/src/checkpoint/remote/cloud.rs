@@ -39,7 +39,7 @@ impl Cloud {
     cause => format!("the credentials are unusable: {cause}"),
 }
         })?;
-        // SeaweedFS lets the loser of a race wait for 2 s.
+        // SeaweedFS delays the loser of two concurrent writes by 2 s, so the timeout must be longer.
         let patience = state.lease.div_f32(3.0).clamp(Duration::from_secs(3), Duration::from_secs(20));
         Ok(Self { store, prefix: state.prefix.clone(), patience })
     }
@@ -207,7 +207,8 @@ fn failure(error: &Error) -> Failure {
     let answer = format!("it returned HTTP {status} {}", code(&text)).trim_end().to_owned();
     let way_out = match status {
         "429" => return Failure::Throttled,
-        // Temporary credentials are renewed, and the service that issues them has outages too.
+        // Retry these errors: temporary credentials are renewed automatically, and their issuer may be briefly
+        // unavailable.
         _ if matches!(
             code(&text),
             "ExpiredToken" | "ExpiredTokenException" | "TokenRefreshRequired" | "IDPCommunicationError"

@@ -53,7 +53,7 @@ pub(crate) struct Seen {
     frames: Bytes,
 }
 
-/// A handle to the state object that does not imply ownership.
+/// A handle to the state object. Holding it does not imply holding the lease.
 #[derive(Clone)]
 pub(crate) struct Head {
     pub(crate) bucket: Arc<dyn Bucket>,
@@ -86,7 +86,7 @@ impl Head {
         }
     }
 
-    /// The heartbeat interval of owners and standbys.
+    /// The heartbeat interval of the active process and of standbys.
     pub(crate) fn heartbeat(&self) -> Duration {
         self.lease.div_f32(3.0).min(Duration::from_secs(5))
     }
@@ -128,7 +128,7 @@ impl Head {
         Ok(Store::new(copy))
     }
 
-    /// Replaces the write `seen` by `body`, whose header names the write `ours`.
+    /// Writes `body` if the object still has the write ID and version in `seen`. `ours` is the write ID in `body`.
     pub(super) fn replace(&self, seen: Option<&(String, Version)>, ours: &str, body: &Bytes) -> Result<Version, Miss> {
         let (write, version) = seen.map(|(write, version)| (write.as_str(), version)).unzip();
         let once = || {

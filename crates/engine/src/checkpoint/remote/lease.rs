@@ -1,4 +1,4 @@
-//! The owner's side of the state object: the values in memory, and one thread that writes them.
+//! The active process's access to the state object: an in-memory copy of the values, and a thread that writes them.
 //!
 //! Each write is conditional on the object being unchanged since the previous write. The first write that fails ends
 //! the lease permanently.
@@ -25,7 +25,7 @@ const UNANSWERED_LEASES: u32 = 20;
 /// Counts this process' writes across all its leases.
 static WRITES: AtomicU64 = AtomicU64::new(0);
 
-/// Writes that are not checkpoints wait until this long after the previous write, so that many of them share one.
+/// Writes other than checkpoints wait this long after the previous write, so that they are batched into one request.
 const LINGER: Duration = Duration::from_millis(250);
 
 /// A moment on a clock that keeps running while the machine is suspended, as a standby's clock does.
@@ -36,7 +36,7 @@ impl BootTime {
     fn now() -> Self {
         #[cfg(any(target_os = "linux", target_os = "android"))]
         const CLOCK: ClockId = ClockId::Boottime;
-        // On macOS this one includes sleep.
+        // On macOS, the monotonic clock keeps running during sleep.
         #[cfg(not(any(target_os = "linux", target_os = "android")))]
         const CLOCK: ClockId = ClockId::Monotonic;
         Self(clock_gettime(CLOCK).try_into().unwrap_or_default())
@@ -159,7 +159,8 @@ impl Lease {
         result
     }
 
-    /// Requests a write of the current values, with `force` even if they are already written. Returns the change to wait for.
+    /// Requests a write of the current values. `force` writes them even if they are unchanged. Returns the change
+    /// number to wait for.
     fn flush(&self, force: bool) -> u64 {
         self.change(|held| {
             held.changed = held.changed.saturating_add(force.into());
@@ -205,7 +206,7 @@ impl Lease {
         }
     }
 
-    /// Starts a write. Success means that the staged changes are durable, and that this process was still the owner
+    /// Starts a write. Success means that the staged changes are durable, and that this process still held the lease
     /// after this call.
     pub(crate) fn renew(&self) -> impl Future<Output = Result<(), StoreError>> + use<> {
         self.clone().reached(self.flush(true))
@@ -227,7 +228,7 @@ impl Lease {
         }
     }
 
-    /// Waits for the end of the lease: an error, unless it was released.
+    /// Waits until the lease ends. Returns an error if it was lost rather than released.
     pub(crate) async fn ended(&self) -> Result<(), StoreError> {
         let lost = self.clone().reached(u64::MAX).await;
         if matches!(self.held().end, Some(Ok(()))) { Ok(()) } else { lost }
@@ -240,8 +241,8 @@ impl Lease {
         if matches!(self.held().end, Some(Ok(()))) { Ok(()) } else { lost }
     }
 
-    /// Removes an object after the next successful write. Until then, the stored state or a new owner may still need
-    /// it.
+    /// Removes an object after the next successful write. Until then, the stored state or a process that takes over may
+    /// still need it.
     pub(super) fn remove_later(&self, name: String) {
         self.held().obsolete.push(name);
     }
@@ -256,7 +257,7 @@ impl Lease {
         (began.elapsed(), took)
     }
 
-    /// Whether the lease cannot have expired yet for any standby.
+    /// Whether the lease was renewed so recently that no standby can consider it expired.
     fn is_fresh(&self) -> bool {
         let held = self.held();
         held.end.is_none() && !held.releasing && held.last.0.elapsed() < self.head().lease

@@ -1,5 +1,5 @@
-//! Stores the load log next to the state object (`delivery = "label"`), so that the next owner can send the same bytes
-//! under the same label.
+//! Stores the load log next to the state object (`delivery = "label"`), so that the next active process can send the
+//! same bytes under the same label.
 
 use bytes::Bytes;
 

@@ -1,5 +1,5 @@
-//! The format of the state object: one line of JSON that names the owner, followed by the values as JSON maps in zstd
-//! frames. This module does no I/O.
+//! The format of the state object: one line of JSON that names the active process, followed by the values as JSON maps
+//! in zstd frames. This module does no I/O.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write as _};

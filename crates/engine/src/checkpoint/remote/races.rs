@@ -11,7 +11,7 @@ use crate::checkpoint::remote::head::Head;
 
 /// The number of test objects. Each has one race to create it and one to replace it.
 const OBJECTS: usize = 8;
-/// How many races a check has.
+/// The number of write races in one test of the object store.
 pub(crate) const RACES: usize = 2 * OBJECTS;
 
 fn broken(how: &str) -> Failure {

@@ -15,7 +15,7 @@ pub(super) struct Statement {
     table: String,
     sql: String,
     columns: Vec<String>,
-    /// When it was sent, relative to the start of the lease. A new owner restarts the timer.
+    /// When the statement was sent, relative to the start of the lease. A takeover restarts the timer.
     #[serde(skip)]
     sent: Duration,
 }
