@@ -37,7 +37,8 @@ fn name(rows: &ResultSet, row: usize) -> Option<QualifiedName> {
     Some(QualifiedName::new(rows.text(row, "d")?, rows.text(row, "t")?))
 }
 
-/// Reads the annotations of those of `tables` that exist. `sizes` makes the server open each table.
+/// Reads the comments for `tables`, skipping missing tables. With `sizes`, also reads their sizes, which makes the
+/// server open each table.
 pub(crate) async fn read(
     connection: &mut Connection,
     tables: &[(&str, &str)],

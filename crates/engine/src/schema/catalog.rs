@@ -55,7 +55,7 @@ pub struct CatalogTable {
 }
 
 impl Catalog {
-    /// The tables that gh-ost or pt-online-schema-change has made to migrate another one, unless `patterns` name them in full.
+    /// The helper tables created by gh-ost or pt-online-schema-change, except those that `patterns` list by exact name.
     pub(crate) fn migration_helpers(&self, patterns: &TablePatterns) -> std::collections::HashSet<(String, String)> {
         let names = || self.tables.iter().map(|t| (t.schema.database.as_str(), t.schema.table.as_str()));
         let all: std::collections::HashSet<_> =
@@ -349,8 +349,9 @@ pub async fn read_known(
     }
 }
 
-/// One base table, without the key that the configuration may choose; `None` if there is none. `excluded` are the configured names of
-/// columns that need not be visible. The inner error lists why the table cannot be captured. Changes the session's `sql_mode`.
+/// Reads one base table, ignoring any configured key; `None` if the table does not exist. `excluded` lists the excluded
+/// columns, which the user need not be able to see. The inner error lists why the table cannot be captured. Changes the
+/// session's `sql_mode`.
 pub(crate) async fn read_table(
     connection: &mut Connection,
     (database, name): (&str, &str),
@@ -372,8 +373,9 @@ pub(crate) async fn read_table(
     Ok(Some(found))
 }
 
-/// Corrects what `information_schema` shows inexactly, and returns why the table cannot be captured. A table that is not
-/// `required` gets fewer queries, and is not waited for if it is locked.
+/// Corrects the labels and defaults that `information_schema` shows inexactly, and returns any problems that prevent
+/// capture. Unless the table is `required`, only values containing `?` are corrected, and a lock timeout is returned as
+/// a problem rather than an error.
 async fn make_exact(
     connection: &mut Connection,
     CatalogTable { schema, defaults, .. }: &mut CatalogTable,
@@ -546,7 +548,7 @@ fn select<'a>(patterns: &TablePatterns, case: NameCase, listed: &'a [Listed], be
     Selection { chosen, problems, warnings }
 }
 
-/// Why a pattern may match nothing, as the end of a message.
+/// Returns a message suffix that suggests why the pattern matches no table.
 pub(crate) fn doubt(pattern: &Pattern) -> String {
     pattern.doubt().map_or_else(String::new, |doubt| format!("; {doubt}"))
 }
@@ -723,7 +725,7 @@ fn choose_key(table: &mut CatalogTable, columns: &[String]) -> Result<(), String
     ))
 }
 
-/// Makes `columns` the table's key, although no unique index has them.
+/// Makes `columns` the table's key, although no unique index enforces it.
 fn trust_key(mut table: CatalogTable, columns: &[String]) -> Result<CatalogTable, String> {
     let schema = &table.schema;
     let ordinal = |name: &String| {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use millstream_binlog::Charset;
 
-/// Whether `charset` has every character of `text`. It may answer `false` for a rare character that the set has.
+/// Whether `charset` can store every character in `text`. Rare characters may give a false negative.
 pub(crate) fn can_store(charset: Charset, text: &str) -> bool {
     match charset {
         Charset::Utf8mb4 | Charset::Utf16 | Charset::Utf16le | Charset::Utf32 | Charset::Gb18030 => true,

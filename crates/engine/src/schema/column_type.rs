@@ -48,7 +48,7 @@ pub fn column(row: &ColumnRow<'_>) -> Result<Column, String> {
         | ColumnType::Text { .. }
         | ColumnType::Enum { .. }
         | ColumnType::Set { .. } => {
-            // MySQL 8 shows no character set for an ENUM or SET of bytes.
+            // MySQL 8 shows no character set for an ENUM or SET with binary labels.
             let name = row.charset.unwrap_or("binary");
             let charset = Charset::from_name(name)
                 .ok_or_else(|| format!("column {} has the character set {name}, which is not supported", row.name))?;
@@ -123,7 +123,7 @@ fn labels(column_type: &str) -> Option<Arc<[String]>> {
     let mut labels = Vec::new();
     let mut chars = list.chars().peekable();
     loop {
-        // MySQL 8 prints a label of bytes in hexadecimal digits, unless it is valid utf8mb3.
+        // MySQL 8 prints a binary label in hexadecimal, unless it is valid utf8mb3.
         let is_hexadecimal = chars.next_if_eq(&'x').is_some();
         if chars.next()? != '\'' {
             return None;

@@ -42,14 +42,14 @@ pub enum ColumnDefault {
     /// An entry after the last column. It represents the hidden hash columns that MariaDB uses for unique keys on long
     /// values.
     Hashes,
-    /// After the last column, and before [`Booleans`](Self::Booleans): ordinals, each with the scale of `FLOAT(M,D)` and
-    /// the width of ZEROFILL, if a column has either. The binlog has neither.
+    /// An entry after the last column and before [`Booleans`](Self::Booleans). It lists (ordinal, scale, width) for
+    /// columns declared as `FLOAT(M,D)` or ZEROFILL, which the binlog does not record.
     Formats(Vec<(usize, Option<u8>, Option<u8>)>),
-    /// After the last column, and before [`TableCollation`](Self::TableCollation): the ordinals of the columns that are declared as
-    /// `TINYINT(1)`, if there are any. The binlog does not have the display width.
+    /// An entry after the last column and before [`TableCollation`](Self::TableCollation): the ordinals of the columns
+    /// that are declared as `TINYINT(1)`, if there are any. The binlog does not have the display width.
     Booleans(Vec<usize>),
-    /// After the last column: the id of the table's default collation, which a new text column gets unless it names
-    /// another. 0 if it is not known.
+    /// An entry after the last column: the ID of the table's default collation for new text columns, or 0 if it is
+    /// unknown.
     TableCollation(u16),
     /// No target has this column, so any value is acceptable. This variant is never stored.
     #[serde(skip)]

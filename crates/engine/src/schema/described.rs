@@ -9,7 +9,8 @@ use crate::schema::ident::text_literal;
 /// The maximum number of tables per query.
 pub(super) const AT_ONCE: usize = 1000;
 
-/// A condition on `information_schema.STATISTICS`: an index that the optimizer must not use cannot be forced.
+/// Returns a condition on `information_schema.STATISTICS` that excludes invisible and ignored indexes, which
+/// `FORCE INDEX` cannot use.
 fn usable(version: ServerVersion) -> &'static str {
     if version.is_at_least(Flavor::MySql, (8, 0, 0)) {
         "AND (INDEX_NAME = 'PRIMARY' OR IS_VISIBLE = 'YES')"
@@ -61,7 +62,7 @@ fn by_table(rows: ResultSet) -> BTreeMap<[String; 2], ResultSet> {
     rows.group_by(|rows, row| ["d", "t"].map(|column| rows.text(row, column).unwrap_or_default().to_owned()))
 }
 
-/// Describes these tables, in their order.
+/// Reads the columns and unique indexes for each of `tables`, in the same order.
 pub(super) async fn describe(connection: &mut Connection, tables: &[(&str, &str)]) -> Result<Vec<Described>, Error> {
     let all = ask(connection, tables).await?;
     let (mut columns, mut indexes) = (by_table(all.columns), by_table(all.indexes));

@@ -35,8 +35,8 @@ struct Table<'c> {
     name: String,
 }
 
-/// Corrects the labels and defaults of a table. Returns the columns whose labels cannot be learned. With `texts_only`,
-/// only values that contain `?` are corrected.
+/// Corrects the labels and defaults of a table. Returns the columns whose labels cannot be determined. With
+/// `texts_only`, only values that contain `?` are corrected.
 ///
 /// # Errors
 /// The connection breaks, or the table [is locked](is_locked).
@@ -73,12 +73,12 @@ fn utf8(expression: &str) -> String {
     format!("CAST(CONVERT({expression} USING utf8mb4) AS BINARY)")
 }
 
-/// The label with this number in an answer, if it fits what the catalog has `shown`. The table may have been altered
-/// in the meantime.
+/// Finds label `number` in a query result. The label must match the catalog's version, `shown`, because the table may
+/// have been altered in the meantime.
 fn find_label(rows: &ResultSet, number: u64, shown: &str, is_set: bool) -> Option<String> {
     let row = (0..rows.len()).find(|row| rows.text(*row, "n") == Some(&number.to_string()))?;
     let text = rows.text(row, "label")?;
-    // A row of a SET may have other members too. They are listed in the order of their numbers.
+    // A SET value may contain other members too. They are listed in definition order.
     let before = rows.text(row, "skip").and_then(|skip| skip.parse().ok()).unwrap_or(0);
     let label = if is_set { text.split(',').nth(before)? } else { text };
     (as_shown(label) == as_shown(shown)).then(|| label.to_owned())
@@ -114,7 +114,7 @@ impl Table<'_> {
         Ok(rows.as_ref().and_then(ResultSet::scalar).map(str::to_owned))
     }
 
-    /// The column's type with its exact labels. `None` if one cannot be learned.
+    /// The column's type with its exact labels. `None` if a label cannot be determined.
     async fn labels(&mut self, column: &Column) -> Result<Option<ColumnType>, Error> {
         let mut ty = column.ty.clone();
         let is_set = matches!(ty, ColumnType::Set { .. });
@@ -142,8 +142,9 @@ impl Table<'_> {
         Ok(Some(ty))
     }
 
-    /// A recursive CTE takes its column types from its non-recursive part, so a number that is stored in it becomes a
-    /// label. MySQL 8 keeps the ENUM type only if a NULL comes before it.
+    /// Builds a query that reads labels without needing rows. A recursive CTE takes its column types from its
+    /// non-recursive part, so a number that is stored in it becomes a label. MySQL 8 keeps the ENUM type only if a NULL
+    /// comes before it.
     fn by_definition(&self, column: &Column, numbers: &[u64]) -> String {
         let numbers: Vec<String> = numbers.iter().map(|n| format!("SELECT CAST({n} AS UNSIGNED) AS n")).collect();
         format!(

@@ -36,7 +36,7 @@ pub(crate) fn declared(defaults: &[ColumnDefault], ordinal: usize) -> Declared {
     found.map(|&(_, decimals, zerofill)| Declared { decimals, zerofill }).unwrap_or_default()
 }
 
-/// `columns` has one entry for each column.
+/// Stores the declared number formats in `defaults`. `columns` has one entry per column.
 pub(crate) fn set_formats(defaults: &mut Vec<ColumnDefault>, columns: &[Declared]) {
     defaults.retain(|entry| !matches!(entry, ColumnDefault::Formats(_)));
     let special = columns.iter().enumerate().filter(|(_, format)| **format != Declared::default());

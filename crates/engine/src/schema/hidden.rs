@@ -9,7 +9,7 @@ use crate::config::{NameCase, TableRules};
 use crate::schema::default::ColumnDefault;
 use crate::snapshot::sql::quoted;
 
-/// The ordinals of the columns that no target gets, ascending.
+/// The ordinals of the columns that are not replicated to any target, in ascending order.
 ///
 /// `renamed` is the last result of [`renamed_after`]. It applies while the configuration excludes one of its names.
 ///
@@ -47,11 +47,11 @@ pub(crate) fn excluded(
     Ok(ordinals)
 }
 
-/// How to replicate a table that does not fit the settings of the one that it was made from.
+/// The advice shown when a table conflicts with the masks, exclusions or filters that it inherited from another table.
 pub(crate) const END_INHERITANCE: &str = "The table was made from another one, whose masks, exclusions and filters it keeps. To end that, add a \
     [[table]] section for it with inherit = false";
 
-/// Adds the columns that are excluded in the tables from which this one was made.
+/// Adds the columns whose exclusion this table inherited from another table, for example through a rename.
 pub(crate) fn add_inherited(
     ordinals: &mut Vec<usize>,
     schema: &TableSchema,
@@ -74,15 +74,16 @@ pub(crate) fn add_inherited(
     Ok(())
 }
 
-/// Whether a column's name is one of these.
+/// Whether `names` contains the column name `name`, ignoring case.
 pub(crate) fn is_among(name: &str, names: &[String]) -> bool {
     names.iter().any(|other| other.to_lowercase() == name.to_lowercase())
 }
 
-/// The names to remember once a table with the columns `before` has become `now`: present names of excluded columns that were renamed, and
-/// those of `configured` whose columns were renamed or dropped.
+/// Tracks excluded columns through a schema change from `before` to `now`. Returns the new names of renamed excluded
+/// columns, and the `configured` names whose columns were renamed or dropped.
 ///
-/// `was` tells which column each one was. Where that is not `exact`, any new column may be an excluded one that is missing.
+/// `was` maps each column in `now` to its ordinal in `before`. If this mapping is not `exact`, any new column may be a
+/// missing excluded column under a new name.
 pub(crate) fn renamed_after(
     (configured, renamed): (&[String], &[String]),
     before: &[String],
@@ -234,7 +235,7 @@ impl Unseen {
         self.ordinals.is_empty() && !self.more
     }
 
-    /// The schema with these columns as a TABLE_MAP describes them.
+    /// Returns `schema` with the binlog-only columns filled in from `logged`, the schema in a `TABLE_MAP` event.
     pub(crate) fn filled(&self, schema: &TableSchema, logged: &TableSchema) -> TableSchema {
         let mut filled = schema.clone();
         for ordinal in &self.ordinals {

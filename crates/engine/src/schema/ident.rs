@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use millstream_binlog::TableSchema;
 
-/// A table of the source or of Doris. Stored forms are pairs of strings.
+/// A table name with its database, in the source or in Doris. The state stores it as a pair of strings.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct QualifiedName {
     pub(crate) database: Arc<str>,

@@ -1,7 +1,7 @@
-//! Records where the tables and columns with a mask, an exclusion or a filter have gone, whether or not they are
+//! Tracks tables and columns with a mask, an exclusion or a filter through renames and copies, whether or not they are
 //! captured at the time.
 //!
-//! Entries are only ever added. It therefore does no harm if a restart reads a statement again, or if the record is
+//! Entries are only ever added. It therefore does no harm if a restart reads a statement again, or if the lineage is
 //! stored before the checkpoint.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,21 +13,22 @@ use crate::config::{Config, NameCase, Origins};
 use crate::schema::hidden::is_among;
 use crate::schema::shape::ColumnHistory;
 
-/// The combined history of all tables that have had one name.
+/// The combined history of all tables that have ever had a given name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Ancestry {
     pub(crate) origins: Origins,
-    /// Pairs of a configured name and a later name of its column, in lower case.
+    /// Column renames as (name in the configuration, later name), in lower case.
     renames: BTreeSet<(String, String)>,
-    /// The columns of a table from which it may have been made in a binlog gap.
+    /// The columns of a table that may have been renamed or copied to this name during a binlog gap.
     pub(crate) before_gap: Vec<String>,
-    /// It was made from a table that waited for the user to confirm the removal of a mask.
+    /// Whether the table derives from one that was waiting for the user to confirm the removal of a mask.
     pub(crate) needs_consent: bool,
 }
 
 impl Ancestry {
-    /// Adds what a table's notes say: its `history`, and the names under which the `configured` columns are `excluded`.
+    /// Adds the column renames from a table's `TableNotes`: those in `history`, and the later names (`excluded`) of the
+    /// columns that the configuration excludes (`configured`).
     pub(crate) fn learn(&mut self, history: &ColumnHistory, (configured, excluded): (&[String], &[String])) {
         let moved = configured.iter().filter(|name| is_among(name, excluded));
         let pairs =
@@ -49,7 +50,7 @@ impl Ancestry {
         pair.0 == pair.1 || self.renames.contains(&pair)
     }
 
-    /// The columns of `table` that had the configured `name` and now have another one.
+    /// The columns in `table` that were renamed from `name`, the name in the configuration.
     pub(crate) fn successors(&self, name: &str, table: &TableSchema) -> Vec<String> {
         let columns = table.columns.iter().map(|column| &column.name);
         columns.filter(|column| self.renames.contains(&(name.to_lowercase(), column.to_lowercase()))).cloned().collect()
@@ -70,8 +71,8 @@ impl Lineage {
         self.0.get(&key(table, case)).cloned().unwrap_or_default()
     }
 
-    /// Adds `more` to the ancestry of a table, without the origins from which it would inherit nothing. Returns
-    /// whether that was new.
+    /// Merges `more` into a table's ancestry, skipping origin tables with no settings to inherit. Returns whether the
+    /// ancestry changed.
     pub(crate) fn add(&mut self, (config, case): (&Config, NameCase), table: (&str, &str), more: Ancestry) -> bool {
         let before = self.of(table, case);
         let matters =

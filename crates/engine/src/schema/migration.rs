@@ -18,7 +18,7 @@ type Name = (String, String);
 /// transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Migrations {
-    /// Oldest first.
+    /// The tracked shadow tables, oldest first.
     copies: Vec<TableCopy>,
     /// Helper tables that match `source.tables` but are not replicated.
     pub(crate) left_out: BTreeSet<Name>,
@@ -30,7 +30,8 @@ struct TableCopy {
     created: TxnId,
     /// The ALTER statements, each with its text and `sql_mode`.
     alters: Vec<(TxnId, String, u64)>,
-    /// The transaction after which the copy is gone, or differs from the original by more than `alters`.
+    /// The transaction that dropped or renamed the shadow table, or after which `alters` no longer describes how it
+    /// differs from the original.
     ended: Option<TxnId>,
 }
 
@@ -65,7 +66,7 @@ impl Migrations {
         any
     }
 
-    /// Text and `sql_mode` of every statement by which a copy differs from its table; `None`: that is not known.
+    /// The text and `sql_mode` of each ALTER applied to a shadow table; `None` if its changes are not fully known.
     pub(crate) fn alters(&self, name: &Name) -> Option<Vec<(&str, u64)>> {
         let copy = self.copies.iter().find(|copy| copy.name == *name && copy.ended.is_none())?;
         Some(copy.alters.iter().map(|(_, sql, mode)| (sql.as_str(), *mode)).collect())

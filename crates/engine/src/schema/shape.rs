@@ -25,9 +25,9 @@ pub(crate) struct Formula {
     pub(crate) program: Program,
     /// Its canonical text, with the present names of its columns in lower case.
     pub(crate) canonical: String,
-    /// The keys of all settings that it is made of.
+    /// The configuration keys of all settings that were combined into this expression.
     pub(crate) parts: Vec<String>,
-    /// For each column name in its text: the ordinal, and how that column is declared.
+    /// The ordinal and declared number format for each column reference in the expression.
     pub(crate) reads: Vec<(usize, Declared)>,
 }
 
@@ -36,14 +36,15 @@ pub(crate) struct Formula {
 pub(crate) enum Origin {
     /// The source column with this ordinal and name.
     Source(usize, String),
-    /// An entry of `columns`. `replaces` is the source column that it takes the place of, whose value is a secret.
+    /// An expression from the `columns` setting. `replaces` is the source column that it masks, whose value must not be
+    /// revealed.
     Computed { formula: Box<Formula>, replaces: Option<(usize, String)> },
-    /// [`DELETED_AT`].
+    /// The deletion time for `keep_deleted` ([`DELETED_AT`]).
     DeletedAt,
 }
 
 impl Origin {
-    /// The ordinals of the source columns that it reads.
+    /// The ordinals of the source columns that the value depends on.
     pub(crate) fn inputs(&self) -> &[usize] {
         match self {
             Self::Source(ordinal, _) => core::slice::from_ref(ordinal),
@@ -67,7 +68,7 @@ impl Origin {
 pub(crate) struct Shape {
     /// The columns and the key of the target's rows. The key is the source's, followed by `extra_key`.
     pub(crate) schema: TableSchema,
-    /// One for each column of `schema`: the source's columns in their order, then new ones.
+    /// The origin of each column in `schema`. Source columns come first, in table order, followed by added columns.
     pub(crate) origins: Vec<Origin>,
     pub(crate) filter: Option<Formula>,
     pub(crate) keep_deleted: Option<Formula>,
@@ -76,9 +77,9 @@ pub(crate) struct Shape {
     /// The source columns that `include` leaves out.
     pub(crate) omitted: Vec<String>,
     pub(crate) settings: Settings,
-    /// A column whose expression fails gets a bad value instead of failing the row.
+    /// Whether a failed expression for a non-key column invalidates only that value, instead of failing the row.
     pub(crate) tolerates_faults: bool,
-    /// The `types` of the target's route.
+    /// The `types` setting of the target's route.
     pub(crate) types: Types,
 }
 
@@ -118,14 +119,14 @@ impl Shape {
         self.filter.iter().chain(&self.keep_deleted).chain(computed)
     }
 
-    /// The source columns that decide whether a row is in the target, and under which of its further key values.
+    /// The source columns that the filter and the `extra_key` columns depend on.
     pub(crate) fn placing_inputs(&self) -> impl Iterator<Item = usize> {
         let key = self.extra_key.iter().filter_map(|at| self.origins.get(*at)).flat_map(Origin::inputs);
         self.filter.iter().flat_map(|filter| filter.program.inputs()).chain(key).copied()
     }
 
-    /// The setting that needs every column of both row images, if there is one. An expression over only the column
-    /// that it replaces does not: where that column is missing from an update, so is the result.
+    /// Returns a setting that requires full before and after images, if any. A mask that reads only its own column does
+    /// not require them: if an update omits that column, the masked value is omitted too.
     pub(crate) fn needs_full_images(&self) -> Option<&str> {
         let reads_others = self.origins.iter().find_map(|origin| match origin {
             Origin::Computed { formula, replaces } => {
@@ -139,7 +140,7 @@ impl Shape {
         formula.map(|formula| formula.key.as_str()).or(extra_key)
     }
 
-    /// With `keep_deleted`, the value of [`DELETED_AT`] for a row that is marked at `micros` since 1970 UTC.
+    /// With `keep_deleted`, the value of [`DELETED_AT`] for a row that is marked as deleted at `micros` since 1970 UTC.
     pub(crate) fn mark(&self, micros: u64) -> Option<String> {
         self.keep_deleted.as_ref().and_then(|_| deletion_mark(&self.settings, micros))
     }

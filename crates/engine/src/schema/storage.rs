@@ -7,7 +7,7 @@ use millstream_wire::{Connection, Error, Flavor};
 use crate::schema::ident::{quoted, text_literal};
 use crate::text;
 
-/// The speeds that an estimate assumes for reading a table over the network into a file.
+/// The assumed speeds of copying a table over the network into a file, for estimating the lock duration.
 const ROWS_PER_SECOND: u64 = 300_000;
 const BYTES_PER_SECOND: u64 = 50 << 20;
 
@@ -48,7 +48,7 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// `None` if the table does not exist.
+    /// Reads a table's engine and size; `None` if the table does not exist.
     pub(crate) async fn read(connection: &mut Connection, database: &str, table: &str) -> Result<Option<Self>, Error> {
         if connection.version().is_at_least(Flavor::MySql, (8, 0, 3)) {
             connection.execute("SET SESSION information_schema_stats_expiry = 0").await?;

@@ -6,10 +6,10 @@ use millstream_wire::{Connection, Error};
 use crate::config::column_names;
 use crate::schema::ident::quoted;
 
-/// Stands for the index of a trusted key. No real index has this name.
+/// The placeholder index name for a key chosen with `trust_key`. No real index has this name.
 pub(crate) const NO_INDEX: &str = "";
 
-/// Whether a table with this key index has a trusted key.
+/// Whether `index` is the placeholder for a key chosen with `trust_key`.
 pub(crate) fn is_trusted(index: Option<&str>) -> bool {
     index == Some(NO_INDEX)
 }

@@ -65,7 +65,7 @@ impl Period {
         Ok(())
     }
 
-    /// Whether an index has this column only because the server adds it to every unique one.
+    /// Whether `column` is the ROW END column, which the server appends to every unique index.
     pub(crate) fn ends_with(&self, column: Option<&str>) -> bool {
         self.end.is_some() && self.end.as_deref() == column
     }

@@ -57,12 +57,12 @@ pub(crate) enum Clause {
 }
 
 impl AlterTable {
-    /// Whether it drops, truncates or exchanges a partition.
+    /// Whether the statement drops, truncates or exchanges a partition.
     pub(crate) fn loses_partition(&self) -> bool {
         matches!(self.clauses.last(), Some(Clause::DropsPartitionRows | Clause::Exchanges(_)))
     }
 
-    /// The old and the new name of each column that it renames.
+    /// The old and the new name of each column that the statement renames.
     pub(crate) fn column_renames(&self) -> Vec<(&str, &str)> {
         let names = self.clauses.iter().filter_map(|clause| match clause {
             Clause::Names { column, to, .. } => Some((&**column, &**to)),
@@ -84,12 +84,12 @@ impl AlterTable {
         named.reduce(|a, b| Collating { charset: b.charset.or(a.charset), collation: b.collation.or(a.collation), ..b })
     }
 
-    /// The table's new name, if it gets one.
+    /// The table's new name, if the statement renames it.
     pub(crate) fn renamed(&self) -> Option<&TableName> {
         self.clauses.iter().find_map(|clause| if let Clause::Renames(name) = clause { Some(name) } else { None })
     }
 
-    /// Tables that rows come from, or go to.
+    /// The other tables named in `EXCHANGE PARTITION`, `CONVERT PARTITION` or `CONVERT TABLE`.
     pub(crate) fn others(&self) -> impl Iterator<Item = &TableName> {
         self.clauses.iter().filter_map(|clause| if let Clause::Exchanges(name) = clause { Some(name) } else { None })
     }
@@ -187,7 +187,8 @@ fn partitions(c: &mut Cursor<'_>) -> Option<Option<Clause>> {
     } else if HARMLESS.iter().any(|word| c.take_all(&[word, "PARTITION"])) {
         CHECKED
     } else if c.take_all(&["REORGANIZE", "PARTITION"]) {
-        // Ranges must cover the old ones. A row that no new list contains is deleted without a warning.
+        // New RANGE partitions must cover the old ones, but a row that matches no new LIST partition is silently
+        // deleted.
         if has_value_list(c.clone()) { Clause::Changes } else { CHECKED }
     } else if c.take_all(&["EXCHANGE", "PARTITION"]) {
         c.name()?;

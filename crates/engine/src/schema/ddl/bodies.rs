@@ -15,17 +15,17 @@ const MAX_OBJECTS: usize = 1000;
 /// The direct and indirect effects of a write.
 #[derive(Debug, Default)]
 pub(crate) struct Followed {
-    /// Captured tables that it writes to.
+    /// The captured tables that the statement writes to.
     pub(crate) written: Vec<Name>,
     /// The catalog information that is still needed.
     pub(crate) ask: Question,
-    /// The databases named in the visible bodies.
+    /// The databases named in the trigger and routine bodies that the user can read.
     pub(crate) named: Vec<String>,
     /// The databases underlying views whose definition is hidden.
     pub(crate) views: Vec<String>,
     /// Whether a view was reached whose underlying databases are unknown.
     pub(crate) any_view: bool,
-    /// A table whose triggers, or a routine whose body, is hidden.
+    /// A table with triggers that the user cannot read, or a routine whose body the user cannot read.
     pub(crate) unseen: Option<Name>,
 }
 

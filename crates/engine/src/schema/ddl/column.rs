@@ -4,7 +4,7 @@ use crate::schema::ddl::cursor::{Cursor, at_clause_end, word_or_text};
 use crate::schema::ddl::literal::{Literal, literal};
 use crate::schema::ddl::token::Token;
 
-/// `name type attributes position`.
+/// A parsed column definition: name, type, attributes and position.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Definition {
     pub(crate) name: String,
@@ -14,19 +14,19 @@ pub(crate) struct Definition {
     pub(crate) args: Vec<String>,
     pub(crate) unsigned: bool,
     pub(crate) zerofill: bool,
-    /// What NULL and NOT NULL say, or what another attribute implies.
+    /// The nullability, if it is declared or another attribute implies it.
     pub(crate) nullable: Option<bool>,
     pub(crate) collating: Collating,
     /// `AUTO_INCREMENT`, which replaces zeros and NULLs with generated values.
     pub(crate) numbered: bool,
     pub(crate) default: Literal,
-    /// It has a constraint that rows may violate.
+    /// Whether the column has a constraint that existing rows may violate.
     pub(crate) unique: bool,
-    /// It becomes the primary key.
+    /// Whether the column is declared as the primary key.
     pub(crate) primary: bool,
     pub(crate) generated: bool,
     pub(crate) place: Option<Place>,
-    /// It has a part that is not understood.
+    /// Whether the definition contains syntax that the parser does not support.
     pub(crate) other: bool,
 }
 
@@ -61,7 +61,7 @@ pub(crate) enum Place {
     After(String),
 }
 
-/// Parses what follows a column's name. `inside`: the definition is part of a list in brackets.
+/// Parses what follows a column's name. `inside` means that the definition is in a parenthesized list.
 pub(crate) fn definition(c: &mut Cursor<'_>, name: String, inside: bool) -> Option<Definition> {
     let at_clause_end = |c: &Cursor<'_>| at_clause_end(c) || inside && c.is_symbol(b')');
     let mut d = Definition { name, ..Definition::default() };

@@ -63,7 +63,7 @@ impl<'a> Cursor<'a> {
         is
     }
 
-    /// Takes these words one after the other, or none of them.
+    /// Consumes this sequence of words, or nothing if it does not match in full.
     pub(crate) fn take_all(&mut self, words: &[&str]) -> bool {
         let mut ahead = self.clone();
         let all = words.iter().all(|word| ahead.take(word));
@@ -73,7 +73,7 @@ impl<'a> Cursor<'a> {
         all
     }
 
-    /// Takes these words one after the other, or fails.
+    /// Consumes this sequence of words; `None` if it does not match.
     pub(crate) fn all(&mut self, words: &[&str]) -> Option<()> {
         self.take_all(words).then_some(())
     }

@@ -109,8 +109,8 @@ enum Verb {
 }
 
 impl Verb {
-    /// Recognizes a keyword that starts a write. It does not in `ON UPDATE`, `FOR UPDATE`, `KEY UPDATE`, `AFTER DELETE`
-    /// or a name.
+    /// Recognizes a keyword that starts a write statement. Keywords in `ON UPDATE`, `FOR UPDATE`, `KEY UPDATE`,
+    /// `AFTER DELETE` or a qualified name do not count.
     fn of(word: &[u8], before: Option<&Token<'_>>) -> Option<Self> {
         const VERBS: [(&[u8], Verb); 7] = [
             (b"INSERT", Verb::Insert),
@@ -301,7 +301,7 @@ fn update(c: &mut Cursor<'_>, found: &mut Writes) -> Option<()> {
                 }
             }
         }
-        // The value, up to the next column.
+        // Skip the assigned value, up to the next assignment.
         while !c.take_symbol(b',') {
             if c.peek().is_none() || c.is_symbol(b';') || c.is_any(&["WHERE", "ORDER", "LIMIT", "RETURNING"]) {
                 return Some(());

@@ -30,11 +30,12 @@ pub(crate) struct Evolution {
     pub(crate) catalog: Option<FromCatalog>,
     /// The table's default collation, if the statement changes it; 0 if the new one is not known.
     pub(crate) collation: Option<u16>,
-    /// The ordinals of the `TINYINT(1)` columns, where the statement predicts the columns.
+    /// The ordinals of the `TINYINT(1)` columns, if the columns were predicted from the statement.
     pub(crate) booleans: Option<Vec<usize>>,
     /// The declared number format of each column, if the columns are predicted.
     pub(crate) formats: Vec<Declared>,
-    /// A copy has replaced the table. The binlog does not prove that it has the same rows.
+    /// Whether an online migration replaced the table with a copy. The binlog does not prove that the copy has the same
+    /// rows.
     pub(crate) copied: bool,
 }
 
@@ -67,7 +68,7 @@ pub(crate) struct FromCatalog {
 }
 
 impl Evolution {
-    /// An evolution that affects only rows.
+    /// Describes a statement that affects rows but leaves the schema unchanged.
     pub(crate) fn of_rows(schema: &TableSchema, rows: Rows) -> Self {
         let columns = schema.columns.len();
         let (was, defaults) = ((0..columns).map(Some).collect(), vec![None; columns]);
@@ -85,7 +86,8 @@ impl Evolution {
         }
     }
 
-    /// An evolution to the catalog's definition `now`. Columns are matched by name, after the renames in `clauses`.
+    /// Describes the change from `known` to the catalog's definition `now`. Columns are matched by name, after the
+    /// renames in `clauses`.
     pub(crate) fn seen(known: &Known<'_>, now: &Seen, clauses: &[Clause], rows: Rows) -> Self {
         let names: Vec<Option<&str>> = known.schema.columns.iter().map(|c| name_after(&c.name, clauses)).collect();
         let was = |now: &Column| names.iter().position(|name| name.is_some_and(|name| same(name, &now.name)));
@@ -118,7 +120,7 @@ impl Evolution {
         self.schema.columns.iter().zip(&self.was).any(|(now, was)| had(now).is_some_and(|i| Some(i) != *was))
     }
 
-    /// Whether values of a column that were unequal may be equal now, so that a unique index takes only one of them.
+    /// Whether distinct values in a column may have become equal, and would then collide in a unique index.
     pub(crate) fn merges_values(&self, before: &TableSchema) -> bool {
         self.pairs(before)
             .any(|(was, now)| was.collation != now.collation || !preserves_values(was, now, Conversion::LENIENT))
@@ -162,7 +164,7 @@ pub(crate) fn keeps_values(
 ) -> bool {
     let Some(was) = known.schema.columns.get(ordinal) else { return false };
     let is_numbered = d.numbered && (was.nullable || known.defaults.get(ordinal) != Some(&ColumnDefault::Unknown));
-    // The stored schema does not say whether these were UNSIGNED before. Negative values become 0.
+    // The stored schema does not record UNSIGNED for these types, so it may be new. Negative values then become 0.
     let is_clamped = d.unsigned
         && !how.strict
         && matches!(now.ty, ColumnType::Decimal { .. } | ColumnType::Float | ColumnType::Double);
@@ -188,7 +190,7 @@ struct Item {
     format: Declared,
 }
 
-/// A table while the clauses are applied to it.
+/// The working copy of a table definition to which the ALTER clauses are applied.
 struct Table<'a> {
     known: &'a Known<'a>,
     resolver: Resolver<'a>,
@@ -222,7 +224,8 @@ impl Table<'_> {
         self.rows = if in_key || self.rows == Rows::Other { Rows::Other } else { Rows::Changed };
     }
 
-    /// The column at `ordinal` becomes `now`. `kept`: its own values are preserved.
+    /// Records how redefining the column at `ordinal` as `now` affects rows. `kept` means that the column's own values
+    /// are preserved, though generated columns may still change.
     fn redefined(&mut self, (ordinal, before): (usize, &Column), now: &Column, kept: bool) {
         if !kept {
             self.values_change(Some(ordinal));
@@ -233,7 +236,7 @@ impl Table<'_> {
         }
     }
 
-    /// Keeps a column that is not dropped, unless it moves to another position.
+    /// Copies a surviving column into the new definition. A column that changes its position is inserted later instead.
     fn carry_over(&mut self, ordinal: usize, before: &Column, alter: &AlterTable) -> Option<()> {
         let is = |name: &String| same(name, &before.name);
         let is_boolean = booleans(self.known.defaults).contains(&ordinal);
@@ -337,7 +340,7 @@ impl Table<'_> {
         let item = self.items.iter_mut().find(|item| same(&item.column.name, name))?;
         item.default = Some(default.stored(&item.column, &self.resolver.session));
         if item.was.is_none() {
-            // Which of its two defaults the rows get depends on the server.
+            // The statement gives the new column two defaults. Which one existing rows receive depends on the server.
             self.values_change(None);
         }
         Some(())
@@ -385,7 +388,7 @@ impl Table<'_> {
             None if loses => return None,
             None => kept?,
         };
-        // Nothing makes the columns of a trusted key NOT NULL.
+        // No index enforces a key chosen with `trust_key`, so its columns may stay nullable.
         for i in key.iter().filter(|_| !crate::schema::trusted_key::is_trusted(known.index)) {
             let column = &mut self.items.get_mut(*i)?.column;
             if known.index.is_some() && column.nullable {

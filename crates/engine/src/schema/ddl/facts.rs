@@ -35,7 +35,7 @@ pub(crate) struct Question {
     pub(crate) routines: BTreeSet<Name>,
     /// Tables whose current definition is needed.
     pub(crate) definitions: BTreeSet<Name>,
-    /// The position from which those definitions must fit the rows.
+    /// The binlog position from which row events must match the requested definitions.
     pub(crate) at: Option<Position>,
 }
 
@@ -46,7 +46,7 @@ pub(crate) struct Facts {
     pub(crate) tables: BTreeMap<Name, bool>,
     /// Collation ids by name. The name of a character set gives its default collation.
     pub(crate) collations: BTreeMap<String, u16>,
-    /// A TIMESTAMP is NOT NULL unless it says otherwise (`explicit_defaults_for_timestamp` is off).
+    /// Whether TIMESTAMP columns are NOT NULL by default (`explicit_defaults_for_timestamp` is off).
     pub(crate) implicit_timestamps: bool,
     /// The time zone SYSTEM is UTC.
     pub(crate) system_is_utc: bool,
@@ -56,7 +56,7 @@ pub(crate) struct Facts {
     pub(crate) definitions: BTreeMap<Name, Option<Definition>>,
 }
 
-/// A table as the catalog has it.
+/// A table's current definition in the source's catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Definition {
     pub(crate) schema: TableSchema,
@@ -84,7 +84,7 @@ impl Facts {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Object {
     pub(crate) view: Option<View>,
-    /// The bodies of its triggers; `None`: the account may not see them.
+    /// The bodies of the table's triggers; `None` if the user lacks the privilege to read them.
     pub(crate) triggers: Option<Vec<String>>,
     /// The child tables of cascading foreign keys.
     pub(crate) children: Vec<Name>,
@@ -92,9 +92,9 @@ pub(crate) struct Object {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct View {
-    /// Its SELECT; `None`: the account may not see it.
+    /// The view's SELECT statement; `None` if the user lacks the privilege to read it.
     pub(crate) text: Option<String>,
-    /// The databases of its columns, if the server reports them.
+    /// The databases that the view's columns come from, if the server reports them.
     pub(crate) databases: Vec<String>,
 }
 
@@ -103,7 +103,7 @@ pub(crate) struct View {
 pub(crate) enum Routine {
     /// No such stored routine exists, so the call is to a built-in function.
     Missing,
-    /// The account may not see its body.
+    /// The user lacks the privilege to read the routine's body.
     Hidden,
     Body(String),
 }

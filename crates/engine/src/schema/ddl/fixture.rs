@@ -8,7 +8,7 @@ use crate::schema::ddl::facts::{Facts, Known};
 use crate::schema::ddl::judge::Tables;
 use crate::schema::default::ColumnDefault;
 
-/// `shop.orders`, `shop.users`, whose rows are matched by a unique index, and `shop.log`.
+/// The tables `shop.orders`, `shop.users` and `shop.log`. The key of `shop.users` is a unique index.
 pub(super) struct Shop {
     tables: Vec<(TableSchema, Option<&'static str>, Vec<ColumnDefault>)>,
 }
@@ -68,7 +68,7 @@ impl Tables for Shop {
     }
 }
 
-/// The catalog, in which `users` is gone.
+/// A sample catalog in which `users` no longer exists.
 pub(super) fn catalog() -> Facts {
     let name = |table: &str| ("shop".to_owned(), table.to_owned());
     let tables = ["orders", "users", "log"].map(|table| (name(table), table != "users")).into();

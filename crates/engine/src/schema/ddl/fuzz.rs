@@ -12,7 +12,7 @@ use crate::schema::default::{ColumnDefault, DefaultRow};
 use crate::schema::exact::labels;
 use crate::schema::migration::Migrations;
 
-/// One byte that selects the server and its SQL mode, and a statement.
+/// Fuzzes the DDL parser. The first byte selects the server flavor and SQL mode, and the rest is the statement.
 pub fn statement(data: &[u8]) {
     let Some((flags, sql)) = data.split_first() else { return };
     // REAL_AS_FLOAT, ANSI_QUOTES, ORACLE, NO_BACKSLASH_ESCAPES, strict, PAD_CHAR_TO_FULL_LENGTH, EMPTY_STRING_IS_NULL.
@@ -41,7 +41,7 @@ pub(super) fn check_statement(sql: &[u8], session: Session<'_>) -> bool {
     predicted
 }
 
-/// Whether a prediction is one that the rest of the engine can rely on.
+/// Whether a predicted schema satisfies the invariants that the engine relies on.
 fn is_sound(e: &Evolution, shop: &Shop) -> bool {
     let before = shop.find(&e.schema.database, &e.schema.table).unwrap().schema;
     let origins: Vec<&usize> = e.was.iter().flatten().collect();
@@ -55,7 +55,8 @@ fn is_sound(e: &Evolution, shop: &Shop) -> bool {
         && (e.rows != Rows::Same || (0..e.was.len()).all(is_known))
 }
 
-/// `DATA_TYPE`, `COLUMN_TYPE`, `COLUMN_DEFAULT` and `EXTRA` of `information_schema.COLUMNS`, separated by tabs.
+/// Fuzzes the parsing of an `information_schema.COLUMNS` row. The input is `DATA_TYPE`, `COLUMN_TYPE`, `COLUMN_DEFAULT`
+/// and `EXTRA`, separated by tabs.
 pub fn column(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let mut fields = text.split('\t');

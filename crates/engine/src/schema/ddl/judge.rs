@@ -41,7 +41,7 @@ pub(crate) enum Certainty {
 /// A statement's text and the context needed to interpret it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Context<'a> {
-    /// Its text, in UTF-8 as far as its character set is known.
+    /// The statement's text, converted to UTF-8 if its character set is known.
     pub(crate) sql: &'a [u8],
     pub(crate) session: Session<'a>,
     /// The session's database.
@@ -66,11 +66,11 @@ pub(crate) struct Effect {
     pub(crate) rule: SkipRule,
     /// The tables whose targets no longer match the source.
     pub(crate) impacts: Vec<TableImpact>,
-    /// A table of which only defaults change.
+    /// The table's new definition, if the statement changes only defaults.
     pub(crate) defaults: Option<Box<Evolution>>,
     /// Possible writes by triggers or routines that cannot be inspected.
     pub(crate) unseen: Option<Unseen>,
-    /// The tables whose rows it changes without row events, whether or not they are captured.
+    /// The tables whose rows the statement changes without row events, whether or not they are captured.
     pub(crate) written: Vec<Name>,
 }
 
@@ -110,7 +110,7 @@ impl Follow {
 pub(crate) struct Unseen {
     /// The table with the triggers, or the routine.
     pub(crate) of: Name,
-    /// The captured tables that they could write to.
+    /// The captured tables that the triggers or the routine could write to.
     pub(crate) may: Vec<Name>,
 }
 
@@ -133,7 +133,7 @@ pub(crate) fn judge(statement: &Statement, c: &Context<'_>, tables: &dyn Tables)
 enum Altered {
     /// Nothing, or only column defaults.
     Defaults(Box<Evolution>),
-    /// Columns, key or rows, with a description.
+    /// The columns, key or rows change. The string describes the change for messages.
     Table(String, Follow),
 }
 
@@ -325,7 +325,7 @@ impl<'a> Judge<'a> {
         Altered::Table(key.unwrap_or_else(|| of_captured("ALTER TABLE", known)), follow)
     }
 
-    /// How targets follow an ALTER TABLE that changes columns or rows.
+    /// Decides how an ALTER TABLE that changes columns or rows is applied to the targets.
     fn follow(&mut self, known: Known<'_>, alter: &AlterTable, resolver: Resolver<'_>) -> Follow {
         // Only options such as ALGORITHM can precede a partition operation.
         match alter.clauses.last() {
@@ -362,11 +362,12 @@ impl<'a> Judge<'a> {
         Some(of)
     }
 
-    /// The one ALTER TABLE by which a copy differs from its table.
+    /// Returns the ALTER TABLE that was applied to a shadow table, if that single statement explains how it differs
+    /// from the original.
     fn alter_of_copy(&self, copy: &Name) -> Option<(AlterTable, Session<'static>)> {
         let mariadb = self.c.session.mariadb;
         let read = |(sql, mode): (&str, u64)| match crate::schema::ddl::read(sql.as_bytes(), mode, mariadb) {
-            // The tools skip rows that violate a constraint, as IGNORE does.
+            // Online migration tools skip rows that violate a constraint, as IGNORE does.
             Statement::Alter(alter) => Some((AlterTable { ignore: true, ..alter }, Session::with_mode(mode, mariadb))),
             _ => None,
         };
@@ -519,7 +520,8 @@ fn same_column(
     .then_some(default)
 }
 
-/// The tools copy columns by name, and recognize only some ways to rename one. A renamed column must be read again.
+/// Records that an online migration copied the table. The tools copy columns by name and recognize only some forms of
+/// rename, so the rows must be read again if a column was renamed.
 fn mark_as_copied(evolution: &mut Evolution, known: Known<'_>) {
     let renames = evolution.pairs(known.schema).any(|(was, now)| was.name != now.name);
     if evolution.rows == Rows::Same && (renames || evolution.reuses_a_name(known.schema)) {

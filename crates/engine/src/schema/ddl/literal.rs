@@ -51,7 +51,7 @@ pub(crate) fn literal(c: &mut Cursor<'_>) -> Option<Literal> {
     Some(if minus { Literal::Other } else { found })
 }
 
-/// A number. The tokenizer splits it at a point and at the sign of an exponent.
+/// Parses a number. The tokenizer splits it at a point and at the sign of an exponent.
 fn number(c: &mut Cursor<'_>, minus: bool) -> Literal {
     let part = |c: &mut Cursor<'_>| match c.peek() {
         Some(Token::Word(digits @ [b'0'..=b'9', ..])) => {
@@ -74,7 +74,7 @@ fn number(c: &mut Cursor<'_>, minus: bool) -> Literal {
     if is_plain { Literal::Number(format!("{}{digits}", if minus { "-" } else { "" })) } else { Literal::Other }
 }
 
-/// Adjacent strings, which the server joins.
+/// Parses adjacent string literals, which the server concatenates.
 fn text(c: &mut Cursor<'_>) -> Literal {
     // `0x31` is 49 in a numeric column and '1' in a text column.
     let (hexadecimal, mut bytes) = (c.is_hexadecimal(), Vec::new());
@@ -85,7 +85,7 @@ fn text(c: &mut Cursor<'_>) -> Literal {
     String::from_utf8(bytes).ok().filter(|_| !hexadecimal).map_or(Literal::Other, Literal::Text)
 }
 
-/// A keyword, a function call, or a string with a prefix.
+/// Parses a keyword, a function call, or a string with a prefix such as `_utf8`.
 fn word(c: &mut Cursor<'_>) -> Option<Literal> {
     let word = c.name()?.to_ascii_lowercase();
     c.skip_brackets()?;
@@ -95,7 +95,7 @@ fn word(c: &mut Cursor<'_>) -> Option<Literal> {
         ("true", None) => Literal::Number("1".to_owned()),
         ("false", None) => Literal::Number("0".to_owned()),
         ("b", Some(Literal::Text(digits))) => u64::from_str_radix(&digits, 2).map_or(Literal::Other, Literal::Bits),
-        // Other bytes would be read in the character set of the prefix, not in that of the client.
+        // Non-ASCII bytes would be interpreted in the introducer's character set rather than the client's.
         ("n" | "_utf8" | "_utf8mb3" | "_utf8mb4" | "_latin1" | "_ascii", Some(Literal::Text(text)))
             if text.is_ascii() =>
         {

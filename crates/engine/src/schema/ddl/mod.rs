@@ -50,7 +50,7 @@ pub struct TableName {
 }
 
 impl TableName {
-    /// Its database and name, in a session whose database is `default`.
+    /// Returns (database, table), using the database `default` for an unqualified name.
     pub(crate) fn in_database(&self, default: &str) -> Name {
         (self.database.as_deref().unwrap_or(default).to_owned(), self.table.clone())
     }
@@ -224,7 +224,7 @@ pub(crate) fn read(sql: &[u8], sql_mode: u64, mariadb: bool) -> Statement {
     parse::statement(token::Tokens::new(sql, sql_mode, mariadb)).unwrap_or(Statement::Unknown)
 }
 
-/// The savepoint that a SAVEPOINT or ROLLBACK TO statement names, and whether it is the latter.
+/// Returns the savepoint name in a SAVEPOINT or ROLLBACK TO statement, and `true` for ROLLBACK TO.
 pub(crate) fn savepoint(sql: &[u8], sql_mode: u64) -> Option<(String, bool)> {
     let mut tokens = token::Tokens::new(sql, sql_mode, false);
     let token::Token::Word(verb) = tokens.next()? else { return None };
@@ -239,7 +239,7 @@ pub(crate) fn savepoint(sql: &[u8], sql_mode: u64) -> Option<(String, bool)> {
 
 /// The start of a statement, for messages. Secrets are redacted, and so are possible row values unless `values` is set.
 pub(crate) fn excerpt(statement: &Statement, c: &Context<'_>, values: bool) -> String {
-    /// Characters that a message shows.
+    /// The maximum number of characters shown in a message.
     const SHOWN: usize = 300;
     let tokens = c.tokens();
     let has_values = match statement {

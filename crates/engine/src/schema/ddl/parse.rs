@@ -45,7 +45,7 @@ pub(crate) fn union_members(sql: &[u8], sql_mode: u64) -> Option<Vec<TableName>>
 }
 
 impl Statement {
-    /// The old and new names of the tables that it renames, in order.
+    /// The old and new names of the tables that the statement renames, in order.
     pub(crate) fn renames(&self) -> Vec<(&TableName, &TableName)> {
         match self {
             Self::Rename(pairs) => pairs.iter().map(|(from, to)| (from, to)).collect(),
@@ -54,7 +54,8 @@ impl Statement {
         }
     }
 
-    /// Each table that passes its rows or its definition to another name, with that name, in order.
+    /// The (from, to) table pairs between which the statement transfers rows or a definition, in order: renames,
+    /// `CREATE TABLE … LIKE` and partition exchanges.
     pub(crate) fn derivations(&self) -> Vec<(&TableName, &TableName)> {
         let mut pairs = self.renames();
         match self {
@@ -67,7 +68,7 @@ impl Statement {
         pairs
     }
 
-    /// The tables that a DDL makes, drops or renames, or whose columns or rows it may change.
+    /// The tables that the statement creates, drops or renames, or whose columns or rows it may change.
     pub(crate) fn changed_tables(&self) -> Vec<&TableName> {
         match self {
             Self::Create { table, .. } | Self::Truncate(table) => vec![table],

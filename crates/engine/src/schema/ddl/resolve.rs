@@ -67,7 +67,7 @@ impl<'a> Resolver<'a> {
             None => Charset::from_collation(self.table_collation?),
         };
         match (&named.charset, &named.collation) {
-            // MariaDB has collation names that fit several character sets.
+            // MariaDB has collation names that are shared by several character sets.
             (_, Some(name)) => by_name(name).or_else(|| by_name(&format!("{}_{name}", charset()?))),
             _ if named.binary && charset()? != Charset::Binary => by_name(&format!("{}_bin", charset()?)),
             (Some(name), None) => self.session.default_collation(charset()?).or_else(|| by_name(name)),
@@ -104,7 +104,7 @@ impl<'a> Resolver<'a> {
         Some((column, default))
     }
 
-    /// A type that has no character set, and no length that depends on one.
+    /// Resolves a type that does not depend on a character set; `None` for other types.
     fn plain_type(&self, d: &Definition) -> Option<ColumnType> {
         let number = |i: usize, default: u8| d.args.get(i).map_or(Some(default), |text| text.parse().ok());
         let unsigned = d.unsigned;
@@ -136,14 +136,15 @@ impl<'a> Resolver<'a> {
         })
     }
 
-    /// The collation of a column that is defined in the same statement as CONVERT TO, which overrides what it names.
+    /// The collation for a column defined in a statement with CONVERT TO. That clause overrides the column's declared
+    /// collation.
     fn converted_definition(&self, d: &Definition) -> Option<u16> {
         let to = self.converted()?;
         let own = self.collation(&d.collating)?;
         let charset = Charset::from_collation(to)?;
         match own {
             BINARY => Some(BINARY),
-            // Some servers enlarge such a TEXT, and others do not.
+            // Only some servers widen a TEXT column whose declared character set is overridden.
             _ if d.ty.ends_with("text") && Charset::from_collation(own) != Some(charset) => None,
             _ if d.collating.binary => self.facts.collations.get(&format!("{charset}_bin")).copied(),
             _ => Some(to),
@@ -205,7 +206,7 @@ impl Definition {
         format::of_type(&self.ty, &Vec::from_iter(self.args.iter().take(2).map(String::as_str)), self.zerofill)
     }
 
-    /// Whether the catalog shows it as `tinyint(1)`.
+    /// Whether the catalog shows the column's type as `tinyint(1)`.
     pub(crate) fn is_boolean(&self) -> bool {
         match self.ty.as_str() {
             "bool" | "boolean" => true,
@@ -214,7 +215,7 @@ impl Definition {
         }
     }
 
-    /// Whether it is a FLOAT or DOUBLE with a number of digits, to which values are rounded.
+    /// Whether the type is `FLOAT(M,D)` or `DOUBLE(M,D)`, which rounds the stored values.
     pub(crate) fn rounds(&self) -> bool {
         self.args.len() == 2 && (self.ty.starts_with("float") || ["double", "real"].contains(&self.ty.as_str()))
     }

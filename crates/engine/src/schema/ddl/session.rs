@@ -37,7 +37,7 @@ impl Writer {
 pub(crate) struct Session<'a> {
     pub(crate) sql_mode: u64,
     pub(crate) mariadb: bool,
-    /// Whether a TIMESTAMP is NOT NULL unless it says otherwise. `None`: the event does not say.
+    /// Whether TIMESTAMP columns are NOT NULL by default; `None` if the event does not record this setting.
     pub(crate) implicit_timestamps: Option<bool>,
     /// The character set of the statement's text; `Binary` if the text could not be decoded.
     client: Charset,
@@ -102,7 +102,7 @@ impl<'a> Session<'a> {
     /// Whether a string literal reaches a column of this character set unchanged.
     pub(crate) fn preserves(&self, literal: &str, column: Charset) -> bool {
         let is_bytes = |charset: Charset| charset == Charset::Binary;
-        // Bytes are not converted, so they must mean the same on both sides.
+        // The server does not convert to or from `binary`, so the other character set must be ASCII-compatible.
         let is_reinterpreted = is_bytes(column) && !is_bytes(self.connection) && !self.connection.has_ascii()
             || is_bytes(self.connection) && !is_bytes(column) && !column.has_ascii();
         !is_reinterpreted && [self.client, self.connection, column].iter().all(|charset| can_store(*charset, literal))
@@ -123,7 +123,7 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// Whether the statement used no time zone that may have daylight saving time.
+    /// Whether daylight saving time cannot affect the statement: it used UTC, a fixed offset or no time zone.
     pub(crate) fn has_fixed_zone(&self, system_is_utc: bool) -> bool {
         match self.status.and_then(|status| status.time_zone()) {
             None | Some([b'+' | b'-', ..] | b"UTC") => true,

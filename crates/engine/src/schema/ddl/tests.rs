@@ -378,7 +378,7 @@ fn harmless_alters_are_distinguished_from_table_changes() {
         ("ALTER TABLE log ADD INDEX (email) /*M!100100 , DROP COLUMN email */", true, "log"),
         ("ALTER TABLE log ADD INDEX (email) /*M!100100 , DROP COLUMN email */", false, "-"),
         ("ALTER TABLE log ADD INDEX (email) /*!100100 , DROP COLUMN email */", true, "log"),
-        // Indexes by which rows are matched, and those of other tables.
+        // Changes to an index that is used as a table's key, and to indexes on other tables.
         ("ALTER TABLE users DROP INDEX email_key", false, "users"),
         ("ALTER TABLE users RENAME KEY EMAIL_KEY TO x", false, "users"),
         ("ALTER TABLE users ALTER INDEX email_key IGNORED", true, "users"),
@@ -637,7 +637,7 @@ fn schema_after_an_alter_is_predicted() {
         ("ADD x ENUM('ł') CHARSET latin1", 0, "Renew"),
         ("ADD x ENUM(0x61)", STRICT, "Renew"),
         ("ADD x VARCHAR(20000)", 0, "Renew"),
-        // Defaults that servers read in their own ways.
+        // Defaults whose interpretation differs between servers.
         ("ADD x ENUM('0','1') DEFAULT 1", STRICT, "x ENUM('0','1') = Unknown; !"),
         ("ADD x ENUM('a','A') DEFAULT 'A'", 0, "x ENUM('a','A') = Unknown; !"),
         ("ADD x CHAR(9) DEFAULT 1.5e-3 NOT NULL", STRICT, "x CHAR of 36 bytes NOT NULL = Unknown; !"),

@@ -134,7 +134,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// The first `most` bytes or so of what is left, without comments and with `?` for every string and number.
+    /// Returns about `most` bytes of the remaining input, without comments and with `?` for every string and number.
     pub(crate) fn without_literals(mut self, most: usize) -> Vec<u8> {
         let mut out = Vec::new();
         while out.len() < most {

@@ -21,7 +21,7 @@ pub(crate) struct Conversion {
 impl Conversion {
     /// The settings under which the fewest values are preserved.
     pub(crate) const WORST: Self = Self { strict: false, pads_char: true, fixed_zone: false };
-    /// A copy that silently adjusts values that do not fit.
+    /// The settings for a table copy that silently adjusts out-of-range values.
     pub(crate) const LENIENT: Self = Self { strict: false, pads_char: false, fixed_zone: true };
 }
 
@@ -56,8 +56,9 @@ pub(crate) fn preserves_values(was: &Column, now: &Column, how: Conversion) -> b
     }
 }
 
-/// Whether a generated column computes the same values from this column as before, given that its values are
-/// preserved. `from_text`: some generated column is a string, so it may show the column's ZEROFILL, which is not tracked.
+/// Whether a generated column computes the same values from this column as before, given that its values are preserved.
+/// `from_text` means that a generated column is a string, and may therefore contain ZEROFILL padding, which is not
+/// tracked here.
 pub(crate) fn reads_the_same(was: &Column, now: &Column, from_text: bool) -> bool {
     use ColumnType as T;
     if let (Some(a), Some(b)) = (integer(&was.ty), integer(&now.ty)) {
@@ -92,13 +93,13 @@ const fn integer(ty: &ColumnType) -> Option<Integer> {
 /// it in the new collation.
 fn keeps_labels((was, old): (&Column, &[String]), (now, new): (&Column, &[String]), how: Conversion) -> bool {
     let is_extended = was.collation == now.collation && new.starts_with(old);
-    // An empty label cannot be told from "no label" by its text.
+    // An empty label has the same text as a value without any label.
     let is_unambiguous = (how.strict || are_distinct(new)) && !new.contains(&String::new());
     is_extended && (old.len() == new.len() || is_unambiguous)
         || is_unambiguous && has_characters(was.charset, now.charset) && old.iter().all(|label| new.contains(label))
 }
 
-/// Whether `now` has every character of `was`.
+/// Whether the character set `now` can store every character in `was`.
 fn has_characters(was: Charset, now: Charset) -> bool {
     let is_text = was != Charset::Binary;
     was == now || is_text && (now == Charset::Utf8mb4 || now == Charset::Utf8mb3 && was.max_char_bytes() < 4)
@@ -117,8 +118,8 @@ fn bytes(column: &Column) -> u64 {
     }
 }
 
-/// Whether any text of `was` fits into `now`. Strict mode is no guarantee: servers cut trailing spaces, and some cut a
-/// TEXT, without an error.
+/// Whether every value of the text column `was` fits into `now`. Strict mode is no guarantee: servers silently truncate
+/// trailing spaces, and some also truncate TEXT values.
 fn holds_text(was: &Column, now: &Column) -> bool {
     let characters = |column: &Column| match column.ty {
         ColumnType::Text { .. } => bytes(column),
@@ -138,7 +139,8 @@ fn holds_text(was: &Column, now: &Column) -> bool {
 mod tests {
     use super::*;
 
-    /// A type as `name:size:charset`; the size of a text is in bytes, or in bytes of its length.
+    /// Parses `name:size:charset`. For strings, `size` is the maximum byte length, or the size of a TEXT's length
+    /// prefix.
     fn column(text: &str) -> Column {
         let mut parts = text.split(':');
         let (name, size) = (parts.next().unwrap(), parts.next().unwrap());

@@ -21,19 +21,20 @@ use crate::schema::hidden::is_among;
 pub(crate) struct SourceTable<'t> {
     pub(crate) schema: &'t TableSchema,
     pub(crate) defaults: &'t [ColumnDefault],
-    /// The ordinals of the columns that no target gets, ascending.
+    /// The ordinals of the columns that are not replicated to any target, in ascending order.
     pub(crate) excluded: &'t [usize],
     pub(crate) history: &'t ColumnHistory,
-    /// Its snapshot is a full table scan.
+    /// Whether the table's snapshot is a full table scan.
     pub(crate) whole: bool,
 }
 
-/// The entries of `columns` that apply to a table.
+/// The compiled expressions from the `columns` setting that apply to a table.
 #[derive(Default)]
 struct Entries {
     replacing: BTreeMap<usize, Formula>,
     new: Vec<(String, Formula)>,
-    /// Names of columns that may hold the values of a replaced column.
+    /// The columns that may contain a masked column's values, for example after a rename. They must not be loaded in
+    /// clear text.
     secret: Vec<String>,
 }
 
@@ -41,7 +42,7 @@ fn same(a: &str, b: &str) -> bool {
     a.to_lowercase() == b.to_lowercase()
 }
 
-/// One target of a table.
+/// The context for resolving one target's shape settings.
 struct Binder<'b> {
     table: SourceTable<'b>,
     protection: Protection<'b>,
@@ -51,18 +52,18 @@ struct Binder<'b> {
 }
 
 impl<'b> Binder<'b> {
-    /// The ordinal of the column that expressions read for `name`.
+    /// Resolves the column name `name` in an expression to an ordinal.
     fn input(&self, name: &str) -> Result<usize, String> {
         let SourceTable { history, schema, excluded, .. } = self.table;
         let [latest, first] =
             [history.input(name, schema), history.present(name)].map(|column| self.table.find(name, column));
-        // A hidden column must not become readable by taking the name of another one.
+        // A masked or excluded column must not become readable by being renamed to a name that an expression uses.
         let is_excluded = |column: &Result<usize, String>| column.as_ref().is_ok_and(|at| excluded.contains(at));
         let is_hidden = history.is_taken_by_secret(name) || is_excluded(&latest) && !is_excluded(&first);
         if self.dialect.legacy || is_hidden { first } else { latest }
     }
 
-    /// The columns that a setting for `name` covers: the one that has the name, and a retired one that had it.
+    /// The columns to which a setting for `name` applies: the column with that name, and one that was renamed from it.
     fn covered(&self, name: &str) -> [Option<usize>; 2] {
         [self.input(name).ok(), self.table.find(name, self.table.history.present(name)).ok()]
     }
@@ -111,12 +112,14 @@ impl<'b> Binder<'b> {
         expr.map(|expr| self.compile((&rules, &expr), None, true)).transpose()
     }
 
-    /// Earlier releases ignored a route's setting if the table had one.
+    /// Selects the rules to combine: the table's and the route's. The legacy dialect ignores the route's rule if the
+    /// table has one.
     fn adding_up<'r>(&self, rules: impl Iterator<Item = &'r Rule>) -> Vec<&'r Rule> {
         rules.take(if self.dialect.legacy { 1 } else { 2 }).collect()
     }
 
-    /// The table's expression for a column, and the route's applied to its result.
+    /// Compiles a column's mask. If the table and the route have different expressions, the route's is applied to the
+    /// result of the table's.
     fn replacement(&self, rules: &[&Rule], (name, at): (&str, usize)) -> Result<Formula, String> {
         let expr = match rules {
             [Rule { key, .. }, ..] if self.table.schema.key.contains(&at) => {
@@ -157,7 +160,8 @@ impl<'b> Binder<'b> {
             match (column, former) {
                 (Some(at), _) if entries.replacing.contains_key(&at) => {}
                 (Some(at), _) => match self.replacement(&rules, (name, at)) {
-                    // A column of another type has taken the name, and is withheld.
+                    // Another column now has this name, and the mask does not compile for its type. Omit it from the
+                    // target.
                     Err(_) if former.is_some_and(|former| former != at) => entries.secret.push(name.clone()),
                     formula => drop(entries.replacing.insert(at, formula?)),
                 },
@@ -230,10 +234,10 @@ impl SourceTable<'_> {
     }
 }
 
-/// The shape of the target `sink` of a table, or `None` if no section has shape settings for it.
+/// Builds the shape for the target `sink`; `None` if the configuration has no shape settings for that target.
 ///
 /// # Errors
-/// The first setting that does not fit the table, with its key.
+/// Describes the first setting that is invalid for the table, including its configuration key.
 pub(crate) fn bind(
     config: &Config,
     case: NameCase,
@@ -262,7 +266,7 @@ pub(crate) fn bind(
         |why: String| if binder.protection.inherits_any() { format!("{why}. {END_INHERITANCE}") } else { why };
     let Entries { mut replacing, new, secret } = binder.entries().map_err(explained)?;
     let (filter, omitted) = (binder.filter().map_err(explained)?, binder.omitted().map_err(explained)?);
-    // The other settings are not inherited.
+    // The remaining settings are not inherited from other tables, so use only this table's own sections.
     let sections = config.shapes().of_target((&source.database, &source.table), sink, case);
     let mut renames = table.renames(&sections)?;
     let (mut columns, mut origins) = (Vec::new(), Vec::new());

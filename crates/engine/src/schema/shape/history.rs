@@ -1,4 +1,4 @@
-//! Follows the columns that shape settings name through schema changes.
+//! Tracks renames and drops of the columns that shape settings refer to.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,21 +10,21 @@ use crate::config::ShapeSection;
 use crate::schema::hidden::is_among;
 use crate::schema::hidden::{renamed_after, renamed_after_gap};
 
-/// What became of the columns that the configuration names. The keys are those names, in lower case.
+/// The rename history of the columns named in the configuration, keyed by configured name in lower case.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ColumnHistory {
     /// The present name of each column that was renamed.
     renamed: BTreeMap<String, String>,
-    /// For a replaced column, the columns that may hold its values. A target gets none of them in clear text.
+    /// For each masked column, the columns that may contain its values. None of them is loaded in clear text.
     secret: BTreeMap<String, Vec<String>>,
-    /// Columns that the table gets later in the binlog. Their entries apply from then on.
+    /// Configured columns that a later statement in the binlog will add. Their settings apply from then on.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     awaited: BTreeSet<String>,
-    /// For a name that another column has reused after a rename: that column's current name.
+    /// If a column was renamed and a second column reused its name: the second column's current name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     reused: BTreeMap<String, String>,
-    /// The tables whose masks, exclusions and filters it has inherited.
+    /// The tables whose masks, exclusions and filters this table has inherited.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) origins: Origins,
 }
@@ -57,7 +57,7 @@ impl ColumnHistory {
         self.awaited.extend(awaited);
     }
 
-    /// The column that the configuration calls `name` is still called `present`.
+    /// Records that the column configured as `name` is currently called `present`.
     pub(crate) fn alias(&mut self, name: &str, present: &str) {
         self.renamed.insert(name.to_lowercase(), present.to_owned());
     }
@@ -67,7 +67,8 @@ impl ColumnHistory {
         self.renamed.get(&name.to_lowercase()).map_or(name, String::as_str)
     }
 
-    /// The column that expressions read for `name`: the last one that had this name.
+    /// Resolves `name` in an expression to a current column name. After renames, this is the column that was most
+    /// recently called `name`.
     pub(super) fn input<'h>(&'h self, name: &'h str, table: &TableSchema) -> &'h str {
         if has(table, name) {
             name
@@ -76,12 +77,12 @@ impl ColumnHistory {
         }
     }
 
-    /// Whether the column that has this name may have the values of another replaced column.
+    /// Whether the column `name` may contain values that are masked under a different column name.
     pub(super) fn is_taken_by_secret(&self, name: &str) -> bool {
         self.secret.iter().any(|(of, columns)| *of != name.to_lowercase() && is_among(name, columns))
     }
 
-    /// Each configured name with each column that may have its values.
+    /// Returns (configured name, column) for every column that may contain the configured column's values.
     pub(crate) fn successors(&self) -> impl Iterator<Item = (&String, &String)> {
         let secret = self.secret.iter().flat_map(|(name, all)| all.iter().map(move |column| (name, column)));
         self.renamed.iter().chain(&self.reused).chain(secret)
@@ -100,7 +101,7 @@ impl ColumnHistory {
         }
     }
 
-    /// Records that these columns may have the values of the replaced column `name`.
+    /// Records that `columns` may contain values from the masked column `name`.
     pub(crate) fn withhold(&mut self, name: &str, columns: &[String]) {
         if !columns.is_empty() {
             let secret = self.secret.entry(name.to_lowercase()).or_default();
@@ -119,7 +120,7 @@ impl ColumnHistory {
         self.renamed.contains_key(&name.to_lowercase()) || !self.secrets(name).is_empty()
     }
 
-    /// Forgets the names that the configuration no longer has. Returns whether there were any.
+    /// Removes the entries for names that are no longer in the configuration. Returns whether there were any.
     pub(crate) fn prune(&mut self, sections: &[&ShapeSection]) -> bool {
         let (names, before) = (names(sections), self.clone());
         self.renamed.retain(|name, _| names.contains(name));
@@ -128,7 +129,7 @@ impl ColumnHistory {
         *self != before
     }
 
-    /// The history after a table with the columns `before` has become `now`. `was` and `exact` are as for
+    /// The history after a schema change from the columns `before` to `now`. `was` and `exact` are as for
     /// [`renamed_after`].
     pub(crate) fn after(
         &self,
@@ -157,8 +158,8 @@ impl ColumnHistory {
         Self { renamed, secret: secret.collect(), awaited, reused: reused.collect(), origins: self.origins.clone() }
     }
 
-    /// Follows the replaced column `name` into a new shard that lacks it. `others` are the histories of the shards that
-    /// have or had it, and `before` are their columns.
+    /// Determines which columns may contain the values of the masked column `name`, in a new shard that has no column
+    /// with that name. `others` and `before` are the histories and columns of the shards that have or had it.
     pub(crate) fn inherit(&mut self, name: &String, others: &[&Self], before: &[String], now: &TableSchema) {
         let known: Vec<String> = others
             .iter()

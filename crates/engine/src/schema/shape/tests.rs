@@ -19,7 +19,7 @@ fn bound(config: &Config, schema: &TableSchema, history: &ColumnHistory, sink: &
     bind(config, NameCase::Sensitive, table, (("d", sink), TableMode::Upsert)).map(Option::unwrap)
 }
 
-/// The shape that these keys of a `[[table]]` section give the table `d.t`.
+/// Builds the shape for `d.t` from a `[[table]]` section with these settings.
 pub(crate) fn shape_of(schema: &TableSchema, keys: &str) -> Shape {
     bound(&config(&format!("[[table]]\nmatch = \"d.t\"\n{keys}")), schema, &ColumnHistory::default(), "t").unwrap()
 }
@@ -112,7 +112,7 @@ fn a_replaced_column_stays_secret_under_any_name() {
         "id=id"
     );
 
-    // A column that the binlog shows to be dropped hides no other.
+    // If the binlog shows that the masked column was dropped, new columns are replicated normally.
     let dropped = ColumnHistory::default().after(&sections, &names("id phone"), &now, (&[Some(0), None, None], true));
     assert_eq!(shown(&now, &dropped), "id=id a=a b=b");
 }
