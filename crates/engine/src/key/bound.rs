@@ -18,7 +18,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// Creates a bound from its order bytes and the text of the parts that are ordered by weights.
+    /// Creates a range bound from its sort key and the original text of the columns that sort by collation weights.
     #[must_use]
     pub fn with_text(order: &[u8], text: &[u8]) -> Self {
         Self { bytes: [order, text].concat().into_boxed_slice(), order: order.len() }
@@ -30,7 +30,7 @@ impl Key {
         self.bytes.get(..self.order).unwrap_or(&self.bytes)
     }
 
-    /// The text of the parts that are ordered by weights, as encoded by the codec.
+    /// The original text of the columns that sort by collation weights, as encoded by the codec.
     #[must_use]
     pub fn text(&self) -> &[u8] {
         self.bytes.get(self.order..).unwrap_or_default()

@@ -41,18 +41,19 @@ pub(crate) enum Kind {
     Inet {
         bytes: u8,
     },
-    /// Numbers 0 (the error value) to the count of labels.
+    /// An ENUM, encoded as its index: from 0 (the error value) to the number of labels.
     Enum {
         labels: u16,
     },
-    /// Bits, one for each label.
+    /// A SET, encoded as one bit per label.
     Set {
         labels: u8,
     },
 }
 
 impl Kind {
-    /// The highest value of an ENUM or SET. Their ranges are sent as lists, because `>` cannot use an index.
+    /// The highest value of an ENUM or SET. Queries express ranges on these types as value lists, because `>` cannot
+    /// use an index.
     pub(crate) fn greatest_listed(self) -> Option<u64> {
         match self {
             Self::Enum { labels } => Some(u64::from(labels)),
@@ -62,7 +63,8 @@ impl Kind {
     }
 }
 
-/// SETs with more labels would need lists of more values than a statement can carry.
+/// The maximum number of labels for a SET key column. With more, the value list for a range would be too long for a
+/// statement.
 const SET_LABELS: usize = 12;
 
 /// Whether the column's type is supported in a key, regardless of its collation.
@@ -71,7 +73,7 @@ pub(crate) fn can_be_key(column: &Column) -> bool {
     text || kind(column, &Collations::default()).is_ok()
 }
 
-/// The kind of a key column, or why it has none.
+/// Returns the encoding for a key column, or the reason why the column is unsupported.
 pub(crate) fn kind(column: &Column, collations: &Collations) -> Result<Kind, &'static str> {
     Ok(match &column.ty {
         ColumnType::TinyInt { unsigned } => Kind::Int { bytes: 1, unsigned: *unsigned },

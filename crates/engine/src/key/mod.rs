@@ -113,7 +113,7 @@ struct Part {
 const ABSENT: &str = "is missing";
 
 impl Part {
-    /// Appends a value of the part's column.
+    /// Encodes a value of this key column and appends it to `out`.
     #[inline]
     fn encode<'v, 'w>(
         &self,
@@ -201,7 +201,7 @@ impl KeyValue {
     }
 }
 
-/// A part of a key that is ordered by the server's weights.
+/// A text key column that sorts by collation weights, which the server computes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct WeighedPart {
     /// Ordinal of its column.
@@ -268,13 +268,13 @@ impl KeyCodec {
         self.parts.iter().map(|p| p.name.as_str())
     }
 
-    /// Returns, for each part in key order, its highest number if its ranges must be sent as lists. This applies to
-    /// ENUM and SET, which an index sorts by number but can search only by equality.
+    /// Returns the maximum numeric value for each ENUM or SET key column, and `None` for the others. An index sorts
+    /// these types by number but supports only equality searches, so a range must be queried as a value list.
     pub fn greatest_listed(&self) -> impl ExactSizeIterator<Item = Option<u64>> + '_ {
         self.parts.iter().map(|p| p.kind.greatest_listed())
     }
 
-    /// The parts for which weights are needed, in key order.
+    /// The key columns that sort by collation weights, in key order.
     pub fn weighed(&self) -> impl Iterator<Item = WeighedPart> + '_ {
         self.parts.iter().filter_map(|p| match p.kind {
             Kind::Weighed { charset, collation, .. } => Some(WeighedPart { ordinal: p.ordinal, collation, charset }),
@@ -340,7 +340,7 @@ impl KeyCodec {
         way.last.encode(&way.schema, rest, weight, out).map(drop)
     }
 
-    /// Appends the key that consists of `values`, in key order. No part may require weights.
+    /// Appends the key that consists of `values`, in key order. No key column may need collation weights.
     ///
     /// # Errors
     /// As [`KeyCodec::encode`].
@@ -353,7 +353,7 @@ impl KeyCodec {
         self.encode(|_| values.next(), |_, _| None, out)
     }
 
-    /// Returns a row's key as a bound: the order bytes from [`KeyCodec::encode`], plus the texts that SQL statements
+    /// Returns a row's key as a range bound: the sort key from [`KeyCodec::encode`], plus the texts that SQL statements
     /// need.
     pub fn bound<'v>(&self, order: &[u8], mut value: impl FnMut(usize) -> Option<ColumnValue<'v>>) -> Key {
         let mut texts = Vec::new();
@@ -373,7 +373,7 @@ impl KeyCodec {
     /// [`bound`](Self::bound).
     ///
     /// # Errors
-    /// Bytes that this codec did not write.
+    /// The key was not encoded by this codec.
     pub fn decode(&self, key: &Key) -> Result<Vec<KeyValue>, KeyError> {
         let (mut rest, mut texts) = (key.order(), key.text());
         let mut values = Vec::with_capacity(self.parts.len());
@@ -403,7 +403,7 @@ impl KeyCodec {
     /// and collation.
     ///
     /// # Errors
-    /// Bytes that this codec did not write.
+    /// The key was not encoded by this codec.
     pub fn literals(&self, key: &Key) -> Result<Vec<String>, KeyError> {
         Ok(self.decode(key)?.iter().map(literal).collect())
     }

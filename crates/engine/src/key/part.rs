@@ -210,13 +210,13 @@ fn copy_decimal(packed: &[u8], precision: u8, scale: u8, out: &mut Vec<u8>) -> O
     Some(())
 }
 
-/// The number in the first `width` bytes, and what follows it.
+/// Reads a big-endian number of `width` bytes, and returns it with the remaining bytes.
 fn unsigned(bytes: &[u8], width: u8) -> Option<(u64, &[u8])> {
     let (head, rest) = bytes.split_at_checked(usize::from(width))?;
     Some((head.iter().fold(0_u64, |acc, b| (acc << 8) | u64::from(*b)), rest))
 }
 
-/// As [`push_be`], for a number that may be too large.
+/// Like [`push_be`], but fails if `v` does not fit.
 fn push_within(v: u64, bytes: u8, out: &mut Vec<u8>) -> Result<(), &'static str> {
     if bytes < 8 && v >> (u32::from(bytes).saturating_mul(8)) != 0 {
         return Err(OUT_OF_RANGE);
@@ -249,19 +249,19 @@ fn time_of(micros: i64) -> Option<Time> {
     })
 }
 
-/// Bits that an integer of `bytes` bytes, 1 to 8, leaves free in 64.
+/// The number of unused bits when an integer of `bytes` bytes (1 to 8) is held in 64 bits.
 #[inline(always)]
 fn free_bits(bytes: u8) -> u32 {
     u64::BITS.wrapping_sub(u32::from(bytes).wrapping_mul(8)) & 63
 }
 
-/// The lowest `bytes` bytes of `v`, big endian.
+/// Appends the lowest `bytes` bytes of `v`, big endian.
 #[inline(always)]
 fn push_be(v: u64, bytes: u8, out: &mut Vec<u8>) {
     push_high(v << free_bits(bytes), bytes, out);
 }
 
-/// The highest `bytes` bytes of `v`, big endian.
+/// Appends the highest `bytes` bytes of `v`, big endian.
 #[inline(always)]
 fn push_high(v: u64, bytes: u8, out: &mut Vec<u8>) {
     // Writing all eight bytes and truncating takes a single store.
@@ -283,7 +283,7 @@ fn unshift_signed(raw: u64, bytes: u8) -> i64 {
     i64::try_from(i128::from(raw).saturating_sub(half)).unwrap_or(i64::MAX)
 }
 
-/// year, month and day in 23 bits, each part in its own field so that zero parts sort where the server sorts them.
+/// Packs year, month and day into 23 bits. Separate bit fields make a zero month or day sort as on the server.
 fn pack_date(Date { year, month, day }: Date) -> Option<u32> {
     (year <= 9999 && month <= 12 && day <= 31).then(|| date_bits(Date { year, month, day }))
 }

@@ -19,7 +19,7 @@ fn table(columns: Vec<Column>) -> TableSchema {
     TableSchema { database: "d".to_owned(), table: "t".to_owned(), columns, key }
 }
 
-/// One of each padding: weights of one byte, of two, and of two without padding.
+/// Three collations: PAD SPACE with one-byte weights, PAD SPACE with two-byte weights, and NO PAD.
 fn collations() -> Collations {
     let mut collations = Collations::default();
     collations.insert(8, Collation::new("latin1_swedish_ci", Some(b" ")).unwrap());
@@ -300,7 +300,7 @@ fn a_negative_zero_is_zero() {
 #[test]
 fn weighed_text_orders_by_its_weights_and_keeps_its_spelling() {
     let varchar = || ColumnType::VarChar { max_bytes: 40 };
-    // Capitals stand for weights: letters of both cases weigh the same.
+    // Simulate a case-insensitive collation by using upper-case letters as weights.
     let weight = |text: &[u8], wide: bool| -> Vec<u8> {
         text.to_ascii_uppercase().into_iter().flat_map(|b| if wide { vec![0, b] } else { vec![b] }).collect()
     };

@@ -1,6 +1,6 @@
 //! Byte strings in an order-preserving, self-delimiting form.
 
-/// NO PAD strings: a zero byte becomes `00 FF` and the end is `00 00`, which sorts below every continuation.
+/// Encodes a NO PAD string. A zero byte becomes `00 FF`, and the terminator `00 00` sorts before any further content.
 pub(crate) fn encode_raw(bytes: &[u8], out: &mut Vec<u8>) {
     let mut rest = bytes;
     while has_zero(rest) {
@@ -79,7 +79,7 @@ pub(crate) fn encode_padded(bytes: &[u8], space: &[u8], out: &mut Vec<u8>) {
         let (head, tail) = rest.split_at(rest.len().min(width));
         out.extend_from_slice(head);
         out.extend(space.iter().cycle().take(width.saturating_sub(head.len())));
-        // The tail does not end with a space: unless it is empty, some byte differs from the run.
+        // Trailing spaces were trimmed, so a non-empty tail always differs from the padding.
         match against_spaces(tail, space) {
             None => {
                 out.push(END);
@@ -133,14 +133,14 @@ mod tests {
         out
     }
 
-    /// What the server does: fill the shorter one with spaces and compare bytes.
+    /// Compares as the server does: pads the shorter string with spaces, then compares bytes.
     fn pad_space(a: &[u8], b: &[u8]) -> Ordering {
         let n = a.len().max(b.len());
         let fill = |s: &[u8]| s.iter().copied().chain(core::iter::repeat(b' ')).take(n).collect::<Vec<u8>>();
         fill(a).cmp(&fill(b))
     }
 
-    /// Few different bytes around the space, so that runs and ties are common.
+    /// Generates strings from a few bytes below and above the space, so that runs of spaces and ties are common.
     fn strings() -> impl Strategy<Value = Vec<u8>> {
         prop::collection::vec(prop::sample::select(vec![0, 1, 9, 31, 32, 32, 32, 33, 97, 255]), 0..28)
     }

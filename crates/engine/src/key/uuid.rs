@@ -10,13 +10,15 @@ pub(crate) fn order(uuid: [u8; 16]) -> [u8; 16] {
 
 /// The inverse of [`order`]; `None` if no UUID has these bytes.
 ///
-/// If two UUIDs do, the server accepts only one: it rejects version 8 or later with a nonstandard variant.
+/// If two UUIDs map to the same bytes, only one is valid on the server: it rejects version 8 or later with a
+/// nonstandard variant.
 pub(crate) fn value(order: [u8; 16]) -> Option<[u8; 16]> {
     let other = unswapped(order);
     if is_swapped(other) { Some(other) } else { (!is_swapped(order)).then_some(order) }
 }
 
-/// Whether the groups are compared from the last one. The server looks at whole bytes.
+/// Whether the server compares this UUID's groups in reverse order. It tests the whole version byte, not just the
+/// version bits.
 const fn is_swapped(uuid: [u8; 16]) -> bool {
     let [_, _, _, _, _, _, version, _, variant, ..] = uuid;
     version > 0 && version < 0x60 && variant & 0x80 != 0
@@ -36,7 +38,7 @@ const fn unswapped(order: [u8; 16]) -> [u8; 16] {
 mod tests {
     use super::*;
 
-    /// By the rule that `ORDER BY` follows on 10.11.18 and 11.8.9 for UUIDs of every version and variant.
+    /// The expected order is that of `ORDER BY` on MariaDB 10.11.18 and 11.8.9, for all UUID versions and variants.
     #[test]
     fn uuid_order_matches_the_server() {
         let ascending: [u128; 7] = [

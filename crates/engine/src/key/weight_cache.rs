@@ -11,7 +11,7 @@ use crate::key::WeighedPart;
 /// The memory overhead of an entry, in addition to its text and weight.
 const ENTRY_OVERHEAD: usize = 96;
 
-/// A text whose weight is wanted.
+/// A text whose collation weight must be fetched from the server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Question {
     pub(crate) part: WeighedPart,
@@ -44,7 +44,7 @@ impl Weights {
         }
     }
 
-    /// A known weight.
+    /// Returns the cached weight for `text`, if the newer generation contains it.
     pub(crate) fn get(&self, part: WeighedPart, text: &[u8]) -> Option<&[u8]> {
         self.newer.get(&part.collation)?.get(text).map(|weight| &**weight)
     }
