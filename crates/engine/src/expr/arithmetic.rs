@@ -8,7 +8,7 @@ use super::types::Type;
 use super::value::{Context, Evaluated, Fault, Span, Value};
 use super::wide::Wide;
 
-/// The longest text of an intermediate decimal. MySQL fails earlier.
+/// The maximum text length of an intermediate decimal. MySQL's own limit is lower.
 const MAX_LENGTH: usize = 160;
 
 /// Rounds as MySQL rounds a DOUBLE: halves go to the even digit.
@@ -20,7 +20,7 @@ fn round_float(float: f64, places: i32) -> f64 {
 }
 
 impl Context<'_, '_> {
-    /// The number that has this text.
+    /// Parses the text at `span` as a decimal number.
     pub(super) fn decimal(&self, span: Span) -> Value {
         Number::parse(span.of(self.text)).map_or(Value::Wide(span), Value::Number)
     }

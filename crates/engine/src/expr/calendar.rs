@@ -10,13 +10,14 @@ use millstream_binlog::{Date, DateTime, Timestamp};
 
 pub(super) const SECOND: i64 = 1_000_000;
 pub(super) const DAY: i64 = 86_400 * SECOND;
-/// The calendar repeats every 400 years. Five such cycles move the year 0 past 1970, where [`Timestamp`] can split it.
+/// The calendar repeats every 400 years. Adding five cycles moves the year 0 past 1970, so that [`Timestamp`] can
+/// compute the date fields.
 const FIVE_CYCLES: i64 = 5 * 146_097 * DAY;
 const RANGE: core::ops::Range<i64> = -719_528 * DAY..2_932_897 * DAY;
 
 pub(super) const ZERO: DateTime = midnight(Date { year: 0, month: 0, day: 0 });
 
-/// `None` for a zero date, and for one that does not exist.
+/// Converts a date and time to microseconds since 1970; `None` for a zero or nonexistent date.
 pub(super) fn moment(at: DateTime) -> Option<i64> {
     let (year, month, day) = (i64::from(at.date.year), i64::from(at.date.month), i64::from(at.date.day));
     let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
@@ -83,7 +84,8 @@ pub(super) fn parse(text: &[u8]) -> Option<(DateTime, Option<u8>)> {
     Some((at, Some(fsp)))
 }
 
-/// Also parses MySQL's other forms: any punctuation or none, short fields, and a partial time. Ignores what follows.
+/// Parses a date in MySQL's relaxed formats: any punctuation or none, short fields, and a partial time. Ignores
+/// trailing text.
 pub(super) fn parse_relaxed(text: &[u8]) -> Option<i64> {
     let digits = |text: &[u8]| text.iter().take_while(|b| b.is_ascii_digit()).count();
     let push = |n: u32, digit: &u8| n * 10 + u32::from(digit - b'0');
@@ -135,7 +137,7 @@ pub(super) fn rounded(moment: i64, fsp: u8) -> Option<i64> {
     checked((i128::from(moment) + unit / 2).div_euclid(unit) * unit)
 }
 
-/// A day that the new month lacks becomes its last day.
+/// Adds months to a date, clamping the day to the end of the resulting month.
 pub(super) fn add_months(from: i64, months: i128) -> Option<i64> {
     let at = civil(from)?;
     let months =

@@ -13,7 +13,7 @@ use super::types::Type;
 use super::value::{Context, Evaluated, Fault, Span, Value};
 use super::{calendar, dates};
 
-/// The length of the number that `text` starts with. `whole`: it ends before a point or an exponent.
+/// The length of the number that `text` starts with. With `whole`, the number ends before a point or an exponent.
 fn number_length(text: &[u8], whole: bool) -> usize {
     fn after<'t>(text: &'t [u8], any: &[u8]) -> Option<&'t [u8]> {
         text.split_first().filter(|(first, _)| any.contains(first)).map(|(_, rest)| rest)
@@ -37,7 +37,7 @@ fn number_length(text: &[u8], whole: bool) -> usize {
 }
 
 impl Context<'_, '_> {
-    /// The text of the value of `node`. Binary data is written in hex.
+    /// Formats `value`, the result of `node`, as text. Binary data is written in hex.
     pub(super) fn text_of(&mut self, value: Value, node: &Node) -> Result<Span, Fault> {
         let span = match (value, node.ty) {
             (Value::Text(span), Type::Bytes) => self.append(|out| {
@@ -86,7 +86,8 @@ impl Context<'_, '_> {
         }
     }
 
-    /// `strict`: fails for text that is not a number and for a number out of range, where MySQL gives a substitute.
+    /// Casts a value. With `strict`, non-numeric text and out-of-range numbers are errors, whereas MySQL substitutes a
+    /// value.
     #[inline(never)]
     pub(super) fn cast(&mut self, value: Value, from: &Node, to: CastType, strict: bool) -> Evaluated {
         match to {

@@ -13,9 +13,10 @@ use super::types::{BOOLEAN, LONG_TEXT, Type};
 /// The variant of the language that an expression is compiled in.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Dialect {
-    /// Results have the types that earlier releases gave them.
+    /// Whether to use the result types of earlier releases.
     pub(crate) legacy: bool,
-    /// The arguments of `hash`, `md5` and `sha256` have the bytes that earlier releases gave them.
+    /// Whether to encode the arguments of `hash`, `md5` and `sha256` as earlier releases did, so that hashes stay the
+    /// same.
     pub(crate) legacy_hashes: bool,
     /// Binary string columns hold UTF-8 text.
     pub(crate) binary_is_text: bool,
@@ -38,7 +39,7 @@ impl Scope<'_> {
     }
 }
 
-/// Checks what can be checked without the table. `condition`: the result must be true or false.
+/// Runs the checks that need no table schema. With `condition`, the result must be a boolean.
 pub(crate) fn check_alone(expr: &Expr, condition: bool) -> Result<(), Mistake> {
     root(expr, None, condition).map(drop)
 }
@@ -59,7 +60,7 @@ fn check(expr: &Expr, scope: Option<Scope<'_>>) -> Result<Node, Mistake> {
         let chars = u32::try_from(text.chars().count()).unwrap_or(u32::MAX);
         node(Op::Text(text.to_owned()), Type::Text { chars }, false)
     };
-    // These names have at most 64 characters. A fixed width keeps the column's type equal across tables.
+    // Database and table names have at most 64 characters. A fixed width keeps the column's type equal across tables.
     let name = |name: &str| Node { ty: Type::Text { chars: 64 }, ..text(name) };
     Ok(match (&expr.kind, scope) {
         (Kind::Null, _) => node(Op::Null, Type::Null, true),
@@ -94,7 +95,7 @@ fn argument(func: Func, arg: &Expr, scope: Option<Scope<'_>>) -> Result<Node, Mi
             check(arg, Some(scope.with_legacy(true))).or_else(|_| check(arg, Some(scope.with_legacy(false))))
         }
         None => check(arg, scope).map(|node| match node.column() {
-            // These take the bytes of a binary column, with its padding, even if it holds text.
+            // Hash functions and `hex` use the bytes of a binary column, with its padding, even if it holds text.
             Some(column) if func.is_digest() || func == Func::Hex => {
                 Node { ty: Type::of(&column.ty, column.charset), ..node }
             }

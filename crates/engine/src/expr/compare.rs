@@ -7,7 +7,7 @@ use super::node::{Detail, Node};
 use super::value::{Context, Fault, Value};
 
 impl Context<'_, '_> {
-    /// `None` if a value is NULL.
+    /// Compares two values; `None` if either is NULL.
     #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn compare(&mut self, a: Value, b: Value, detail: &Detail) -> Option<Ordering> {
         match (a, b) {

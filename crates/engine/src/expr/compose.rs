@@ -4,7 +4,7 @@ use super::parse::{MAX_NODES, call, too_complex};
 use super::syntax::{Expr, Func, Kind, Mistake};
 
 impl Expr {
-    /// The condition that both hold.
+    /// Returns `self AND other`.
     pub(crate) fn and(&self, other: &Self) -> Self {
         Self {
             kind: Kind::Call(Func::And, vec![self.clone(), other.clone()]),

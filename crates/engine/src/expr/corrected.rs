@@ -1,4 +1,5 @@
-//! Finds the expressions for which earlier releases could give another result. A former error does not count.
+//! Detects expressions that earlier releases could evaluate to a different result. Cases in which those releases
+//! reported an error are ignored.
 
 use millstream_binlog::{Charset, ColumnType};
 
@@ -13,12 +14,12 @@ use super::types::Type;
 struct Place<'p> {
     /// Only whether the value is true matters, so NULL and false are the same.
     selects: bool,
-    /// Columns whose zero dates another part of the condition rejects, and always did.
+    /// Columns whose zero dates are filtered out by another part of the condition, in earlier releases too.
     rejected: &'p [usize],
     legacy_hashes: bool,
 }
 
-/// Whether the stored value, or the selection of a `condition`, can differ.
+/// Whether earlier releases could store a different value or, for a `condition`, select different rows.
 pub(super) fn result(root: &Node, condition: bool, legacy_hashes: bool) -> bool {
     if root.column().is_some() {
         return false;
@@ -27,7 +28,7 @@ pub(super) fn result(root: &Node, condition: bool, legacy_hashes: bool) -> bool 
     is_rounded || differs(root, Place { selects: condition, rejected: &[], legacy_hashes })
 }
 
-/// Whether the input of a hash function can differ.
+/// Whether earlier releases could pass different bytes to a hash function.
 pub(super) fn hashes(root: &Node) -> bool {
     root.all().any(|node| node.func().is_some_and(Func::is_digest) && differs(node, Place::default()))
 }
@@ -70,7 +71,7 @@ fn differs(node: &Node, place: Place<'_>) -> bool {
     itself || args.iter().any(|arg| differs(arg, inner))
 }
 
-/// Whether a number's text has other digits than before.
+/// Whether earlier releases formatted this number differently.
 fn is_formatted(node: &Node) -> bool {
     let scales = |node: &Node| node.args().iter().map(|arg| arg.digits().1).fold(0, u8::saturating_add);
     let is_cut =
@@ -104,7 +105,7 @@ fn is_unsigned_32(node: &Node) -> bool {
     }
 }
 
-/// Whether its text has only ASCII characters.
+/// Whether the node's result, as text, is always ASCII.
 pub(super) fn is_ascii(node: &Node) -> bool {
     match &node.op {
         _ if !matches!(node.ty, Type::Text { .. }) => true,
@@ -121,10 +122,11 @@ pub(super) fn is_ascii(node: &Node) -> bool {
     }
 }
 
-/// Whether `lower` or `upper` is matched only against ASCII literals that no other letter is converted into.
+/// Whether the result of `lower` or `upper` is compared only with ASCII literals that no non-ASCII letter can match
+/// after case conversion.
 fn ignores_other_letters(func: Func, args: &[Node]) -> bool {
     let [first, literals @ ..] = args else { return false };
-    // From İ and the Kelvin sign, and from ı and ſ.
+    // `lower` maps İ and the Kelvin sign to ASCII letters, and `upper` does so for ı and ſ.
     let reachable = match first.func() {
         Some(Func::Lower) => ['i', 'k'],
         Some(Func::Upper) => ['I', 'S'],
@@ -143,7 +145,8 @@ fn may_be_zero_date(node: &Node, place: Place<'_>) -> bool {
         }
 }
 
-/// The column of a comparison such as `created >= '2024-01-01'`, which is not true for a zero date, NULL or 1970.
+/// Returns the column ordinal if `node` is a comparison, such as `created >= '2024-01-01'`, that is never true for a
+/// zero date, NULL or 1970-01-01.
 fn rejects_zero_date(node: &Node) -> Option<usize> {
     let ((Func::Gt | Func::Ge | Func::Eq | Func::In, [date, bounds @ ..]) | (Func::Lt | Func::Le, [bounds @ .., date])) =
         (node.func()?, node.args())

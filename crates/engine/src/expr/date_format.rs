@@ -22,7 +22,7 @@ const MONTHS: [&str; 12] = [
 ];
 const WEEKDAYS: [&str; 7] = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 
-/// No format grows by more than this factor: `%r` gives 11 characters.
+/// The maximum ratio of output length to format length: `%r` expands to 11 characters.
 pub(super) const GROWTH: u32 = 6;
 
 /// MySQL's day number, which is also defined for dates that do not exist.
@@ -39,13 +39,14 @@ const fn weekday(day_number: i64) -> i64 {
     (day_number + 6) % 7
 }
 
-/// The day number on which week 1 starts: by ISO 8601, or else on the first Sunday.
+/// The day number on which week 1 starts: as in ISO 8601 if `iso` is set, otherwise on the first Sunday.
 const fn first_week(year: i64, iso: bool) -> i64 {
     let within = day_number(year, 1, if iso { 4 } else { 7 });
     within - weekday(if iso { within - 1 } else { within })
 }
 
-/// Appends `at` in the format that `out` holds at `format`. `None` if a zero date lacks a name that it asks for.
+/// Appends `at` using the format string in `out[format]`. Returns `None` if the format needs a month or weekday name
+/// that a zero date lacks.
 pub(super) fn write(at: DateTime, mut format: Range<usize>, out: &mut Vec<u8>) -> Option<()> {
     while let Some(next) = format.next() {
         match *out.get(next)? {

@@ -12,7 +12,7 @@ use super::value::{Context, Evaluated, Span, Value};
 /// The end of MySQL's range of Unix times, in microseconds: 3001-01-19.
 const UNIX_END: i128 = 32_536_771_200_000_000;
 
-/// `date`, `year`, `month` or `day`.
+/// Evaluates `date`, `year`, `month` or `day`.
 pub(super) fn part(func: Func, value: Value) -> Value {
     if let (Func::Date, Value::Moment(at)) = (func, value) {
         return Value::Moment(at.saturating_sub(at.rem_euclid(DAY)));
@@ -41,7 +41,7 @@ impl Context<'_, '_> {
         shifted.map_or(Value::Null, Value::Moment)
     }
 
-    /// `from_unixtime`. `unlimited`: also outside MySQL's range.
+    /// Evaluates `from_unixtime`. With `unlimited`, times outside MySQL's range are accepted too.
     #[inline(never)]
     pub(super) fn moment_at(&mut self, seconds: Value, unlimited: bool) -> Value {
         match self.rescaled(seconds, 6) {

@@ -52,8 +52,8 @@ impl Context<'_, '_> {
         self.call(func, args, node).map(|value| self.keep_only(start, value))
     }
 
-    /// The functions that decide themselves which arguments to evaluate, and what NULL means. The most common
-    /// calls with literals have shortcuts here.
+    /// Evaluates a call. Functions with lazy arguments or special NULL handling are implemented here, as are fast paths
+    /// for common calls with literals.
     #[inline(never)]
     fn call(&mut self, func: Func, args: &[Node], node: &Node) -> Evaluated {
         match (func, args) {
@@ -123,7 +123,7 @@ impl Context<'_, '_> {
         }
     }
 
-    /// The functions whose result is NULL if an argument is. `first` is the first argument.
+    /// Evaluates a function that returns NULL if any argument is NULL. `first` is the first argument's node.
     fn strict(&mut self, func: Func, values: [Value; 3], first: &Node, node: &Node) -> Evaluated {
         use Value::{Number as N, Text};
         let size = |size: usize| i128::try_from(size).map(Value::whole).map_err(|_| Fault::Overflow);

@@ -1,4 +1,4 @@
-//! The body of the fuzz target for expressions, and the table and row that it and the unit tests evaluate.
+//! The fuzz target for expressions, and a sample table and row that the unit tests also use.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a fuzz target reports by panicking")]
 
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, Date, DateTime, TableSchema};

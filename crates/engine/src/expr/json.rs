@@ -63,7 +63,7 @@ impl Path {
         Some(Self(steps))
     }
 
-    /// Where the value is in a [valid](is_valid) document, if it has one.
+    /// Returns the byte range of the value at this path, if any. The document must be [valid](is_valid).
     pub(super) fn find(&self, document: &[u8]) -> Option<Range<usize>> {
         let mut rest = document;
         for step in &self.0 {
@@ -83,7 +83,7 @@ impl Path {
     }
 }
 
-/// The text from a member's value on.
+/// Finds the object field `name`, and returns the remaining text starting at its value.
 fn member<'j>(mut members: &'j [u8], name: &str) -> Option<&'j [u8]> {
     loop {
         let (key, rest) = split_value(members)?;

@@ -1,4 +1,4 @@
-//! Upper and lower case as in MySQL: one character for one, whatever its neighbors are.
+//! Converts case as MySQL does: each character maps to exactly one character, regardless of context.
 
 use core::ops::Range;
 
@@ -8,7 +8,7 @@ fn only(mut chars: impl Iterator<Item = char>) -> Option<char> {
     chars.next().filter(|_| chars.next().is_none())
 }
 
-/// Whether MySQL's case tables have the letter. They are those of Unicode 9.
+/// Whether the letter is in MySQL's case tables, which are based on Unicode 9.
 fn is_known(c: char) -> bool {
     let newer = [0x1c89..0x1cc0, 0xa7b8..0xa800, 0x10570..0x10600, 0x10d40..0x10d90, 0x16e40..0x16f00];
     !matches!(c, '\u{2c2f}' | '\u{2c5f}') && !newer.iter().any(|block| block.contains(&u32::from(c)))
@@ -26,7 +26,7 @@ fn converted(c: char, upper: bool) -> char {
     other.filter(|other| is_known(c) && is_known(*other)).unwrap_or(c)
 }
 
-/// Appends the converted form of the UTF-8 text that `out` holds at `text`. Invalid bytes stay as they are.
+/// Appends the UTF-8 text in `out[text]` in upper or lower case. Invalid bytes are copied unchanged.
 pub(super) fn convert(mut text: Range<usize>, upper: bool, out: &mut Vec<u8>) {
     while let Some(rest) = out.get(text.clone()).filter(|rest| !rest.is_empty()) {
         let next = text.start..text.start.saturating_add(prefix(rest, 1));

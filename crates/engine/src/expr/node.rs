@@ -28,7 +28,7 @@ pub(super) enum Op {
     Call(Func, Vec<Node>),
 }
 
-/// What was prepared for a call at compile time.
+/// Data that is precomputed for a call at compile time.
 #[derive(Clone, Debug)]
 pub(super) enum Detail {
     None,
@@ -36,11 +36,11 @@ pub(super) enum Detail {
     Pattern(Box<Regex>),
     /// An IN list starts with this many literals, in ascending order.
     Sorted(usize),
-    /// The position of the member that `find_in_set` looks for, in the declaration of a SET. MySQL returns this one.
+    /// For `find_in_set` on a SET column: the member's position in the column definition, which is what MySQL returns.
     Member(usize),
     /// Floating-point numbers are equal if they differ by less than this.
     Tolerance(f64),
-    /// A two-digit year was given its century.
+    /// A two-digit year literal was expanded to four digits.
     ShortYear,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct Node {
     pub(super) stored: Option<ColumnType>,
     pub(super) declared: Declared,
     pub(super) detail: Detail,
-    /// It gives the result of earlier releases, where that differs from MySQL's.
+    /// Whether the node reproduces the result of earlier releases where that differs from MySQL's.
     pub(super) legacy: bool,
     /// The byte offset in the text.
     pub(super) at: usize,
@@ -73,7 +73,7 @@ impl Node {
         if let Op::Call(_, args) = &self.op { args } else { &[] }
     }
 
-    /// Its arguments, without the conditions of a CASE.
+    /// The call's arguments, excluding the conditions of a CASE.
     pub(super) fn operands(&self) -> impl Iterator<Item = &Self> {
         let is_operand = |i| self.func() != Some(Func::Case) || is_result(i, self.args().len());
         self.args().iter().enumerate().filter(move |(i, _)| is_operand(*i)).map(|(_, arg)| arg)
@@ -101,17 +101,17 @@ impl Node {
         if let Op::Number(number) = self.op { number.at_scale(0) } else { None }
     }
 
-    /// Whether it is an integer literal that a FLOAT holds exactly.
+    /// Whether the node is an integer literal that a FLOAT holds exactly.
     pub(super) fn is_small_integer(&self) -> bool {
         self.integer_literal().is_some_and(|n| n.unsigned_abs() < 1 << 24)
     }
 
-    /// Whether it is a FLOAT, and not a DOUBLE.
+    /// Whether the result is a single-precision FLOAT rather than a DOUBLE.
     pub(super) fn is_single(&self) -> bool {
         self.is_column_of(&ColumnType::Float) || self.stored == Some(ColumnType::Float)
     }
 
-    /// Whether MySQL computes it as a DECIMAL, even if it has no fraction.
+    /// Whether MySQL computes the result as a DECIMAL, even if it has no fraction.
     pub(super) fn is_decimal(&self) -> bool {
         match self.column().map(|column| &column.ty).or(self.stored.as_ref()) {
             Some(ty) => matches!(ty, ColumnType::Decimal { .. }),
@@ -131,7 +131,7 @@ impl Node {
         if let Type::DateTime { fsp } = self.ty { fsp } else { 0 }
     }
 
-    /// The digits after the point, unless their number varies.
+    /// The number of digits after the decimal point; `None` if it is not fixed.
     pub(super) fn decimals(&self) -> Option<u8> {
         if self.ty == Type::Float { self.declared.decimals } else { Some(self.digits().1) }
     }

@@ -6,7 +6,7 @@ use core::fmt;
 /// The most digits that a number may have, as in Doris.
 pub(super) const MAX_DIGITS: u8 = 38;
 
-/// MySQL's limits for the digits of a decimal, and for those after its point.
+/// MySQL's maximum precision and scale for a DECIMAL.
 pub(super) const MAX_WIDE_DIGITS: u8 = 65;
 pub(super) const MAX_SCALE: u8 = 30;
 
@@ -23,10 +23,10 @@ pub(super) fn power(exponent: u8) -> Option<i128> {
 
 /// The digits that `/` adds after the point: MySQL's default `div_precision_increment`.
 pub(super) const DIVISION_DIGITS: u8 = 4;
-/// The most digits after the point that an intermediate result keeps.
+/// The maximum scale of an intermediate result.
 pub(super) const MAX_INNER_SCALE: u8 = 72;
 
-/// The scale at which an intermediate quotient is cut. MySQL divides in groups of nine digits.
+/// The scale at which an intermediate quotient is truncated. MySQL divides in groups of nine digits.
 pub(super) fn quotient_scale(dividend: u8, divisor: u8) -> u8 {
     let grouped = |scale: u8| scale.div_ceil(9).saturating_mul(9);
     let wanted = dividend.saturating_add(divisor).saturating_add(DIVISION_DIGITS);
@@ -77,7 +77,7 @@ impl Number {
         Some(Self { digits: op(self.at_scale(scale)?, other.at_scale(scale)?)?, scale })
     }
 
-    /// Halves are rounded away from zero.
+    /// Rounds to `scale` decimal places, with halves away from zero.
     pub(super) fn rounded(self, scale: u8) -> Option<Self> {
         let (digits, unit) = (self.at_scale(scale.max(self.scale))?, power(self.scale.saturating_sub(scale))?);
         let carry = digits.checked_rem(unit)?.checked_mul(2)?.checked_div(unit)?;
@@ -104,7 +104,7 @@ impl Number {
         let scale = self.scale.max(other.scale);
         match (self.at_scale(scale), other.at_scale(scale)) {
             (Some(a), Some(b)) => a.cmp(&b),
-            // The one that overflows is further from zero.
+            // The number that overflows when rescaled has the larger magnitude, so its sign decides.
             (None, _) => self.digits.cmp(&0),
             (_, None) => 0.cmp(&other.digits),
         }

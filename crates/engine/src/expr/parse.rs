@@ -181,7 +181,7 @@ impl Parser {
         negated(not, predicate)
     }
 
-    /// Operators of one precedence, which associate to the left.
+    /// Parses a chain of left-associative operators with equal precedence.
     fn binary(&mut self, operators: &[(&str, Func)], operand: fn(&mut Self) -> Parsed) -> Parsed {
         let mut left = operand(self)?;
         while let Some(func) = self.one_of(operators) {

@@ -1,4 +1,4 @@
-//! Does the work on the constant arguments of a call once, so that no row repeats it.
+//! Preprocesses a call's constant arguments at compile time, to avoid repeating that work for each row.
 
 use millstream_binlog::ColumnType;
 use regex_lite::RegexBuilder;

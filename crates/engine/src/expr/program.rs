@@ -11,7 +11,8 @@ use super::types::scaled;
 use super::value::{Context, Fault, Span, Value};
 use super::{calendar, corrected, strings, warnings};
 
-/// A result that may exceed 38 digits is still a DECIMAL in Doris if that leaves this many before the point.
+/// A result that may exceed 38 digits is still stored as a Doris DECIMAL if its scale leaves at least this many integer
+/// digits.
 const AMPLE_DIGITS: u8 = 18;
 
 /// A checked expression.
@@ -33,11 +34,11 @@ enum Stored {
     Text(Span),
     Bytes(Span),
     Decimal(Span),
-    /// The value of this column of the row.
+    /// An unchanged copy of the source column with this ordinal.
     Copy(usize),
 }
 
-/// A result. It borrows nothing, so that the buffer of texts can grow while a row's other results are computed.
+/// An expression's result. It borrows nothing, so the text buffer can grow while the row's other columns are computed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Computed(Stored);
 
@@ -49,7 +50,7 @@ impl Computed {
         settings.civil(micros).map(|at| Self(Stored::Plain(ColumnValue::DateTime(at)))).ok_or(Fault::DateRange)
     }
 
-    /// The value, given the row and the buffer of its [`Context`].
+    /// Returns the column value. `row` and `text` must come from the [`Context`] in which the result was computed.
     #[inline]
     pub(crate) fn value<'v>(self, row: &[Option<ColumnValue<'v>>], text: &'v [u8]) -> Option<ColumnValue<'v>> {
         Some(match self.0 {
@@ -92,7 +93,7 @@ fn is_fallible_date(node: &Node) -> bool {
 }
 
 impl Program {
-    /// Checks `expr` against a table. `condition`: the result must be true or false.
+    /// Compiles `expr` for a table. With `condition`, the result must be a boolean.
     pub(crate) fn compile(expr: &Expr, scope: Scope<'_>, condition: bool) -> Result<Self, Mistake> {
         let tree = |scope| check::root(expr, Some(scope), condition);
         let (modern, earlier) = (tree(scope.with_legacy(false))?, tree(scope.with_legacy(true)).ok());
@@ -138,7 +139,7 @@ impl Program {
         &self.warnings
     }
 
-    /// The ordinals of the columns that it reads, ascending.
+    /// The ordinals of the columns that the expression reads, ascending.
     pub(crate) fn inputs(&self) -> &[usize] {
         &self.inputs
     }
@@ -148,7 +149,7 @@ impl Program {
         self.reads_change_time
     }
 
-    /// A column with this name that holds its results.
+    /// Returns the definition of a column called `name` that can store the expression's results.
     pub(crate) fn column(&self, name: String) -> Column {
         /// `utf8mb4_bin` and `binary`.
         const COLLATIONS: (u16, u16) = (46, 63);

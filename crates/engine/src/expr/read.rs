@@ -11,7 +11,7 @@ use super::strings::count;
 use super::types::Type;
 use super::value::{Context, Evaluated, Fault, Value};
 
-/// MySQL's limit for a value.
+/// MySQL's maximum size for a value, in bytes.
 pub(super) const MAX_TEXT: usize = 1 << 30;
 
 impl Context<'_, '_> {
@@ -96,7 +96,7 @@ impl Context<'_, '_> {
         }
     }
 
-    /// What `sink.on_invalid_date` puts in the place of an invalid date.
+    /// Returns the substitute for an invalid date, or an error, as `sink.on_invalid_date` specifies.
     pub(super) const fn invalid_date(&self) -> Evaluated {
         match self.settings.invalid_date {
             InvalidDate::Fail => Err(Fault::InvalidDate),

@@ -18,7 +18,8 @@ impl HashKey {
         Self(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, secret)))
     }
 
-    /// Identifies the key without revealing it. The message is not UTF-8, so no value has this hash.
+    /// Identifies the key without revealing it. The hashed input is not valid UTF-8, so no column value has the same
+    /// hash.
     pub(crate) fn fingerprint(&self) -> String {
         hmac::sign(&self.0, b"\xfffingerprint").as_ref().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
     }
@@ -62,8 +63,8 @@ impl Settings {
         calendar::checked(utc.saturating_add(self.offset(utc)).into())
     }
 
-    /// The inverse of [`Self::local`]. As in MySQL, a repeated time is its first occurrence, and a skipped time is the
-    /// end of the gap.
+    /// The inverse of [`Self::local`]. As in MySQL, a time that daylight saving repeats maps to its first occurrence,
+    /// and a skipped time to the end of the gap.
     pub(super) fn utc(&self, local: i64) -> i64 {
         let [before, after] = [-DAY, DAY].map(|by| local.saturating_sub(self.offset(local.saturating_add(by))));
         [before, after].into_iter().find(|utc| self.local((*utc).into()) == Some(local)).unwrap_or_else(|| {

@@ -67,7 +67,7 @@ impl Node {
     }
 }
 
-/// The type of values that are compared with each other, or that are alternatives of one result.
+/// The common type for the operands of a comparison, or for alternative results such as the branches of a CASE.
 fn common(mut nodes: Vec<&mut Node>) -> Result<Type, Mistake> {
     if nodes.iter().any(|node| matches!(node.ty, Type::Date | Type::DateTime { .. })) {
         nodes.iter_mut().try_for_each(|node| node.parse_date())?;
@@ -191,7 +191,7 @@ pub(super) fn call(at: usize, func: Func, mut args: Vec<Node>, legacy: bool) -> 
     Ok(node)
 }
 
-/// Carries the precision of FLOAT and the scale of `FLOAT(M,D)` to a result.
+/// Propagates single precision and the scale of `FLOAT(M,D)` from a call's arguments to its result.
 fn refine_float(func: Func, node: &mut Node) {
     let most = node.operands().try_fold(0, |most, arg| Some(arg.decimals()?.max(most)));
     let decimals = match func {
@@ -206,7 +206,8 @@ fn refine_float(func: Func, node: &mut Node) {
     }
 }
 
-/// The bound of a number after its last `digits` digits are rounded away. A saturated bound stays saturated.
+/// The maximum magnitude of a number after its last `digits` digits are rounded away. A saturated bound stays
+/// saturated.
 fn shortened(bound: u128, digits: u8) -> u128 {
     if bound == u128::MAX || digits == 0 { bound } else { bound.div_ceil(scaled(1, digits.min(MAX_DIGITS))) }
 }

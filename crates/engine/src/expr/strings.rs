@@ -77,7 +77,7 @@ pub(super) fn find_in_set(item: &[u8], list: &[u8]) -> usize {
     at.filter(|_| !list.is_empty()).map_or(0, |at| at.saturating_add(1))
 }
 
-/// The length of the longest run of whole characters that `text` starts with and that fits in `bytes`.
+/// The byte length of the longest prefix of `text` that fits in `bytes` and ends at a character boundary.
 pub(super) fn fitting(text: &[u8], bytes: usize) -> usize {
     text.get(..=bytes).map_or(text.len(), |head| head.iter().rposition(|b| begins_char(*b)).unwrap_or(0))
 }

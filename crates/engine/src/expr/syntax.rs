@@ -17,7 +17,7 @@ impl Mistake {
         Self { at, message: message.into() }
     }
 
-    /// The message with its place in `text`, which is the expression as it was typed.
+    /// Formats the message with the error's position in `text`, the expression as the user wrote it.
     pub(crate) fn explain(&self, text: &str) -> String {
         let (before, rest) = text.split_at_checked(self.at).unwrap_or((text, ""));
         if rest.is_empty() {
@@ -43,7 +43,7 @@ pub(super) enum CastType {
     Double,
     Date,
     DateTime(u8),
-    /// Cuts to this many characters. A column of this type holds as many bytes, as in Doris.
+    /// Truncates to this many characters. A stored result is limited to this many bytes, as in Doris.
     VarChar(u32),
     String,
 }
@@ -98,7 +98,7 @@ pub(super) enum Func {
     Neg,
     /// Adds a number of units to a date.
     Shift(Unit),
-    /// Pairs of a condition and a result, then the result for all other rows.
+    /// CASE. The arguments are (condition, result) pairs, followed by the ELSE result.
     Case,
     Cast(CastType),
     TryCast(CastType),
@@ -248,11 +248,11 @@ pub(super) enum Kind {
     Call(Func, Vec<Expr>),
 }
 
-/// How `-- ` was read in a text that is also valid with two minus signs there, which is how earlier releases read it.
+/// How an ambiguous `-- ` was parsed. It starts a comment in MySQL, but earlier releases read it as two minus signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dashes {
     Comment,
-    /// The text is not valid with a comment.
+    /// Two minus signs, because the expression would be invalid with a comment there.
     MinusSigns,
 }
 
@@ -276,7 +276,7 @@ impl Expr {
         }
     }
 
-    /// The names of the columns that it reads, as typed.
+    /// The column names in the expression, as the user wrote them.
     pub(crate) fn columns(&self) -> Vec<&str> {
         let mut names = Vec::new();
         self.visit(&mut |e| {
@@ -301,18 +301,18 @@ impl Expr {
         at
     }
 
-    /// Whether it calls `hash`.
+    /// Whether the expression calls `hash`.
     pub(crate) fn uses_hash(&self) -> bool {
         self.find(Func::Hash).is_some()
     }
 
-    /// Fails with `message` if it calls `change_time`.
+    /// Fails with `message` if the expression calls `change_time`.
     pub(crate) fn without_change_time(&self, message: &str) -> Result<(), Mistake> {
         self.find(Func::ChangeTime).map_or(Ok(()), |at| Err(Mistake::new(at, message)))
     }
 
-    /// Its text in one fixed spelling, with each column under the name that `name` gives it. The state stores this text,
-    /// so a change of the spelling makes every running pipeline see a changed expression.
+    /// Returns the expression's canonical text, with column names mapped through `name`. The state stores this text, so
+    /// changing the format makes every existing pipeline treat its expressions as changed.
     pub(crate) fn canonical(&self, name: &dyn Fn(&str) -> String) -> String {
         let list =
             |args: &[Self], between: &str| args.iter().map(|arg| arg.canonical(name)).collect::<Vec<_>>().join(between);

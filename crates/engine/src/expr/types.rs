@@ -9,11 +9,11 @@ use super::syntax::CastType;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Type {
-    /// A column of a table that is not known yet. It fits everywhere.
+    /// The type of a column before the table's schema is known. It passes every type check.
     Unknown,
     /// The literal NULL.
     Null,
-    /// An integer, a decimal or a truth value. `bound` is the greatest magnitude of its digits at `scale`.
+    /// An integer, a decimal or a truth value. Its magnitude is at most `bound / 10^scale`.
     Number {
         bound: u128,
         scale: u8,
@@ -78,7 +78,7 @@ impl Type {
         }
     }
 
-    /// The type that holds the values of both, if they are of one kind.
+    /// Returns a type that can hold the values of both types; `None` if they are incompatible.
     pub(super) fn join(self, other: Self) -> Option<Self> {
         Some(match (self, other) {
             (Self::Unknown, _) | (_, Self::Unknown) => Self::Unknown,

@@ -1,4 +1,4 @@
-//! The values and faults of an evaluation, and the buffer that holds its texts.
+//! The values and errors that evaluation produces, and the buffer for text results.
 
 use core::fmt;
 use core::ops::Range;
@@ -124,7 +124,7 @@ impl Context<'_, '_> {
         if is_valid { Ok(span) } else { Err(Fault::Malformed) }
     }
 
-    /// Frees the texts from `start` on, except that of `value`.
+    /// Frees the text buffer from `start` on, keeping only the text that `value` refers to.
     pub(super) fn keep_only(&mut self, start: usize, value: Value) -> Value {
         let (Value::Text(span) | Value::Wide(span)) = value else {
             self.text.truncate(start);

@@ -1,4 +1,4 @@
-//! Finds where an expression can give another result than the source, and says how to rewrite it.
+//! Warns about expressions that the source server may evaluate differently, and suggests how to rewrite them.
 
 use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
 
@@ -7,7 +7,7 @@ use super::node::{Detail, Node, Op};
 use super::syntax::{CastType, Dashes, Expr, Func};
 use super::types::Type;
 
-/// MariaDB numbers a NO PAD collation by adding this to the id of the padding one.
+/// In MariaDB, a NO PAD collation's ID is this offset plus the ID of its PAD SPACE counterpart.
 const NO_PAD: u16 = 1024;
 
 const fn is_binary(collation: u16) -> bool {
@@ -57,7 +57,7 @@ struct Warnings<'t> {
     found: Vec<String>,
 }
 
-/// Each warning continues a sentence that starts with the key of the setting.
+/// Returns the warnings for an expression. Each is worded to follow the setting's configuration key in a sentence.
 pub(super) fn of(expr: &Expr, root: &Node, table: &TableSchema) -> Vec<String> {
     let mut warnings = Warnings { table, found: Vec::new() };
     if expr.has_dashes(Dashes::MinusSigns) {

@@ -11,7 +11,7 @@ use num_bigint::{BigInt, Sign};
 use super::number::{MAX_INNER_SCALE, Number, quotient_scale};
 use super::syntax::Func;
 
-/// Parsing ignores digits beyond this many, and limits exponents to it. No result has as many.
+/// The limit on the number of parsed digits and on the exponent. No result needs this many digits.
 const MAX_PARSED: u8 = 200;
 
 /// The value `digits / 10^scale`.
@@ -24,7 +24,7 @@ fn power(exponent: i32) -> BigInt {
     BigInt::from(10).pow(exponent.max(0).unsigned_abs())
 }
 
-/// Halves are rounded away from zero.
+/// Divides `a` by `b`, rounding halves away from zero.
 fn rounded_quotient(a: &BigInt, b: &BigInt) -> BigInt {
     a / b + a % b * 2 / b
 }
