@@ -1,4 +1,4 @@
-//! The connections and the rate limit that are shared by all targets of a sweep.
+//! The connections and the rate limit that are shared by all targets of a verification pass.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub(crate) struct Described {
     pub(crate) subject: Arc<Subject>,
     pub(crate) found: ExistingTable,
     pub(crate) dialect: Dialect,
-    /// A fingerprint of the source and target schemas. The sweep restarts if it changes.
+    /// A fingerprint of the source and target schemas. The target's verification restarts if it changes.
     pub(crate) form: u64,
 }
 
@@ -44,7 +44,8 @@ impl Context {
         Self { link, progress, options, source, doris, omits_rows: true, looked_up: 0, next_read_at: Instant::now() }
     }
 
-    /// Reads the target's definition from Doris, and resets the sweep's progress if the fingerprint has changed.
+    /// Reads the target's definition from Doris. Restarts the target's verification if the schema fingerprint has
+    /// changed.
     pub(crate) async fn describe(&mut self, report: &TargetReport) -> Result<Described, Halt> {
         let (setup, source, target) = (Arc::clone(&self.link.setup), report.table.clone(), report.target.clone());
         let found = self
@@ -70,12 +71,13 @@ impl Context {
         Ok(watch)
     }
 
-    /// Caps the size of one read at half a second of the rate limit.
+    /// Caps the row count of one read at the number that the rate limit allows in half a second.
     pub(crate) fn at_once(&self, rows: u64) -> u64 {
         if self.options.rows_per_second == 0 { rows } else { rows.min(self.options.rows_per_second / 2) }.max(1)
     }
 
-    /// Waits until the rate limit allows `rows` more rows. Idle time gives credit for at most these rows.
+    /// Waits until the rate limit allows `rows` more rows. Earlier idle time shortens this wait, but does not carry
+    /// over to later calls.
     pub(crate) async fn throttle(&mut self, rows: u64) {
         let Some(micros) = rows.saturating_mul(1_000_000).checked_div(self.options.rows_per_second) else { return };
         let now = Instant::now();

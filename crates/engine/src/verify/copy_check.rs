@@ -1,4 +1,5 @@
-//! Compares and repairs the tables that the topology lists as unchecked, one at a time.
+//! Compares and repairs tables in the background, one at a time. The topology requests this by listing a table as
+//! unchecked, for example after an online migration.
 
 use crate::delivery::TableMode;
 use crate::dispatch::Dispatcher;
@@ -42,7 +43,8 @@ impl Verifier {
         None
     }
 
-    /// The upsert targets of a table. `None` while one of them is being altered or read.
+    /// Returns an empty report for each upsert target of a table. `None` while a target is being altered or its
+    /// snapshot is incomplete.
     fn targets_to_check(
         &self,
         dispatcher: &Dispatcher,

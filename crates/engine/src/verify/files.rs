@@ -7,21 +7,22 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest as _, Sha256};
 
-/// The progress and results of sweeps.
+/// The progress and results of verification passes.
 pub(crate) const SWEEPS: &str = "verify.json";
-/// Old and new row of each repair.
+/// The repair log, with the old and the new row of each repair.
 pub(crate) const REPAIRS: &str = "repairs.jsonl";
 /// The checksums of loads into append targets.
 pub(crate) const LOAD_SUMS: &str = "load-sums.jsonl";
-/// The highest sequence number of each target's kept rows.
+/// For each target, the highest sequence number of the rows that a setting keeps in Doris although the source lacks
+/// them.
 pub(crate) const KEPT: &str = "kept-rows.jsonl";
 
 pub(crate) fn path(dir: &Path, name: &str) -> PathBuf {
     dir.join(name)
 }
 
-/// Deletes the files that are stale after another machine has run the pipeline. Existing rows are then treated as if an
-/// earlier release had loaded them.
+/// Deletes the files that are stale after another machine has run the pipeline. Rows already in Doris then have no load
+/// checksums, like rows that an earlier release loaded.
 pub(crate) fn forget(dir: &Path) -> io::Result<()> {
     [SWEEPS, LOAD_SUMS, KEPT]
         .iter()
@@ -72,7 +73,7 @@ pub(crate) fn fingerprint(of: &impl core::fmt::Debug) -> u64 {
     Sha256::digest(format!("{of:?}")).first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 
-/// A change to any of these texts invalidates the stored fingerprints.
+/// Pins the `Debug` output that is hashed. A change to that output invalidates the stored fingerprints.
 #[cfg(test)]
 mod tests {
     use millstream_binlog::{Charset, Column, ColumnType, TableSchema};

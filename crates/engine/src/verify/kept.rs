@@ -11,19 +11,21 @@ fn keeps(config: &Config) -> bool {
     matches!(&config.sink, Sink::Doris(doris) if doris.on_existing == OnExisting::Keep)
 }
 
-/// [`write`] for a new target, if `sink.on_existing` keeps rows.
+/// Calls [`write`] for a new target, if `sink.on_existing` keeps the rows that are already in Doris.
 pub(crate) fn note(config: &Config, name: &str, greatest: Option<i64>) -> Result<(), RunError> {
     if keeps(config) { write(config, name, greatest) } else { Ok(()) }
 }
 
-/// Notes the greatest sequence number that a kept row of a target can have.
+/// Saves the highest sequence number that a kept row of the target can have.
 fn write(config: &Config, name: &str, greatest: Option<i64>) -> Result<(), RunError> {
     let line = format!("{}\n", serde_json::json!([name, greatest]));
     files::append(&config.state_dir, files::KEPT, &line).map_err(|e| StopReason::StateDirectory.stopped(e.to_string()))
 }
 
-/// The greatest sequence number that a kept row of the target can have; `None`: there is none. `stored` is the state's
-/// limit, which is the maximum if an earlier release has written it.
+/// Returns the highest sequence number that a kept row of the target can have, or `None` if no rows are kept.
+///
+/// `stored` is the limit from the pipeline's state. Earlier releases stored `i64::MAX` there; the kept-rows file then
+/// takes precedence.
 pub(crate) fn up_to(config: &Config, target: &str, stored: Option<i64>) -> Option<i64> {
     if stored.is_some_and(|up_to| up_to < i64::MAX) {
         return stored;

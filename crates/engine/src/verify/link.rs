@@ -52,7 +52,7 @@ pub(crate) struct Stream<'s> {
     pub(crate) collations: &'s Collations,
     /// No transaction is open, no table is about to change, and the run is not stopping.
     pub(crate) at_boundary: bool,
-    /// The batches and uploads are within their share of the memory.
+    /// Batches and uploads are within their memory budget, so repaired rows may be added.
     pub(crate) has_room: bool,
 }
 
@@ -61,11 +61,12 @@ pub(crate) struct Stream<'s> {
 pub(crate) struct Loads {
     /// The most recently committed loads.
     pub(crate) committed: VecDeque<(TargetNo, Label)>,
-    /// For each lane, the target whose unsealed rows it is waiting for.
+    /// For each lane (`verify`, or one concurrent cascade round), the index of the target whose next load it is waiting
+    /// for.
     pub(crate) awaited: [Option<usize>; LANES],
-    /// `verify` waits for cascade rounds, so they do not pause.
+    /// Whether `verify` is waiting for cascade rounds. If so, the pauses between rounds are skipped.
     pub(crate) awaits_rounds: bool,
-    /// Rows that cascade rounds have written or deleted, since the loop last took this count.
+    /// The number of rows that cascade rounds have written or deleted since the main loop last collected this count.
     pub(crate) repaired: u64,
 }
 
@@ -80,7 +81,7 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// This lane's share of [`Setup::room`].
+    /// This task's memory limit: all of [`Setup::room`] for `verify`, and a quarter of it for a cascade round.
     pub(crate) fn room(&self) -> usize {
         if self.lane == Lane::Verify { self.setup.room() } else { self.setup.room() / 4 }
     }
@@ -105,18 +106,18 @@ impl Link {
     }
 }
 
-/// Why the sweep of a target was interrupted. Server messages may contain keys, so these texts are never logged.
+/// Why the verification of a target was interrupted. Server messages may contain keys, so these texts are never logged.
 #[derive(Debug)]
 pub(crate) enum Halt {
     /// A transient error. The progress so far is kept.
     Away(String),
-    /// The table has changed, so its sweep restarts.
+    /// The table was altered, replaced or resynced, so its verification restarts.
     Changed(String),
     /// A server rejected a query. This also happens briefly while a table is altered.
     Failed(String),
     /// A permanent error.
     Final(String),
-    /// The stored schema is not the source's, so rows are decoded wrongly or incompletely.
+    /// The stored schema differs from the source's schema, so rows are decoded wrongly or incompletely.
     Schema(String),
 }
 

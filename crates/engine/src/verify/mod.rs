@@ -70,11 +70,12 @@ pub(crate) struct Verifier {
     task: Option<Task>,
     loads: Loads,
     journal: Option<JournalWriter>,
-    /// The position before the pending statement, once that statement is noted.
+    /// The binlog position before the pending DDL statement. It is set once `note_statement` has handled that
+    /// statement.
     noted: Option<SourceOffset>,
     /// The targets that were in quarantine in the previous loop iteration.
     quarantined: Vec<(String, String)>,
-    /// Whether the state may contain a sweep of an unchecked table.
+    /// Whether `shared` may contain a background comparison (see the `copy_check` module).
     is_checking: bool,
     rounds: rounds::Rounds,
 }
@@ -88,7 +89,7 @@ impl Drop for Verifier {
 }
 
 impl Verifier {
-    /// Resumes the unfinished sweeps of an earlier run.
+    /// Creates the verifier, and resumes the unfinished verification passes of an earlier run.
     pub(crate) fn new(dir: &Path, setup: Option<Setup>) -> Self {
         let is_exact = |setup: &&Setup| matches!(&setup.config.sink, Sink::Doris(doris) if doris.delivery != Delivery::AtLeastOnce);
         let journal = setup.as_ref().filter(is_exact).map(|setup| JournalWriter::new(dir.to_owned(), setup.era));
@@ -112,7 +113,7 @@ impl Verifier {
         verifier
     }
 
-    /// Restarts the task with the current set of sweeps.
+    /// Aborts the verification task, and starts a new one if any pass is pending.
     fn restart(&mut self) {
         let mut state = self.shared.lock();
         state.task = state.task.wrapping_add(1);
@@ -129,7 +130,7 @@ impl Verifier {
         self.task.is_some() || self.rounds.is_busy()
     }
 
-    /// Waits until the task or a cascade round calls, or ends. Cancel-safe.
+    /// Waits until the verification task or a cascade round sends a call to the main loop, or exits. Cancel-safe.
     pub(crate) async fn next(&mut self) {
         let called = async {
             let Some(task) = &mut self.task else { return core::future::pending().await };
@@ -138,7 +139,7 @@ impl Verifier {
         };
         tokio::select! {
             biased;
-            // A sweep may have been requested while the task was exiting.
+            // Another verification may have been requested while the task was exiting.
             is_called = called => if !is_called { self.restart() },
             () = self.rounds.next() => {}
         }
@@ -185,7 +186,7 @@ impl Verifier {
         }
     }
 
-    /// The targets whose next load a sweep or cascade round is waiting for.
+    /// The indexes of the targets whose next load `verify` or a cascade round is waiting for.
     pub(crate) const fn awaited(&self) -> [Option<usize>; LANES] {
         self.loads.awaited
     }
@@ -209,7 +210,8 @@ impl Verifier {
         self.journal(|_| written);
     }
 
-    /// Called after a load is committed. Staged rows have no label of their own.
+    /// Remembers a committed load's label and journals the commit. Rows that went through a staging table have no label
+    /// of their own.
     pub(crate) fn committed(&mut self, id: LoadId, delivery: &crate::delivery::Delivery) {
         let label = delivery.label(id).filter(|_| !delivery.is_staged(id));
         if self.loads.committed.len() >= RECENT_LOADS {

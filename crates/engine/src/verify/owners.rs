@@ -14,7 +14,8 @@ use crate::schema::ident::QualifiedName;
 use crate::verify::link::Setup;
 use crate::verify::report::OtherRows;
 
-/// Accounts for the other rows of each merged table, if `verified` includes all of this pipeline's shards in it.
+/// Lists the other pipelines that write to each merged table, and counts the rows of its unowned shards. Skips a table
+/// unless `verified` includes all of this pipeline's shards in it.
 pub(super) async fn other_rows(setup: &Setup, verified: &[String]) -> Vec<OtherRows> {
     let Some(claims) = &setup.claims else { return Vec::new() };
     let mut all = Vec::new();
@@ -33,7 +34,8 @@ pub(super) async fn other_rows(setup: &Setup, verified: &[String]) -> Vec<OtherR
 async fn count(setup: &Setup, table: &QualifiedName, own: u64, found: &mut OtherRows) -> Result<(), SinkError> {
     let (shard, name) = (quote_name(SHARD), format!("{}.{}", quote_name(&table.database), quote_name(&table.table)));
     let sql = format!("SELECT {shard}, COUNT(*) FROM {name} GROUP BY {shard}");
-    // A shard is claimed before it has rows, so the claims are read last.
+    // A shard is claimed before it receives rows. Count first and read the claims afterwards, so that a new shard does
+    // not appear unowned.
     let counts = Session::new(Arc::clone(&setup.client)).texts(&sql).await?;
     let target = table.table.to_lowercase();
     let mut claims = setup.client.claims(&table.database).read(&[&target], own).await?.unwrap_or_default();

@@ -9,24 +9,24 @@ use crate::verify::report::Options;
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Request {
     Start(Options),
-    /// Asks for the progress of the sweep with this id.
+    /// Asks for the progress of the verification pass with this id.
     Progress(u64),
-    /// Stops the sweep with this id, or all sweeps if `None`.
+    /// Stops the verification pass with this id, or all passes if `None`.
     Stop(Option<u64>),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Reply {
-    /// The sweep is running. `joined` is true if an identical request had already started it.
+    /// The pass is running. `joined` is true if an identical request had already started it.
     Started {
         id: u64,
         joined: bool,
     },
     Running(Running),
-    /// The sweep has finished and its results are saved.
+    /// The pass has finished and its results are saved.
     Over,
-    /// Whether there was something to stop.
+    /// The reply to `Stop`: `true` if a verification was running.
     Stopped(bool),
     Refused(String),
 }

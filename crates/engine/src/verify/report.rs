@@ -8,7 +8,7 @@ use crate::delivery::TableMode;
 use crate::status::{Time, Verified};
 use crate::verify::proof::Tally;
 
-/// A target's sweep stops after this many differences. This also limits its repairs.
+/// A target's verification stops after this many differences. This also limits its repairs.
 pub(crate) const MAX_FINDINGS: usize = 10_000;
 
 /// Seconds since 1970.
@@ -28,9 +28,9 @@ pub(crate) struct Options {
     /// The fraction of cells to compare, in millionths.
     pub(crate) sample: Option<u32>,
     pub(crate) repair: bool,
-    /// 0: no limit.
+    /// The rate limit for reads; 0 means no limit.
     pub(crate) rows_per_second: u64,
-    /// For continuous verification, the minimum interval between the starts of sweeps.
+    /// For continuous verification, the minimum interval between the starts of two passes.
     pub(crate) every: Option<Duration>,
 }
 
@@ -96,7 +96,7 @@ pub(crate) struct Finding {
     pub(crate) rows_expected: u64,
     pub(crate) rows_found: u64,
     pub(crate) values: Vec<Values>,
-    /// The greatest sequence number among Doris' rows.
+    /// The highest sequence number among the rows with this key in Doris.
     pub(crate) sequence: Option<i64>,
     /// `sequence` is higher than any that this process assigns, so no load can overwrite the row.
     pub(crate) foreign: bool,
@@ -104,7 +104,7 @@ pub(crate) struct Finding {
     pub(crate) repaired: bool,
 }
 
-/// The status of a target's sweep.
+/// The status of a target's verification.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Stage {
@@ -112,19 +112,19 @@ pub(crate) enum Stage {
     Open,
     /// Everything requested was compared.
     Done,
-    /// The sweep ended early, for this reason.
+    /// The verification ended early, for this reason.
     Unfinished(String),
     /// The target cannot be verified, for this reason.
     Refused(String),
 }
 
-/// The results of a sweep for one target.
+/// The results of a verification pass for one target.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Outcome {
     pub(crate) stage: Stage,
     pub(crate) tally: Tally,
     pub(crate) cells: u64,
-    /// Source values for which NULL is expected, because of `sink.on_bad_value`.
+    /// The number of source values that are expected to be NULL in Doris, because of `sink.on_bad_value`.
     #[serde(default)]
     pub(crate) bad_values: u64,
     /// Rows of an append target whose count is correct but whose values cannot be compared.
@@ -136,9 +136,9 @@ pub(crate) struct Outcome {
     /// The columns that were not compared, each with the reason.
     pub(crate) columns_left_out: Vec<(String, String)>,
     pub(crate) findings: Vec<Finding>,
-    /// Why a repair that was asked for was not tried.
+    /// Why a requested repair was not attempted.
     pub(crate) not_repaired: Option<String>,
-    /// The stored schema is not the source's. The stage says how they differ.
+    /// Whether the stored schema differs from the source's schema. The reason in `stage` describes the difference.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) schema_differs: bool,
 }
@@ -148,13 +148,13 @@ impl Outcome {
         count(self.findings.iter().filter(|finding| !finding.repaired).count())
     }
 
-    /// Rows that Doris should have, and that were compared.
+    /// The number of compared rows that should exist in Doris. Extra rows are not counted.
     pub(crate) fn rows(&self) -> u64 {
         self.findings.iter().fold(self.tally.equal, |rows, finding| rows.saturating_add(finding.rows_expected))
     }
 }
 
-/// One target in a sweep.
+/// One target of a verification pass, with its results.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct TargetReport {
     /// The source table, as `database.table`. `target` has the same format.
@@ -165,13 +165,13 @@ pub(crate) struct TargetReport {
 }
 
 impl TargetReport {
-    /// The table, with the target if that has another name.
+    /// The display name: the source table, followed by the target if their names differ.
     pub(crate) fn name(&self) -> String {
         if self.table == self.target { self.table.clone() } else { format!("{} -> {}", self.table, self.target) }
     }
 }
 
-/// The rows of a merged table that are not this pipeline's.
+/// A summary of the rows in a merged table that belong to other pipelines or to no pipeline.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct OtherRows {
     pub(crate) target: String,
@@ -188,7 +188,7 @@ pub(crate) struct OtherRows {
 pub(crate) struct Summary {
     /// Every row was compared at or after this time, in seconds since 1970.
     pub(crate) proved_since: Option<u64>,
-    /// The number of rows that the sweep compared.
+    /// The number of rows that the last complete pass compared.
     pub(crate) rows: u64,
     /// Keys that differ and are not repaired.
     pub(crate) differing: u64,

@@ -1,4 +1,4 @@
-//! Handles requests to start a sweep, report its progress and stop it.
+//! Handles requests to start a verification pass, report its progress and stop it.
 
 use crate::dispatch::Dispatcher;
 use crate::verify::protocol::{Reply, Request, Running};
@@ -15,7 +15,7 @@ impl Verifier {
         }
     }
 
-    /// The targets of a new sweep.
+    /// Selects the targets for a new pass. An error is a message for the user.
     fn targets(&self, options: &Options, dispatcher: &Dispatcher) -> Result<Vec<TargetReport>, String> {
         let setup = self.setup.as_ref().ok_or(NEEDS_DORIS)?;
         let (targets, unknown) = subject::list(dispatcher, setup, &options.tables);
@@ -110,8 +110,8 @@ impl Verifier {
         any
     }
 
-    /// Starts the sweep of all tables at the end of a run, or resumes an identical one from an earlier run. Returns
-    /// whether it has finished.
+    /// Starts to verify all tables at the end of a run, or resumes an identical pass from an earlier run. Returns
+    /// whether the pass has finished.
     pub(crate) fn last_sweep(&mut self, id: u64, dispatcher: &Dispatcher) -> bool {
         let mut state = self.shared.lock();
         let Some(setup) = self.setup.as_ref().filter(|_| state.once.as_ref().is_none_or(|sweep| sweep.id != id)) else {

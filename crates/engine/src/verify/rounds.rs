@@ -1,4 +1,6 @@
 //! Schedules and runs the rounds that replicate foreign key cascades. A round repairs the upsert targets of one table.
+//!
+//! Each running round occupies a *lane*: one of a fixed number of slots, each with its own tap.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,28 +31,31 @@ use crate::verify::{Verifier, subject, upsert};
 
 /// The pause after a round, as a multiple of its duration. This keeps rounds a small part of the server load.
 const REST_FACTOR: u32 = 10;
-/// The maximum time per row that counts as work. Any further time was spent waiting for an outage, a pause or a slow
-/// load.
+/// The maximum time per row that counts towards the pause after a round. Any further time is attributed to an outage, a
+/// paused pipeline or a slow load.
 const MAX_TIME_PER_ROW: Duration = Duration::from_micros(200);
 
 const LEAST_REST: Duration = Duration::from_secs(1);
 const MOST_REST: Duration = Duration::from_secs(10);
-/// With at least this many rows, the full duration counts as work, because a throttled or busy source exceeds the
-/// per-row limit.
+/// From this many rows, a round's full duration counts towards the pause after it, because a throttled or busy source
+/// exceeds `MAX_TIME_PER_ROW`.
 const MANY_ROWS: u64 = 100_000;
-/// A table is quarantined after a server has rejected its rounds for this long.
+/// A table's upsert targets are quarantined after the source or Doris has rejected the queries of its rounds for this
+/// long.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
 /// The shorter timeout for a run that is only waiting for rounds before it exits.
 const SHUTDOWN_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Failures in a row before a warning. Single ones are normal while a table is altered.
+/// The number of consecutive failed rounds before a warning is logged. Single failures are normal while a table is
+/// altered.
 const WARN_AFTER: u32 = 5;
 
 /// A round starts only after the others have run for this long, so that the source normally serves one at a time.
 const HEAD_START: Duration = Duration::from_secs(1);
-/// When no lane is free, a round that has waited this long for a load gives up its lane.
+/// If no further round can start, a round that has waited this long for a load is aborted to make room.
 const STUCK: Duration = Duration::from_secs(5);
 
-/// The number of rows in the tables that were compared as a whole, or `None` if all were looked up by value.
+/// A round's result: the number of rows read by full comparisons and large lookups, or `None` if small lookups by value
+/// were enough.
 type Ended = Result<Option<u64>, Halt>;
 
 /// The pause after a round that compared a whole table.
@@ -113,7 +118,7 @@ impl Rounds {
         self.running.iter().any(Option::is_some)
     }
 
-    /// Waits until a round calls or ends. Cancel-safe.
+    /// Waits until a round sends a call to the main loop, or exits. Cancel-safe.
     pub(super) async fn next(&mut self) {
         if !self.is_busy() {
             return core::future::pending().await;
@@ -121,7 +126,7 @@ impl Rounds {
         select_all(self.running.iter_mut().map(|round| Box::pin(Round::next(round)))).await;
     }
 
-    /// A lane for another round.
+    /// Returns a free lane for a new round, aborting a stuck round if necessary. `None` if no round may start yet.
     fn free_lane(&mut self, dispatcher: &mut Dispatcher, now: Instant) -> Option<Lane> {
         if self.running.iter().flatten().any(|round| now.duration_since(round.began) < HEAD_START) {
             return None;
@@ -146,7 +151,8 @@ impl Rounds {
                 if let Some(rows) = rows {
                     pace.compare = now.checked_add(rest_after_comparing(duration, rows));
                     if !round.is_whole {
-                        // The next lookup would end in a comparison too.
+                        // This lookup was large or fell back to a full comparison. The next one probably will too, so
+                        // it gets the same pause.
                         pace.lookup = pace.compare;
                     }
                 } else {
@@ -163,7 +169,7 @@ impl Rounds {
             Halt::Away(reason) | Halt::Changed(reason) => (reason, true),
             Halt::Failed(reason) | Halt::Final(reason) | Halt::Schema(reason) => (reason, false),
         };
-        // Strip key values from the server's message. They are quoted, except in a rejection, where they follow the
+        // Strip key values from the error text. A transient error quotes them; other errors have them after the first
         // colon.
         let cause = reason.split(if is_temporary { " '" } else { ":" }).next().unwrap_or_default();
         let advice = "run `millstream verify` on the table to see the error";
@@ -202,10 +208,12 @@ fn is_ready(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
     !subject::is_being_read(dispatcher, target) && dispatcher.is_steady(target)
 }
 
-/// Whether Doris has, or is about to get, every row that the table had at the stream's position.
+/// Whether an upsert target contains, or is about to receive, every row that the source table had at the stream's
+/// position.
 fn is_traceable(dispatcher: &Dispatcher, setup: &Setup, table: &QualifiedName) -> bool {
     let is_complete = |(_, target): &(usize, &OpenLoad)| {
-        // `keep_deleted` marks a row outside of any checkpoint, so a crash could lose the trace.
+        // `keep_deleted` flags a row as deleted outside of any checkpoint, so a crash could lose track of the cascades
+        // from that row.
         target.mapping.shape().is_none_or(|shape| shape.filter.is_none() && shape.keep_deleted.is_none())
             && !subject::is_being_read(dispatcher, target)
             && dispatcher.table(target.source).is_some_and(|t| !t.access.sql.is_filtered())
@@ -213,7 +221,8 @@ fn is_traceable(dispatcher: &Dispatcher, setup: &Setup, table: &QualifiedName) -
     setup.config.snapshot.mode != SnapshotMode::Never && upsert_targets(dispatcher, table).iter().any(is_complete)
 }
 
-/// Whether a column is excluded or replaced in a target, so that its values must reach neither the state nor a query.
+/// Whether a column is excluded or masked in any target. Its values must then appear neither in the state nor in a
+/// query.
 fn is_withheld(dispatcher: &Dispatcher, table: &QualifiedName, column: &str) -> bool {
     let Some(index) = dispatcher.find_table(&table.database, &table.table) else { return false };
     let ordinal =
@@ -247,7 +256,7 @@ async fn run(link: Link, targets: Vec<TargetReport>, work: Work) -> Ended {
     Ok(rows)
 }
 
-/// Whether a cascade can give a row another key, or bring it into the filter.
+/// Whether a cascade can change a row's key in the target, or make the row match the target's filter.
 fn may_add_rows(subject: &subject::Subject, work: &Work) -> bool {
     let schema = &subject.table.schema;
     let placing =
@@ -263,8 +272,8 @@ impl Verifier {
 
     /// Advances the cascade rounds. Called in every iteration of the main loop, before tables are changed.
     ///
-    /// With `is_ending`, the run is waiting for the rounds, so they do not pause. Returns whether a round has ended,
-    /// and the number of repaired rows.
+    /// `is_ending` means that the run is waiting for the rounds before it exits, so the pauses between rounds are
+    /// skipped. Returns whether a round has ended, and the number of repaired rows.
     pub(crate) fn serve_rounds(&mut self, stream: &mut Stream<'_>, is_ending: bool) -> Result<(bool, u64), RunError> {
         let Some(setup) = self.setup.clone() else { return Ok((false, 0)) };
         let mut has_ended = false;
@@ -317,7 +326,7 @@ impl Verifier {
         let Some(source) =
             targets.first().map(|(_, target)| target.source).filter(|_| dispatcher.cascades().follows(&table))
         else {
-            // A target that is added later gets a fresh snapshot.
+            // No target needs these cascades. A target that is added later starts with a new snapshot.
             self.rounds.paces.remove(&table);
             return dispatcher.cascades_mut().discard(&table);
         };

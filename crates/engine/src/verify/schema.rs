@@ -1,6 +1,6 @@
 //! Compares a table's stored schema with the source's catalog.
 //!
-//! A sweep reads the source with the stored schema, as the stream does. If that schema is out of date (for example,
+//! `verify` reads the source with the stored schema, as the stream does. If that schema is out of date (for example,
 //! after an ALTER with `sql_log_bin = 0`), both sides are wrong in the same way and the rows look equal.
 
 use std::sync::Arc;
@@ -15,7 +15,8 @@ use crate::verify::link::Halt;
 use crate::verify::subject::Subject;
 use crate::verify::watch::BEHIND;
 
-/// Fails with [`Halt::Schema`] if the schemas differ, and with [`Halt::Changed`] if the stream was only behind a DDL statement.
+/// Fails with [`Halt::Schema`] if the schemas differ, and with [`Halt::Changed`] if the cause is a DDL statement that
+/// the stream had not reached yet.
 pub(crate) async fn check(context: &mut Context, subject: &Arc<Subject>) -> Result<(), Halt> {
     let (setup, stored) = (Arc::clone(&context.link.setup), &subject.table);
     let excluded = setup.config.table_rules.excluded_names(&stored.schema.database, &stored.schema.table, setup.case);
@@ -27,7 +28,7 @@ pub(crate) async fn check(context: &mut Context, subject: &Arc<Subject>) -> Resu
         },
         Err(problem) => Halt::Final(problem.clone()),
     };
-    // Any logged statement that explains the difference lies before this position.
+    // Wait for running DDL first, so that any logged statement that explains the difference lies before `end`.
     context.source.wait_for_ddl(&stored.schema).await?;
     let end = context.source.end_of_log().await?;
     context.progress.waits(Some(BEHIND));
@@ -43,7 +44,7 @@ pub(crate) async fn check(context: &mut Context, subject: &Arc<Subject>) -> Resu
 /// A schema, and its defaults, which also say which columns are excluded or hidden.
 type Table<'t> = (&'t TableSchema, &'t [ColumnDefault]);
 
-/// The columns that targets get, each with its ordinal.
+/// The columns that are replicated to targets, each with its ordinal.
 fn replicated((schema, defaults): Table<'_>) -> impl Iterator<Item = (usize, &Column)> {
     use ColumnDefault::{Excluded, RowEnd, RowStart, Unseen};
     schema.columns.iter().enumerate().filter(move |(at, _)| {
@@ -55,7 +56,8 @@ fn replicated((schema, defaults): Table<'_>) -> impl Iterator<Item = (usize, &Co
 /// a row is decoded. `excluded` are the names that the configuration excludes.
 fn difference(stored: Table<'_>, catalog: Table<'_>, excluded: &[String]) -> Option<String> {
     let same = |a: &Column, b: &Column| a.name.to_lowercase() == b.name.to_lowercase();
-    // An excluded column may have been renamed, so the stored schema knows more of them than the configuration.
+    // An excluded column may have been renamed. Its new name is then in the stored schema, but not in the
+    // configuration.
     let is_known = |now: &Column| is_among(&now.name, excluded) || stored.0.columns.iter().any(|was| same(was, now));
     if let Some((_, new)) = replicated(catalog).find(|(_, now)| !is_known(now)) {
         return Some(format!("the source has a column `{}` that is not in millstream's stored schema", new.name));
@@ -82,7 +84,8 @@ fn difference(stored: Table<'_>, catalog: Table<'_>, excluded: &[String]) -> Opt
 }
 
 fn is_same_type(stored: &ColumnType, catalog: &ColumnType) -> bool {
-    // MySQL 5 may not reveal a label that no row uses. A label from an ALTER in the binlog is exact.
+    // MySQL 5 may not reveal the exact text of an ENUM or SET label that no row uses, whereas a label from an ALTER in
+    // the binlog is exact. Accept the catalog's lossy form too.
     match (stored, catalog) {
         (ColumnType::Enum { labels: was, .. }, ColumnType::Enum { labels: now, .. })
         | (ColumnType::Set { labels: was, .. }, ColumnType::Set { labels: now, .. }) => {
@@ -98,7 +101,8 @@ mod tests {
 
     use super::*;
 
-    /// Columns as `name`, `name:type`, and with `-` in front for an excluded one or `?` for one that the user may not see.
+    /// Builds a table from columns written as `name` or `name:type`. The prefix `-` means excluded, and `?` means that
+    /// the user may not see the column.
     fn table(columns: &str) -> (TableSchema, Vec<ColumnDefault>) {
         let column = |text: &str| {
             let (name, ty) = text.split_once(':').unwrap_or((text, "int"));

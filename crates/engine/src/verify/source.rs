@@ -69,7 +69,8 @@ impl Source {
         Ok(HighWatermark { unlogged: BTreeSet::new(), ..self.high(connection).await? })
     }
 
-    /// The table as the catalog shows it now, or why it cannot be read from there.
+    /// Reads the table's current definition from the source's catalog. The inner error says why it is missing or
+    /// unusable.
     pub(crate) async fn catalog(&mut self, schema: &TableSchema) -> Result<Result<CatalogTable, String>, Halt> {
         let mut connection = self.connection().await?;
         let (config, case) = (&self.setup.config, self.setup.case);
@@ -100,7 +101,7 @@ impl Source {
             Err(e) if e.is_locked() || e.connection().is_some_and(|e| e.server_error().is_none()) => {
                 return Err(e.into());
             }
-            // The table may be gone, which the catalog reports.
+            // Ignore other server errors. If the table was dropped, the next catalog query reports that.
             _ => self.connection = Some(connection),
         }
         Ok(())
@@ -110,7 +111,7 @@ impl Source {
         self.setup.room() / 4
     }
 
-    /// The first rows of a range.
+    /// Reads up to `rows` rows from the start of a key range.
     pub(crate) async fn chunk(
         &mut self,
         TableReader { schema, codec, sql }: &TableReader,

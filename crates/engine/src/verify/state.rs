@@ -17,7 +17,7 @@ use crate::verify::report::{Options, Outcome, Stage, Summary, TargetReport, now}
 /// The progress within the current target.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Cursor {
-    /// The schema fingerprint at the start of the target's sweep; `None` before the start.
+    /// The schema fingerprint at the start of the target's verification; `None` before the start.
     pub(crate) form: Option<u64>,
     /// For an upsert target, the ranges that are still to be compared.
     #[serde(with = "ranges")]
@@ -46,19 +46,19 @@ mod ranges {
     }
 }
 
-/// One pass over some targets, one after the other.
+/// One verification pass, which compares its targets one after the other.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Sweep {
     pub(crate) id: u64,
     pub(crate) options: Options,
     pub(crate) began: u64,
     pub(crate) targets: Vec<TargetReport>,
-    /// The index of the current target, or `targets.len()` when the sweep has finished.
+    /// The index of the current target, or `targets.len()` when the pass has finished.
     pub(crate) at: usize,
     pub(crate) cursor: Cursor,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) other_rows: Vec<OtherRows>,
-    /// What the sweep is waiting for.
+    /// What the pass is waiting for, as shown to the user.
     #[serde(skip)]
     pub(crate) waiting: Option<String>,
 }
@@ -81,8 +81,8 @@ impl Sweep {
         self.targets.get(self.at)
     }
 
-    /// Adds stopped targets to a finished sweep. A target that was compared before it stopped keeps its counts, but is
-    /// no longer reported as equal.
+    /// Adds targets that are now quarantined or no longer replicated to a finished pass. A target that was compared
+    /// before it stopped keeps its counts, but is no longer reported as equal.
     pub(crate) fn note_stopped(&mut self, stopped: Vec<TargetReport>) {
         for report in stopped {
             match (
@@ -102,12 +102,12 @@ impl Sweep {
     }
 }
 
-/// The kinds of sweeps, in the order in which they run.
+/// The kinds of verification passes, in the order in which they normally run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Slot {
-    /// A one-time sweep that a user is waiting for.
+    /// A one-time pass that a user is waiting for.
     Once,
-    /// The comparison of an unchecked table.
+    /// The automatic background comparison of a table (see the `copy_check` module).
     Check,
     Continuous,
 }
@@ -117,7 +117,7 @@ struct Proof {
     mode: TableMode,
     #[serde(flatten)]
     summary: Summary,
-    /// The target was quarantined after its last sweep.
+    /// The target was quarantined after its last verification.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     quarantined: bool,
 }
@@ -139,7 +139,7 @@ pub(crate) struct State {
     /// The id of the task that may modify the state. A replaced task keeps running until its next await point.
     #[serde(skip)]
     pub(crate) task: u64,
-    /// Why the file is not up to date.
+    /// The error from the last save, if that save failed.
     #[serde(skip)]
     pub(crate) unsaved: Option<String>,
 }
@@ -165,14 +165,14 @@ impl State {
         self.running().is_some() || self.check.as_ref().and_then(Sweep::current).is_some() || self.continuous.is_some()
     }
 
-    /// Whether the background comparison runs before a user's verification, which would otherwise report the rows that
-    /// it is about to repair.
+    /// Whether the background comparison runs before a user's verification. It must if both cover the same table, or
+    /// the user would see differences that are about to be repaired.
     pub(crate) fn check_goes_first(&self) -> bool {
         let checked = self.check.as_ref().and_then(|check| check.targets.first()).map(|target| &target.table);
         self.running().is_none_or(|sweep| sweep.targets.iter().any(|target| Some(&target.table) == checked))
     }
 
-    /// The one-time sweep, unless it has finished.
+    /// The one-time pass, unless it has finished.
     pub(crate) fn running(&self) -> Option<&Sweep> {
         self.once.as_ref().filter(|sweep| sweep.current().is_some())
     }
@@ -212,7 +212,8 @@ impl State {
     /// Discards the results of a quarantined target, so that its table counts as not verified. Returns whether anything
     /// changed.
     pub(crate) fn quarantine(&mut self, table: &str, target: &str) -> bool {
-        // The mode only chooses whose rows a summary shows, and the next sweep sets it.
+        // `Append` is a placeholder until the next pass sets the mode. The mode only selects which target's row count
+        // the summary shows.
         let proofs = self.proofs.entry(table.to_owned()).or_default();
         let proof = proofs.entry(target.to_owned()).or_insert_with(|| Proof::new(TableMode::Append));
         proof.summary = Summary { repairs: proof.summary.repairs, ..Summary::default() };
@@ -228,7 +229,7 @@ impl State {
         before.proved_since.is_some() || before.differing > 0
     }
 
-    /// Stops a sweep. Returns whether it was running.
+    /// Stops the pass in `slot`. Returns whether it was running.
     pub(crate) fn stop(&mut self, slot: Slot) -> bool {
         let left = self.slot(slot).as_ref().map_or(0, |sweep| sweep.targets.len().saturating_sub(sweep.at));
         (0..left).for_each(|_| self.finish(slot, Stage::Unfinished("it was stopped".to_owned())));
@@ -265,12 +266,12 @@ pub(crate) struct Shared {
     pub(crate) dir: PathBuf,
     state: Mutex<State>,
     /// The earliest time for the next optional save; locked while the file is written. `None` disables saving, for
-    /// example once the next attempt owns the file.
+    /// example once the run's next attempt owns the file.
     saving: Mutex<Option<Instant>>,
 }
 
 impl Shared {
-    /// A state that is never saved, with one sweep in [`Slot::Check`].
+    /// Creates a state that is never saved, with one pass in [`Slot::Check`]. Cascade rounds use it.
     pub(crate) fn unsaved(dir: &Path, sweep: Sweep) -> Self {
         Self {
             dir: dir.to_owned(),
@@ -306,13 +307,13 @@ impl Shared {
         *again = began.checked_add(began.elapsed().saturating_mul(20)).unwrap_or(began);
     }
 
-    /// Saves for the last time.
+    /// Saves the state and disables further saves.
     pub(crate) fn close(&self) {
         self.save();
         *self.saving.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
-    /// Saves, unless that would take more than a twentieth of the time.
+    /// Saves the state unless the last save was too recent. This limits saving to 5% of the elapsed time.
     pub(crate) fn save_if_cheap(&self) {
         if self.saving.try_lock().is_ok_and(|again| again.is_some_and(|at| Instant::now() >= at)) {
             self.save();
@@ -320,7 +321,8 @@ impl Shared {
     }
 }
 
-/// A task's access to its sweep. Once the task is replaced it changes nothing, and reads defaults.
+/// A task's handle to the state of its verification pass. After the task is replaced, writes are ignored and reads
+/// return default values.
 #[derive(Clone, Debug)]
 pub(crate) struct Progress {
     pub(crate) shared: Arc<Shared>,
@@ -343,7 +345,7 @@ impl Progress {
         done.unwrap_or_default()
     }
 
-    /// Restarts the sweep of the current target.
+    /// Discards the current target's progress and results, so that its verification restarts.
     pub(crate) fn reset(&self) {
         self.with(|outcome, cursor| (*outcome, *cursor) = Default::default());
     }

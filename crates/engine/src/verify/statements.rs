@@ -1,4 +1,5 @@
-//! Saves the information that later sweeps need about a DDL statement. This happens before the statement is applied.
+//! Records in the load journal that a DDL statement may rename or drop columns of an append target. This happens before
+//! the statement is applied.
 
 use millstream_binlog::TableSchema;
 
@@ -18,7 +19,7 @@ fn moves_columns(follow: &Follow, before: &TableSchema) -> bool {
 }
 
 impl Verifier {
-    /// Acts once when a statement starts to wait for its barrier, and once after it is applied. Called in every
+    /// Updates the load journal when a DDL statement becomes pending, and again after it is applied. Called in every
     /// iteration of the main loop.
     pub(super) fn note_statement(&mut self, dispatcher: &Dispatcher) {
         let pending = dispatcher.is_held().then(|| dispatcher.merge().judged());

@@ -1,4 +1,4 @@
-//! Selects the targets of a sweep and collects the information needed to verify each one.
+//! Selects the targets of a verification pass and collects the information needed to verify each one.
 
 use std::sync::Arc;
 
@@ -105,7 +105,7 @@ pub(crate) struct Subject {
 }
 
 impl Subject {
-    /// The target `wanted` of the source table `source`.
+    /// Looks up the target named `wanted` among the targets of the source table `source`.
     pub(crate) fn find(stream: &Stream<'_>, setup: &Setup, source: &str, wanted: &str) -> Result<Self, Halt> {
         let dispatcher = &*stream.dispatcher;
         let is_of_source = |t: &OpenLoad| {
@@ -150,7 +150,7 @@ impl Subject {
         }
     }
 
-    /// Whether the target still gets rows, decoded by the same schema.
+    /// Whether the target is still replicated, and its source schema is unchanged since this `Subject` was created.
     pub(crate) fn is_current(&self, stream: &Stream<'_>) -> bool {
         let dispatcher = &*stream.dispatcher;
         let table =

@@ -20,7 +20,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
 /// The maximum number of retries after a server rejects a query.
 const REFUSALS: u32 = 5;
 
-/// Runs the one-time sweep and the background comparison, then continuous sweeps if requested.
+/// Runs the one-time pass and the background comparison, then continuous passes if requested.
 pub(crate) async fn run(link: Link, shared: Arc<Shared>, task: u64) {
     let progress = |slot| Progress { shared: Arc::clone(&shared), task, slot };
     if shared.lock().check_goes_first() {
@@ -71,11 +71,12 @@ async fn sweep(link: &Link, progress: &Progress) {
         progress.shared.save_if_cheap();
     }
     progress.shared.save();
-    // Also wakes the loop, whose run may end with this sweep.
+    // This call also wakes the main loop, because the run may be waiting for this pass before it exits.
     link.call(|_, loads| Ok(Some(Lane::Verify.of(&mut loads.awaited).take()))).await;
 }
 
-/// Accounts for the other rows of merged tables. Acts only at the last target of a one-time sweep.
+/// Records which rows of merged tables belong to other pipelines or to none. Does nothing before the last target of a
+/// one-time pass.
 async fn count_other_rows(link: &Link, progress: &Progress) {
     let verified = progress.state(|state| {
         let sweep = state.once.as_ref().filter(|sweep| sweep.at.saturating_add(1) == sweep.targets.len())?;
@@ -87,7 +88,8 @@ async fn count_other_rows(link: &Link, progress: &Progress) {
     }
 }
 
-/// Returns the selected targets that are now stopped. Acts only at the last target of a one-time sweep.
+/// Returns the selected targets that are now quarantined or no longer replicated. Empty except at the last target of a
+/// one-time pass.
 async fn stopped_at_end(link: &Link, progress: &Progress) -> Vec<TargetReport> {
     let names = progress.state(|state| {
         let sweep = state.running().filter(|sweep| sweep.at.saturating_add(1) == sweep.targets.len())?;
@@ -102,7 +104,7 @@ async fn stopped_at_end(link: &Link, progress: &Progress) -> Vec<TargetReport> {
 fn log(progress: &Progress, table: &str, stage: &Stage) {
     let (rows, differ) = progress.with(|outcome, _| (outcome.rows(), outcome.findings.len()));
     match stage {
-        // Its result is logged when the loop acts on it.
+        // The main loop logs the result of a background comparison when it handles that result.
         _ if progress.slot == Slot::Check => {}
         _ if progress.with(|outcome, _| outcome.schema_differs) => {
             tracing::warn!(
@@ -119,7 +121,7 @@ fn log(progress: &Progress, table: &str, stage: &Stage) {
     }
 }
 
-/// Sweeps one target, with retries.
+/// Verifies one target, with retries.
 async fn sweep_with_retries(context: &mut Context, journal: &mut JournalReader, report: &TargetReport) -> Stage {
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
     let (mut stuck, mut refusals) = (None, 0_u32);
@@ -130,7 +132,8 @@ async fn sweep_with_retries(context: &mut Context, journal: &mut JournalReader, 
             backoff.reset();
             refusals = 0;
         }
-        // A rebuild may take hours. Only a continuous sweep gives up on it, as it returns to the table later.
+        // A rebuild may take hours, so reset the retry limits. Only continuous verification times out here, because it
+        // returns to the table later.
         if matches!(halt, Halt::Changed(_)) && context.progress.slot != Slot::Continuous {
             (stuck, refusals) = (None, 0);
         }
@@ -169,7 +172,8 @@ async fn attempt(context: &mut Context, journal: &mut JournalReader, report: &Ta
         TableMode::Upsert => Box::pin(upsert::sweep(context, described)).await?,
         TableMode::Append => Box::pin(append::sweep(context, described, journal)).await?,
     }
-    // An unlogged ALTER may have come during the sweep. A logged one lies after the positions that the result names.
+    // Check the schema again, because an unlogged ALTER may have run during the pass. A logged ALTER does not
+    // invalidate the result: it lies after the verified binlog positions.
     match Box::pin(schema::check(context, &subject)).await {
         Err(Halt::Changed(_)) => Ok(()),
         checked => checked,

@@ -42,7 +42,7 @@ impl HighWatermark {
     }
 }
 
-/// The stream's processed position (D). The next source read must see everything up to it.
+/// The position up to which the stream is processed. The next source read must see everything up to it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Judged {
     pub(crate) offset: SourceOffset,
@@ -79,13 +79,13 @@ pub(crate) struct Watch {
     progress: Progress,
     /// Dropping this closes the tap.
     _owner: Arc<()>,
-    /// The highest sequence number of a row that the target keeps on purpose.
+    /// The highest sequence number of the rows that a setting keeps in Doris although the source lacks them.
     pub(crate) kept_up_to: Option<i64>,
-    /// The processed position at the last mark.
+    /// The processed position at the last transaction boundary that `next` returned.
     pub(crate) judged: Judged,
-    /// The stream's connection was lost since this was last cleared.
+    /// Whether the binlog connection was lost since this flag was last cleared.
     pub(crate) was_lost: bool,
-    /// Loads that are committed, each with the labels that are not known to be visible.
+    /// Committed loads that are not known to be visible yet, each with the labels whose status must still be checked.
     publishing: VecDeque<(LoadNo, Vec<Label>)>,
     /// When the wait for the first load in `publishing` began.
     unpublished: Option<Instant>,
@@ -141,8 +141,8 @@ impl Watch {
         Point { position: self.judged.offset.to_string(), time: now() }
     }
 
-    /// Returns the next changes. A mark means that they reach a transaction boundary at or after `hw`; otherwise more
-    /// follow.
+    /// Returns the next changes, with a `Mark` if they reach a transaction boundary at or after `hw`. Without a `Mark`,
+    /// more changes follow.
     pub(crate) async fn next(&mut self, hw: Option<HighWatermark>) -> Result<(Tapped, Option<Mark>), Halt> {
         let (subject, lane) = (Arc::clone(&self.subject), self.link.lane);
         let hurries = self.idle.is_some() && self.progress.slot != Slot::Continuous;
@@ -212,7 +212,8 @@ impl Watch {
         broken.await.map_or(Ok(()), |broken| Err(broken.into()))
     }
 
-    /// Waits until the load that `which` selects from the next mark is visible. Changes are discarded meanwhile.
+    /// Waits for the next transaction boundary, and then until the load that `which` selects from its `Mark` is
+    /// visible. Changes are discarded meanwhile.
     pub(crate) async fn wait_for_loads(&mut self, which: fn(Mark) -> LoadNo) -> Result<(), Halt> {
         let mut wanted = None;
         loop {

@@ -27,14 +27,15 @@ pub(super) struct Shape {
 pub(super) struct Load {
     pub(super) seq: (i64, i64),
     pub(super) rows: u64,
-    /// The sum of the row hashes; `None` if the load's body could not be read.
+    /// The sum of the row hashes; `None` if the load body could not be read.
     pub(super) hashes: Option<i64>,
     pub(super) shape: u64,
     /// Whether the commit was recorded. If not, the process may have crashed before committing.
     pub(super) committed: bool,
     /// Columns were renamed or dropped after this load, so its values may now be in other columns.
     pub(super) altered: bool,
-    /// The number of snapshots started so far. The target may have been truncated before each one except the first.
+    /// The number of snapshots of the target that began before this load. The target may have been truncated before
+    /// each snapshot except the first.
     pub(super) fill: u32,
 }
 
@@ -74,9 +75,10 @@ pub(super) enum Line {
     All(Journal),
     Era(u32),
     Shape(u64, Shape),
-    /// Shape, sequence numbers, rows, and the sum of their hashes. Durable before the load can be committed.
+    /// A load's `Shape` id, first and last sequence number, row count, and sum of row hashes. This line is synced to
+    /// disk before the load can be committed.
     Load(u64, (i64, i64), u64, Option<i64>),
-    /// A committed load, identified by its shape and first sequence number.
+    /// A committed load, identified by its `Shape` id and first sequence number.
     Committed(u64, i64),
     Altered(String),
     Fill(String),

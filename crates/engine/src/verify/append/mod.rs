@@ -122,7 +122,7 @@ impl AppendSweep<'_> {
         Ok(self.context.doris.loaded_in((&subject.plan, subject.values.shard.as_deref()), columns, seq).await?)
     }
 
-    /// The columns of a load's hashes, if Doris can compute them.
+    /// The columns that a load's row hashes cover. `None` if Doris cannot compute the same hashes.
     fn columns(&self, load: &Load) -> Option<Vec<(String, DorisType)>> {
         let Described { found, dialect, .. } = &self.described;
         let column = |(name, ty): &(String, String)| {
@@ -166,8 +166,8 @@ impl AppendSweep<'_> {
         true
     }
 
-    /// Checks a range of sequence numbers that belongs to no load. Rows in it were kept, were loaded without checksums,
-    /// or are extra.
+    /// Checks a range of sequence numbers that belongs to no journaled load. Rows in it are reported as extra, unless a
+    /// setting keeps them in Doris or they were loaded without checksums.
     async fn gap(&mut self, mut first: i64, last: i64) -> Result<(), Halt> {
         while first <= last {
             let any = self.ask(&[], (first, last)).await?;

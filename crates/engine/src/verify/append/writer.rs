@@ -23,11 +23,12 @@ use crate::verify::report::count;
 
 /// The minimum growth of the file between compactions, in bytes.
 const GROWTH: u64 = 4 << 20;
-/// The maximum number of checksum threads. Large spilled bodies are exempt.
+/// The maximum number of checksum threads. A large load body that was spilled to disk gets a thread even above this
+/// limit.
 const THREADS: usize = 2;
-/// Bodies up to this size are checksummed inline.
+/// Load bodies up to this size, in bytes, are checksummed in the main loop.
 const SMALL_BODY: u64 = 64 << 10;
-/// Reading more bytes than these from a file would block the main loop for too long.
+/// Reading a spilled load body above this size, in bytes, would block the main loop for too long.
 const LARGE_BODY: u64 = 8 << 20;
 
 pub(crate) struct JournalWriter {
@@ -39,14 +40,15 @@ pub(crate) struct JournalWriter {
     /// Lines that are not written yet.
     lines: Vec<u8>,
     shapes: BTreeSet<u64>,
-    /// Loads that are not in a checkpoint yet, each with its shape.
+    /// Loads that are not in a checkpoint yet, each with its `Shape` id and its checksum computation.
     summing: BTreeMap<LoadId, (u64, Summing)>,
-    /// Checkpointed but uncommitted loads, each with its shape and first sequence number.
+    /// Checkpointed but uncommitted loads, each with its `Shape` id and first sequence number.
     recorded: BTreeMap<LoadId, (u64, i64)>,
-    /// Append targets whose current snapshot already has a [`Line::Fill`]. They are removed once a checkpoint has a
-    /// completed range.
+    /// Append targets whose current snapshot is already journaled with a [`Line::Fill`]. A target is removed once a
+    /// checkpoint contains a completed key range of that snapshot.
     filling: BTreeSet<TargetNo>,
-    /// Targets whose columns the pending statement moves. Loads that are recorded meanwhile precede that statement.
+    /// Targets whose columns the pending DDL statement may rename or drop. Loads that are journaled while it is pending
+    /// still have the old columns.
     altering: BTreeSet<String>,
 }
 
@@ -57,7 +59,7 @@ fn columns(plan: &TargetTable, encoder: &RowEncoder) -> Arc<[(String, DorisType)
 }
 
 enum Summing {
-    /// `None` if the body could not be read.
+    /// The finished checksums; `None` if the load body could not be read.
     Done(Option<LoadSums>),
     /// A background task is computing the checksums from the load's body.
     Running(JoinHandle<Option<LoadSums>>),
@@ -99,8 +101,8 @@ impl JournalWriter {
         self.summing.insert(upload.id, (id, summing));
     }
 
-    /// Whether a body is summed in the background. The memory budget covers neither such a thread nor the body that it
-    /// keeps alive, so there are only a few, and other bodies are summed at once.
+    /// Whether a load body is checksummed on a background thread rather than in the main loop. These threads are
+    /// limited, because the memory budget covers neither them nor the load bodies that they keep alive.
     fn gets_a_thread(&self, body: &LoadBody) -> bool {
         let is_running =
             |summing: &&(u64, Summing)| matches!(&summing.1, Summing::Running(task) if !task.is_finished());
@@ -120,7 +122,8 @@ impl JournalWriter {
         // target truncated.
         let continues = |t: &OpenLoad| dispatcher.merge().reads_whole(t.group) || dispatcher.merge().is_live(t.group);
         self.filling.retain(|no| dispatcher.numbered(*no).is_some_and(continues));
-        // The snapshot of an empty table has no load, so a sweep would not wait for its checkpoint.
+        // The snapshot of an empty table produces no load, so `verify` would not wait for its checkpoint. Journal the
+        // start of that snapshot now.
         let [counter, ..] = &dispatcher.outputs().counters;
         let verified = counter.as_ref().and_then(|counter| dispatcher.target(counter.target));
         if let Some(target) = verified.filter(|t| t.last.done.is_empty() && dispatcher.merge().is_live(t.group)) {
@@ -165,7 +168,7 @@ impl JournalWriter {
         self.write(true)
     }
 
-    /// Records the commit of a load with these parts.
+    /// Journals the commit of a load. `parts` has several ids if several shards share the load.
     pub(crate) fn committed(&mut self, parts: impl Iterator<Item = LoadId>) -> io::Result<()> {
         for id in parts {
             if let Some((shape, first)) = self.recorded.remove(&id) {
@@ -175,8 +178,8 @@ impl JournalWriter {
         self.write(false)
     }
 
-    /// A pending statement moves the columns of a target. This covers its loads so far, and those until
-    /// [`statement_passed`](Self::statement_passed).
+    /// Journals that a pending DDL statement may rename or drop columns of `target`. All its earlier loads are flagged
+    /// as altered, and so are new loads until [`statement_passed`](Self::statement_passed) is called.
     pub(crate) fn altered(&mut self, target: &OpenLoad) -> io::Result<()> {
         self.altering.insert(target.rows_name());
         self.push(&Line::Altered(target.rows_name()));

@@ -27,7 +27,7 @@ pub use steps::{compare, confirm};
 /// The number of a load. The loads of one target are numbered in the order in which their batches are closed.
 pub type LoadNo = u64;
 
-/// The loads that can have been the last visible one while a statement ran.
+/// The range of loads that may have been the last visible load while a Doris query ran.
 type Window = RangeInclusive<LoadNo>;
 
 /// A transaction boundary in the stream.
@@ -114,7 +114,7 @@ pub struct Chunk {
 pub struct Difference {
     /// The key.
     pub key: SinkKey,
-    /// The source's row as of the first of these loads.
+    /// The source's row as of the last load that was visible before the Doris query began.
     pub source: Option<RowText>,
     /// All rows with this key in Doris.
     pub stored: Vec<StoredRow<RowText>>,
@@ -149,7 +149,8 @@ pub struct Terms {
     /// Whether both sides sort keys in the same way, so that a key range in Doris can be read from the source. If not,
     /// each scan reads the whole table.
     pub ordered: bool,
-    /// Rows that exist only in Doris are expected, because of a setting, if their sequence number is at most this.
+    /// The highest sequence number of the rows that a setting keeps in Doris although the source lacks them. Such rows
+    /// are not differences.
     pub kept_up_to: Option<i64>,
     /// The number of row hashes that fit in memory; at least 2.
     pub most_hashes: usize,
@@ -167,9 +168,9 @@ pub enum Rule {
     CutAfterAnswer,
     /// A key differs only if it matches none of the loads that could have been the last visible one.
     WholeWindow,
-    /// Doris is queried only after all changes that preceded the source read are visible.
+    /// Doris is queried only after all changes that preceded the source read are visible in Doris.
     WaitForLoad,
-    /// Only different values are reported, never different checksums or hashes alone.
+    /// A difference is reported only after the row values were compared, never because of checksums or hashes alone.
     OnlyValuesReport,
 }
 
@@ -182,8 +183,8 @@ pub trait Sides {
     /// Returns the table's current properties and limits.
     fn terms(&self) -> Terms;
 
-    /// Passes the changes since the last mark to `ledger`, and returns a new mark. The new mark is at or after
-    /// everything that the last source read could have seen (its high watermark).
+    /// Passes the changes since the previous call to `ledger`, and returns the transaction boundary that they reach.
+    /// That boundary is at or after everything that the last source read could have seen (its high watermark).
     async fn follow<L: Ledger>(&mut self, ledger: &mut L) -> Result<Mark, Self::Error>;
     /// Returns the last load that is visible together with all earlier loads.
     async fn visible(&mut self) -> Result<LoadNo, Self::Error>;
@@ -192,7 +193,8 @@ pub trait Sides {
 
     /// Starts to read a range of the source. `again` is true if the range was already read for its checksums.
     fn begin_scan(&mut self, range: &SinkRange, again: bool);
-    /// Returns the next rows of the scan. Like every source read, it must see all changes before the last mark.
+    /// Returns the next rows of the scan. Like every source read, it must see all changes up to the transaction
+    /// boundary that `follow` last returned.
     async fn scan(&mut self) -> Result<Chunk, Self::Error>;
     /// Returns the source's rows with these keys.
     async fn look_up(&mut self, keys: &[SinkKey]) -> Result<Vec<SourceRow<RowText>>, Self::Error>;
@@ -207,7 +209,8 @@ pub trait Sides {
     /// Returns the rows with these keys in Doris.
     async fn rows(&mut self, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, Self::Error>;
 
-    /// Decides about keys whose hashes differ. By default, [`confirm`] compares their values.
+    /// Determines which of the keys with mismatched hashes really differ. By default, [`confirm`] compares their
+    /// values.
     async fn decide(&mut self, keys: &[SinkKey]) -> Result<(Tally, Vec<Difference>), Self::Error>
     where
         Self: Sized,

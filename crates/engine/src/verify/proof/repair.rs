@@ -27,8 +27,10 @@ pub async fn repair<S: Sides>(sides: &mut S, keys: &[SinkKey]) -> Result<Vec<Dif
     Ok(differences)
 }
 
-/// Rows that were read after the last mark. They are written at a transaction boundary at or after their high
-/// watermark, and only after every change since that mark has been applied to them.
+/// Source rows that will overwrite the differing rows in Doris.
+///
+/// They must be read after the last transaction boundary that `Sides::follow` returned, and every change since that
+/// boundary must be applied to them. They are then written at a boundary at or after the read's high watermark.
 #[derive(Debug)]
 pub struct Repair<R>(BTreeMap<SinkKey, Option<R>>);
 

@@ -92,7 +92,7 @@ impl<V: Value> History<V> {
         if shown.is_some_and(|shown| window.clone().any(|load| self.at(load) == shown)) {
             return Some(Tally { equal: u64::from(!stored.is_empty()), ..none });
         }
-        // No setting excuses a difference in a row that the stream has written or deleted.
+        // Once the stream has written or deleted a row, the row must match: it cannot count as kept or omitted.
         if self.changes.first().is_some_and(|(load, _)| load <= window.start()) {
             return None;
         }
@@ -109,7 +109,8 @@ pub(super) struct RowLedger<V> {
     /// The tracked key ranges. If empty, only the entries of `keys` are tracked.
     ranges: Vec<SinkRange>,
     keys: BTreeMap<SinkKey, History<V>>,
-    /// The source is still being read. No load so far will be compared, so each key's changes are collapsed into one.
+    /// Whether the source is still being read. Doris is never compared against the intermediate states of that period,
+    /// so each key's changes are collapsed into one.
     reading: bool,
 }
 

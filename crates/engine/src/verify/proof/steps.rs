@@ -7,7 +7,7 @@ use super::rows::RowLedger;
 use super::sums::SumLedger;
 use super::{Difference, Ledger, LoadNo, Rule, Sides, Tally, Window};
 
-/// With an ordered key, the checksums of this many cells are compared before any rows are.
+/// If the source and Doris sort keys alike, the checksums of this many cells are compared before any row hashes.
 const BATCH: usize = 128;
 
 /// Compares every key in `cells`, which must be sorted.
@@ -38,14 +38,15 @@ async fn wait_for<S: Sides>(sides: &mut S, ledger: &mut impl Ledger, load: LoadN
     }
 }
 
-/// Returns the window of a Doris query that has just finished. `first` was visible before the query started.
+/// Returns the loads that may have been the last visible one during the Doris query that has just finished. `first` was
+/// visible before the query started.
 async fn window<S: Sides>(sides: &mut S, ledger: &mut impl Ledger, first: LoadNo) -> Result<Window, S::Error> {
     let last = if sides.holds(Rule::CutAfterAnswer) { sides.follow(ledger).await?.cut } else { first };
     let first = if sides.holds(Rule::VisibleBeforeSelect) { first } else { sides.visible().await?.min(last) };
     Ok(first..=last)
 }
 
-/// The source ranges to scan for `ranges`: the whole table, unless the key is ordered.
+/// The source ranges to scan for `ranges`: the whole table, unless the source and Doris sort keys alike.
 fn scans(ordered: bool, ranges: &[SinkRange]) -> Vec<SinkRange> {
     if ordered { ranges.to_vec() } else { vec![SinkRange::default()] }
 }
@@ -144,7 +145,7 @@ async fn compare_page<S: Sides>(
     Ok(Page { range, tally, suspects })
 }
 
-/// Compares as many of the first keys of `ranges` as fit in memory. Returns the finished ranges.
+/// Compares row hashes from the start of `ranges`, for as many keys as fit in memory. Returns the finished ranges.
 async fn compare_hashes<S: Sides>(sides: &mut S, ranges: &[SinkRange]) -> Result<Vec<SinkRange>, S::Error> {
     let mut read = read_hashes(sides, ranges).await?;
     let mut left = read.0.ranges().to_vec();

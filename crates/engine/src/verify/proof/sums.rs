@@ -27,8 +27,8 @@ pub(super) struct SumLedger<'c> {
     next: usize,
     /// The checksums include the rows up to this key.
     entered: Reach,
-    /// Rows waiting for their high watermark. `held` has the last change to each key in their range since the read
-    /// began.
+    /// The chunk that waits for the stream to pass its high watermark. `held` has the last change to each key in the
+    /// chunk's range since the read began.
     chunk: Option<Chunk>,
     held: BTreeMap<SinkKey, Sums>,
 }
@@ -39,7 +39,7 @@ impl<'c> SumLedger<'c> {
         Self { ranges, cells, next: 0, entered: Reach::Start, chunk: None, held: BTreeMap::new() }
     }
 
-    /// Holds a chunk that was read after the last mark.
+    /// Buffers a chunk until `enter` is called. The chunk must have been read after the last call to `Sides::follow`.
     pub(super) fn read(&mut self, chunk: Chunk) {
         self.chunk = Some(chunk);
     }
@@ -81,7 +81,7 @@ impl<'c> SumLedger<'c> {
         is_equal.then(|| Tally { equal: found.rows(), omitted: cell.omitted, ..Tally::default() })
     }
 
-    /// Folds the deltas up to `visible` into the checksums, because no later window starts before that load.
+    /// Folds the deltas up to the load `visible` into the checksums, because all later Doris queries see that load.
     fn forget_before(&mut self, visible: LoadNo) {
         for cell in self.cells.iter_mut().skip(self.next) {
             while let Some(first) = cell.later.first_entry().filter(|first| *first.key() <= visible) {

@@ -5,7 +5,7 @@
 
 use millstream_doris_sink::verify::{SinkKey, SinkRange};
 
-/// The counts of one scan.
+/// The server's row count for a key range, and the number of rows that the scan has read from it.
 #[derive(Debug, Default)]
 pub(super) struct RowCount {
     /// The keys that the scan covers.

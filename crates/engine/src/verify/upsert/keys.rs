@@ -39,7 +39,7 @@ pub(super) fn values(table: &TableReader, layout: &mut Layout, key: &SinkKey) ->
     (of_values(table, layout, &values) == *key).then_some(values)
 }
 
-/// A key column's value in the text form used for cascade suspects. `name` is in lower case.
+/// Formats a key column's value as the `cascades` module stores foreign key values. `name` is in lower case.
 pub(super) fn column_text(table: &TableReader, values: &[KeyValue], name: &str) -> Option<String> {
     let (column, value) = columns(table).zip(values).find(|(column, _)| column.name.to_lowercase() == name)?;
     crate::cascades::value_text(column, value.as_value())
@@ -47,7 +47,7 @@ pub(super) fn column_text(table: &TableReader, values: &[KeyValue], name: &str) 
 
 /// Converts a Doris key to a chunk bound. The key must be [ordered](is_ordered).
 pub(super) fn bound(table: &TableReader, layout: &mut Layout, key: &SinkKey) -> Option<Key> {
-    // Not every server has a TIMESTAMP beyond 2038.
+    // Not every server supports TIMESTAMP values after January 2038.
     let is_late = |value: &KeyValue| matches!(value, KeyValue::Timestamp(at) if i32::try_from(at.seconds).is_err());
     let values = values(table, layout, key).filter(|values| !values.iter().any(is_late))?;
     let mut order = Vec::new();

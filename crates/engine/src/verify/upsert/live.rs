@@ -56,7 +56,7 @@ pub(super) struct Live<'c> {
     scan: Scan,
     /// The row count check for the first scan of a range, and its status.
     count: Option<(RowCount, Counting)>,
-    /// Keys in Doris that several rows of the last look-up have, with the number of those rows.
+    /// The Doris keys to which several source rows of the last lookup map, each with the number of those rows.
     shared_keys: BTreeMap<SinkKey, u64>,
     /// The high watermark of the last read, until the stream has passed it.
     hw: Option<HighWatermark>,
@@ -116,7 +116,8 @@ impl<'c> Live<'c> {
         count.counted = loop {
             match tokio::time::timeout(Duration::from_millis(200), &mut counting).await {
                 Ok(counted) => break counted?,
-                // A whole table may take minutes. Nothing of it is read yet, so its changes need not be kept.
+                // Counting a whole table may take minutes, so drain the tap meanwhile. No rows were read yet, so the
+                // changes only need to be counted.
                 Err(_) if !self.ordered => {
                     let (tapped, _) = self.watch.next(None).await?;
                     self.rows.each_change(&tapped, |_, Keyed { key, before, after, .. }| {
@@ -131,7 +132,8 @@ impl<'c> Live<'c> {
         Ok(())
     }
 
-    /// Sends rows that were read after the last mark through the stream, and deletes the other keys. Returns whether it did.
+    /// Inserts the source rows `read` into the stream, and deletes those `keys` that have no source row. The rows must
+    /// have been read after the last `Mark`. Returns `false` if nothing was written because they may be stale.
     async fn enter(
         &mut self,
         (keys, old): (&[SinkKey], &[StoredRow<RowText>]),
@@ -154,15 +156,16 @@ impl<'c> Live<'c> {
         self.context.link.call(move |stream, loads| rewrite.enter(stream, loads)).await
     }
 
-    /// The rows in Doris with these keys, if a repair needs them: to mark them, or to find their further key columns.
+    /// Reads the rows with these keys from Doris, if a repair needs them: to flag them as deleted (`keep_deleted`), or
+    /// to get the values of key columns that only the target has.
     async fn rows_to_replace(&mut self, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, Halt> {
         let shape = self.subject.mapping.shape();
         let is_needed = shape.is_some_and(|shape| shape.keep_deleted.is_some() || !shape.extra_key.is_empty());
         if is_needed { Ok(self.context.doris.rows(&self.rows.layout, keys).await?) } else { Ok(Vec::new()) }
     }
 
-    /// With `keep_deleted`, marks the `stored` rows that a later `read` of the source has not found. The mark keeps the
-    /// row's sequence number, so it loses against any later change.
+    /// With `keep_deleted`, flags as deleted the `stored` rows that a later `read` of the source did not find. A
+    /// flagged row keeps its sequence number, so any later change overwrites it.
     async fn mark_deleted(&mut self, stored: &[StoredRow<RowText>], read: &[Row]) -> Result<(), Halt> {
         let Some(value) = self.subject.mapping.shape().and_then(|shape| shape.mark(now())) else { return Ok(()) };
         let present: Vec<SinkKey> = read.iter().map(|row| self.rows.key(row)).collect();
@@ -177,13 +180,14 @@ impl<'c> Live<'c> {
         Ok(())
     }
 
-    /// The permit to delete rows that a repair does not find in the source. Comparisons skip kept and marked rows.
+    /// Returns the permit to delete rows that a repair does not find in the source. Rows that a setting keeps, or that
+    /// are flagged as deleted, are safe because comparisons skip them.
     fn permit_to_delete(&self) -> Option<FullPermit> {
         let has_marks = self.subject.mapping.shape().is_some_and(|shape| shape.keep_deleted.is_some());
         grant(Reason::ReadAgain, Archive { has_marks, ..Archive::default() })?.full()
     }
 
-    /// Counts the rows that `keep_deleted` has marked.
+    /// Counts the rows that `keep_deleted` has flagged as deleted.
     pub(super) async fn count_marked(&mut self) -> Result<u64, Halt> {
         Ok(self.context.doris.count_marked(&self.rows.layout).await?)
     }
@@ -246,8 +250,8 @@ impl Sides for Live<'_> {
     }
 
     async fn scan(&mut self) -> Result<Chunk, Halt> {
-        // Keeps labels from accumulating during a long scan. An error is ignored here, since it recurs where the result
-        // is needed.
+        // Poll visibility so that load labels do not accumulate during a long scan. An error is ignored here, since it
+        // recurs where the result is needed.
         self.watch.visible().await.ok();
         if let Some((mut count, _)) = self.count.take_if(|(_, counting)| *counting == Counting::Due) {
             self.count_rows(&mut count).await?;
@@ -287,8 +291,8 @@ impl Sides for Live<'_> {
         self.mark_deleted(&stored, &read).await?;
         self.enter((&keys, &stored), read, hw).await;
         for key in &keys {
-            // No load can contain such a key, so this delete cannot race with one. If Doris rejects it, the key stays a
-            // difference.
+            // A key that the source's types cannot represent is deleted directly in Doris. No load can contain it, so
+            // the delete cannot race with a load. If Doris rejects the delete, the key stays a difference.
             if keys::values(&self.rows.table, &mut self.rows.layout, key).is_none()
                 && let Some(permit) = self.permit_to_delete()
             {

@@ -75,16 +75,16 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
     Ok(())
 }
 
-/// What may still be wrong in a target after its suspects were looked up.
+/// What may still be wrong in a target after a cascade round has looked up rows by their foreign key values.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Left {
     Nothing,
-    /// The source's rows are written, but Doris cannot find their old versions by value.
+    /// The current source rows were written, but outdated rows may remain because Doris cannot be searched by value.
     StaleRows,
     Anything,
 }
 
-/// Runs a cascade round for one target by looking up the suspect values.
+/// Runs a cascade round for one target: looks up and repairs the rows with the foreign key values in `work`.
 pub(crate) async fn repair_suspects(context: &mut Context, described: &Described, work: &Work) -> Result<Left, Halt> {
     let rows = rows(&context.link.setup, described)?;
     let mut live = Live::open(context, Arc::clone(&described.subject), rows, true).await?;
@@ -115,7 +115,7 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
         Some(shaped) => shaped.restrict(layout),
         None => layout,
     };
-    // Rows stay marked after `keep_deleted` is removed.
+    // Skip rows that are flagged as deleted. They remain even after `keep_deleted` is removed from the configuration.
     let has_marks = found.columns.iter().any(|column| column.name == DELETED_AT);
     let layout = if has_marks { layout.only_where_null(DELETED_AT) } else { layout };
     let omitted = match setup.config.snapshot.mode {

@@ -20,7 +20,7 @@ use crate::verify::proof::{LoadNo, SourceRow};
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Omitted {
     None,
-    /// Rows whose last selected value is not 1.
+    /// The rows that do not match the snapshot filter. The SELECT's last column is 1 for rows that match.
     Marked,
     All,
 }
@@ -41,14 +41,15 @@ pub(super) struct Rows {
     pub(super) shaped: Option<ShapedRows>,
     pub(super) omitted: Omitted,
     pub(super) retention: Option<Retention>,
-    /// Ordinals of the columns whose text the server converts. It follows the other values of a row.
+    /// Ordinals of the columns that the server also returns as UTF-8 text. These texts follow the regular values in
+    /// each result row.
     pub(super) converted: Vec<usize>,
-    /// The number of values after those texts.
+    /// The number of values in a result row after the `converted` texts: 1 with a snapshot filter, otherwise 0.
     pub(super) trailing: usize,
 }
 
-/// The columns whose text millstream derives from its own metadata: labels, and text that is not in UTF-8. A
-/// verification takes their text from the server, so that wrong metadata cannot make both sides look equal.
+/// The columns whose text millstream derives from its own metadata: ENUM, SET, and text that is not in UTF-8. `verify`
+/// reads their text from the server, so that wrong metadata cannot make both sides look equal.
 pub(super) fn converted(schema: &TableSchema, defaults: &[ColumnDefault]) -> Vec<usize> {
     let is_derived = |c: &Column| labels(&c.ty).is_some() || c.charset != Charset::Binary && !c.charset.is_utf8();
     let is_read = |ordinal: usize| defaults.get(ordinal) != Some(&ColumnDefault::Excluded);
@@ -67,7 +68,7 @@ fn values<'r>(schema: &'r TableSchema, row: &'r Row, converted: &[usize], traili
     if !converted.is_empty() {
         let first = row.values().count().saturating_sub(trailing).saturating_sub(converted.len());
         for (ordinal, text) in converted.iter().zip(row.values().skip(first)) {
-            // A text that exceeds max_allowed_packet comes as NULL.
+            // The server returns NULL for a converted text that exceeds `max_allowed_packet`.
             if let (Some(value), Ok(Value::Bytes(bytes))) = (values.get_mut(*ordinal), text)
 // The server puts "?" for bytes that are not valid text, where Doris has NULL.
 && !(bytes.contains(&b'?') && matches!(value, ColumnValue::Text { bytes, charset } if charset.decode(bytes, &mut Vec::new()).is_err()))
@@ -125,13 +126,13 @@ impl Rows {
         rows.iter().filter_map(one).collect()
     }
 
-    /// `None`: the row is outside the target's filter.
+    /// Returns the text of a row from the stream, or `None` if the row does not match the target's filter.
     pub(super) fn text(&mut self, row: TappedRow<'_>) -> Option<RowText> {
         let mut text = RowText::default();
         write(&mut self.layout, &mut self.shaped, row.values(&self.defaults).into_iter(), &mut text).then_some(text)
     }
 
-    /// An update that changes the key comes as a delete and an insert.
+    /// Calls `visit` for each tapped change. An update that changes the key is split into a delete and an insert.
     pub(super) fn each_change<'t>(&mut self, tapped: &'t Tapped, mut visit: impl FnMut(&mut Self, Keyed<'t>)) {
         for (load, [before, after]) in tapped.changes() {
             let mut key = |row: TappedRow<'_>| self.layout.key(|ordinal| row.value(ordinal, &self.defaults));

@@ -23,7 +23,7 @@ const TRIES: u32 = 5;
 
 #[derive(Default)]
 pub(super) struct Scan {
-    /// What is left to read.
+    /// The key range that remains to be read.
     range: KeyRange,
     /// How far the table will have been read at the end of the scan.
     end: Reach,
@@ -31,7 +31,7 @@ pub(super) struct Scan {
     again: bool,
     /// The batches of a full table scan.
     pieces: Option<mpsc::Receiver<Piece>>,
-    /// Bytes of a row in the last chunk.
+    /// The average row size in the last chunk, in bytes.
     row_bytes: usize,
     /// The number of rows in the last chunk, including those outside the target's filter.
     pub(super) last_read: u64,
@@ -63,7 +63,7 @@ impl Scan {
         read
     }
 
-    /// What is left to read.
+    /// The key range that remains to be read.
     pub(super) const fn range(&self) -> &KeyRange {
         &self.range
     }

@@ -1,7 +1,7 @@
 //! Applies a target's shape to the rows that `verify` compares and repairs.
 //!
-//! Rows are always matched by the source's key. Under further key columns, such as a partition column, Doris may hold
-//! several rows with one source key, and a repair deletes each of them.
+//! Rows are always matched by the source's key. If the target has extra key columns, such as a partition column, Doris
+//! may hold several rows with one source key, and a repair deletes each of them.
 
 use std::sync::Arc;
 
@@ -36,7 +36,8 @@ impl ShapedRows {
     pub(super) fn new(source: &TableSchema, shape: &Arc<Shape>) -> Self {
         let mut compared = source.clone();
         for column in &mut compared.columns {
-            // An excluded column must not be taken for a target column that has its name.
+            // Rename the source column, so that an excluded column is not confused with a target column of the same
+            // name.
             if shape.schema.columns.iter().any(|shown| shown.name.to_lowercase() == column.name.to_lowercase()) {
                 column.name.push_str(" (in the source)");
             }

@@ -19,23 +19,23 @@ use crate::verify::upsert::keys;
 use crate::verify::upsert::live::Live;
 use crate::verify::upsert::rows::Omitted;
 
-/// The maximum number of suspect values per statement.
+/// The maximum number of foreign key values that one statement looks up.
 const MAX_VALUES: usize = 500;
-/// The lower limit for a composite key, where each value may need its own OR term.
+/// Replaces `MAX_VALUES` for a composite foreign key, where each value may need its own OR term.
 const MAX_TUPLES: usize = 50;
-/// Keys in the first statement to the source, before the size of the rows is known.
+/// The number of keys in the first source query. It is small because the row size is not known yet.
 const FIRST_KEYS: usize = 8;
-/// How often a difference must survive the cascade rounds before `verify` reports it.
+/// How many times a difference must be found again after waiting for cascade rounds, before `verify` reports it.
 const CONFIRMATIONS: usize = 3;
 
 impl Live<'_> {
-    /// Waits until everything that the stream has carried so far is visible in the target.
+    /// Waits until all changes that the stream has processed so far are visible in the target.
     pub(crate) async fn wait_for_loads(&mut self) -> Result<(), Halt> {
         self.watch.wait_for_loads(|mark| mark.complete).await
     }
 
-    /// Repairs the rows that have one of `values` in `columns`, in Doris or in the source. `sets_null`: a cascade
-    /// may have set them to NULL.
+    /// Repairs the rows that have one of `values` in `columns`, in Doris or in the source. `sets_null` means that a
+    /// cascade may have set these columns to NULL.
     pub(crate) async fn repair_values(
         &mut self,
         (columns, sets_null): (&[String], bool),
@@ -46,7 +46,8 @@ impl Live<'_> {
             let Some((in_doris, in_source)) = self.conditions((columns, sets_null), values) else {
                 return Ok(Left::Anything);
             };
-            // The comparison that follows finds missing rows too, unless the settings excuse them.
+            // Doris cannot be searched by value, so a full comparison follows. It also finds the missing rows, unless
+            // the snapshot settings allow rows to be missing.
             if in_doris.is_none() && matches!(self.rows.omitted, Omitted::None) {
                 return Ok(Left::Anything);
             }
@@ -67,7 +68,8 @@ impl Live<'_> {
         Ok(left)
     }
 
-    /// The conditions for Doris, if it can find the rows, and for the source.
+    /// Builds the SQL conditions that select the rows with these values, for Doris and for the source. The first is
+    /// `None` if Doris cannot be searched by these columns.
     fn conditions(
         &mut self,
         (columns, sets_null): (&[String], bool),
@@ -85,7 +87,8 @@ impl Live<'_> {
             format!("({})", terms.collect::<Vec<_>>().join(" AND "))
         };
         let ordinals: Vec<usize> = columns.iter().map(|(ordinal, _)| *ordinal).collect();
-        // Doris does not have a replaced column's values, nor the rows that a cascade brings into the filter.
+        // Doris has neither the original values of a masked column, nor the rows that match the target's filter only
+        // after a cascade.
         let mapping = &self.subject.mapping;
         let is_placing =
             |at: usize| mapping.shape().is_some_and(|shape| shape.placing_inputs().any(|input| input == at));
@@ -104,7 +107,7 @@ impl Live<'_> {
         Some((can_find.then(|| self.rows.layout.may_have_values(&ordinals, &rows, &folded)).flatten(), in_source))
     }
 
-    /// Whether the source has the row of `key` under a key that `ON UPDATE CASCADE` has given it.
+    /// Whether `ON UPDATE CASCADE` has changed this key, and the row exists in the source under its new key.
     pub(super) async fn has_moved(&mut self, key: &SinkKey) -> Result<bool, Halt> {
         let table = Arc::clone(&self.rows.table);
         let Some(mut values) = keys::values(&table, &mut self.rows.layout, key) else { return Ok(false) };
@@ -139,7 +142,7 @@ impl Live<'_> {
         Ok((count < limit).then_some(keys))
     }
 
-    /// Discards the tapped changes up to a new mark.
+    /// Discards the tapped changes up to a transaction boundary at or after the pending high watermark, if any.
     async fn mark(&mut self) -> Result<(), Halt> {
         let hw = self.hw.take();
         while self.watch.next(hw.clone()).await?.1.is_none() {}
@@ -149,7 +152,7 @@ impl Live<'_> {
         Ok(())
     }
 
-    /// Writes the source's rows for these keys, except those whose hash in Doris is known and is the same.
+    /// Rewrites these keys from the source. A key is skipped if its row hash in Doris is known and equals the source's.
     pub(super) async fn repair_keys(&mut self, stored: BTreeMap<SinkKey, Option<RowHash>>) -> Result<(), Halt> {
         self.context.looked_up = self.context.looked_up.saturating_add(stored.len() as u64);
         let mut left = stored.keys().cloned();
@@ -169,7 +172,8 @@ impl Live<'_> {
                 .progress
                 .with(|_, cursor| (cursor.widest, cursor.read) = (cursor.widest.max(widest), cursor.read.max(1)));
             let mut rows = self.rows.selected(&read, RowText::hash);
-            // Under further key columns, a stale row may exist in addition to the equal one.
+            // If the target has extra key columns, Doris may hold a stale row in addition to the equal one. Do not skip
+            // such a key.
             rows.retain(|row| old.iter().filter(|old| old.key == row.key).count() < 2);
             keys.retain(|key| !rows.iter().any(|row| row.key == *key && stored.get(key) == Some(&Some(row.value))));
             if !self.enter((&keys, &old), read, hw).await {
@@ -189,8 +193,8 @@ impl Live<'_> {
         call.await
     }
 
-    /// Waits until the cascades that the stream has seen so far are applied to the table. Returns whether any can reach
-    /// it.
+    /// Waits until the cascades that the stream has seen so far are applied to the table. Returns whether cascades can
+    /// affect this table at all.
     async fn wait_for_rounds(&mut self) -> Result<bool, Halt> {
         let mut since = None;
         loop {
