@@ -15,8 +15,8 @@ const READER_PATIENCE: u32 = 24 * 3600;
 pub enum ChunkReadMode {
     /// LW is `@@gtid_executed`. MySQL 5.7 and later add a transaction to it once the transaction is visible.
     ExecutedSet,
-    /// LW is `@@gtid_executed`, but does not cover XA decisions. Before 8.0.30, MySQL adds an XA decision before it is
-    /// visible if it comes from a session other than the one that prepared the transaction.
+    /// LW is `@@gtid_executed`, but does not cover XA decisions (XA COMMIT and XA ROLLBACK). Before 8.0.30, MySQL adds
+    /// an XA decision before it is visible if it comes from a session other than the one that prepared the transaction.
     ExecutedSetWithoutXa,
     /// LW is what was written to the binlog before the SELECT. The SELECT takes shared row locks, so it waits for
     /// transactions that are written but not yet visible.

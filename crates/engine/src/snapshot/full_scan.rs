@@ -21,7 +21,7 @@ use crate::snapshot::watermark;
 use crate::snapshot::{ReadError, reader, table_lock};
 use std::path::PathBuf;
 
-/// How long the lock is held while waiting for the driver's acknowledgement.
+/// How long the table lock is held while waiting for the main loop to acknowledge `FullScanEvent::Locked`.
 const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An event from a full table scan.
@@ -29,15 +29,15 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) enum FullScanEvent {
     /// The table is locked against writes, its snapshot has begun, and the binlog ends at `hw`.
     ///
-    /// A successful send on `noted` proves that the lock was still held, and releases it. The driver must then
-    /// immediately start to track later changes.
+    /// A successful send on `noted` proves that the lock was still held, and lets the scan release it. The main loop
+    /// must then immediately start to track later changes.
     Locked {
         hw: Position,
         /// XA transactions whose changes the snapshot includes, although their XA COMMIT may be logged after `hw`.
         seen: BTreeSet<Xid>,
         noted: oneshot::Sender<()>,
     },
-    /// As many rows as were asked for, or the last ones.
+    /// The next batch of rows, up to the requested `Quota`.
     Rows(Piece),
     /// The scan has failed and ended.
     Failed(Failure),
@@ -71,7 +71,7 @@ impl Drop for FullScanReader {
 }
 
 impl FullScanReader {
-    /// `spool_dir` is set if the table may stay locked while it is read.
+    /// Starts the scan task. `spool_dir` is set if the table is allowed to stay locked while it is read.
     pub(crate) fn start(
         connect: ConnectOptions,
         server_uuid: String,
@@ -139,7 +139,7 @@ impl Reading {
         let spool_dir = self.lock(&mut locker, &mut connection).await?;
         if let Some(dir) = spool_dir {
             connection.close().await;
-            // On the connection that has the lock: another one would queue behind the waiting writers.
+            // Read on the connection that holds the lock. Another connection would queue behind the waiting writers.
             let mut spool = Spool::fill(self.select(&mut locker).await?, &self.access.schema, &dir).await?;
             table_lock::unlock(&mut locker).await.map_err(Failure::Read)?;
             locker.close().await;
@@ -166,14 +166,14 @@ impl Reading {
         connection.execute_statement(&statement, &[]).await.map_err(failed)
     }
 
-    /// Returns whether more rows are to be sent.
+    /// Sends a batch to the main loop. Returns whether the scan should continue.
     async fn send(&self, (rows, bytes, last): (Vec<Row>, usize, bool)) -> Result<bool, Failure> {
         self.at(Point::AfterSelect, rows.len(), bytes).await?;
         Ok(self.events.send(FullScanEvent::Rows(Piece { rows, last })).await.is_ok() && !last)
     }
 
-    /// Takes the lock, fixes the snapshot's position under it, and waits until the driver knows that. Returns where to spool the
-    /// rows if the table must stay locked; otherwise the snapshot is open on `reader`.
+    /// Locks the table, reads the snapshot's binlog position, and waits until the main loop has acknowledged it.
+    /// Returns the spool directory if the table must stay locked; otherwise the snapshot is open on `reader`.
     async fn lock(&self, locker: &mut Connection, reader: &mut Connection) -> Result<Option<PathBuf>, Failure> {
         let TableReader { schema, sql, .. } = &*self.access;
         table_lock::read_setup(locker).await.map_err(Failure::Read)?;
@@ -202,7 +202,8 @@ impl Reading {
         self.at(Point::AfterLowWatermark, 0, 0).await?;
         let (noted, mut note) = oneshot::channel();
         self.events.send(FullScanEvent::Locked { hw, seen, noted }).await.map_err(|_| Failure::Busy)?;
-        // A busy driver must not block writers. No acknowledgement can arrive after `close`.
+        // Time out, so that a busy main loop does not block the table's writers. No acknowledgement can arrive after
+        // `close`.
         let mut is_noted = tokio::time::timeout(ACK_TIMEOUT, &mut note).await.is_ok_and(|note| note.is_ok());
         if !is_noted {
             note.close();

@@ -54,7 +54,7 @@ pub(crate) enum Job {
         chunk: ChunkId,
         access: Arc<TableReader>,
         range: KeyRange,
-        /// The processed position (D), which the low watermark must cover.
+        /// The position up to which the stream is processed. The low watermark must cover it.
         covers: SourceOffset,
         /// XA transactions whose commit or rollback was processed but may not be visible yet.
         decided: Arc<BTreeSet<Xid>>,
@@ -94,11 +94,11 @@ pub(crate) enum Failure {
     Read(ReadError),
     /// Every attempt found rows of the chunk locked by other sessions.
     Locked(ReadError),
-    /// Another server answered.
+    /// The source address now points to a different server, which has this identity.
     OtherServer(String),
     /// Rows could not be decoded.
     Data(String),
-    /// The driver was busy for longer than a lock may be held.
+    /// The main loop did not acknowledge a full table scan before the table lock had to be released.
     Busy,
     /// A failpoint injected the failure.
     Hook(Broken),
@@ -243,7 +243,7 @@ impl Workers {
         self.fence
     }
 
-    /// A reader without a job.
+    /// The index of an idle reader, if there is one.
     pub(crate) fn idle(&self) -> Option<usize> {
         self.slots.iter().position(|slot| !slot.busy && slot.jobs.is_some())
     }

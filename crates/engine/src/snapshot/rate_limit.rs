@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// Tokens are millionths of a row, so that even a slow rate adds some between two calls.
 const PARTS: i128 = 1_000_000;
-/// A denied reader counts as waiting for this long. It retries sooner if it still wants rows.
+/// A denied reader counts as waiting for this long. A reader that still needs rows retries within this time.
 const AGAIN: Duration = Duration::from_millis(500);
 
 /// The kind of reader.
@@ -112,7 +112,7 @@ mod tests {
     fn chunk_reads_and_full_scans_alternate() {
         let mut rate = RowRate::new(100, ms(0));
         let mut got = Vec::new();
-        // Full scans always ask first, and for everything.
+        // In every tick, the full table scan requests rows first, and more than the rate allows.
         for tick in 0..200 {
             for who in [Reads::Pieces, Reads::Ranges] {
                 got.extend(rate.take(who, 1_000_000, ms(tick * 50)).map(|_| who));

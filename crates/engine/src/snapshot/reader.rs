@@ -76,7 +76,7 @@ async fn scalar(
 pub struct ChunkRows {
     /// Encoded key and row, in key order.
     pub rows: Vec<(Key, Row)>,
-    /// How much of the range was covered.
+    /// How much of the requested key range was read.
     pub covered: Covered,
     /// Bytes of all rows and keys.
     pub bytes: usize,
@@ -172,7 +172,7 @@ fn encode_key(schema: &TableSchema, codec: &KeyCodec, row: &Row, key: &mut Vec<u
     let parts = KeyParts::of(schema, row).map_err(|Mismatch { ordinal, what }| {
         ReadError::value(name(), schema.columns.get(ordinal).map_or("", |c| c.name.as_str()), what)
     })?;
-    // Most keys have no weights.
+    // Parse collation weights lazily, because most keys have none.
     let mut weights = None;
     let weight = |_, _: &[u8]| match weights.get_or_insert_with(|| row.values().skip(schema.columns.len())).next() {
         Some(Ok(Value::Bytes(weight))) => Some(weight),
@@ -207,8 +207,8 @@ impl<'r> KeyParts<'r> {
     }
 }
 
-/// Runs a statement from [`TableSql::first`], [`TableSql::last`] or a dive, and returns the selected key as a bound.
-/// Returns `None` if there is no row.
+/// Runs a statement from [`TableSql::first`], [`TableSql::last`] or `TableSql::dives`, and returns the selected key as
+/// a bound. Returns `None` if there is no row.
 ///
 /// # Errors
 /// As [`read_chunk`].

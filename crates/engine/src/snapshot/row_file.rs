@@ -1,7 +1,7 @@
 //! An encrypted temporary file for raw rows.
 //!
-//! Raw rows have the values of excluded and replaced columns, so each file is encrypted with its own key, which exists
-//! only in memory. A record is its length in four bytes, its ciphertext and a tag.
+//! Raw rows contain the values of excluded and masked columns, so each file is encrypted with its own key, which exists
+//! only in memory. A record consists of a four-byte length, the ciphertext and an authentication tag.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -33,7 +33,7 @@ pub(crate) struct RowReader {
     read: u64,
 }
 
-/// Each record is encrypted once, so its number never repeats under one key.
+/// Uses the record number as the nonce. Each record is encrypted once, so no nonce repeats under one key.
 fn next_nonce(number: &mut u64) -> Nonce {
     let mut nonce = [0; NONCE_LEN];
     nonce.iter_mut().zip(number.to_le_bytes()).for_each(|(to, byte)| *to = byte);
@@ -56,7 +56,7 @@ impl RowFile {
         Ok(Self { path, file: Some(file), key, written: 0 })
     }
 
-    /// A file that disappears with the process, and its only reader.
+    /// Creates a file and its only reader, then unlinks the file so that it cannot outlive the process.
     pub(crate) fn unlinked(path: PathBuf) -> io::Result<(Self, RowReader)> {
         let file = Self::create(path)?;
         let reader = file.open()?;

@@ -129,7 +129,7 @@ fn decimal(n: i128, scale: usize) -> String {
     if scale == 0 { format!("{sign}{whole}") } else { format!("{sign}{whole}.{fraction}") }
 }
 
-/// Days, as if every month had 31.
+/// Converts a date to a day count, as if every month had 31 days.
 fn day_number(date: Date) -> u64 {
     let months = u64::from(date.year).saturating_mul(12).saturating_add(u64::from(date.month.saturating_sub(1)));
     months.saturating_mul(31).saturating_add(u64::from(date.day.saturating_sub(1)))
@@ -202,7 +202,7 @@ mod tests {
         let found = probes(&text("user-a", Charset::Utf8mb4), &text("user-z", Charset::Utf8mb4));
         assert_eq!(found.len(), NEXT.len());
         assert_eq!(found[0], text("user-1", Charset::Utf8mb4));
-        // The two begin with the same byte of different characters.
+        // These two characters share their first UTF-8 byte, which must not count as a common prefix.
         let found = probes(&text("\u{e4}", Charset::Utf8mb4), &text("\u{e9}", Charset::Utf8mb4));
         assert_eq!(found[0], text("1", Charset::Utf8mb4));
         assert!(probes(&text("a", Charset::Utf16), &text("b", Charset::Utf16)).is_empty());

@@ -18,12 +18,12 @@ use crate::snapshot::split::{before, between, probes};
 pub struct TableSql {
     table: String,
     index: String,
-    /// What is selected: every column in ordinal order, then weights.
+    /// The select list: every column in ordinal order, then the collation weights of the key's text columns.
     columns: Vec<String>,
     key: Vec<String>,
     ascending: String,
     descending: String,
-    /// The key columns as they are selected.
+    /// The select list for key lookups: the key columns, then their collation weights.
     selected_key: String,
     codec: KeyCodec,
     /// An SQL condition that rows must match.
@@ -223,7 +223,7 @@ impl TableSql {
             .collect())
     }
 
-    /// What follows SELECT to count the rows of (low, high].
+    /// Returns the statement that counts the rows of (low, high], without the leading `SELECT` keyword.
     pub(crate) fn count(&self, low: Option<&Key>, high: Option<&Key>) -> Result<String, KeyError> {
         Ok(format!("COUNT(*) FROM {}{}", self.table, self.range(low, high)?))
     }
@@ -260,7 +260,7 @@ pub(crate) fn condition(text: &str) -> String {
     format!("({text}\n)")
 }
 
-/// On which side of a bound keys are wanted.
+/// Whether a condition selects the keys above a bound, or the keys up to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Side {
     Above,
@@ -297,7 +297,8 @@ fn comparison(column: &str, value: &KeyValue, side: Side, last: bool, greatest: 
     Some(format!("{column} IN ({list})"))
 }
 
-/// A column of the select list. ENUM and SET come as numbers: a label would need the server's own spelling of it.
+/// Returns a column's expression in the select list. ENUM and SET are selected as numbers, because mapping a label back
+/// would require the server's exact spelling of it.
 fn selected(name: &str, ty: &ColumnType) -> String {
     match ty {
         ColumnType::Enum { .. } | ColumnType::Set { .. } => format!("CAST({} AS UNSIGNED)", quoted(name)),

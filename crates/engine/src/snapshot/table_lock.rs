@@ -94,7 +94,7 @@ pub async fn next_rows(
     Ok((some, bytes, false))
 }
 
-/// Whether every value is what the catalog says: after this [`select_values`] gives no error.
+/// Checks that every value matches its column type, so that [`select_values`] cannot fail on this row later.
 fn check(schema: &TableSchema, row: &Row) -> Result<(), ReadError> {
     match select_values(schema, row).find_map(Result::err) {
         None => Ok(()),

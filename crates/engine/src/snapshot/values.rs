@@ -105,7 +105,7 @@ fn without_zerofill(mut text: &[u8]) -> &[u8] {
     text
 }
 
-/// A UUID from its 32 digits and 4 dashes.
+/// Parses a UUID from its text form: 32 hex digits and 4 dashes.
 fn uuid(text: &[u8]) -> Option<[u8; 16]> {
     let mut digits = text.iter().filter(|b| **b != b'-').map(|b| char::from(*b).to_digit(16));
     let mut uuid = [0; 16];
@@ -130,7 +130,7 @@ fn timestamp(v: DateTime) -> Option<Timestamp> {
     let year = u64::from(year).checked_sub(u64::from(month <= 2))?;
     let leap_days = year.checked_div(4)?.checked_sub(year.checked_div(100)?)?.checked_add(year.checked_div(400)?)?;
     let day_of_year = shifted.checked_mul(153)?.checked_add(2)?.checked_div(5)?.checked_add(u64::from(day))?;
-    // 719,469 days lie between 0000-02-29, the day before the first such year, and 1970-01-01.
+    // 719,469 days lie between 0000-02-29, which is day 0 of this calculation, and 1970-01-01.
     let days = year.checked_mul(365)?.checked_add(leap_days)?.checked_add(day_of_year)?.checked_sub(719_469)?;
     let clock = u64::from(v.hour).checked_mul(3600)?.checked_add(u64::from(v.minute).checked_mul(60)?)?;
     let seconds = days.checked_mul(86_400)?.checked_add(clock)?.checked_add(u64::from(v.second))?;

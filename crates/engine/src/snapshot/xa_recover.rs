@@ -13,13 +13,14 @@ use crate::snapshot::pool::Failure;
 use crate::snapshot::watermark::prepared_xa;
 use crate::snapshot::{ReadError, reader};
 
-/// The server's answer to XA RECOVER without the privilege (ER_XAER_RMERR).
+/// The error code that XA RECOVER returns if the user lacks the privilege (`ER_XAER_RMERR`).
 const REFUSED: u16 = 1401;
 
 /// The result of a poll.
 #[derive(Debug)]
 pub(crate) enum Answer {
-    /// The prepared transactions, listed both before and after reading the end of the binlog.
+    /// The end of the binlog, and the XA transactions that were listed as prepared just before or just after it was
+    /// read.
     Listed(BTreeSet<Xid>, Position),
     /// The user lacks the privilege.
     Refused(ReadError),
