@@ -137,7 +137,7 @@ impl Events {
         self.len() == 0
     }
 
-    /// Bytes of all buffers.
+    /// The total size of all buffers, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.buffers.iter().map(Bytes::len).sum()
     }

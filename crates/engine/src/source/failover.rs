@@ -79,8 +79,8 @@ impl Hosts {
                 }
             }
         }
-        // A different history needs the user's decision. After any other rejection, waiting for a host to return is
-        // enough.
+        // Stop the run if a host has a different history or has purged required binlogs, because the user must decide.
+        // After any other rejection, keep waiting for an unreachable host.
         let refusals: Vec<RunError> = self.hosts.iter_mut().filter_map(|host| host.refused.take()).collect();
         let is_final = |e: &RunError| matches!(e.reason(), Some(StopReason::OtherSource | StopReason::LogPurged));
         Err(match (refusals.into_iter().rev().max_by_key(is_final), last) {
@@ -92,12 +92,12 @@ impl Hosts {
         })
     }
 
-    /// The next attempt begins with the next host.
+    /// Selects the next host for the next attempt.
     pub(crate) fn next(&mut self) {
         self.at = self.at.saturating_add(1).checked_rem(self.hosts.len()).unwrap_or(0);
     }
 
-    /// The next attempt begins with this host, because the current one is stalled.
+    /// Selects the host at `index` for the next attempt, because the current host no longer receives changes.
     pub(crate) fn switch_to(&mut self, index: usize) {
         self.at = index;
         self.switches = Some((self.recent_switches().saturating_add(1), Instant::now()));
@@ -107,7 +107,8 @@ impl Hosts {
         self.switches.filter(|(_, at)| at.elapsed() < LONGEST_STALL.saturating_mul(2)).map_or(0, |(count, _)| count)
     }
 
-    /// The hosts for the monitor. A switch restarts the attempt, so repeated switches back off exponentially.
+    /// Returns the monitor's settings. Switching hosts restarts the run's attempt, so the time before a switch doubles
+    /// with each recent switch.
     pub(crate) fn watched(&self) -> Watched {
         let patience = FAILOVER_AFTER.saturating_mul(2_u32.saturating_pow(self.recent_switches())).min(LONGEST_STALL);
         Watched { hosts: self.hosts.iter().map(|host| host.connect.clone()).collect(), current: self.at, patience }
@@ -150,7 +151,8 @@ impl Hosts {
         RunError::away(why.to_string())
     }
 
-    /// Whether `server_uuid` is the server of the first attempt, whose positions a caller may have named.
+    /// Whether `server_uuid` is the server of the run's first attempt. Binlog positions that the user supplied are
+    /// valid only on that server.
     pub(crate) fn is_first_server(&mut self, server_uuid: &str) -> bool {
         self.first_server.get_or_insert_with(|| server_uuid.to_owned()) == server_uuid
     }

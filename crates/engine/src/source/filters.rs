@@ -27,7 +27,7 @@ impl Filters {
         NAMES.iter().zip(&self.0).filter(|(_, list)| !list.is_empty()).map(|(name, list)| format!("{name} = {list}"))
     }
 
-    /// Whether the changes of a table do not reach the same table on the replica.
+    /// Whether these filters discard the table's changes, or redirect them to another database.
     pub(super) fn hide(&self, database: &str, table: &str, case: NameCase) -> bool {
         let [do_db, ignore_db, do_table, ignore_table, wild_do, wild_ignore, rewrite] = &self.0;
         let name = format!("{database}.{table}");

@@ -1,4 +1,4 @@
-//! Proves that a server still has the binlog that the pipeline has read.
+//! Verifies that a server still has the binlog that the pipeline has read.
 
 use millstream_binlog::event::EventBody;
 use millstream_binlog::{Gtid, GtidSet};
@@ -7,7 +7,7 @@ use millstream_wire::{ConnectOptions, Connection, DumpStart};
 use crate::offset::history::{Fingerprint, History, ReadPosition, table_map_time};
 use crate::source::scan::{ScanError, dump_from, files};
 
-/// What has become of the binlog file that was read last.
+/// The current state of the binlog file that the pipeline read last.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Binlog {
     /// The file is unchanged, or nothing is known about it.
@@ -18,7 +18,7 @@ pub(crate) enum Binlog {
     Changed(String),
 }
 
-/// Compares a server's binlog with what was read of it.
+/// Checks that the binlog file that the pipeline read last is unchanged on the server.
 pub(crate) async fn compare(
     connection: &mut Connection,
     (connect, server_id): (&ConnectOptions, u32),

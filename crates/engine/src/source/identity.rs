@@ -50,7 +50,7 @@ impl SourceFacts {
         servers
     }
 
-    /// The start position (S0) of a pipeline that starts now.
+    /// The start position of a pipeline that starts now.
     pub(crate) fn now(&self) -> SourceOffset {
         match self.kind {
             SourceKind::Gtid => self.executed.clone().into(),
@@ -80,7 +80,7 @@ pub(crate) async fn source_facts(
     stored: impl FnOnce(NameCase) -> Option<SourceKind>,
 ) -> Result<SourceFacts, RunError> {
     let server_uuid = reader::server_identity(connection).await.map_err(unread)?;
-    // The start position (S0) is only the GTID set. The end of the binlog (P0) must be read afterwards, in a separate
+    // With GTIDs, the start position is only the GTID set. The end of the binlog must be read afterwards, in a separate
     // query.
     let statement = if connection.version().is_mariadb() {
         "SELECT @@GLOBAL.lower_case_table_names AS name_case"
@@ -165,7 +165,7 @@ fn unreadable(at: &dyn core::fmt::Display, e: ScanError) -> RunError {
     }
 }
 
-/// Where a new pipeline begins.
+/// Resolves and validates the start position of a new pipeline.
 pub(crate) async fn first_position(
     config: &Config,
     start: &Start,
@@ -238,7 +238,7 @@ async fn locate(
     Ok(SourceOffset::Position(BinlogOffset { position: at, created: Some(created) }))
 }
 
-/// How often to poll until `gtid_executed` includes all processed transactions.
+/// The maximum number of polls while waiting for `gtid_executed` to include all processed transactions.
 const LISTED_TRIES: u32 = 100;
 const LISTED_PAUSE: Duration = Duration::from_millis(100);
 

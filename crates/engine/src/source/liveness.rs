@@ -7,10 +7,11 @@ use crate::connect::connect;
 use crate::error::RunError;
 use crate::reason::StopReason;
 
-/// The server notices the end of a binlog connection only when it sends a heartbeat.
+/// How long to wait for a lock. The server notices a closed binlog connection, and releases its lock, only when it
+/// sends a heartbeat.
 const PATIENCE_SECONDS: u32 = 5;
 
-/// A pipeline takes the second lock if its previous connection still has the first one.
+/// The pipeline's two lock names. It uses the second if its previous connection still holds the first.
 fn locks(pipeline: u64) -> [String; 2] {
     [0, 1].map(|n| format!("'millstream.{pipeline:016x}.{n}'"))
 }
@@ -24,7 +25,7 @@ pub(crate) async fn announce(connection: &mut Connection, pipeline: u64) -> Resu
     }
 }
 
-/// The id of the connection on which a pipeline reads the binlog.
+/// Returns the id of the pipeline's binlog connection, or `None` if no connection holds its locks.
 async fn reader_of(source: &ConnectOptions, pipeline: u64) -> Result<Option<String>, Error> {
     let mut connection = connect(source).await?;
     let mut reader = None;
@@ -40,7 +41,7 @@ async fn reader_of(source: &ConnectOptions, pipeline: u64) -> Result<Option<Stri
     Ok(reader)
 }
 
-/// Rejects a start that would take the targets of a pipeline which is still running.
+/// Fails if `pipeline` is still running, so that a new pipeline does not take over its targets.
 pub(crate) async fn require_ended(source: &ConnectOptions, pipeline: u64) -> Result<(), RunError> {
     let reader = reader_of(source, pipeline).await.map_err(|e| {
         RunError::away(format!("cannot ask the source whether an earlier pipeline is running: {e}")).source_lost()

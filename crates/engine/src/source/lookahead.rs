@@ -1,4 +1,5 @@
-//! Checks whether a definition from the catalog fits the rows that the stream has not read yet.
+//! Scans ahead in the binlog to check whether a table's current catalog schema is valid for the row events that the
+//! stream has not read yet.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,7 @@ use super::scan::{ScanError, dump_from};
 use crate::config::NameCase;
 use crate::schema::ddl::{self, Name, Statement};
 
-/// Those of `tables` that get rows after `from` and are then altered or replaced before `to`.
+/// Returns the `tables` that have row events after `from`, and are then altered or replaced before `to`.
 pub(crate) async fn altered_after_rows<'t>(
     (connect, is_mariadb, case): (&ConnectOptions, bool, NameCase),
     tables: &'t BTreeSet<Name>,
@@ -19,7 +20,7 @@ pub(crate) async fn altered_after_rows<'t>(
     let find = |database: &str, table: &str| tables.iter().find(|(d, t)| case.same(d, database) && case.same(t, table));
     let (mut written, mut altered, mut at) = (BTreeSet::new(), BTreeSet::new(), PositionTracker::new(from.clone()));
     let start = DumpStart::Position { file: from.file.to_string(), position: from.offset };
-    // A dump with the pipeline's server ID would end its stream.
+    // Use a random server ID. Reusing the pipeline's ID would make the server close the pipeline's binlog connection.
     let (mut stream, mut decoder) = dump_from(connect, fastrand::u32(1 << 31..), start).await?;
     while at.position() < to
         && altered.len() < tables.len()

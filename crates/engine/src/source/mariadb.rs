@@ -12,7 +12,8 @@ use crate::offset::history::{Fingerprint, table_map_time};
 use crate::schema::ddl::{Captured, Verdict, classify_query, concerns};
 use crate::source::scan::{ScanError, dump, files};
 
-/// The GTID state of a server's binlog at `position`. `None` if the server cannot tell.
+/// The GTID state of a server's binlog at `position`. `None` if it is unavailable, or if the server's GTIDs are not
+/// valid on other servers.
 pub(crate) async fn state_at(connection: &mut Connection, position: &Position) -> Result<Option<MariaGtidList>, Error> {
     let file: String = position.file.bytes().map(|byte| format!("{byte:02x}")).collect();
     let query = format!("SELECT BINLOG_GTID_POS(X'{file}', {}) AS last_gtids", position.offset);
@@ -22,7 +23,8 @@ pub(crate) async fn state_at(connection: &mut Connection, position: &Position) -
         Err(e) => return Err(e),
     };
     let (Some(last), server) = (last, Server::read(connection).await?) else { return Ok(None) };
-    // The function gives only the last GTID of each domain. The other servers' are those that have not advanced since.
+    // `BINLOG_GTID_POS` returns only the last GTID of each domain. Add the current GTIDs of the other originating
+    // servers, if they have written nothing since `position`.
     let is_earlier = |gtid: &MariaGtid| last.domain(gtid.domain).is_some_and(|last| gtid.sequence < last.sequence);
     Ok(Some(server.logged.iter().filter(is_earlier).chain(last.iter()).collect()).filter(|_| server.has_shared_gtids))
 }
@@ -33,7 +35,7 @@ pub(crate) struct Server {
     applied: MariaGtidPos,
     /// False for a Galera node without `wsrep_gtid_mode`, which has its own numbers for transactions.
     pub(crate) has_shared_gtids: bool,
-    /// Whether it logs replicated changes with their original times.
+    /// Whether the server logs replicated changes with their original timestamps.
     keeps_times: bool,
 }
 
@@ -46,7 +48,7 @@ impl Server {
             (0..rows.len())
                 .any(|row| rows.text(row, "Variable_name") == Some(name) && rows.text(row, "Value") == Some(value))
         };
-        // SHOW VARIABLES cuts long values.
+        // Select these separately, because SHOW VARIABLES truncates long values.
         let gtids = connection
             .query_all("SELECT @@GLOBAL.gtid_binlog_state AS logged, @@GLOBAL.gtid_slave_pos AS applied")
             .await?;
@@ -59,8 +61,10 @@ impl Server {
         })
     }
 
-    /// The transactions of `state` that this server lacks. A server that was set up from a backup has no entry for
-    /// origins that wrote nothing since, so these count only if they wrote last.
+    /// The transactions of `state` that this server lacks.
+    ///
+    /// A server restored from a backup has no entry for originating servers that have written nothing since. A GTID
+    /// without an entry therefore counts as missing only if it is the last of its domain and was not applied.
     pub(crate) fn lacks<'a>(&'a self, state: &'a MariaGtidList) -> impl Iterator<Item = MariaGtid> + 'a {
         let last = state.pos();
         state.iter().filter(move |gtid| match self.logged.last_of(gtid.domain, gtid.server) {
@@ -84,14 +88,15 @@ pub(crate) enum Wanted {
     Start(MariaGtid),
 }
 
-/// Why a position has no counterpart.
+/// Why a position could not be translated to the new server.
 #[derive(Debug)]
 pub(crate) enum NotFound {
     Scan(ScanError),
     Purged,
     /// The server has a different transaction under this GTID.
     Differs(MariaGtid),
-    /// This transaction changes a captured table and comes earlier, but the pipeline has not seen it.
+    /// This transaction changes a captured table and precedes the translated position, but the pipeline has not
+    /// processed it.
     Unseen(MariaGtid),
 }
 
@@ -108,12 +113,12 @@ pub(crate) struct Search<'a> {
     pub(crate) wanted: &'a [Wanted],
     pub(crate) last: Option<&'a Fingerprint>,
     pub(crate) captured: &'a (dyn Captured + Sync),
-    /// Transactions that the user has declared harmless.
+    /// Transactions that the user has allowed to be skipped with `millstream accept`.
     pub(crate) accepted: &'a MariaGtidList,
 }
 
 impl Search<'_> {
-    /// The positions, in the order of `wanted`.
+    /// Scans the binlog and returns the translated positions, in the order of `wanted`.
     pub(crate) async fn run(&self, connection: &mut Connection) -> Result<Vec<BinlogOffset>, NotFound> {
         let file = self.first_file(connection).await?;
         let (mut stream, mut decoder) = dump(self.connect.0, self.connect.1, &file).await?;
@@ -198,7 +203,8 @@ impl Search<'_> {
         }
     }
 
-    /// The newest file that begins before every wanted position and, if there is one, before the last transaction.
+    /// Returns the newest binlog file that begins before every wanted position and, if possible, before the last
+    /// processed transaction.
     async fn first_file(&self, connection: &mut Connection) -> Result<String, NotFound> {
         let last = self.last.and_then(|last| last.gtid.parse::<MariaGtid>().ok());
         let mut usable = None;
@@ -207,7 +213,8 @@ impl Search<'_> {
             let is_before = |wanted: &Wanted| match wanted {
                 Wanted::Start(gtid) => !state.contains(*gtid),
                 Wanted::After(seen) => {
-                    // An origin that the pipeline never saw may have written long ago, or after the wanted position.
+                    // A GTID from a server that the pipeline never saw may lie before or after the wanted position. It
+                    // lies before if the file begins before that position.
                     let is_old = |gtid: MariaGtid| {
                         seen.last_of(gtid.domain, gtid.server).is_none() && !self.has_passed(&state, seen)
                     };

@@ -17,17 +17,18 @@ use crate::source::upstream::{Queue, Upstream};
 use crate::status::Board;
 
 const INTERVAL: Duration = Duration::from_secs(5);
-/// Failed checks in a row, about a minute. The stream reports shorter outages.
+/// The number of consecutive failed checks (about a minute) before a warning. The stream reports shorter outages.
 const FAILURES_BEFORE_WARNING: u32 = 12;
 /// The timeout for polling one host.
 const POLL_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// What the main loop has to act on.
+/// An observation that the monitor sends to the main loop.
 #[derive(Debug)]
 pub(crate) enum Finding {
-    /// New connections reach the server with this identity.
+    /// The host name now leads to a different server, which has this identity.
     Moved(String),
-    /// The source is stalled for this reason, and the host with this index is not.
+    /// The current host no longer receives changes. Contains the index of a host that does, and the reason for the
+    /// stall.
     BetterHost(usize, String),
     /// The source's current replication settings.
     Settings(Upstream),
@@ -117,11 +118,11 @@ async fn watch(watched: Watched, server: String, mut delay: Delay, board: Board,
     }
 }
 
-/// Derives the source's own delay from successive observations.
+/// Estimates how far the source lags behind its own primary or cluster, from successive observations.
 #[derive(Default)]
 struct Delay {
     seconds: f64,
-    /// Why the source is stalled, when that was first seen, and its delay before.
+    /// Why the source is stalled, when that was first seen, and its delay in seconds before the stall.
     stall: Option<(String, Instant, f64)>,
     /// Earlier observations of a cluster member, with the number of transactions that it had received.
     received: VecDeque<(Instant, u64)>,
@@ -151,7 +152,8 @@ impl Delay {
         self.stall.as_ref().filter(|(_, since, _)| since.elapsed() >= time).map(|(why, ..)| why.as_str())
     }
 
-    /// A stall is an outage once it is seen twice, so that a restart of replication raises no alarm.
+    /// Publishes the delay in the run's status. A stall is reported only after two polls have seen it, so that a brief
+    /// restart of replication raises no alarm.
     fn report(&self, board: &Board) {
         board.set_upstream(self.seconds, self.stalled_for(INTERVAL));
     }

@@ -55,7 +55,7 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    /// The reads in ten seconds of evenly spaced transactions of 400 bytes, and the longest sleep.
+    /// Simulates ten seconds of evenly spaced 400-byte transactions. Returns the number of reads and the longest sleep.
     fn follow(per_second: u32, limit: Duration) -> (u32, Duration) {
         let (start, gap) = (Instant::now(), Duration::from_secs(1) / per_second);
         let (mut pacer, mut now, mut read) = (Pacer::new(start), Duration::ZERO, 0);

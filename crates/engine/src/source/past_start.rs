@@ -1,4 +1,5 @@
-//! Checks a start in the past. Its schemas come from today's catalog, so they must fit all rows from that position on.
+//! Checks that a pipeline can start from an earlier binlog position. Table schemas come from the current catalog, so
+//! they must be valid for all row events from that position on.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
@@ -13,7 +14,7 @@ use crate::schema::catalog;
 use crate::schema::ddl::{self, Classified, Name, Statement};
 use crate::source::scan::{ScanError, dump_from};
 
-/// Reads the binlog from `start` to its end, and returns why the pipeline cannot start there, if so.
+/// Reads the binlog from `start` to its end. Returns why the pipeline cannot start there, or `None` if it can.
 pub(super) async fn obstacle(
     config: &Config,
     connect: &ConnectOptions,

@@ -18,7 +18,7 @@ const TYPE_AT: usize = 4;
 /// Inner events larger than this are not copied.
 const LARGE_EVENT: u32 = 1 << 20;
 
-/// Puts an event of a compressed transaction into `buffer`, which is to be supplied to `out` next.
+/// Copies an inner event into `buffer` and registers it in `out`. `buffer` must be the next one passed to `out.supply`.
 #[inline]
 fn copy(inner: &[u8], buffer: &mut Vec<u8>, out: &mut Events) {
     let start = buffer.len();
@@ -52,7 +52,7 @@ fn copy_all(
 /// transaction.
 #[derive(Clone, Debug)]
 pub(crate) struct PayloadDecompressor {
-    /// Knows whether events have checksums.
+    /// Tracks whether events have checksums, from the stream's `FORMAT_DESCRIPTION` events.
     decoder: EventDecoder,
     readers: Arc<Mutex<Vec<PayloadReader>>>,
 }
@@ -107,7 +107,8 @@ impl PayloadDecompressor {
     /// Decompresses about `limit` bytes of a large transaction, starting at `place`. Returns where to continue, or
     /// `None` at the end.
     ///
-    /// A large event that `is_unwanted` is cut to its first bytes; the events before it are in an earlier part.
+    /// A large event is truncated to its first bytes if `is_unwanted` returns `true`. A large event always starts a new
+    /// part, so the caller has already seen the table maps before it.
     pub(crate) fn decompress_part(
         &self,
         reader: &mut PayloadReader,

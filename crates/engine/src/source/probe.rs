@@ -1,5 +1,5 @@
-//! Takes probes: the source's clock, and then the end of its binlog. Every change that the source acknowledged before
-//! that time is before that position.
+//! Probes the source: reads its clock, and then the end of its binlog. Every change that the source acknowledged before
+//! that time lies before that position.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,7 +83,8 @@ async fn clock(connection: &mut Connection) -> Option<Clock> {
                 && variables.text(row, "Value") != Some("OFF")
         })
     };
-    // A replica reports no lag while its receiver is behind, so its own clock proves nothing.
+    // A replica can report zero lag while its receiver thread is behind, so its clock does not show how current its
+    // data is.
     Some(match Upstream::read(connection).await.ok()?.standalone_channels() {
         Some(0) if !is_on("read_only") => Clock::Own(now),
         Some(1)

@@ -21,7 +21,7 @@ use crate::source::payload::PayloadDecompressor;
 use crate::source::scan::ScanError;
 use crate::source::unwanted::Unwanted;
 
-/// Bytes per unit of the budget.
+/// The number of bytes that one semaphore permit of the memory budget represents.
 const UNIT: usize = 1024;
 /// A batch ends at this many bytes.
 const BATCH_BYTES: usize = 256 * 1024;
@@ -120,8 +120,8 @@ impl SourceReader {
         let (sender, batches) = mpsc::channel(workers.saturating_mul(BATCHES_AHEAD));
         let units = (memory / UNIT).clamp(1, Semaphore::MAX_PERMITS);
         let mut plan = plan;
-        // Smaller events are read before their memory is reserved. Larger ones are read one at a time, each after the
-        // previous one is processed; prepared XA transactions spill such rows to disk.
+        // Events that fit in the budget are read before their memory is reserved. Larger ones are read one at a time,
+        // each after the previous one is processed; prepared XA transactions spill such rows to disk.
         plan.connect = plan.connect.large_packets(LargePackets::over(memory));
         let (max_delay, delay) = watch::channel(Duration::ZERO);
         let task = tokio::spawn(async move {
@@ -227,7 +227,8 @@ impl BatchSender {
             let end = gathered.fill(&mut stream, &mut decompressor).map_err(StreamEnd::Wire);
             expected = gathered.events.len();
             pacer.received(gathered.bytes);
-            // After a heartbeat, silence must mean that the source is idle: the reported lag relies on that.
+            // Never sleep after a heartbeat. The lag calculation assumes that the source is idle if no event follows
+            // one.
             let may_sleep = stream.is_drained() && !gathered.is_full() && !gathered.ends_with_heartbeat();
             if let Some(unwanted) = &mut unwanted {
                 unwanted.follow(&gathered.events);
@@ -244,7 +245,8 @@ impl BatchSender {
         }
     }
 
-    /// Queues a batch. The two decompressors have the state at its first and at its last event.
+    /// Queues a batch. `before` has the decoder state at the batch's first event, and `decompressor` the state at its
+    /// last.
     async fn pass_on(
         &self,
         gathered: PendingBatch,

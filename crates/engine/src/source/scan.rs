@@ -29,7 +29,7 @@ pub enum ScanError {
     Beyond(String),
 }
 
-/// A dump that does not wait at the end of the binlog.
+/// Starts a binlog dump that ends at the end of the binlog instead of waiting for new events.
 pub(super) async fn dump_from(
     connect: &ConnectOptions,
     server_id: u32,

@@ -1,6 +1,6 @@
 //! Pauses table reads while the source is busy. The binlog stream never waits for this.
 //!
-//! The source is polled only while something wants to read.
+//! The polling interval. The source is polled only while table reads are requested.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -21,7 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const VALID: Duration = Duration::from_secs(1);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Why reads must wait, if they must. The error says why the source could not tell.
+/// Returns why table reads must wait, or `None` if the source is within `limits`. Fails if the source's load cannot be
+/// determined.
 pub(crate) async fn busy_reason(connection: &mut Connection, limits: &ReadLimits) -> Result<Option<String>, String> {
     if let Some(limit) = limits.max_threads_running {
         let status = connection.query_all("SHOW GLOBAL STATUS LIKE 'Threads_running'").await;
@@ -55,7 +56,7 @@ impl Shared {
     }
 }
 
-/// One throttle for all readers. Polling ends with the last clone.
+/// A throttle that all table readers share. Polling stops when the last clone is dropped.
 #[derive(Clone, Default)]
 pub(crate) struct ReadThrottle(Option<(Arc<Shared>, Arc<JoinSet<()>>)>);
 
@@ -87,7 +88,8 @@ impl ReadThrottle {
     }
 }
 
-/// Makes the server end a query that a poll has stopped waiting for. MySQL and MariaDB each reject one of these variables.
+/// Sets session timeouts, so that the server aborts a query after its poll has timed out. Errors are ignored, because
+/// MySQL and MariaDB each reject one of these variables.
 async fn limit_query_time(connection: &mut Connection) {
     let seconds = u128::from(TIMEOUT.as_secs());
     for (name, value) in

@@ -42,16 +42,16 @@ pub(crate) struct Upstream {
     pub(crate) queue: Option<Queue>,
     /// MySQL's `gtid_purged`.
     pub(crate) purged: GtidSet,
-    /// The privilege that is needed to read the delay, and its object.
+    /// The missing privilege that is needed to read the delay, and the object to grant it on.
     pub(crate) missing_privilege: Option<(&'static str, &'static str)>,
-    /// It is a replica that does not write the changes it receives to its binlog.
+    /// Whether the source is a replica that does not write replicated changes to its own binlog.
     omits_updates: bool,
     channels: Vec<Filters>,
-    /// Its server ID, unless it is a member of a cluster.
+    /// The source's server ID; `None` for a Galera node or a member of a replication group.
     standalone_id: Option<u32>,
 }
 
-/// Values by their names in lower case.
+/// Server variables or status columns, keyed by lower-case name.
 struct Values(BTreeMap<String, String>);
 
 impl Values {
@@ -107,7 +107,7 @@ impl Upstream {
     fn add_channel(&mut self, channel: &Values) {
         self.channels.push(Filters::read(|name| channel.get(name).to_owned()));
         self.delay = self.delay.max(channel.get("seconds_behind_source").parse().unwrap_or(0.0));
-        // The text of an applier error can contain row values.
+        // Report only the error number, because the text of an applier error can contain row values.
         let threads =
             [("receiver", "replica_io_running", "last_io_errno"), ("applier", "replica_sql_running", "last_sql_errno")];
         if let Some((thread, _, error)) = threads.into_iter().find(|(_, running, _)| channel.get(running) != "Yes") {
@@ -122,7 +122,8 @@ impl Upstream {
         }
     }
 
-    /// MariaDB shows its channels only to users with SLAVE MONITOR, which a primary does not need.
+    /// Infers from variables whether a MariaDB server is a replica. Listing its channels requires SLAVE MONITOR, which
+    /// users of a primary should not need.
     fn infer_channel(&mut self, variables: &Values, status: &Values) {
         let position = |name| variables.get(name).parse::<MariaGtidPos>().unwrap_or_default();
         let (applied, logged) = (position("gtid_slave_pos"), position("gtid_binlog_pos"));
@@ -187,13 +188,14 @@ impl Upstream {
         Ok(())
     }
 
-    /// A server whose own clients change the captured tables is their primary, even if it has a stopped channel.
+    /// Clears the stall if `writer`, the ID of the server that last changed a captured table, is this server. It is
+    /// then the primary for these tables, even if it has a stopped replication channel.
     pub(super) fn last_written_by(mut self, writer: Option<u32>) -> Self {
         self.stall.take_if(|_| writer.is_some() && writer == self.standalone_id);
         self
     }
 
-    /// The number of its replication channels; `None` for a member of a cluster.
+    /// The number of the source's replication channels; `None` for a cluster member.
     pub(crate) fn standalone_channels(&self) -> Option<usize> {
         self.standalone_id.map(|_| self.channels.len())
     }
@@ -218,7 +220,8 @@ impl Upstream {
             );
         }
         let filters = self.filters()?;
-        // With several channels, each usually admits only the databases of its own primary.
+        // A table is hidden only if every channel filters it out, because each channel usually admits only the
+        // databases of its own primary.
         let (database, table) = tables.find(|(d, t)| self.channels.iter().all(|channel| channel.hide(d, t, case)))?;
         Some(format!(
             "the source is a replica whose replication filters ({filters}) hide the changes of {database}.{table}. \
