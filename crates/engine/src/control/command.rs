@@ -27,11 +27,13 @@ pub(crate) enum Command {
     Layout(Resync),
     Wait(super::wait::Wait),
     Retry(super::retry::Retry),
-    /// The tables that the process's `exclude` rules name. `check` cannot read them from a locked state.
+    /// Requests the tables named in the running process's `exclude` rules. `check` cannot read them while the state is
+    /// locked.
     Protected,
-    /// A copy of the state, for `check`.
+    /// Requests a copy of the state, for `check`.
     State,
-    /// What a restart with these shape settings would do. Only earlier versions, which lack `State`, answer this.
+    /// Asks how a restart with these shape settings would change the targets. Only earlier versions, which lack
+    /// `State`, answer this.
     Reshape {
         settings: Shaping,
     },
@@ -50,7 +52,7 @@ pub(crate) enum Answer {
     Overview(Box<Overview>),
     Protected(Vec<String>),
     State(Vec<(String, String)>),
-    /// One line for each target that would change, or why the settings do not fit.
+    /// One line for each target that would change, or why the settings cannot be applied.
     Reshape(Result<Vec<String>, String>),
     Verify(serde_json::Value),
     Error(String),

@@ -40,7 +40,7 @@ use protocol::{REQUEST_LIMIT, Reply, Request};
 const SOCKET: &str = "control.sock";
 /// The private directory in which the socket is created before it is moved into place.
 const SOCKET_TMP_DIR: &str = "control.new";
-/// A socket's path has 108 bytes on Linux, a NUL included, and fewer elsewhere.
+/// The maximum length of a socket path. Linux allows 108 bytes including the NUL, and other systems fewer.
 const PATH_LIMIT: usize = 100;
 /// The maximum number of connections. The oldest is closed for a new one, so that idle clients cannot block others.
 const CONNECTIONS: usize = 64;
@@ -51,7 +51,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) enum Asked {
     Request(Request, oneshot::Sender<Reply>),
-    /// Asks the loop to read the board and publish the status of its tables there.
+    /// Asks the main loop to pick up pause requests from the shared status (`Board`), and to publish the current table
+    /// status there.
     Refresh(oneshot::Sender<()>),
     /// A resync with options that [`Request::Resync`] does not have.
     Resync(protocol::Resync, resync::Options, oneshot::Sender<Result<String, String>>),
@@ -144,7 +145,7 @@ async fn serve(listener: UnixListener, observer: Observer) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => connections.add(converse(stream, observer.clone())),
-            // Out of descriptors, for example.
+            // Wait and retry, for example if the process has run out of file descriptors.
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     }

@@ -13,7 +13,7 @@ use crate::status::{Board, Overview, Paused, Phase};
 const LOOP_TIMEOUT: Duration = Duration::from_secs(3);
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Requests to refresh the source's binlog status. Each sender is notified once the board is updated.
+/// Requests to refresh the source's binlog status. Each sender is notified once the shared status (`Board`) is updated.
 pub(crate) type ProbeRequests = mpsc::Receiver<oneshot::Sender<()>>;
 
 /// A handle for reading the status of a run, and for pausing it.
@@ -42,7 +42,7 @@ impl Observer {
         probed
     }
 
-    /// Asks the main loop, if it is running, to read the board and publish the status of its tables there.
+    /// Asks the main loop, if it is running, to pick up pause requests and to publish the current table status.
     async fn refresh(&self) {
         let (done, refreshed) = oneshot::channel();
         if matches!(self.board.phase(), Phase::Running | Phase::Stopping)
@@ -52,7 +52,8 @@ impl Observer {
         }
     }
 
-    /// Pauses or resumes the parts in `what`. Returns a description of the resulting state.
+    /// Pauses or resumes the stream, snapshots or both, as selected by `what`. Returns a description of the resulting
+    /// state.
     pub(super) async fn pause(&self, what: Paused, paused: bool) -> String {
         let now = self.board.pause(|now| {
             now.stream = if what.stream { paused } else { now.stream };

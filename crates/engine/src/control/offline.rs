@@ -109,7 +109,7 @@ pub(crate) fn store_retry<B: Backend>(store: &mut Store<B>, retry: &super::retry
     retry.store(store, &topology, NameCase::Sensitive, "at the next start (the pipeline is not running)")
 }
 
-/// The stored tables, for an overview.
+/// Builds the table list of the status overview from the stored state.
 pub(crate) fn stored_tables<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<Tables, StoreError> {
     let (status, topology) = status_and_topology(store, state)?;
     let mut tables = Tables::from(status);
@@ -191,7 +191,7 @@ pub(crate) fn store_request<B: Backend>(
 ) -> Result<String, String> {
     let pending = store.pending_changes().map_err(|e| e.to_string())?;
     let known = resync::known(&stored_topology(state, &pending), &pending.renewals);
-    // How the server compares names is not known here.
+    // The source's `lower_case_table_names` is unknown while the pipeline is stopped, so names must match exactly.
     let (requests, answer) = asking.accept(is_doris, &known, NameCase::Sensitive)?;
     let whole = |(name, _): &(QualifiedName, _)| {
         let (database, table) = name.pair();

@@ -97,7 +97,7 @@ pub struct TableStatus {
     pub targets: Vec<String>,
     /// The numbers of key ranges that are done, being read, and not read yet.
     pub ranges: [usize; 3],
-    /// The rows that its snapshot has read since the process started.
+    /// The number of rows that the table's snapshot has read since the process started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_rows: Option<u64>,
     /// An explanation of the state, if it needs one.

@@ -4,7 +4,7 @@ use millstream_binlog::{GtidSet, MariaGtidList};
 
 use crate::checkpoint::{Backend, MetadataKey, RebuildWhen, Store};
 
-/// Declares transactions harmless, and returns the answer for the user.
+/// Records that the pipeline may continue although the source lacks these transactions. Returns the reply for the user.
 pub(crate) fn accept<B: Backend>(store: &mut Store<B>, gtids: &str) -> Result<String, String> {
     let mysql = gtids.parse::<GtidSet>().ok().filter(|set| !set.is_empty()).map(|set| set.to_string());
     let mariadb = || gtids.parse::<MariaGtidList>().ok().filter(|list| !list.is_empty()).map(|list| list.to_string());

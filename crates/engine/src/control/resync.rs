@@ -19,13 +19,14 @@ pub(crate) struct Known {
     name: QualifiedName,
     /// The table's active append targets.
     append: Vec<String>,
-    /// Whether the table has an upsert target. `keeps_rows` says whether that keeps rows which the source lacks.
+    /// Whether the table has an upsert target. `keeps_rows` is true if that target deliberately keeps rows that the
+    /// source lacks.
     has_upsert: bool,
     keeps_rows: bool,
     /// Whether the table needs a full table scan.
     whole: bool,
     quarantined: Vec<String>,
-    /// An automatic retry has begun, so the earlier advice to resync is outdated.
+    /// An automatic retry of a quarantined target has begun, so earlier advice to resync the table is outdated.
     is_recovering: bool,
     /// The table is not currently captured.
     waits: bool,
@@ -93,7 +94,7 @@ pub(crate) struct Options {
     pub(crate) rebuild: bool,
 }
 
-/// A request as the user has made it.
+/// A resync request that is not validated yet, and whether the pipeline is running.
 #[derive(Clone, Copy)]
 pub(crate) struct Asking<'r> {
     pub(crate) resync: &'r Resync,
@@ -210,7 +211,7 @@ impl Asking<'_> {
         }
     }
 
-    /// One sentence for each kind of request.
+    /// Builds the reply for the user, grouping the tables by what will happen to them.
     fn answer(self, requests: &[(&Known, Request)]) -> String {
         let mut kinds: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (k, request) in requests {

@@ -18,7 +18,7 @@ pub(crate) struct Retry {
     pub(crate) max_delay: Option<Duration>,
 }
 
-/// Adds to the stored request. Returns `false` if `request` has no target.
+/// Merges `request` into the stored request to resume quarantined targets. Returns `false` if it names no target.
 pub(crate) fn add_request<B: Backend>(store: &mut Store<B>, mut request: ResumeRequest) -> Result<bool, StoreError> {
     if request.targets.is_empty() {
         return Ok(false);
@@ -31,7 +31,8 @@ pub(crate) fn add_request<B: Backend>(store: &mut Store<B>, mut request: ResumeR
 }
 
 impl Retry {
-    /// Returns the answer for the user. `when` says when the request is carried out.
+    /// Stores a request to resume the selected tables' quarantined targets, and returns the reply for the user. `when`
+    /// is the phrase that tells the user when they resume.
     pub(crate) fn store<B: Backend>(
         &self,
         store: &mut Store<B>,

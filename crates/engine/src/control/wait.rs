@@ -1,4 +1,4 @@
-//! The question that `millstream wait` asks a running pipeline, and its answer.
+//! The request that `millstream wait` sends to a running pipeline, and the reply.
 
 use std::time::UNIX_EPOCH;
 
@@ -13,8 +13,8 @@ use crate::status::watermark::{Clock, Probe, Watermark};
 pub(crate) struct Wait {
     /// The text of `--until`.
     pub(crate) until: String,
-    /// When the command began, in Unix seconds (`Time` is serialized without its fraction).
-    /// Any later probe covers `current`, also after a restart or a failover.
+    /// When the command began, in Unix seconds; `Time` would lose its fraction when serialized. Any end of the binlog
+    /// that is read after this time can serve as the goal for `--until current`, even after a restart or a failover.
     pub(crate) began: f64,
     pub(crate) tables: Vec<String>,
 }
