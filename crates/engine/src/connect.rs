@@ -10,20 +10,21 @@ pub(crate) async fn connect(options: &ConnectOptions) -> Result<Connection, Erro
     prepare(Connection::connect(options).await?).await
 }
 
-/// The second half of [`connect`].
+/// Performs the session setup of [`connect`] on an open connection.
 pub(crate) async fn prepare(mut connection: Connection) -> Result<Connection, Error> {
     connection.refresh_version().await?;
     connection.execute("SET SESSION sql_select_limit = 18446744073709551615").await?;
     Ok(connection)
 }
 
-/// Whether only the user can fix an error: a login, a privilege, TLS settings, or binlogs that are gone. Once a
-/// pipeline has run, every other error of the source is an outage.
+/// Whether only the user can fix an error: a denied login, a missing privilege, wrong TLS settings, or purged binlogs.
+/// Once a pipeline has run, every other source error is treated as a temporary outage.
 pub(crate) fn is_permanent(e: &Error) -> bool {
     e.is_auth() || e.is_access_denied() || e.is_tls() || e.is_position_lost()
 }
 
-/// The same for a snapshot query. SQLSTATE class 42 means that the statement itself is wrong, such as a `where`.
+/// Whether a snapshot query has failed permanently. This includes SQLSTATE class 42, which means that the statement is
+/// invalid, for example because of a wrong `where` setting.
 pub(crate) fn rejects_query(e: &Error) -> bool {
     is_permanent(e) || !e.is_retryable() && e.server_error().is_some_and(|e| e.sqlstate().starts_with("42"))
 }
@@ -48,9 +49,9 @@ fn granting(code: u16, text: &str) -> String {
         (_, _, Some(privileges)) => {
             format!("; GRANT {} ON *.* to the user in source.url", privileges.replace(", ", " or "))
         }
-        // LOCK TABLES names the database alone.
+        // The error for a denied LOCK TABLES names only the database, not the privilege.
         (1044, ..) => "; GRANT LOCK TABLES on the database to the user in source.url".to_owned(),
-        // A dump is refused with the text of a failed login.
+        // The server denies a binlog dump with the same message as a failed login.
         _ => "; GRANT REPLICATION SLAVE ON *.* to the user in source.url".to_owned(),
     }
 }

@@ -13,7 +13,7 @@ pub(crate) const KEEP_LONGER: &str =
 pub(crate) const REBUILD_HINT: &str =
     "resync all tables (`millstream resync -c FILE --all --rebuild`, then `millstream run`)";
 
-/// How to declare transactions harmless.
+/// Advice on how to continue without these transactions.
 pub(crate) fn accept_hint(gtids: impl fmt::Display) -> String {
     format!("run `millstream accept -c FILE {gtids}`")
 }
@@ -75,31 +75,31 @@ impl RunError {
         }))
     }
 
-    /// Notes that this transaction was open and had rows in the output already.
+    /// Records that the error interrupted this transaction after some of its rows were already emitted.
     #[must_use]
     pub(crate) fn in_transaction(mut self, txn: Option<TxnId>) -> Self {
         self.0.inside = txn;
         self
     }
 
-    /// The transaction that was open, when this error stopped the run for good.
+    /// The interrupted transaction, if this error stops the run without a retry.
     pub(crate) fn stopped_inside(&self) -> Option<TxnId> {
         self.0.inside.clone().filter(|_| self.0.kind == RunErrorKind::Stopped)
     }
 
-    /// Notes that the source's current host is the trouble.
+    /// Marks the error as a failure of the current source host.
     #[must_use]
     pub(crate) fn source_lost(mut self) -> Self {
         self.0.source_lost = true;
         self
     }
 
-    /// Whether another host of the source may help.
+    /// Whether the current source host has failed, so that a failover may help.
     pub(crate) fn is_source_lost(&self) -> bool {
         self.0.source_lost
     }
 
-    /// Notes which host of the source the next attempt should use.
+    /// Sets the index of the source host that the next attempt should use.
     #[must_use]
     pub(crate) fn with_better_host(mut self, index: usize) -> Self {
         self.0.better_host = Some(index);
@@ -129,7 +129,8 @@ impl RunError {
         match self.reason() {
             _ if self.0.kind == RunErrorKind::Refused => false,
             None | Some(Fault | StateDirectory | StoppedInside | Unreachable) => true,
-            // A write that failed, not a file that is another one.
+            // A failed write has an underlying I/O error and may succeed later. A wrong output file needs the user's
+            // action.
             Some(OutputFile) => self.0.source.is_some(),
             Some(_) => false,
         }
@@ -180,12 +181,12 @@ impl RunError {
 }
 
 impl StopReason {
-    /// A run that is refused before any change.
+    /// Creates an error with this reason, for a run that fails before it has changed anything.
     pub(crate) fn refused(self, text: impl Into<String>) -> RunError {
         RunError::refused(text).with_reason(self)
     }
 
-    /// A run that is stopped for good.
+    /// Creates an error with this reason that stops the run without a retry.
     pub(crate) fn stopped(self, text: impl Into<String>) -> RunError {
         RunError::stopped(text).with_reason(self)
     }
@@ -227,7 +228,7 @@ impl From<crate::checkpoint::StoreError> for RunError {
     }
 }
 
-/// An error and what it came from, without saying the same twice.
+/// Formats an error with its chain of causes, skipping any cause whose text is already included.
 pub(crate) fn chain(e: &dyn core::error::Error) -> String {
     let mut text = e.to_string();
     let mut source = e.source();

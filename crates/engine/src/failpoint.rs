@@ -21,8 +21,8 @@ use crate::error::RunError;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Point {
-    /// A chunk's range is marked, but LW is not read yet. This point and all up to `AfterHighWatermark` block the
-    /// chunk's reader.
+    /// A chunk's key range is marked as Reading, but its low watermark (LW) is not read yet. This point and all up to
+    /// `AfterHighWatermark` block the chunk's reader.
     BeforeLowWatermark,
     /// LW covers the transactions that were processed before the chunk was opened.
     AfterLowWatermark,
@@ -32,18 +32,18 @@ pub enum Point {
     AfterSelect,
     /// Just before HW is read.
     BeforeHighWatermark,
-    /// HW is known, but the driver has not received the chunk yet.
+    /// HW is known, but the main loop has not received the chunk yet.
     AfterHighWatermark,
-    /// The driver has received a chunk's rows. This point and the following ones block the driver, except those for
-    /// loads and weights.
+    /// The main loop has received a chunk's rows. This point and the following ones block the main loop, except those
+    /// that a background task reaches.
     Read,
-    /// A chunk is ready to enter the output.
+    /// A chunk's rows are about to be emitted.
     BeforeEntry,
-    /// All ready chunks have entered the output.
+    /// The rows of all ready chunks have been emitted.
     AfterEntry,
     /// A load is about to be sent. Blocks the load's task.
     BeforeLoad,
-    /// A load is PRECOMMITTED, but the driver has not been notified.
+    /// A load is PRECOMMITTED, but the main loop has not been notified.
     AfterLoad,
     /// Every load of the epoch is PRECOMMITTED.
     BeforeRecord,
@@ -51,19 +51,21 @@ pub enum Point {
     AfterRecord,
     /// A load is about to be committed. Blocks the commit's task.
     BeforeCommit,
-    /// A load is committed, but the driver has not been notified.
+    /// A load is committed, but the main loop has not been notified.
     AfterCommit,
-    /// The rows of an atomic database are moved, but the transaction is not committed. Blocks the transaction's task.
+    /// An SQL transaction has moved an atomic database's rows from the staging tables to the targets, but is not
+    /// committed. Blocks the transaction's task.
     BeforeSqlCommit,
-    /// That transaction is committed, but the driver has not been notified.
+    /// An atomic database's SQL transaction is committed, but the main loop has not been notified.
     AfterSqlCommit,
     /// Every load of the epoch is committed.
     BeforeMark,
     /// The checkpoint is marked as committed.
     AfterMark,
-    /// The weights of text keys are about to be fetched. Blocks the fetching task while an event waits for the result.
+    /// The collation weights of text keys are about to be fetched. Blocks the fetching task while a binlog event waits
+    /// for the result.
     BeforeWeights,
-    /// The driver is between two transactions. This point is reached very often.
+    /// The main loop is between two source transactions. This point is reached very often.
     Boundary,
     /// Everything before a DDL statement is committed, and nothing about the statement is stored yet.
     BeforeSchemaChange,
@@ -71,7 +73,7 @@ pub enum Point {
     AfterSchemaChange,
     /// A target table is about to be altered. This point and the next block the task that alters it.
     BeforeStep,
-    /// The target table is altered, but the driver has not been notified.
+    /// The target table is altered, but the main loop has not been notified.
     AfterStep,
 }
 
@@ -91,7 +93,7 @@ pub enum Subject<'a> {
         range: &'a KeyRange,
         /// Rows read; 0 before the SELECT.
         rows: usize,
-        /// Their bytes.
+        /// The size of the rows read, in bytes.
         bytes: usize,
     },
     /// A load of a target table.
@@ -110,17 +112,17 @@ pub enum Subject<'a> {
     },
     /// A target table.
     Target {
-        /// Its database.
+        /// The target's database.
         database: &'a str,
         /// The table.
         table: &'a str,
     },
-    /// A request for the weights of text keys.
+    /// A request for the collation weights of text keys.
     Weights {
         /// The number of texts.
         texts: usize,
     },
-    /// The stream, and the chunks that enter it.
+    /// The binlog stream, and the chunks that are merged into it.
     Stream {
         /// The stream's position, or `None` before its first event.
         position: Option<&'a Position>,
@@ -133,7 +135,7 @@ pub enum Subject<'a> {
 pub struct Place<'a> {
     /// The point.
     pub point: Point,
-    /// The object that it refers to.
+    /// The chunk, load or other object that is being processed.
     pub subject: Subject<'a>,
 }
 
@@ -186,7 +188,8 @@ impl Hooks {
         Self { hook: Some(hook), died: Arc::default() }
     }
 
-    /// A place is reached. An error: what it is about fails. Never returns when the run dies.
+    /// Calls the hook, if there is one. Returns an error if the hook injects a failure, and never returns if it
+    /// simulates a crash.
     pub(crate) async fn at(&self, point: Point, subject: Subject<'_>) -> Result<(), Broken> {
         let Some(hook) = &self.hook else { return Ok(()) };
         match hook.at(Place { point, subject }).await {
@@ -207,7 +210,7 @@ impl Hooks {
         self.hook.as_ref().is_none_or(|hook| hook.may_judge())
     }
 
-    /// Returns when a hook has said [`Action::Die`].
+    /// Waits until a hook returns [`Action::Die`].
     pub(crate) async fn death(&self) {
         self.died.notified().await;
     }
@@ -219,7 +222,7 @@ impl fmt::Debug for Hooks {
     }
 }
 
-/// A hook broke what happens here.
+/// A failure that a hook injected at this point.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Broken(Point);
 

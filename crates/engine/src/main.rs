@@ -14,10 +14,11 @@ static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     panic::set_hook(Box::new(panic_hook));
-    // mimalloc soon returns freed memory. The kernel would then clear a whole huge page for the next small buffer in it.
+    // Disable huge pages. mimalloc quickly returns freed memory to the kernel, which would then zero a whole huge page
+    // for the next small allocation in it.
     #[cfg(target_os = "linux")]
     rustix::thread::disable_transparent_huge_pages(true).ok();
-    // Wrong usage prints its own message and exits with 2.
+    // On invalid arguments, `parse` prints a usage message and exits with code 2.
     match Program::parse().execute() {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {

@@ -26,7 +26,7 @@ impl Quarantined {
         Self { source, target, at: at.passed.to_string(), reason }
     }
 
-    /// What the state says of a target.
+    /// Describes a stored target's quarantine; `None` if the target is not quarantined.
     pub(crate) fn of(target: &StoredTarget) -> Option<Self> {
         let why = target.quarantine.as_ref()?;
         let name = |(database, table): &(String, String)| format!("{database}.{table}");
@@ -86,7 +86,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Counts a statement that targets follow.
+    /// Counts a schema change that is applied to the targets.
     pub(crate) fn followed(&mut self) {
         self.skip("schema_change_followed");
     }

@@ -2,25 +2,30 @@
 
 /// A snapshot or delivery rule that a model test can break, to show that the test detects the fault.
 ///
+/// Each variant is named after the rule, and its comment describes the faulty behavior. A target is *late* if an epoch
+/// was checkpointed without waiting for its loads.
+///
 /// Without the `mutants` feature, no rule can be broken and all checks are resolved at compile time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Broken {
-    /// LW is accepted although it does not cover D.
+    /// A chunk's low watermark (LW) is accepted although it does not cover the transactions that the stream has
+    /// processed.
     LwCoversD,
-    /// Changes of a Reading range are dropped instead of held.
+    /// Changes in a key range that is being read are dropped instead of held for its chunk.
     Normalize,
-    /// A chunk enters one position before its HW.
+    /// A chunk is emitted one binlog position before its high watermark (HW).
     EntryAtHw,
-    /// A chunk covers its planned range although it stopped at the row limit.
+    /// A chunk's whole planned range counts as read, although its SELECT stopped at the row limit.
     CoverLastRow,
-    /// A change in LW does not discard older held changes of its key.
+    /// A change that LW covers does not discard the older held changes to the same key.
     ForgetOlder,
-    /// Chunks are opened before the stream has passed P0.
+    /// Chunks are opened before the stream has passed the end of the binlog as of the pipeline's first start on this
+    /// server.
     StartFence,
     /// A checkpoint stores Reading ranges as Done.
     OnlyDoneDurable,
-    /// Chunks of a table that is ahead of the stream are opened.
+    /// Chunks are opened for a table whose saved position is still ahead of the stream.
     BehindTable,
     /// Changes in Unread and Reading ranges of a resumed upsert table are not emitted.
     KeepEmitting,
@@ -28,35 +33,36 @@ pub enum Broken {
     DeliveredInDoneOnly,
     /// A Reading range is cut, and its upper part is given to another worker.
     CutUnreadOnly,
-    /// Chunks are opened and enter inside a transaction that a lost connection interrupted.
+    /// Chunks are opened and emitted in the middle of a transaction that a lost connection interrupted.
     BetweenTransactions,
     /// Loads of one target are committed in any order.
     CommitInOrder,
-    /// A range counts as marked only once its LW is known.
+    /// A range is marked as Reading only after its LW is read, instead of before.
     MarkBeforeLw,
     /// LW is read after the SELECT.
     LwBeforeSelect,
     /// HW is read before the SELECT.
     HwAfterSelect,
-    /// A range whose chunk had no HW keeps dropping changes in its LW after it has received a change outside LW.
+    /// After a chunk was emitted without an HW, its range keeps dropping changes that LW covers, even after a change
+    /// that LW does not cover has arrived.
     SpentWatermark,
     /// An XA decision counts as part of LW because of its position, although LW does not cover XA decisions.
     XaNotInLw,
     /// During a full table scan, deletes are sent to an upsert target before the snapshot rows.
     DeletesWait,
-    /// The checkpoint of an epoch that continues without a target omits that target's position.
+    /// A checkpoint that does not wait for a target's loads omits that target's binlog position.
     LateHasPlace,
-    /// A change that follows a late change is checkpointed without it.
+    /// A target's progress is checkpointed without its earlier progress, whose loads a previous epoch did not wait for.
     LateInOrder,
-    /// A late change in one checkpoint is omitted from the next checkpoint.
+    /// A late target's uncommitted progress is stored in one checkpoint, but omitted from the next.
     LateStaysRecorded,
-    /// A checkpoint is marked as committed although one of its late loads is not committed.
+    /// A checkpoint is marked as committed although it contains an uncommitted load of a late target.
     LateIsUnmarked,
     /// The shared loads of a merged table are committed in the order of one shard only.
     LaneCommitsInOrder,
-    /// Only the shards whose loads block an epoch become late.
+    /// An epoch stops waiting only for the shards whose loads block it, instead of all shards of the merged table.
     LaneIsLateTogether,
-    /// A late shard returns to a checkpoint before the other shards of its table.
+    /// A shard that epochs stopped waiting for is checkpointed again before the other shards of its merged table.
     LaneReturnsTogether,
     /// Removing a shard aborts a load that other shards have rows in.
     LaneKeepsSharedLoads,
@@ -66,7 +72,7 @@ pub enum Broken {
     SchemaSteps,
     /// A target is loaded while its table is being altered.
     SchemaHolds,
-    /// The remaining steps for a target are not stored.
+    /// The remaining schema change steps for a target are not stored.
     SchemaIntent,
 }
 

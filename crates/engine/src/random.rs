@@ -3,7 +3,7 @@
 use crate::error::RunError;
 use crate::reason::StopReason;
 
-/// Random bytes of the system.
+/// Returns `N` random bytes from the operating system.
 pub(crate) fn random_bits<const N: usize>() -> Result<[u8; N], RunError> {
     let mut bits = [0u8; N];
     getrandom::fill(&mut bits).map_err(|e| {

@@ -207,12 +207,12 @@ impl StopReason {
         Self::ALL.iter().copied().find(|reason| reason.code().eq_ignore_ascii_case(code))
     }
 
-    /// The reason of a text that was [marked](Self::marked).
+    /// Parses the error code that [marked](Self::marked) messages end with.
     pub(crate) fn of_marked(text: &str) -> Option<Self> {
         Self::parse(text.strip_suffix(')')?.rsplit_once('(')?.1)
     }
 
-    /// A text that ends with the code.
+    /// Appends the error code to a message, in parentheses.
     pub(crate) fn marked(self, text: &str) -> String {
         format!("{text} ({})", self.code())
     }
@@ -243,7 +243,7 @@ mod tests {
         assert_eq!(StopReason::parse("0103"), None);
     }
 
-    /// `MILLSTREAM_BLESS=1` regenerates the page.
+    /// `MILLSTREAM_BLESS=1` regenerates docs/troubleshooting.md.
     #[test]
     fn the_page_has_a_section_for_each() {
         let mut page =

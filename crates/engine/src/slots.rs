@@ -1,6 +1,6 @@
 //! A list whose entries keep their index and whose free slots are reused.
 
-/// An index is only valid until its entry is removed: whoever keeps one must drop it then.
+/// A slab of entries. Callers must discard an index when its entry is removed, because the index is reused.
 #[derive(Debug)]
 pub(crate) struct Slots<T> {
     all: Vec<Option<T>>,

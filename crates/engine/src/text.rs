@@ -6,13 +6,13 @@ pub(crate) mod width;
 use core::time::Duration;
 use std::borrow::Cow;
 
-/// Whether a character breaks a line, steers a terminal, or turns the direction of the text around it.
+/// Whether a character is a control character, a line separator, or a bidirectional formatting character.
 fn is_active(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// The text with such characters written as escapes (`\n`, `\u{1b}`).
+/// Escapes control, line-separator and bidirectional formatting characters, for example as `\n` or `\u{1b}`.
 pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
     if !text.contains(is_active) {
         return Cow::Borrowed(text);
@@ -24,7 +24,7 @@ pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// One line for each text.
+/// Escapes each text with `one_line`, and joins the texts with newlines.
 pub(crate) fn lines(texts: &[String]) -> String {
     texts.iter().map(|text| one_line(text)).collect::<Vec<_>>().join("\n")
 }
@@ -35,17 +35,17 @@ pub(crate) fn some_of(names: &[String]) -> String {
     if more.is_empty() { named.join(", ") } else { format!("{} and {} more", named.join(", "), more.len()) }
 }
 
-/// `1,204,331`.
+/// Formats a number with thousands separators, such as `1,204,331`.
 pub(crate) fn count(n: u64) -> String {
     if n < 1000 { n.to_string() } else { format!("{},{:03}", count(n / 1000), n % 1000) }
 }
 
-/// `1 row`, `1,204 rows`. Only for nouns whose plural adds an `s`.
+/// Formats a count with its noun, such as `1 row` or `1,204 rows`. Only for nouns whose plural adds an `s`.
 pub(crate) fn plural(n: u64, noun: &str) -> String {
     format!("{} {noun}{}", count(n), if n == 1 { "" } else { "s" })
 }
 
-/// `3.4 GiB`.
+/// Formats a size in binary units, such as `3.4 GiB`.
 pub(crate) fn bytes(n: u64) -> String {
     let units = [("TiB", 1u64 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
     match units.iter().find(|(_, size)| n >= *size) {
@@ -54,7 +54,7 @@ pub(crate) fn bytes(n: u64) -> String {
     }
 }
 
-/// `3 h 40 min`.
+/// Formats a duration, such as `3 h 40 min`.
 pub(crate) fn span(seconds: f64) -> String {
     match rounded(seconds) {
         _ if seconds > 0.0 && seconds < 9.95 => format!("{seconds:.1} s"),
