@@ -46,7 +46,7 @@ pub(crate) struct MysqlUrl {
     pub(crate) user: Option<String>,
     pub(crate) password: Option<Password>,
     pub(crate) at: HostPort,
-    /// Further hosts, in their order.
+    /// The hosts after the first one, in the order written.
     pub(crate) others: Vec<HostPort>,
 }
 
@@ -168,7 +168,7 @@ pub(crate) fn host_port(text: &str, default_port: Option<u16>) -> Result<HostPor
     if host.contains(char::is_whitespace) {
         return Err("has a space or a line break in its host".to_owned());
     }
-    // A variable may hold the port too: its colon came percent-encoded.
+    // A variable may contain `host:port`. Expansion percent-encoded that colon, so split the decoded host again.
     if host.starts_with('[') || host.matches(':').count() == 1 {
         return match port {
             None => host_port(&host, default_port),
@@ -223,7 +223,7 @@ mod tests {
             ("mysql://repl:p@w@db:1/", Some("repl"), Some("p@w"), "db:1"),
             ("mysql://repl@[::1]:3307", Some("repl"), None, "[::1]:3307"),
             ("mysql://db", None, None, "db:3306"),
-            // Variables come percent-encoded.
+            // Expansion percent-encodes the values of variables.
             ("mysql://u@127.0.0.1%3A3307", Some("u"), None, "127.0.0.1:3307"),
             ("mysql://u@%5B%3A%3A1%5D%3A3307", Some("u"), None, "[::1]:3307"),
             ("mysql://u@[%3A%3A1]:3307", Some("u"), None, "[::1]:3307"),

@@ -10,16 +10,16 @@ use crate::config::section::{Reading, Section};
 pub(crate) enum Keyless {
     #[default]
     Refuse,
-    /// All its targets are append targets.
+    /// All targets of the table become append targets.
     Append,
-    /// It is not captured.
+    /// The table is not captured.
     Skip,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CaptureRules {
     pub(crate) keyless: Keyless,
-    /// `sink.on_existing = "replace"`. The public setting is then `Fail`.
+    /// Whether `sink.on_existing` is `"replace"`. The public `OnExisting` has no such variant, and is then `Fail`.
     pub(crate) replaces: bool,
     trust_key: Vec<(Pattern, bool)>,
     allow_read_lock: Vec<(Pattern, bool)>,

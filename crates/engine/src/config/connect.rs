@@ -58,7 +58,7 @@ impl Source {
 }
 
 impl Config {
-    /// Sets whether a denied login is an outage, for this configuration and its clones.
+    /// Sets whether a denied login is retried like an outage. This also affects all clones of the configuration.
     pub(crate) fn retry_denied_logins(&self, retries: bool) {
         self.source.password.set_has_run(retries);
         if let Sink::Doris(doris) = &self.sink {

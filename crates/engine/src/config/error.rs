@@ -4,7 +4,7 @@ use core::fmt;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// The most problems that a message lists.
+/// The maximum number of problems listed in one error message.
 const SHOWN: usize = 50;
 
 /// All problems found in a configuration. Each one is shown with its file, its key and how to fix it.
@@ -85,19 +85,19 @@ impl Problems {
         }
     }
 
-    /// Notes why a value, or an entry of an array, cannot be read.
+    /// Records why a value or an array entry cannot be read, and suppresses follow-up errors about its key.
     pub(crate) fn push_unread(&mut self, key: &str, message: String) {
         let array = key.strip_suffix(']').and_then(|entry| entry.rsplit_once('['));
         self.unread.insert(array.map_or(key, |(array, _)| array).to_owned());
         self.list.push(Problem { key: key.to_owned(), message });
     }
 
-    /// Notes a key that millstream does not have.
+    /// Records an unknown key.
     pub(crate) fn push_unknown(&mut self, key: String, hint: &str) {
         self.list.push(Problem { key, message: format!("unknown key; {hint}") });
     }
 
-    /// Whether something under `key` was noted already.
+    /// Whether a problem is already recorded for a key that starts with `key`.
     pub(crate) fn mentions(&self, key: &str) -> bool {
         self.list.iter().any(|p| p.key.starts_with(key))
     }

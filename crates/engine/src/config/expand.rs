@@ -47,14 +47,14 @@ fn value_of(name: &str, env: &dyn Fn(&str) -> Option<String>) -> Result<String, 
     match name.strip_prefix("file:") {
         Some(path) => text_file::secret(path),
         None if is_name(name) => env(name).ok_or_else(|| format!("the environment variable {name} is not set")),
-        // It may be a part of a password, so it is not quoted.
+        // The text in the braces may be part of a password, so the error does not quote it.
         None => Err("\"${…}\" must contain a variable name (ASCII letters, digits, _) or file:PATH; write \"$${\" \
                      for a literal \"${\""
             .to_owned()),
     }
 }
 
-/// Whether some of a text comes from a variable or a file.
+/// Whether `text` contains a `${…}` reference to a variable or a file.
 pub(super) fn is_indirect(text: &str) -> bool {
     text.replace("$${", "").contains("${")
 }

@@ -264,7 +264,7 @@ fn schema(mut s: Section, r: &mut Reading<'_>) -> SchemaRules {
     SchemaRules { all, tables: Vec::new(), events, ..SchemaRules::default() }
 }
 
-/// What `[schema]` and `[[table]]` have in common.
+/// Reads the schema change settings, which are allowed in both `[schema]` and `[[table]]`.
 fn policy(r: &mut Reading<'_>, s: &mut Section) -> SomePolicy {
     SomePolicy {
         changes: s.choice(r, "changes", &[("follow", Changes::Follow), ("stop", Changes::Stop)]),
@@ -467,7 +467,7 @@ fn flush(r: &mut Reading<'_>, s: &mut Section) -> Flush {
     flush
 }
 
-/// What the routes so far have set.
+/// Settings collected from the `[[route]]` sections that have been read so far.
 #[derive(Default)]
 struct Routing {
     shards: Vec<(Route, Template)>,
@@ -509,7 +509,7 @@ fn route(
     if shard.as_deref().is_some_and(|text| text.trim().is_empty()) {
         r.problems.push(s.key("shard"), "must not be empty: set it to a name such as \"{db}.{table}\"");
     }
-    // Without a valid regular expression its groups are unknown.
+    // If `regex` is invalid, its group names are unknown, so the placeholders in `to` and `shard` cannot be checked.
     let groups = pattern.as_ref().map(Pattern::groups).or_else(|| (!has_regex).then(Vec::new));
     let to = to.and_then(|text| noted(r, s.key("to"), Route::parse_to(&text, groups.as_ref()?)));
     let shard = shard.and_then(|text| noted(r, s.key("shard"), Template::parse(&text, groups.as_ref()?)));

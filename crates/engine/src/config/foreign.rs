@@ -6,9 +6,9 @@ use std::sync::LazyLock;
 /// A link to docs/migrating.md.
 const PAGE: &str = include_str!("migrating.md");
 
-/// One key of a row.
+/// A key of another tool, from a table row in `migrating.md`.
 struct Entry {
-    /// The heading of its table.
+    /// The heading above the table, which names the tool.
     tool: &'static str,
     /// The normalized key. A trailing `*` matches any suffix.
     key: String,
@@ -39,7 +39,7 @@ pub(super) fn advice(section: &str, key: &str) -> Option<String> {
         Some(start) => names.iter().any(|name| name.starts_with(start)),
         None => names.contains(&entry.key),
     };
-    // Sources and sinks have some keys in common.
+    // Some keys exist for both sources and sinks. Prefer the entry that fits the current section.
     let entry = ENTRIES.iter().filter(fits).min_by_key(|entry| entry.tool.ends_with("sink") != (section == "sink"))?;
     Some(format!("it is a key of {}. In millstream: {}", entry.tool, entry.instead))
 }

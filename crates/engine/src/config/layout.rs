@@ -12,7 +12,7 @@ use super::{Config, NameCase, Pattern, Route, Sink};
 pub(crate) struct Partition {
     /// Its key, such as `table[0].partition`.
     pub(crate) key: String,
-    /// The target's name for the column.
+    /// The partition column, by its name in the target.
     pub(crate) by: String,
     pub(crate) every: Period,
 }
@@ -28,7 +28,7 @@ pub(super) struct Settings {
     properties: Vec<(String, String)>,
 }
 
-/// The sections that have such settings, in the order written.
+/// The sections that have layout settings, in the order written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Layouts {
     pub(super) sink_has_buckets: bool,
@@ -59,7 +59,7 @@ fn partition(r: &mut Reading<'_>, parent: &mut Section) -> Option<Partition> {
     Some(Partition { key, by: by?, every: every? })
 }
 
-/// The settings of a `[[table]]` or `[[route]]` section, if it has any. `is_doris`: they may be used.
+/// Reads the layout settings of a `[[table]]` or `[[route]]` section, if any. They are errors unless `is_doris`.
 pub(super) fn read(r: &mut Reading<'_>, s: &mut Section, is_doris: bool) -> Option<Settings> {
     if !is_doris {
         s.elsewhere(

@@ -9,13 +9,13 @@ use crate::config::section::{Reading, Section};
 use crate::config::state_dir::{self, FILE, SEAT};
 use crate::config::{Config, Sink, file, resolve, syntax, text_file};
 
-/// Where a pipeline can be found.
+/// The settings needed to find a pipeline's process and its state.
 #[derive(Clone, Debug)]
 pub(crate) struct Locator {
     file: PathBuf,
     pub(crate) name: String,
     pub(crate) state_dir: PathBuf,
-    /// `state.url`, or why it cannot be used. That matters only if no process answers on this host.
+    /// The parsed `state.url`, or its error. The error matters only if no process answers on this host.
     pub(crate) remote: Option<Result<RemoteState, String>>,
     pub(crate) is_doris: bool,
 }
@@ -72,7 +72,8 @@ impl Locator {
         self.state_dir.is_relative() && !has_state(&self.state_dir)
     }
 
-    /// The configuration file's directory, if a relative `state.dir` has its state there and not here.
+    /// Returns the configuration file's directory if a relative `state.dir` contains a state when it is resolved from
+    /// there, but none when it is resolved from the working directory.
     fn directory_with_state(&self) -> Option<PathBuf> {
         let dir = absolute(&self.file).parent()?.to_owned();
         (self.is_missing_here() && has_state(&state_dir::working_folder(&dir.join(&self.state_dir)))).then_some(dir)

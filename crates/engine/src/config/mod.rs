@@ -102,7 +102,7 @@ pub struct Config {
 /// them. These are stored in a private field of [`Routes`] and exposed by methods of `Config`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Added {
-    /// Whether `sink.format` is `auto`; `None` where the file does not say.
+    /// Whether `sink.format` is `auto`; `None` if the file does not set it.
     pub(crate) auto_format: Option<bool>,
     pub(crate) operation: Operation,
     /// `sink.compression`.
@@ -424,7 +424,7 @@ impl Config {
         &self.routes.added.warnings
     }
 
-    /// Whether each load has the format that its rows allow (`sink.format = "auto"`).
+    /// Whether the format is chosen for each load, depending on its rows (`sink.format = "auto"`).
     pub(crate) fn chooses_format(&self) -> bool {
         self.routes.added.auto_format == Some(true)
             && matches!(&self.sink, Sink::Doris(doris) if doris.format == Format::Json)
@@ -441,7 +441,8 @@ impl Config {
         &self.routes.added.values
     }
 
-    /// Applies the pipeline's default if the file does not set `sink.on_invalid_date`: whether zero dates become NULL.
+    /// Applies the pipeline's default if the file does not set `sink.on_invalid_date`. With `null`, zero dates become
+    /// NULL.
     pub(crate) fn with_default_for_zero_dates(mut self, null: bool) -> Self {
         self.routes.added.values.zero_dates.get_or_insert(null);
         self
@@ -488,7 +489,7 @@ impl Config {
         self.table_rules.capture().keyless == Keyless::Skip && !self.may_lack_key(database, table, case)
     }
 
-    /// The targets of a table, in the modes that its key allows.
+    /// The targets of a table. If it has no key, `sink.keyless = "append"` turns them into append targets.
     pub(crate) fn targets(&self, schema: &millstream_binlog::TableSchema, case: NameCase) -> Vec<Target> {
         let mut targets = self.routes.targets(&schema.database, &schema.table, case);
         if schema.key.is_empty() && self.appends_keyless(&schema.database, &schema.table, case) {

@@ -1,4 +1,5 @@
-//! `sink.on_existing` as one value. The public [`OnExisting`] cannot get the variant "replace".
+//! Represents all four values of `sink.on_existing`. Adding `Replace` to the public [`OnExisting`] would be a breaking
+//! change.
 
 use super::{Config, Doris, OnExisting, Sink, SnapshotMode};
 
@@ -25,7 +26,7 @@ impl Config {
         }
     }
 
-    /// Whether a new target may load into a table that has rows, after emptying it or not.
+    /// Whether a new target may use a Doris table that has rows, either by keeping them or by truncating it.
     pub(crate) const fn accepts_existing_rows(&self) -> bool {
         matches!(self.existing_rows(), ExistingRows::Truncate | ExistingRows::Keep)
     }

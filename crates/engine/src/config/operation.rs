@@ -20,7 +20,7 @@ pub struct Operation {
     pub log_values: bool,
     /// The address that serves metrics, health checks and the status page; `None` disables the HTTP server.
     pub listen: Option<SocketAddr>,
-    /// The most tables that have metric series of their own.
+    /// The maximum number of tables that get per-table metrics.
     pub(crate) table_metrics: usize,
     /// The setting `threads`. `millstream run` fills in its default.
     pub(crate) threads: Option<usize>,

@@ -6,7 +6,7 @@ use core::time::Duration;
 use crate::config::section::{Reading, Section};
 use crate::config::{Config, NameCase, Pattern, Route};
 
-/// Doris closes a precommitted load after 3600 s; half of it is the most an epoch may wait.
+/// The longest flush interval: half of the 3600 s after which Doris aborts a precommitted load.
 const MAX_INTERVAL: Duration = Duration::from_secs(1800);
 /// Doris' default of `label_num_threshold`: at this rate a database remembers a label for a minute.
 const LOADS_PER_MINUTE: usize = 2000;
@@ -67,7 +67,8 @@ impl Config {
             .fold(self.sink.flush().interval, Ord::min)
     }
 
-    /// The size of bulk loads, or 0. With `at-least-once`, loads become visible in any order, so a delete could overtake its row.
+    /// The size of bulk loads in bytes; 0 disables them. They are disabled with `at-least-once`, where loads become
+    /// visible in any order, so a delete could overtake the row that it deletes.
     pub(crate) fn bulk_bytes(&self) -> usize {
         let is_ordered =
             matches!(&self.sink, super::Sink::Doris(doris) if doris.delivery != super::Delivery::AtLeastOnce);
@@ -77,7 +78,7 @@ impl Config {
             .unwrap_or(0)
     }
 
-    /// The wait before the first automatic retry of a quarantined target; `None`: there is none.
+    /// The delay before the first automatic retry of a quarantined target; `None` if retries are disabled.
     pub(crate) fn retry_quarantined(&self) -> Option<Duration> {
         Some(self.routes.added.pacing.retry_quarantined.unwrap_or(RETRY_QUARANTINED)).filter(|wait| !wait.is_zero())
     }

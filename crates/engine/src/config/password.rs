@@ -18,7 +18,8 @@ pub struct Password {
     current: Current,
     /// The password came from a URL and contained percent escapes.
     escaped: bool,
-    /// Stored here because `Source` and `Doris` cannot get new fields, and every login has the password.
+    /// Stored with the password, which every login uses, because a new field in the public structs `Source` and `Doris`
+    /// would be a breaking change.
     login: Login,
 }
 

@@ -33,7 +33,7 @@ type Fetched = Result<Zeroizing<String>, String>;
 pub(super) struct Shared {
     last: Mutex<Option<(Instant, Fetched)>>,
     was_denied: AtomicBool,
-    /// The pipeline has been running, so a denied login is an outage and no mistake in the configuration.
+    /// Whether the pipeline has run. If so, a denied login is treated as an outage, not as a configuration error.
     pub(super) has_run: AtomicBool,
 }
 

@@ -12,9 +12,9 @@ use std::sync::Arc;
 pub struct Pattern {
     database: String,
     table: String,
-    /// If set, it decides instead of the two parts above, which are `*`.
+    /// If set, names are matched against this expression, and `database` and `table` are both `*`.
     regex: Option<Arc<TableRegex>>,
-    /// Tables that earlier routes with `last = true` take.
+    /// The patterns of earlier routes with `last = true`. Tables that match them do not match this pattern.
     except: Vec<Self>,
 }
 
@@ -54,7 +54,7 @@ impl Pattern {
         self.regex.as_ref().map_or_else(Vec::new, |regex| regex.groups())
     }
 
-    /// What the group with this name matches in a table's name.
+    /// The part of `database.table` that the regex group `name` captures.
     pub(super) fn group(&self, name: &str, (database, table): (&str, &str), case: NameCase) -> Option<String> {
         let regex = self.regex.as_ref().filter(|regex| regex.groups().contains(&name))?;
         Some(regex.captures(&format!("{database}.{table}"), case)?.name(name)?.as_str().to_owned())
@@ -94,7 +94,7 @@ impl Pattern {
         name.match_indices('.').filter_map(split).any(|(database, table)| self.matches(database, table, case))
     }
 
-    /// For a name that matches none of `tables`: the most similar one, as the end of a message.
+    /// A "did you mean" suffix for an error, with the most similar name in `tables`. Empty if none is similar.
     pub(crate) fn suggestion<'t>(&self, tables: impl Iterator<Item = (&'t str, &'t str)>) -> String {
         let typed = self.to_string().to_lowercase();
         let names = tables.map(|(database, table)| format!("{database}.{table}"));
@@ -203,7 +203,7 @@ impl TablePatterns {
             && !self.exclude.iter().any(|p| p.matches(database, table, case))
     }
 
-    /// Whether a pattern names this very table.
+    /// Whether a pattern without wildcards includes this table.
     pub(crate) fn names(&self, database: &str, table: &str, case: NameCase) -> bool {
         self.include.iter().any(|p| p.is_exact() && p.matches(database, table, case))
     }

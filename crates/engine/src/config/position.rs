@@ -96,7 +96,7 @@ fn place(text: &str) -> Option<Place> {
         && !number.is_empty()
         && number.bytes().all(|b| b.is_ascii_digit())
     {
-        // Every log begins with a 4-byte magic number.
+        // Every binlog file begins with a 4-byte magic number.
         let offset = offset.parse::<u64>().ok().filter(|n| *n >= 4)?;
         return Some(Place::Position(Position::new(file, offset)));
     }

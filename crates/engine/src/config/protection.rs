@@ -1,4 +1,5 @@
-//! Finds the masks, exclusions and filters of a table: its own, and those of the tables that it was made from.
+//! Finds the masks, excluded columns and filters of a table, including those that it inherits from its origins: its
+//! names before a rename, and the tables whose definition or partitions it received.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +7,11 @@ use super::shape::{Rule, ShapeSection};
 use super::{Config, NameCase};
 use crate::expr;
 
-/// The earlier names of a table, and the tables whose definition or partitions it got.
+/// The tables from which a table inherits settings: its own names before a rename, and the tables whose definition or
+/// partitions it received.
 pub(crate) type Origins = BTreeSet<(String, String)>;
 
-/// The settings of one table.
+/// Looks up the masks, excluded columns and filters of one source table.
 pub(crate) struct Protection<'c> {
     config: &'c Config,
     case: NameCase,
@@ -40,12 +42,12 @@ impl<'c> Protection<'c> {
         !section.pattern.matches(self.table.0, self.table.1, self.case)
     }
 
-    /// Whether a section matches none of the origins. Its settings take the place of inherited ones.
+    /// Whether a section matches none of the table's origins. The settings of such a section override inherited ones.
     pub(crate) fn is_specific(&self, section: &ShapeSection) -> bool {
         !self.origins.iter().any(|(database, table)| section.pattern.matches(database, table, self.case))
     }
 
-    /// The sections for any target, in the order of their precedence.
+    /// The sections that may apply to the table's targets, highest precedence first.
     pub(crate) fn sections(&self) -> Vec<&'c ShapeSection> {
         let applies = |s: &&ShapeSection| !self.is_inherited(s) || s.protects() && !self.is_specific(s);
         let mut sections = Vec::from_iter(self.config.shapes().sections.iter().filter(applies));
@@ -53,7 +55,7 @@ impl<'c> Protection<'c> {
         sections
     }
 
-    /// The sections for one target. It inherits from all routes of an origin.
+    /// The sections that apply to the target `sink`. Inherited route sections apply whatever target they name.
     pub(crate) fn of_target(&self, sink: (&str, &str)) -> Vec<&'c ShapeSection> {
         let (mut sections, own) = (self.sections(), self.config.shapes().of_target(self.table, sink, self.case));
         sections.retain(|section| self.is_inherited(section) || own.iter().any(|own| own.path == section.path));
@@ -73,7 +75,7 @@ impl<'c> Protection<'c> {
         [false, true].into_iter().filter_map(of_kind).collect()
     }
 
-    /// The filters that a row must pass. Of an origin's routes, it must pass any one.
+    /// The filters that a row must pass. The route filters inherited from an origin are combined with OR.
     pub(crate) fn filters(&self, sections: &[&'c ShapeSection]) -> Vec<Rule> {
         let effective = |(section, rule): (&ShapeSection, &Rule)| {
             if !section.is_route() || !self.is_inherited(section) {
@@ -106,7 +108,7 @@ impl<'c> Protection<'c> {
         [self.excludes(self.table), &self.inherited_excludes()].concat()
     }
 
-    /// The names of the excluded and the replaced columns.
+    /// The names of the excluded columns, and of those that `columns` masks or computes.
     pub(crate) fn hidden(&self) -> Vec<String> {
         let replaced = self.sections().into_iter().flat_map(|section| &section.columns).map(|(name, _)| name.clone());
         replaced.chain(self.excluded()).collect()

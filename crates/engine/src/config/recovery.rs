@@ -6,9 +6,9 @@ use super::section::{Reading, Section};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Recovery {
-    /// With `sink.on_bad_value = "null"`, the most such values of one target in an hour.
+    /// With `sink.on_bad_value = "null"`, the maximum number of bad values per target and hour.
     pub(crate) max_bad_values: Option<u64>,
-    /// How long a replay for quarantined targets may delay the other tables.
+    /// How long replaying the binlog for quarantined targets may delay the other tables.
     pub(crate) retry_max_delay: Duration,
     /// `source.on_purged = "rebuild"`.
     pub(crate) rebuilds_if_purged: bool,

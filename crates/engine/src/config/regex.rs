@@ -20,7 +20,7 @@ fn alternatives(text: &str) -> Vec<String> {
 
 fn as_pattern(text: &str) -> Option<String> {
     let text = text.trim().trim_start_matches('^').trim_end_matches('$');
-    // Debezium escapes the dot between the names. Flink CDC escapes the other ones.
+    // Debezium escapes the dot between database and table. Flink CDC instead escapes the dots that are wildcards.
     let (database, table) = match text.split_once("\\.") {
         Some((database, table)) if !table.starts_with(['*', '+']) => (database.to_owned(), table.to_owned()),
         _ => {

@@ -36,7 +36,7 @@ impl Provider {
         }
     }
 
-    /// Sets of variables, each of which is enough to log in.
+    /// Sets of environment variables. Any one complete set provides credentials.
     const fn variables(self) -> &'static [&'static [&'static str]] {
         match self {
             Self::S3 => &[
@@ -62,13 +62,13 @@ impl Provider {
 pub(crate) struct RemoteState {
     pub(crate) provider: Provider,
     pub(crate) bucket: String,
-    /// Without a slash at either end.
+    /// The prefix of the object keys, without a leading or trailing slash.
     pub(crate) prefix: String,
     pub(crate) endpoint: Option<String>,
     pub(crate) region: Option<String>,
     /// S3: the bucket is part of the host name, not of the path.
     pub(crate) virtual_hosted: bool,
-    /// `access_key` and `secret_key`; `None`: the environment's, or the machine's role.
+    /// `access_key` and `secret_key`. If `None`, credentials come from the environment or the machine's role.
     pub(crate) keys: Option<(String, Password)>,
     pub(crate) tls_ca: Option<String>,
     /// How long a standby waits for a write by the active process before it takes over.

@@ -193,7 +193,7 @@ fn source(p: &mut Problems, typed: file::Source, name: &str, mode: SnapshotMode)
             None
         }
         (false, Some(socket)) => Some(Address::Socket(PathBuf::from(socket))),
-        // A URL that does not parse is noted already.
+        // An invalid URL is already reported.
         (true, None) => typed.url.map(|url| {
             merge(p, "source.user", &mut user, url.user);
             merge(p, "source.password", &mut password, url.password);
@@ -270,7 +270,7 @@ fn merge<T>(p: &mut Problems, key: &str, from_key: &mut Option<T>, from_url: Opt
     }
 }
 
-/// From 2^30 up to 2^31: away from the small numbers that people give their servers.
+/// Derives a server ID from the pipeline's name. The range, 2^30 to 2^31, avoids the small IDs that people assign.
 fn default_server_id(name: &str) -> u32 {
     let digest = Sha256::digest(name.as_bytes());
     let head = digest.first_chunk::<4>().copied().unwrap_or_default();

@@ -29,12 +29,12 @@ impl Route {
         }
     }
 
-    /// The database and the table to which it sends a table that it matches.
+    /// The target database and table for a source table that matches this route.
     fn to(&self, source: (&str, &str), case: NameCase) -> (String, String) {
         (self.database.fill(&self.pattern, source, case), self.table.fill(&self.pattern, source, case))
     }
 
-    /// Its targets, with `*` for each placeholder.
+    /// The route's target as a pattern, with `*` for each placeholder.
     pub(crate) fn outline(&self, default_mode: TableMode) -> Target {
         Target {
             database: self.database.outline(),

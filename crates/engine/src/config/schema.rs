@@ -49,7 +49,7 @@ pub(crate) struct SomePolicy {
     pub(crate) drops: Option<Drops>,
     pub(crate) reread: Option<Reread>,
     pub(crate) marks_truncates: Option<bool>,
-    /// Whether foreign key cascades are followed. It is set in `[source]` and `[[table]]`, not in `[schema]`.
+    /// Whether foreign key cascades are replicated. It is set in `[source]` and `[[table]]`, not in `[schema]`.
     pub(crate) cascades: Option<bool>,
 }
 
@@ -65,7 +65,7 @@ pub(crate) struct SchemaRules {
 }
 
 impl SchemaRules {
-    /// `None` if no section sets it.
+    /// Whether foreign key cascades are replicated for this table; `None` if no section sets that.
     pub(crate) fn cascades(&self, database: &str, table: &str, case: NameCase) -> Option<bool> {
         let mut sections = self.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
         sections.find_map(|(_, policy)| policy.cascades).or(self.all.cascades)

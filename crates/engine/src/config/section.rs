@@ -69,7 +69,7 @@ impl Section {
         self.table.get(key).and_then(Value::as_str).map(str::to_owned)
     }
 
-    /// An array of strings; each comes with its own key (`source.tables[2]`).
+    /// Reads an array of strings. Errors name the entry, such as `source.tables[2]`.
     pub(crate) fn strings(&mut self, r: &mut Reading<'_>, key: &'static str, context: Context) -> Option<Vec<String>> {
         let value = self.take(key)?;
         let name = self.key(key);
@@ -110,7 +110,7 @@ impl Section {
         }
     }
 
-    /// One of a few words.
+    /// Reads a string that must be one of `choices`.
     pub(crate) fn choice<T: Copy>(
         &mut self,
         r: &mut Reading<'_>,
@@ -126,7 +126,8 @@ impl Section {
         self.table.get(key).is_some_and(Value::is_table)
     }
 
-    /// A table whose values are words. `choices` gives those that an entry may have, or what is wrong with its name.
+    /// Reads a TOML table of enumerated values. For an entry's name, `choices` returns the allowed values, or an error
+    /// if the name is invalid.
     pub(crate) fn choices<T: Copy + 'static>(
         &mut self,
         r: &mut Reading<'_>,
@@ -175,7 +176,7 @@ impl Section {
         None
     }
 
-    /// true or false.
+    /// Reads a boolean.
     pub(crate) fn boolean(&mut self, r: &mut Reading<'_>, key: &'static str) -> Option<bool> {
         match self.take(key)? {
             Value::Boolean(b) => Some(b),
@@ -186,7 +187,7 @@ impl Section {
         }
     }
 
-    /// `"64MiB"`, within bounds, in bytes.
+    /// Reads a size such as `"64MiB"` as bytes, and checks its bounds.
     pub(crate) fn size(&mut self, r: &mut Reading<'_>, key: &'static str, min: u64, max: u64) -> Option<u64> {
         let value = match self.take(key)? {
             Value::Integer(n) => u64::try_from(n).ok(),
@@ -203,7 +204,7 @@ impl Section {
         None
     }
 
-    /// `"2s"`, within bounds.
+    /// Reads a duration such as `"2s"`, and checks its bounds.
     pub(crate) fn duration(
         &mut self,
         r: &mut Reading<'_>,
@@ -307,7 +308,8 @@ impl Section {
         }
     }
 
-    /// Notes what to write instead of other tools' keys, and says whether there were any. TOML reads their dots as tables.
+    /// Reports keys that belong to other tools, with their millstream equivalents. Returns whether it found any. It
+    /// recurses because TOML parses dotted keys as nested tables.
     fn note_foreign(&self, r: &mut Reading<'_>, key: &str, value: &Value) -> bool {
         if let Value::Table(table) = value {
             return table
@@ -359,7 +361,7 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
-/// The known word nearest to what was typed, if it is near.
+/// The word in `known` that is most similar to `typed`, if it is similar enough to suggest.
 fn suggest<'k>(typed: &str, known: impl Iterator<Item = &'k str>) -> Option<&'k str> {
     known
         .map(|k| (strsim::jaro_winkler(typed, k), k))

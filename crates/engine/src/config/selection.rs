@@ -6,7 +6,7 @@ use crate::config::{NameCase, Pattern};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Selected {
     No,
-    /// Together with other tables. A command skips such a table if it does not apply to it.
+    /// Selected by a wildcard pattern. If the command is not applicable to such a table, the table is skipped.
     ByPattern,
     ByName,
 }

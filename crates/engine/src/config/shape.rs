@@ -28,14 +28,14 @@ pub(crate) struct ShapeSection {
     route: Option<Route>,
     pub(crate) filter: Option<Rule>,
     pub(crate) keep_deleted: Option<Rule>,
-    /// Source names with their target names.
+    /// Pairs of source column name and target column name.
     pub(crate) rename: Vec<(String, String)>,
     pub(crate) columns: Vec<(String, Rule)>,
-    /// The only source columns that its targets get.
+    /// If set, only these source columns are written to the targets.
     pub(crate) include: Option<Vec<String>>,
-    /// `inherit = false`: its tables do not get the settings of the tables that they were made from.
+    /// `inherit = false`: matching tables do not inherit settings, for example from their names before a rename.
     pub(crate) ends_inheritance: bool,
-    /// The `types` of a route. Those of a `[[table]]` section are among its value settings.
+    /// The `types` setting of a route. For a `[[table]]` section, it is stored in `ValueSettings` instead.
     pub(crate) types: Types,
 }
 
@@ -44,7 +44,7 @@ impl ShapeSection {
         self.route.is_some()
     }
 
-    /// Whether it may keep values or rows out of a target.
+    /// Whether the section may filter rows, or omit or mask columns.
     pub(crate) const fn protects(&self) -> bool {
         self.filter.is_some() || self.include.is_some() || !self.columns.is_empty()
     }
@@ -67,11 +67,11 @@ impl ShapeSection {
 pub(crate) struct ShapeRules {
     pub(crate) sections: Vec<ShapeSection>,
     hash_key: Option<HashKey>,
-    /// The key starts with a byte order mark. It stays a part of the key, or existing hashes would change.
+    /// Whether the hash key starts with a byte order mark. It is not stripped, as that would change existing hashes.
     pub(crate) key_has_bom: bool,
     /// `sink.hash_version`. If the file does not set it, `None` until the state supplies the default.
     pub(crate) hash_version: Option<u8>,
-    /// These are the settings of a release whose expressions had other results.
+    /// Whether an older release stored these settings. That release evaluated some expressions differently.
     pub(crate) is_legacy: bool,
     is_jsonl: bool,
 }
@@ -98,7 +98,7 @@ fn by_column(r: &mut Reading<'_>, s: &mut Section, key: &'static str) -> Vec<(St
 }
 
 impl ShapeRules {
-    /// Starts with the keys of `[sink]`.
+    /// Reads the hash settings of `[sink]`. `read_section` adds the other sections later.
     pub(super) fn read(r: &mut Reading<'_>, sink: &mut Section) -> Self {
         let from_file = sink.typed("hash_key").and_then(|typed| {
             let path =
@@ -106,7 +106,7 @@ impl ShapeRules {
             Some(text_file::exact_secret(path))
         });
         let (key, secret) = match (sink.string(r, "hash_key"), sink.path(r, "hash_key_file")) {
-            // `${file:…}` drops a byte order mark.
+            // Prefer the file's exact content, because expanding `${file:…}` strips a byte order mark.
             (text, None) => ("hash_key", from_file.filter(|_| text.is_some()).or_else(|| text.map(Ok))),
             (None, Some(path)) => ("hash_key_file", Some(text_file::exact_secret(&path))),
             _ => ("hash_key_file", Some(Err("cannot be used together with sink.hash_key: set only one".to_owned()))),
@@ -212,7 +212,7 @@ impl ShapeRules {
         self.hash_key.as_ref().filter(|_| is_used).map(HashKey::fingerprint)
     }
 
-    /// The sections for any target of a table.
+    /// The sections whose pattern matches this source table, whichever target they apply to.
     pub(crate) fn of_table(&self, (database, table): (&str, &str), case: NameCase) -> Vec<&ShapeSection> {
         self.sections.iter().filter(|section| section.pattern.matches(database, table, case)).collect()
     }
@@ -230,7 +230,7 @@ impl Config {
         &self.routes.added.shapes
     }
 
-    /// With this `sink.hash_version`, unless the file sets one.
+    /// Applies the pipeline's default if the file does not set `sink.hash_version`.
     pub(crate) fn with_default_hash_version(mut self, version: u8) -> Self {
         self.routes.added.shapes.hash_version.get_or_insert(version);
         self

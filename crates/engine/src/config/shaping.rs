@@ -16,8 +16,8 @@ use super::section::Reading;
 use super::{Added, file};
 use crate::expr;
 
-/// The keys of `[sink]`, `[[table]]` and `[[route]]` that belong to it. `sink.binary` and `sink.on_invalid_date` do
-/// not: they have always applied only to the rows that are written later.
+/// The keys of `[sink]`, `[[table]]` and `[[route]]` that are stored in the state. `sink.binary` and
+/// `sink.on_invalid_date` are not: changing them affects only the rows that are written afterwards.
 const SINK_KEYS: [&str; 2] = ["time_zone", "types"];
 const SECTION_KEYS: [&str; 9] =
     ["include", "inherit", "partition", "binary", "types", "rename", "filter", "keep_deleted", "columns"];
@@ -25,7 +25,8 @@ const EXPRESSION_KEYS: [&str; 3] = ["filter", "keep_deleted", "columns"];
 /// The keys that say what a section applies to.
 const SCOPE_KEYS: [&str; 3] = ["match", "regex", "to"];
 
-/// Settings that differ only in their spelling are equal. The default is a pipeline that copies its tables.
+/// The settings that determine what targets contain, normalized so that spelling does not affect equality. The default
+/// value means that tables are copied unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Shaping {
@@ -35,7 +36,7 @@ pub(crate) struct Shaping {
     /// The `exclude` of each `[[table]]` section that has one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     excludes: Vec<Map<String, Value>>,
-    /// The fingerprint of the time zone's rules, which another version may know differently. `None` for UTC.
+    /// The fingerprint of the time zone's rules, which may differ between millstream versions. `None` for UTC.
     pub(crate) zone: Option<String>,
     /// The fingerprint of the hash key, if an expression uses it. The key itself is never stored.
     pub(crate) hash_key: Option<String>,
@@ -69,7 +70,8 @@ fn pick(section: &toml::Value, keys: &[&str], r: &Reading<'_>) -> Map<String, Va
 }
 
 impl Shaping {
-    /// Takes the settings from a file's content. `added` is what was read from it; mistakes were reported then.
+    /// Extracts the settings from the parsed `file`. `added` is the result of reading that file, which has already
+    /// reported any errors.
     pub(super) fn of(file: &toml::Table, added: &Added, r: &Reading<'_>) -> Self {
         let sections = |name: &str, keys: &[&str]| {
             let all = file.get(name).and_then(toml::Value::as_array).into_iter().flatten();
@@ -100,14 +102,15 @@ impl Shaping {
             .any(|section| EXPRESSION_KEYS.iter().any(|key| section.contains_key(*key)))
     }
 
-    /// Settings that an earlier release stored lack `exclude`. It counts as unchanged.
+    /// Copies `exclude` from the `present` settings if none is stored. Earlier releases did not store it, so it counts
+    /// as unchanged.
     pub(crate) fn complete(&mut self, present: &Self) {
         if self.excludes.is_empty() {
             self.excludes.clone_from(&present.excludes);
         }
     }
 
-    /// Without `exclude`, and without the sections for other tables.
+    /// Returns the settings that apply to this source table, except for `exclude`.
     pub(crate) fn of_table(&self, database: &str, table: &str, case: NameCase) -> Self {
         let applies = |section: &&Map<String, Value>| {
             let pattern = section.get("match").and_then(|pattern| Pattern::parse(pattern.as_str()?).ok());
@@ -132,7 +135,7 @@ impl Config {
         let mut sink = shaping.sink.clone();
         let kind = if matches!(self.sink, super::Sink::Doris(_)) { "doris" } else { "jsonl" };
         sink.insert("type".to_owned(), kind.into());
-        // Any key will do, since only fingerprints are compared.
+        // The fingerprint stands in for the hash key, which is not stored. Planning only compares fingerprints.
         sink.extend(shaping.hash_key.clone().map(|fingerprint| ("hash_key".to_owned(), fingerprint.into())));
         let tables = [&shaping.tables[..], &shaping.excludes].concat();
         let content = serde_json::json!({ "sink": sink, "table": tables, "route": shaping.routes });

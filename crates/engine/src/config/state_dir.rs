@@ -12,7 +12,7 @@ pub(crate) const SEAT: &str = "engine.lock";
 /// The private subdirectory that is used inside a shared directory.
 const OWN_FOLDER: &str = "millstream-state";
 
-/// The folder that has the state, or will have it. Nothing is changed.
+/// The directory for the state: `dir`, or a private subdirectory if `dir` is shared. Nothing is created.
 pub(super) fn working_folder(dir: &Path) -> PathBuf {
     let own = dir.join(OWN_FOLDER);
     // An unreadable directory may contain a state.

@@ -54,7 +54,7 @@ impl TableRules {
         self.1.of(database, table, case)
     }
 
-    /// Whether foreign key cascades are followed into the table; `None` if the configuration does not say.
+    /// Whether foreign key cascades are replicated for this table; `None` if no section sets that.
     pub(crate) fn cascades(&self, database: &str, table: &str, case: NameCase) -> Option<bool> {
         self.1.cascades(database, table, case)
     }
@@ -105,7 +105,8 @@ impl TableRules {
         self.first((database, table, case), |rule| rule.exclude.as_deref()).unwrap_or_default()
     }
 
-    /// Like `excluded`, but unless `all_seen`, an unknown name is accepted: the schema may lack that column.
+    /// Like `excluded`, but accepts unknown column names if `all_seen` is false. Such a column may have been renamed,
+    /// or may be invisible to the MySQL user.
     pub(crate) fn excluded_of(
         &self,
         schema: &TableSchema,

@@ -23,7 +23,7 @@ impl Eq for TableRegex {}
 impl TableRegex {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let invalid = |e| format!("is not a valid regular expression: {e}. An example: 'shop_\\d+\\.(?<name>.+)_\\d+'");
-        // On its own first, so that a stray ")" cannot close the group below.
+        // Validate the expression before wrapping it, so that a stray ")" cannot close the group below.
         Regex::new(text).map_err(invalid)?;
         let whole = |ignores_case| {
             RegexBuilder::new(&format!(r"\A(?:{text})\z")).case_insensitive(ignores_case).build().map_err(invalid)

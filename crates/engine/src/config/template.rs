@@ -38,7 +38,7 @@ impl Piece {
 }
 
 impl Template {
-    /// `groups`: the placeholders besides `db` and `table`.
+    /// Parses a template. `groups` lists the placeholders that are allowed in addition to `db` and `table`.
     pub(super) fn parse(text: &str, groups: &[&str]) -> Result<Self, String> {
         let mut pieces = Vec::new();
         let mut rest = text;
@@ -69,7 +69,7 @@ impl Template {
         })
     }
 
-    /// With `*` for each placeholder.
+    /// The name with `*` for each placeholder.
     pub(super) fn outline(&self) -> String {
         self.filled(|_| "*".to_owned())
     }

@@ -23,7 +23,7 @@ pub(super) fn read(path: &Path, limit: u64) -> io::Result<String> {
     String::from_utf8(bytes).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, other))
 }
 
-/// Some editors start a UTF-8 file with it.
+/// The byte order mark, which some editors write at the start of a UTF-8 file.
 pub(super) const BOM: char = '\u{feff}';
 
 /// A password or token, without a byte order mark.

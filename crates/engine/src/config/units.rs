@@ -15,9 +15,9 @@ const SIZES: [(&str, u64); 8] = [
 
 const DURATIONS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
 
-/// What [`size`] takes, for messages.
+/// Describes the syntax that [`size`] accepts, for error messages.
 pub(crate) const SIZE_FORM: &str = "a size such as \"64MiB\" (B, KiB, MiB, GiB, KB, MB, GB)";
-/// What [`duration`] takes, for messages.
+/// Describes the syntax that [`duration`] accepts, for error messages.
 pub(crate) const DURATION_FORM: &str = "a duration such as \"2s\" (ms, s, m, h)";
 
 /// `"64MiB"` to bytes; None for anything that is not a whole number and a known unit.
@@ -30,7 +30,7 @@ pub(crate) fn duration(text: &str) -> Option<Duration> {
     scaled(text, &DURATIONS).map(Duration::from_millis)
 }
 
-/// The largest unit that gives a whole number: for messages.
+/// Formats a size in the largest unit that gives a whole number.
 pub(crate) fn show_size(bytes: u64) -> String {
     for (unit, factor) in [("GiB", 1_u64 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)] {
         if bytes >= factor && bytes.is_multiple_of(factor) {

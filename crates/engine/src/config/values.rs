@@ -45,7 +45,7 @@ pub(super) fn types(r: &mut Reading<'_>, s: &mut Section) -> Types {
 /// The name that stands for all other columns in `binary = { … }`.
 const OTHERS: &str = "*";
 
-/// These settings in one section.
+/// The `binary` and `types` settings of one `[[table]]` section.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SectionValues {
     /// `binary`, by column name or [`OTHERS`].
@@ -69,7 +69,7 @@ impl SectionValues {
     }
 }
 
-/// These settings in the whole file.
+/// The value conversion settings of `[sink]` and all `[[table]]` sections.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ValueSettings {
     /// Whether zero dates become NULL. Without `on_invalid_date`, `None` until the state supplies the default.

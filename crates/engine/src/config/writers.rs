@@ -9,7 +9,7 @@ pub(crate) struct Writers<T>(BTreeMap<String, Table<T>>);
 
 #[derive(Clone, Debug)]
 struct Table<T> {
-    /// All shards must spell it alike, as Doris may or may not tell the spellings apart.
+    /// The table name in its original case. All shards must use the same case, since Doris may be case-sensitive.
     spelling: String,
     shards: BTreeMap<Option<String>, T>,
 }
@@ -21,7 +21,7 @@ impl<T> Default for Writers<T> {
 }
 
 impl<T> Writers<T> {
-    /// A writer that conflicts with a new one.
+    /// Returns an existing writer that would conflict with a new writer for this table and shard.
     pub(crate) fn clash(&self, table: &str, shard: Option<&str>) -> Option<&T> {
         let Table { spelling, shards } = self.0.get(&table.to_lowercase())?;
         match shard.filter(|_| spelling == table) {
