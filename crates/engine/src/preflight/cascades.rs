@@ -1,4 +1,4 @@
-//! Reports which foreign key cascades are followed, and warns about the others.
+//! Reports which foreign key cascades are replicated, and warns about the others.
 
 use std::collections::BTreeSet;
 

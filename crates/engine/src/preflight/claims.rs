@@ -1,4 +1,4 @@
-//! Reports new targets that belong to another pipeline. The start decides; this only reads.
+//! Reports new targets that another pipeline has claimed. This check is read-only; a run claims its targets at startup.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::{Claimant, History, obstacles};
 use crate::source::liveness;
 
-/// Returns the source tables that are rejected.
+/// Returns the source tables that are rejected because another pipeline owns one of their targets.
 pub(super) async fn check(
     config: &Config,
     client: &DorisClient,
@@ -34,9 +34,10 @@ pub(super) async fn check(
     };
     let wanted: Vec<_> = plans.iter().filter_map(wants).collect();
     let sources: BTreeSet<&str> = wanted.iter().map(|wanted| &*wanted.claim.source).collect();
-    // Such a claim may be this pipeline's or its predecessor's.
+    // A claim with this pipeline's name may be its own, or may remain from an earlier state of the pipeline.
     let may_be_own = |claim: &Claim| claim.name == config.name && (!found.fresh || sources.contains(&*claim.source));
-    // Otherwise the advice for existing rows would be to remove those of a running pipeline.
+    // Check that no pipeline of the same name is still running. Otherwise, the later check for existing rows would
+    // advise the user to remove that pipeline's rows.
     if found.fresh {
         let all = obstacles(client, &wanted, |_| false).await.unwrap_or_default();
         let claims = all.iter().map(|(_, obstacle)| obstacle.claim());

@@ -1,4 +1,4 @@
-//! Finds the settings that apply to some table and still never take effect.
+//! Finds settings whose section matches a table, but that have no effect on any target.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -67,8 +67,8 @@ pub(crate) async fn look(
     Ok(())
 }
 
-/// Makes the server log which MEMORY tables a restart has emptied. This must precede any query of their sizes, and the position of
-/// `--until current`.
+/// Opens the MEMORY tables, which makes the server write to the binlog that a restart has emptied them. Call this
+/// before querying their sizes, and before reading the position for `--until current`.
 pub(crate) async fn open_memory_tables(connection: &mut Connection, catalog: &Catalog) -> Result<(), Error> {
     for table in catalog.tables.iter().filter(|t| t.whole && t.engine.eq_ignore_ascii_case("MEMORY")) {
         storage::open(connection, &table.schema.database, &table.schema.table).await?;

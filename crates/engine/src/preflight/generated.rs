@@ -11,7 +11,7 @@ use crate::schema::hidden;
 /// regardless of `binlog_row_image`. (10.11 logs them, 11.8 does not; the versions between are untested.)
 const OMITTED_SINCE: (u16, u16, u16) = (11, 0, 0);
 
-/// The names of a table's columns that this server omits, apart from those of the key.
+/// The names of the generated non-key columns that this server omits from row events.
 pub(crate) fn unlogged_columns(version: ServerVersion, table: &crate::schema::catalog::CatalogTable) -> Vec<String> {
     let omits = version.is_at_least(Flavor::MariaDb, OMITTED_SINCE);
     let columns = table.schema.columns.iter().zip(&table.defaults).enumerate();
@@ -21,7 +21,7 @@ pub(crate) fn unlogged_columns(version: ServerVersion, table: &crate::schema::ca
     unlogged.map(|(_, (column, _))| column.name.clone()).collect()
 }
 
-/// One warning for each captured table with such columns, unless they are excluded.
+/// One warning for each captured table with generated columns that the binlog omits, unless they are excluded.
 pub(crate) fn warnings(version: ServerVersion, rules: &TableRules, catalog: &Catalog) -> Vec<String> {
     if !version.is_at_least(Flavor::MariaDb, OMITTED_SINCE) {
         return Vec::new();

@@ -69,7 +69,7 @@ pub struct Checked {
     warnings: Vec<String>,
     /// The statements that create the targets.
     pub(crate) ddl: Vec<String>,
-    /// A process runs the pipeline.
+    /// Whether the pipeline is currently running.
     pub(crate) is_running: bool,
     /// What the next start does with each target.
     pub(crate) predictions: Predictions,
@@ -145,7 +145,7 @@ impl core::error::Error for Refused {}
 enum Stored {
     Loading,
     Quarantined,
-    /// It is about to be rebuilt or emptied, or the state is unavailable.
+    /// The target is about to be rebuilt or emptied, or the state is unavailable.
     Other,
 }
 
@@ -157,9 +157,9 @@ struct Findings {
     problems: Vec<String>,
     /// The problems that are caused by a temporary server outage.
     away: Vec<(Side, String)>,
-    /// No pipeline has started with this state.
+    /// Whether the state is new, so that this is the pipeline's first start.
     fresh: bool,
-    /// Without `sink.on_invalid_date`, zero dates become NULL.
+    /// The pipeline's default if `sink.on_invalid_date` is not set: whether zero dates become NULL.
     nulls_zero_dates: bool,
     /// The `sink.hash_version` of the last run.
     hash_version: u8,
@@ -171,14 +171,14 @@ struct Findings {
     row_image: Option<String>,
     /// Instructions for setting `binlog_row_image` to FULL.
     full_images: String,
-    /// The tables of a pipeline that has run before. Others are new, and one that cannot be captured must not keep the rest from
-    /// running.
+    /// The tables that the pipeline already replicates; `None` before its first run. A problem with any other table
+    /// must not prevent these from being replicated.
     known: Option<BTreeSet<(String, String)>>,
-    /// There are so many known tables that a run does not check them again. `check` still does.
+    /// Whether to skip the checks of the `known` tables. A run does that if there are many; `check` never does.
     trusts_known: bool,
     /// The shape settings are unchanged since the last run, so any mismatch comes from a change on the source.
     has_same_shapes: bool,
-    /// The stored notes of the known tables.
+    /// The stored metadata of each known table, such as the columns that stay excluded after a rename.
     notes: BTreeMap<(String, String), TableNotes>,
     /// The stored targets, by source table and visible Doris table. `None` if the state is unavailable.
     targets: Option<BTreeMap<(QualifiedName, QualifiedName), Stored>>,
@@ -187,11 +187,11 @@ struct Findings {
     /// Names that are known to be correct, as `db.table`: the tables in the state, including dropped ones, and those that
     /// `exclude` rules named at the last start.
     seen: Vec<String>,
-    /// This is `check`, which also reports what a run does not need to know.
+    /// Whether the caller is `millstream check`, which reports more than the startup of a run does.
     is_check: bool,
     /// The statements that create the targets.
     ddl: Vec<String>,
-    /// The pipeline began before cascades were followed by default.
+    /// Whether the pipeline was created before foreign key cascades were replicated by default.
     ignores_cascades: bool,
     /// The comments and sizes of the checked tables.
     annotations: Annotations,
@@ -199,7 +199,7 @@ struct Findings {
     predictions: Predictions,
     /// New source tables that are rejected, each with the first reason.
     rejected: BTreeMap<QualifiedName, String>,
-    /// A placeholder name that matches no column; see `renamed`.
+    /// A placeholder that matches no column. `renamed` returns it so that unknown names in `exclude` are tolerated.
     unnamed: [String; 1],
 }
 
@@ -227,7 +227,8 @@ fn stored_targets(state: &StoredState, pending: &PendingChanges) -> BTreeMap<(Qu
 }
 
 impl Findings {
-    /// `None` for a new target. The start of a pipeline that has run decides about those itself.
+    /// The stored condition of a target, or `None` if it must be checked as a new one. When an existing pipeline
+    /// restarts, every target is `Other`, because the run checks new targets itself.
     fn stored(&self, source: &TableSchema, (database, table): (&str, &str)) -> Option<Stored> {
         match &self.targets {
             _ if self.fresh => None,
@@ -288,12 +289,12 @@ impl Findings {
         self.problems.push(problem);
     }
 
-    /// The columns of a table that are excluded under their former names.
+    /// The renamed columns of a table that stay excluded because `exclude` lists their former names.
     fn renamed(&self, database: &str, table: &str) -> &[String] {
         let notes = self.notes.get(&(database.to_owned(), table.to_owned())).filter(|notes| !notes.excluded.is_empty());
         match notes {
             Some(notes) => &notes.excluded,
-            // The stream may not have reached the rename yet.
+            // An excluded column may have been renamed by DDL that the stream has not reached yet.
             None if self.known.is_some() && self.is_known(database, table) => &self.unnamed,
             None => &[],
         }
@@ -310,7 +311,7 @@ impl Findings {
         was_altered || self.columns.get(&key).is_none_or(|columns| crate::schema::hidden::is_among(column, columns))
     }
 
-    /// Adds warnings that many tables may share.
+    /// Adds warnings without duplicates, since many tables may cause the same one.
     fn warn_once(&mut self, warnings: impl IntoIterator<Item = String>) {
         for warning in warnings {
             if !self.warnings.contains(&warning) {
@@ -473,7 +474,7 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
         outages.extend(found.away.drain(before.3..).map(|(_, problem)| problem));
         passed_over.extend(found.problems.drain(before.2..).map(|problem| format!("{address}: {problem}")));
     }
-    // One host that comes back is enough.
+    // If the pipeline can fail over, one recovered host is enough, so an outage of any host is worth waiting for.
     let is_outage = |problem: &String| outages.contains(problem) || has_choice && !outages.is_empty();
     for problem in passed_over {
         found.failed(Side::Source, is_outage(&problem), problem);
@@ -563,7 +564,7 @@ async fn read_catalog(
     let catalog = match catalog::read_known(connection, &config.source.tables, &config.table_rules, known).await {
         Ok(mut catalog) => {
             keys::configure(config, &mut catalog, found);
-            // They are not captured, so nothing about them keeps a run from starting.
+            // Helper tables of online schema change tools are not captured, so their problems must not block the start.
             let mut helpers = catalog.migration_helpers(&config.source.tables);
             helpers.retain(|name| !found.columns.contains_key(name));
             catalog.tables.retain(|t| !helpers.contains(&(t.schema.database.clone(), t.schema.table.clone())));
@@ -689,7 +690,7 @@ async fn replication_grants(
             let renamed = version.is_at_least(Flavor::MariaDb, (10, 5, 2));
             let privilege = if renamed { "BINLOG MONITOR" } else { "REPLICATION CLIENT" };
             found.problems.push(account.lacks(privilege, "*.*"));
-            // The start of the oldest binlog also shows whether a dump is allowed.
+            // The end of the binlog is unknown, so test the dump privilege from the start of the oldest file.
             end = logs.then(|| (String::new(), 4));
         }
         // The statement fails if the binlog is disabled, which is already reported.

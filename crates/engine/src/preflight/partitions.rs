@@ -13,7 +13,8 @@ use crate::sink::doris::tablets::{DEFAULT_LIMIT, is_near};
 use crate::sink::mapping::RowMapping;
 use crate::sink::periods::retention_count;
 
-/// Warns of tables whose dates span nearly as many periods as Doris allows. Only a column that starts an index is looked at.
+/// Warns about tables whose date range needs nearly as many partitions as Doris allows. A table is checked only if the
+/// partition column is the first column of an index.
 pub(super) async fn count(
     connection: &mut Connection,
     config: &Config,
@@ -68,7 +69,8 @@ async fn days(
     Ok(span.scalar().and_then(|days| days.parse().ok()))
 }
 
-/// Reports the settings with wildcards that no target has the column for. `targets` are with their source tables.
+/// Reports `partition` settings in wildcard sections whose column exists in no matching target. `targets` pairs each
+/// target with its source table.
 pub(super) fn unused(
     config: &Config,
     catalog: &Catalog,
@@ -79,7 +81,7 @@ pub(super) fn unused(
         let mut matching =
             targets.iter().filter(|((database, table), _)| pattern.matches(database, table, catalog.case));
         if !matching.any(|(_, target)| target.columns.iter().any(|c| is_among(&c.name, core::slice::from_ref(by)))) {
-            // A running pipeline may have renamed or dropped the column.
+            // Only a warning after the first start, since DDL may have renamed or dropped the column.
             let list = if found.fresh { &mut found.problems } else { &mut found.warnings };
             list.push(format!(
                 "{key}: no target of a table that matches \"{pattern}\" has a column \"{by}\"; correct the name"
@@ -88,7 +90,8 @@ pub(super) fn unused(
     }
 }
 
-/// Retention drops the oldest partition first, and with it all rows that have 1970-01-01 in place of a date.
+/// Warns if 1970-01-01 is used as a placeholder date in a table with partition retention. Doris drops the oldest
+/// partition first, and with it all those rows.
 pub(super) fn placeholder_warning(
     (config, case): (&Config, NameCase),
     (database, table): (&str, &str),

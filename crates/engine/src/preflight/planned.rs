@@ -21,7 +21,8 @@ pub(super) struct Planned<'c> {
 }
 
 impl<'c> Planned<'c> {
-    /// `None` if the table cannot have this target. The reason is then in `found`, or another check adds it.
+    /// Plans a target, or returns `None` if that is impossible. The problem is then added to `found`, here or by
+    /// another check.
     pub(super) fn of(config: &Config, catalog: &'c Catalog, plan: &Plan, found: &mut Findings) -> Option<Self> {
         let table = catalog.tables.get(plan.table).filter(|table| table.key_codec(&catalog.collations).is_ok())?;
         let (source, sink, mode) =
@@ -32,7 +33,7 @@ impl<'c> Planned<'c> {
         spec.unpartitioned(sink).ok()?;
         let mapping = match spec.mapping(sink) {
             Ok(mapping) => mapping,
-            // The stream may still have to reach the ALTER that explains this.
+            // The mismatch may come from an ALTER that the stream has not reached yet.
             Err(problem) if shapes::is_altered(table, found) || !notes.frozen_columns.is_empty() => {
                 found.shape_problem(source.0, source.1, problem.to_string());
                 return None;

@@ -1,4 +1,4 @@
-//! Predicts what the next start does with the targets that the state does not have.
+//! Predicts what the next start does with new targets, which are not in the stored state yet.
 
 use super::{Findings, Plan};
 use crate::config::{Config, SnapshotMode};

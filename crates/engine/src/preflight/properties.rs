@@ -17,7 +17,7 @@ const KNOWN: &[&str] = &[
 ];
 const KNOWN_PREFIXES: &[&str] = &["binlog.", "dynamic_partition.", "time_series_compaction_", "variant_"];
 
-/// A name that resembles no known one may belong to a newer Doris, so it is only a warning.
+/// Reports unknown properties. A name that resembles no known one may exist in a newer Doris, so it is only a warning.
 pub(super) fn check(layout: &TableLayout, found: &mut Findings) {
     let is_known = |key: &str| KNOWN.contains(&key) || KNOWN_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
     for (key, _) in layout.properties.iter().filter(|(key, _)| !is_known(key)) {

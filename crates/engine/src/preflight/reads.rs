@@ -8,19 +8,19 @@ use crate::config::Config;
 use crate::source::throttle::busy_reason;
 
 pub(super) async fn throttle(connection: &mut Connection, config: &Config, found: &mut Findings) {
-    // A slow query must not delay the binlog at every start.
+    // Skip this check on restarts, so that a slow throttle query does not delay binlog replication.
     if !found.is_check && !found.fresh {
         return;
     }
     match busy_reason(connection, &config.routes.added.read_limits).await {
         Ok(reason) => found.warnings.extend(reason.map(|why| format!("table reads would wait at present: {why}"))),
         Err(error) if found.fresh => found.problems.push(error),
-        // The binlog is replicated regardless.
+        // Only a warning: a failing throttle query blocks table reads, but not binlog replication.
         Err(error) => found.warnings.push(format!("{error}. Table reads wait until this works")),
     }
 }
 
-/// For a source that is read with row locks: the privileges that avoid them, on versions that have them.
+/// Suggests the privileges that let snapshots avoid row locks, if the server's version has them.
 pub(super) async fn avoid_locks(connection: &mut Connection, found: &mut Findings) {
     if found.is_check
         && connection.version().is_at_least(Flavor::MySql, (8, 0, 11))

@@ -9,7 +9,7 @@ use millstream_doris_sink::{DorisClient, Replication, SinkError, TargetTable};
 use super::Findings;
 use crate::text::{plural, some_of};
 
-/// The default replicas of each target database.
+/// The default replica allocation of each target database.
 pub(super) type Defaults<'t> = BTreeMap<&'t str, Replication>;
 
 pub(super) async fn check<'t>(
@@ -29,7 +29,7 @@ pub(super) async fn check<'t>(
         if found.is_check {
             match too_few(client, database, &tables, &default).await {
                 Err(e) if e.is_retryable() => return Err(e),
-                // The database may not exist yet, and privileges have their own check.
+                // Ignore other errors: the database may not exist yet, and privileges are checked separately.
                 warnings => found.warnings.extend(warnings.unwrap_or_default()),
             }
         }
@@ -45,7 +45,7 @@ async fn enough_backends(client: &DorisClient, replicas: u16, found: &mut Findin
     let backends = client.registered_backends().await?;
     let (registered, alive) = (backends.len(), backends.iter().filter(|backend| backend.alive).count());
     if usize::from(replicas) > registered {
-        // A pipeline that has run may have nothing to create.
+        // Only a warning after the first start, since all tables may exist already.
         let list = if found.fresh { &mut found.problems } else { &mut found.warnings };
         list.push(format!(
             "{replicas} replicas need {replicas} BEs, but the cluster has {registered}; lower sink.replication_num, or \
@@ -60,8 +60,8 @@ async fn enough_backends(client: &DorisClient, replicas: u16, found: &mut Findin
     Ok(())
 }
 
-/// Warnings for the targets and `ms_` tables that have fewer replicas than a new table would get. `targets` has their
-/// lower-case names and their own settings.
+/// Warnings for the targets and `ms_` tables that have fewer replicas than a new table would get. `targets` maps each
+/// lower-case table name to its own replica setting, if any.
 async fn too_few(
     client: &DorisClient,
     database: &str,

@@ -16,7 +16,7 @@ pub(super) async fn check(
     found: &mut Findings,
 ) -> Result<(), Error> {
     let upstream = Upstream::read(connection).await?;
-    // A table that a filter hides may not exist on this server.
+    // Include the tables in the state: one that a replication filter excludes may not exist on this server.
     let stored = found.columns.keys().map(|(database, table)| (database.as_str(), table.as_str()));
     let stored = stored.filter(|(database, table)| patterns.captures(database, table, catalog.case));
     let tables = catalog.tables.iter().map(|t| (&*t.schema.database, &*t.schema.table)).chain(stored);

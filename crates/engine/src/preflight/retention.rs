@@ -14,7 +14,7 @@ use crate::status::Size;
 const BYTES_PER_SECOND: u64 = 10 << 20;
 /// The minimum estimate for the duration of a snapshot.
 const LEAST_SECONDS: u64 = 600;
-/// A pause of the pipeline that should not need a new snapshot.
+/// One day in seconds. Binlogs should be kept at least this long, so that such a pause needs no new snapshot.
 const DAY: u64 = 86_400;
 
 /// Makes the server return fresh size estimates instead of cached ones.
@@ -141,7 +141,7 @@ fn by_variables(facts: &Facts) -> Retention {
     if seconds > 0 {
         return Retention::For(seconds, "binlog_expire_logs_seconds");
     }
-    // MariaDB takes fractions of a day.
+    // MariaDB accepts fractions of a day.
     let days = facts.setting("expire_logs_days");
     let (whole, part) = days.split_once('.').unwrap_or((days, ""));
     let whole = whole.parse::<u64>().unwrap_or(0).saturating_mul(DAY);

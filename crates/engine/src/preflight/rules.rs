@@ -45,7 +45,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
                     schema.database, schema.table
                 ));
             }
-            // Without wildcards, a missing column is reported with its table.
+            // For a pattern without wildcards, the check of the table's definition reports a missing column.
             let may_have = |t: &CatalogTable| has(t) || t.defaults.contains(&ColumnDefault::Unseen);
             if !pattern.is_exact() && !tables.iter().any(|(_, t)| may_have(t)) {
                 found.warnings.push(format!(
@@ -60,11 +60,11 @@ pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
 /// A section matches no captured table. That is an error if it hides data and its name may be a typo.
 fn unmatched(config: &Config, catalog: &Catalog, i: usize, rule: &TableRule, found: &mut Findings) {
     let (pattern, case) = (&rule.pattern, catalog.case);
-    // Its table has a problem, which is reported separately.
+    // The section matches a refused table, which is reported separately.
     if catalog.left_out.iter().any(|(database, table, _)| pattern.matches(database, table, case)) {
         return;
     }
-    // Another table inherits its settings.
+    // The section is still in use: a table inherits its settings, for example after a rename.
     if found
         .notes
         .values()
@@ -105,7 +105,7 @@ fn where_warning(i: usize, pattern: &Pattern, mode: SnapshotMode) -> Option<Stri
     ))
 }
 
-/// The source evaluates `where` in a session whose time zone is UTC.
+/// Warns if `where` depends on the time zone, because the source evaluates it in UTC, not in `sink.time_zone`.
 fn zone_warning<'t>(
     config: &Config,
     (i, sql): (usize, &str),

@@ -116,7 +116,7 @@ impl Facts {
         format!("{} {}", if self.number().is_mariadb() { "MariaDB" } else { "MySQL" }, self.version)
     }
 
-    /// Which server it is.
+    /// Identifies the server in messages, by `server_uuid` or else by `server_id`.
     pub(crate) fn identity(&self) -> String {
         match self.setting("server_uuid") {
             "" => format!("server_id {}", self.setting("server_id")),
@@ -189,7 +189,8 @@ impl Facts {
         problems
     }
 
-    /// Whether this is a reader on shared storage. Aurora's writer endpoint leads to one for a moment after a failover.
+    /// Whether this is a read-only instance on shared storage. Aurora's writer endpoint briefly points to one after a
+    /// failover.
     pub(crate) fn is_reader(&self) -> bool {
         self.is_on("innodb_read_only") && !self.is_on("log_bin")
     }

@@ -17,7 +17,7 @@ use crate::sink::values;
 const OLD_HASH: &str = "hashes its argument as earlier releases computed it, which differs from MySQL for some values. Set \
     sink.hash_version = 2 to correct that; it changes those hashes";
 
-/// The shape that a target has with the table as the catalog shows it.
+/// Resolves a target's shape against the source table's current definition.
 pub(super) fn bind(
     (config, case): (&Config, NameCase),
     CatalogTable { schema, defaults, whole, .. }: &CatalogTable,
@@ -50,7 +50,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         let shape = match bind((config, catalog.case), table, target, found) {
             Ok(Some(shape)) => shape,
             Ok(None) => continue,
-            // The stream may still have to reach the ALTER that explains this. The run decides by the stored schema.
+            // The mismatch may come from an ALTER that the stream has not reached yet. A run uses the stored schema.
             Err(problem) if is_altered(table, found) => {
                 found.warnings.push(format!("{problem} (the table's columns have changed; the other tables continue)"));
                 found.predictions.unfit.insert(QualifiedName::new(database, name), problem);
@@ -81,7 +81,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         }
         effects
             .add(&config.shapes().of_target((database, name), (&target.database, &target.table), catalog.case), &shape);
-        // One shard stands for its merged table.
+        // Describe a merged table only once, using its first shard.
         if described.insert(target) {
             let (settings, mapping) =
                 (config.values().of(database, name, catalog.case), RowMapping::shaped(shape.clone()));
@@ -94,7 +94,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
     found.warnings.extend(effects.warnings((config, catalog), plans));
 }
 
-/// Whether an ALTER of a captured table may be why the settings do not fit it.
+/// Whether an ALTER of this captured table could explain why the shape settings do not match its columns.
 pub(super) fn is_altered(table: &CatalogTable, found: &Findings) -> bool {
     let name = (table.schema.database.clone(), table.schema.table.clone());
     found.columns.get(&name).is_some_and(|stored| {
@@ -102,7 +102,8 @@ pub(super) fn is_altered(table: &CatalogTable, found: &Findings) -> bool {
     })
 }
 
-/// Refuses a section, or an entry of a section with wildcards, that applies to nothing: a typo must not unmask.
+/// Rejects a section that matches no table, and an entry of a wildcard section that matches no column. Otherwise a typo
+/// could leave a column unmasked.
 fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings) {
     let (ShapeSection { path, pattern, .. }, case) = (section, catalog.case);
     let matches = |(database, table): &(String, String)| pattern.matches(database, table, case);
@@ -128,7 +129,7 @@ fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings
         rule.expr.columns().iter().any(|read| is_among(read, core::slice::from_ref(name)))
     };
     let replaced = section.columns.iter().filter(reads_itself).map(|(name, _)| ("columns", name));
-    // Without wildcards, unknown replaced or renamed columns are reported with their table.
+    // Without wildcards, unknown names in `columns` and `rename` are reported when the table's shape is resolved.
     let general =
         replaced.chain(section.rename.iter().map(|(name, _)| ("rename", name))).filter(|_| !pattern.is_exact());
     for (key, name) in general.chain(section.include.iter().flatten().map(|name| ("include", name))) {
@@ -149,7 +150,7 @@ fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings
     }
 }
 
-/// `plan` is `None` if the target cannot be a Doris table.
+/// Lists a shaped target's filters and columns. `plan` is `None` if no Doris table could be planned for it.
 fn describe(shape: &Shape, (target, plan): (&Target, Option<&TargetTable>), lines: &mut Vec<String>) {
     let mut title = format!("shape    {}.{}", target.database, target.table);
     for (what, condition) in [("rows where", &shape.filter), ("keeps deleted rows where", &shape.keep_deleted)] {

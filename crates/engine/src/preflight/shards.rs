@@ -79,7 +79,7 @@ async fn fate(
             plan.database, plan.table
         ));
     }
-    // The start compares the others with Doris, by their stored schemas.
+    // Check only new shards. At startup, a run compares the stored schemas of the existing shards with Doris.
     let new = Vec::from_iter(shards.iter().copied().filter(|shard| found.stored(shard.schema, shard.sink()).is_none()));
     let Some(merged) = MergedTable::of(new.iter().map(|shard| (&shard.target, &shard.layout))) else {
         return Ok(if there.is_some() { "will be resumed" } else { "missing" }.to_owned());

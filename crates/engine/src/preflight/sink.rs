@@ -166,7 +166,7 @@ async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Plann
     true
 }
 
-/// Checks the targets that have a Doris table of their own.
+/// Checks the targets that are not shards of a merged table.
 async fn check_targets((config, client): (&Config, &DorisClient), targets: Vec<&Planned<'_>>, found: &mut Findings) {
     let mut replaces = false;
     for planned in targets {
@@ -204,7 +204,7 @@ fn ddl(replicas: &replicas::Defaults<'_>, cluster: Cluster, targets: &[Planned<'
     let databases: BTreeSet<&str> = targets.iter().map(|t| t.target.database.as_str()).collect();
     let mut statements: Vec<String> =
         databases.into_iter().map(|name| format!("CREATE DATABASE IF NOT EXISTS {}", quote_name(name))).collect();
-    // The shards of a merged table have one statement.
+    // All shards of a merged table share one CREATE TABLE statement.
     let mut tables: BTreeMap<_, Vec<&Planned<'_>>> = BTreeMap::new();
     targets.iter().for_each(|planned| tables.entry(planned.sink()).or_default().push(planned));
     statements.extend(targets.iter().filter_map(|first| {
@@ -240,7 +240,7 @@ async fn rights(
     let missing = async |rights: &[Right]| client.missing_grant(database, rights).await.map_err(failed);
     let mut all = vec![Right::Select, Right::Load, Right::Create, Right::Alter];
     if drops {
-        // Needed to drop staging tables, including those of a replaced process.
+        // Needed to drop staging tables, including those that the previous process left after a takeover.
         all.push(Right::Drop);
     }
     let load = client.may_load(database, tables.first().unwrap_or(&"")).await;

@@ -14,7 +14,8 @@ use crate::control::{ask, exchange};
 use crate::preflight::{Findings, files};
 use crate::standby;
 
-/// Attempts to take the lock. Commands hold it briefly, and a starting process takes it before opening its socket.
+/// The number of attempts to lock the state. Commands hold the lock briefly, and a starting process acquires it before
+/// opening its control socket.
 const TRIES: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -22,9 +23,10 @@ const PAUSE: Duration = Duration::from_millis(100);
 enum Holder {
     /// No process. The store is a copy, so that a run can start during the checks.
     Nobody(Store<MemoryBackend>),
-    /// A running process, which has sent this copy.
+    /// A running process, which has sent this copy of its state.
     Process(Store<MemoryBackend>),
-    /// A process that is older or still starting, with its status and the tables that its `exclude` rules name.
+    /// A process that cannot send its state, because it is an older version or still starting. Contains its status and
+    /// the tables that its `exclude` rules name.
     Engine(Reply, Vec<String>),
 }
 
@@ -95,7 +97,7 @@ fn sent_copy(dir: &Path) -> Option<Store<MemoryBackend>> {
     copy.write(&values).ok().map(|()| Store::new(copy))
 }
 
-/// An older version does not know the request.
+/// Asks the running process which tables its `exclude` rules name. Empty if its version does not support the request.
 fn protected_tables(dir: &Path) -> Vec<String> {
     match exchange(dir, &Command::Protected) {
         Ok(Some(Answer::Protected(tables))) => tables,

@@ -68,7 +68,7 @@ pub(super) async fn look(
         }
     }
     if let Some(table) = unlocked {
-        // MySQL 8.0.1 to 8.0.21.
+        // This happens on MySQL 8.0.1 to 8.0.21.
         let privileges = match facts.kind() {
             SourceKind::Gtid => "XA_RECOVER_ADMIN",
             SourceKind::Position => "BACKUP_ADMIN, XA_RECOVER_ADMIN",
@@ -77,7 +77,7 @@ pub(super) async fn look(
             "{account} can read tables such as {table}, but cannot lock their rows. On this server, a snapshot needs \
              row locks unless the user has {privileges}. Run: GRANT {privileges} ON *.* TO {account}"
         );
-        // A pipeline whose tables are live reads none of them.
+        // Only a warning after the first start, since live tables need no snapshot.
         if found.known.is_none() { found.problems.push(problem) } else { found.warnings.push(problem) }
     }
     Ok(())
@@ -156,7 +156,7 @@ async fn try_filter(
             Ok(_) => {}
             Err(e) if e.server_error().is_some() && !e.is_access_denied() => {
                 let problem = format!("table: {database}.{name}: where: the source rejected the condition: {e}");
-                // "Unknown column 't.c' in 'where clause'"
+                // Extract the column from a message such as "Unknown column 't.c' in 'where clause'".
                 let unknown = e
                     .server_error()
                     .filter(|e| e.code == 1054)

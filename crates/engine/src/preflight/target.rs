@@ -17,7 +17,7 @@ use crate::text::advice::argument;
 
 pub(super) const REPLACED: &str = "will be replaced";
 
-/// A phrase for the target's line. Problems and warnings go to `found`.
+/// Returns the predicted action for the report, such as "will be created". Adds problems and warnings to `found`.
 pub(super) async fn fate(
     (config, client): (&Config, &DorisClient),
     planned: &Planned<'_>,
@@ -79,7 +79,8 @@ pub(super) async fn fate(
     })
 }
 
-/// The start compares the table with the stored schema, which may be older than the catalog's.
+/// Predicts the action for a target that is in the state. Its columns are not checked here: a run compares them with
+/// the stored schema, which may be older than the source's current one.
 async fn resumed(
     client: &DorisClient,
     planned: &Planned<'_>,

@@ -20,7 +20,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
         .extend(config.values().zone.as_ref().map(|zone| format!("values   TIMESTAMP values are written in {zone}")));
 }
 
-/// Without `sink.time_zone`, readers see other times in Doris than in a source that does not run in UTC.
+/// Warns if the source does not use UTC and `sink.time_zone` is not set: TIMESTAMP values then look different in Doris.
 pub(super) fn zone_warning(config: &Config, facts: &Facts, catalog: &Catalog) -> Option<String> {
     let zone = match facts.setting("time_zone") {
         "SYSTEM" => facts.setting("system_time_zone"),
@@ -36,7 +36,7 @@ pub(super) fn zone_warning(config: &Config, facts: &Facts, catalog: &Catalog) ->
     })
 }
 
-/// States what VARIANT does to documents.
+/// Warns that VARIANT columns normalize JSON documents.
 pub(super) fn variant_warning<'t>(targets: impl Iterator<Item = &'t TargetTable>) -> Option<String> {
     let mut names = BTreeSet::new();
     for target in targets {
@@ -53,7 +53,8 @@ pub(super) fn variant_warning<'t>(targets: impl Iterator<Item = &'t TargetTable>
     })
 }
 
-/// A misspelled name would leave its column in the wrong encoding. A running pipeline may have seen the column dropped.
+/// Reports unknown column names in `binary`, since a typo would leave a column in the wrong encoding. After the first
+/// start this is only a warning, because DDL may have dropped the column.
 fn binary_columns(config: &Config, catalog: &Catalog, found: &mut Findings) {
     for (pattern, section) in &config.values().tables {
         let tables = catalog.tables.iter().map(|table| &table.schema);
