@@ -25,9 +25,10 @@ const SAMPLE_SECONDS: f64 = 5.0;
 const SAMPLES: usize = 720;
 /// A run whose loop has not run for this long fails the liveness check.
 const STALLED: Duration = Duration::from_secs(60);
-/// A loop that has not reported for so long is blocked in a request. An idle one reports every second or two.
+/// After this long without a report, the main loop counts as blocked in a request. Even when idle, it reports every
+/// second or two.
 const BLOCKED: Duration = Duration::from_secs(10);
-/// A longer time between two ticks means that the process was suspended, which is no stall.
+/// A longer gap between two ticks means that the process was suspended. The excess does not count as a stall.
 const LONGEST_TICK: Duration = Duration::from_secs(2);
 /// How long a "caught up" report stays valid, in seconds.
 const CAUGHT_UP_SECONDS: f64 = 2.0;
@@ -60,7 +61,7 @@ pub(crate) struct Pulse {
     pub(crate) caught_up: bool,
     /// The stream has not been read for several seconds, so it cannot show whether the source is reachable.
     pub(crate) blocked: bool,
-    /// The seconds that the latest transaction took to reach the source from its origin.
+    /// If the source is a replica, the seconds that the latest transaction took to reach it from the original primary.
     pub(crate) transit: f64,
     /// The server ID at which the latest change of a captured table originated.
     pub(crate) writer: Option<u32>,
@@ -72,10 +73,10 @@ pub(crate) struct Pulse {
 /// The binlog status that was last queried from the source.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SourceLog {
-    /// The end of each file.
+    /// The end position of each binlog file.
     pub(crate) files: Vec<Position>,
     pub(crate) retention_seconds: Option<u64>,
-    /// Seconds by which its clock is ahead of this machine's.
+    /// Seconds by which the source's clock is ahead of this machine's.
     pub(crate) clock_ahead: f64,
 }
 
@@ -97,7 +98,7 @@ pub(crate) struct Sample {
 
 #[derive(Debug)]
 struct Notes {
-    /// Excludes `detail` and the values derived from the other fields.
+    /// The stored part of the overview. `detail` and derived values such as the lag are filled in on each read.
     overview: Overview,
     detail: Tables,
     state_dir: PathBuf,
@@ -124,7 +125,7 @@ impl Notes {
         }
     }
 
-    /// What a run waits for while its servers answer.
+    /// What the main loop is waiting for. `None` during an outage, which must not count as a stall.
     fn wait(&self) -> Option<Wait> {
         let is_working =
             matches!(self.overview.state, Phase::Running | Phase::Stopping) && self.overview.away().is_empty();
@@ -135,7 +136,8 @@ impl Notes {
     fn lag(&self, now: Time) -> Option<f64> {
         let age = now.since(self.pulse.visible?);
         let own = if self.pulse.caught_up && age < CAUGHT_UP_SECONDS { 0.0 } else { age };
-        // Not a sum: on some servers the times in the binlog are those of the origin, and include the delay.
+        // Use the maximum, not the sum: on some replicas, binlog timestamps come from the primary and so already
+        // include the replication delay.
         Some((own + self.pulse.transit).max(self.upstream.0))
     }
 }
@@ -222,7 +224,8 @@ impl Board {
         self.report(side, now);
     }
 
-    /// Sets the source's own delay. A stalled source counts as unavailable, although it answers.
+    /// Sets the replication delay of a source that is a replica. If its replication has stalled, the source counts as
+    /// unavailable even though it responds.
     pub(crate) fn set_upstream(&self, delay: f64, stall: Option<&str>) {
         self.notes().upstream = (delay, stall.is_some());
         if let Some(stall) = stall {
@@ -306,7 +309,7 @@ impl Board {
         })
     }
 
-    /// Rows were committed now.
+    /// Records the current time as the time of the last commit.
     pub(crate) fn committed(&self) {
         self.notes().overview.last_commit = Some(Time::now());
     }
@@ -374,7 +377,7 @@ impl Board {
         self.notes().history.iter().copied().collect()
     }
 
-    /// The overview without tables and disk.
+    /// The overview without the per-table details and the disk usage.
     pub(crate) fn summary(&self) -> Overview {
         let notes = self.notes();
         let lag_seconds = notes.lag(Time::now());
@@ -417,7 +420,7 @@ impl Board {
 mod tests {
     use super::*;
 
-    /// Ticks for so many seconds, in which the loop reports `wait`, or nothing at all.
+    /// Ticks the board once a second. If `wait` is `Some`, the main loop's report is simulated before each tick.
     async fn pass(board: &Board, seconds: u32, wait: Option<Option<Wait>>) {
         for _ in 0..seconds {
             tokio::time::sleep(Duration::from_secs(1)).await;

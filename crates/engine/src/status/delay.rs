@@ -1,4 +1,4 @@
-//! Work on a table that keeps failing and is retried. After a while, it counts as a problem.
+//! Tracks failing operations on a table, so that retries that last too long are reported as a problem.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub(crate) struct Retrying {
     pub(crate) reason: String,
 }
 
-/// A wait that has become a problem.
+/// The duration and cause of retries that have lasted long enough to be reported.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Delay {
     pub(crate) seconds: u64,

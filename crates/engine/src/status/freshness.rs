@@ -12,7 +12,7 @@ use crate::status::time::Time;
 /// A transaction boundary in the source's binlog.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reached {
-    /// Transactions before it.
+    /// The transactions before this boundary.
     pub(crate) passed: Arc<SourceOffset>,
     /// Its binlog position, once the stream has reported one.
     pub(crate) position: Option<Position>,
@@ -20,7 +20,7 @@ pub(crate) struct Reached {
     pub(crate) as_of: Option<Time>,
 }
 
-/// Follows epochs from their close to their commit.
+/// Tracks the committed position of each target as epochs are closed and committed.
 #[derive(Debug)]
 pub(crate) struct Freshness {
     /// The end of the epoch that is closed but not yet committed.
@@ -29,7 +29,7 @@ pub(crate) struct Freshness {
     settled: (u64, Reached),
     /// Lagging targets, each with the last epoch that included it.
     behind: BTreeMap<TargetNo, (u64, Reached)>,
-    /// What targets reach when their bulk loads of an epoch are committed.
+    /// By target and epoch: the entry for `behind` once the target's bulk loads of that epoch are committed.
     later: BTreeMap<(TargetNo, u64), (u64, Reached)>,
     /// The earliest entry of `behind`.
     oldest: Option<Reached>,
@@ -38,7 +38,7 @@ pub(crate) struct Freshness {
 }
 
 impl Freshness {
-    /// Everything in `passed` is committed.
+    /// Starts tracking with all transactions in `passed` already committed.
     pub(crate) fn new(passed: SourceOffset) -> Self {
         let start = Reached { passed: Arc::new(passed), ..Reached::default() };
         Self {
@@ -66,12 +66,13 @@ impl Freshness {
         self.closed.is_some()
     }
 
-    /// A target reaches the end of the closed epoch when its loads of that epoch are committed.
+    /// Records that `target` reaches the end of the closed epoch only once its bulk loads of `epoch` are committed.
     pub(crate) fn follows_later(&mut self, target: TargetNo, epoch: u64) {
         self.later.extend(self.closed.clone().map(|end| ((target, epoch), (self.settled.0.saturating_add(1), end))));
     }
 
-    /// Advances such targets, given the epoch of each target's first uncommitted load.
+    /// Advances the targets whose bulk loads are now committed. `uncommitted` has the epoch of each target's first
+    /// uncommitted load.
     pub(crate) fn catch_up(&mut self, uncommitted: &BTreeMap<TargetNo, u64>) {
         let done =
             self.later.extract_if(.., |(target, epoch), _| uncommitted.get(target).is_none_or(|first| first > epoch));

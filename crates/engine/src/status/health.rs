@@ -15,14 +15,15 @@ pub(crate) enum Health {
     Healthy,
     /// The pipeline is stopped, starting, paused, stalled, or waiting for a server, or a table is delayed.
     NotReplicating,
-    /// A table is quarantined or refused, differs from the source, or has the clear text of a hidden column.
+    /// A table is quarantined or refused, differs from the source, or still has the clear text of a masked or excluded
+    /// column in Doris.
     NeedsAction,
 }
 
 /// A problem as `status` prints it.
 #[derive(Debug)]
 pub(super) struct Finding {
-    /// The first word of its line.
+    /// The label that starts the line, such as `problem` or `warning`.
     pub(super) label: &'static str,
     pub(super) text: String,
     pub(super) fix: Option<String>,
@@ -47,7 +48,7 @@ impl Overview {
     }
 
     fn delays(&self) -> impl Iterator<Item = Finding> {
-        // During an outage every table waits, and the outage is the problem.
+        // Do not list delayed tables during an outage: it delays all of them, and is reported separately.
         self.detail.tables.iter().filter(|_| self.state == Phase::Running).filter_map(|table| {
             let delay = table.delayed.as_ref()?;
             let text = format!("{} is delayed for {}: {}", table.table, span(delay.seconds as f64), delay.reason);
@@ -84,7 +85,7 @@ impl Overview {
         }
         let tables = &self.detail.tables;
         if tables.iter().all(|table| table.quarantine.is_empty()) {
-            // An older process reports quarantines only in this form.
+            // Older versions of millstream report quarantines only as text in `left_out`.
             let older = self.detail.left_out.iter();
             all.extend(older.map(|text| Finding { label: "problem", text: format!("quarantined {text}"), fix: None }));
         }

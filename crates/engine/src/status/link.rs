@@ -11,15 +11,15 @@ const PAUSES: (f64, f64) = (15.0, 900.0);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum LinkState {
-    /// No request was sent to it recently.
+    /// No request was sent to the server recently.
     #[default]
     Unknown,
     Connected,
-    /// It is unreachable or rejects all requests.
+    /// The server is unreachable or rejects all requests.
     Away,
 }
 
-/// The source or Doris, as the run sees it.
+/// The availability of the source, Doris or the state store, as observed by the run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Link {
     pub(crate) state: LinkState,

@@ -50,7 +50,7 @@ fn summed(name: &str, shards: &[&Table]) -> Table {
 }
 
 impl Tables {
-    /// Notes which tables are shards.
+    /// Fills in the shard names of the source tables that have merged targets.
     pub(crate) fn note_shards(&mut self, topology: &Topology) {
         for (name, source) in topology.sources().filter(|(_, source)| !source.notes.shards.is_empty()) {
             let shards = topology

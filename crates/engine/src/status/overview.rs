@@ -71,7 +71,7 @@ pub(crate) struct Problem {
 impl Problem {
     /// Describes an error that stops the run now.
     pub(crate) fn stop(why: Option<StopReason>, reason: String) -> Self {
-        // The fix for a statement depends on the statement, so its message ends with the fix.
+        // If an SQL statement stopped the run, the fix is specific to it, and is the last sentence of `reason`.
         let own = reason.rsplit_once(". ").map(|(_, last)| last).filter(|last| last.contains("`millstream resync"));
         let way_out = match (why, own) {
             (Some(StopReason::Statement), Some(own)) => own,
@@ -81,7 +81,7 @@ impl Problem {
         Self { code: why.map(|why| why.code().to_owned()), reason, way_out, target: None, at: Some(Time::now()) }
     }
 
-    /// Reasons that the first release stored have no code.
+    /// Describes a quarantined target. Reasons stored by the first release have no error code.
     pub(crate) fn quarantine(QuarantinedTarget { target, way_out, .. }: QuarantinedTarget) -> Self {
         let code = StopReason::of_marked(&target.reason).map(|why| why.code().to_owned());
         Self { code, reason: target.reason, way_out, target: Some(target.target), at: None }
@@ -98,13 +98,13 @@ pub(crate) struct Table {
     /// Its shard name in each of its merged targets.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub(crate) shards: std::collections::BTreeMap<String, String>,
-    /// Key ranges that are done, being read, and not read yet.
+    /// The numbers of key ranges that the snapshot has finished, is reading, and has not started.
     pub(crate) ranges: [usize; 3],
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) snapshot_rows: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) snapshot_percent: Option<u64>,
-    /// Row changes that the stream has carried since the start.
+    /// Row changes read from the binlog since the start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) changes: Option<u64>,
     /// Zero dates that were written as NULL since the start.
@@ -156,12 +156,12 @@ impl Table {
     }
 }
 
-/// The progress of following foreign key cascades.
+/// The progress of replicating foreign key cascades.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct CascadeStatus {
     /// The age of the oldest parent change whose cascades may not be in Doris yet; `None` if there is none.
     pub(crate) pending_seconds: Option<f64>,
-    /// The rounds that this process has run, and the rows that they have written or deleted.
+    /// The number of cascade repair rounds that this process has run, and of rows that they have written or deleted.
     pub(crate) rounds: u64,
     pub(crate) repaired_rows: u64,
 }
@@ -178,7 +178,7 @@ impl CascadeStatus {
 pub(crate) struct TargetOwners {
     pub(crate) target: String,
     pub(crate) pipelines: Vec<String>,
-    /// Why their rows do not fit together.
+    /// A description of the conflict between these pipelines, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) conflict: Option<String>,
 }
@@ -195,12 +195,12 @@ pub(crate) struct Tables {
     pub(crate) rows_per_second: Option<u64>,
     pub(crate) workers: Option<usize>,
     pub(crate) left_out: Vec<String>,
-    /// Only if cascades can reach a table that follows them.
+    /// Present only if foreign key cascades can affect a table for which they are replicated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cascades: Option<CascadeStatus>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) target_owners: Vec<TargetOwners>,
-    /// Tables in Doris that still have the clear text of a hidden column.
+    /// Tables in Doris that still have the clear text of a masked or excluded column.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) clear_text: Vec<Problem>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -244,7 +244,7 @@ impl Tables {
         self.clear_text = std::collections::BTreeSet::from_iter(found).into_iter().map(problem).collect();
     }
 
-    /// Shows a quarantined target with its table.
+    /// Adds a quarantined target to its source table's status, and updates that table's state and lag.
     pub(crate) fn quarantine(&mut self, quarantined: QuarantinedTarget) {
         let age = quarantined.as_of.map(|as_of| Time::now().since(Time(as_of as f64)));
         self.resume_age_seconds =
@@ -292,7 +292,7 @@ pub(crate) struct Disk {
     pub(crate) size_bytes: u64,
 }
 
-/// A pipeline at one moment. What is not known is `None`.
+/// The status of a pipeline at one moment. Unknown values are `None`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Overview {
@@ -300,7 +300,7 @@ pub(crate) struct Overview {
     /// Whether a process is running. If not, the values come from the stored state.
     pub(crate) running: bool,
     pub(crate) state: Phase,
-    /// The step of a start, or what a stop waits for.
+    /// The current startup step, or what a stalled or stopping run is waiting for.
     pub(crate) doing: Option<String>,
     pub(crate) started: Option<Time>,
     /// The host, version and `-c` argument of the running process.

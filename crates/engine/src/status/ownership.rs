@@ -8,11 +8,11 @@ use crate::text::span;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Role {
-    /// It runs the pipeline, and a standby could take over.
+    /// The process runs the pipeline, and a standby could take over.
     Active,
-    /// It is a standby.
+    /// The process is a standby.
     Waiting,
-    /// It runs the pipeline without a standby.
+    /// The process runs the pipeline without a standby.
     Alone,
 }
 

@@ -9,7 +9,7 @@ use crate::status::time::Time;
 use crate::text::advice::with_file;
 use crate::text::{bytes, count, one_line, plural, some_of, span, width};
 
-/// The width of the first word of a line, with its space.
+/// The width of the label that starts a line, including the space after it.
 const LABEL: usize = 9;
 /// The lines that the description of one problem may take on a screen.
 const REASON_LINES: usize = 3;
@@ -17,7 +17,7 @@ const REASON_LINES: usize = 3;
 /// The maximum number of non-live shards that are listed individually.
 const BUSY_SHARDS: usize = 20;
 
-/// The space for a status that is redrawn.
+/// The terminal size for `status --watch`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Screen {
     pub(crate) columns: usize,
@@ -27,7 +27,7 @@ pub(crate) struct Screen {
 /// How a status is printed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct View<'v> {
-    /// The configuration file as a shell word, for advice.
+    /// The shell-quoted path of the configuration file, for suggested commands.
     pub(crate) file: Option<&'v str>,
     /// Names and patterns of the tables to list. If empty, all are listed.
     pub(crate) tables: &'v [String],

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::status::time::Time;
 use crate::text::{bytes, count, plural, rounded, span};
 
-/// Seconds over which the rate is taken.
+/// The number of seconds over which the read rate is averaged.
 const WINDOW: f64 = 30.0;
 
 /// Database and table.
@@ -66,7 +66,7 @@ pub(crate) struct Progress {
     pub(crate) seconds_left: Option<u64>,
 }
 
-/// Never 100 while something is left.
+/// The percentage of an unfinished snapshot, capped at 99.
 fn percent(rows: u64, total: u64) -> u64 {
     rows.saturating_mul(100).checked_div(total).unwrap_or(0).min(99)
 }
@@ -91,7 +91,7 @@ impl Snapshots {
         }
     }
 
-    /// Takes a sample for the rate; forgets everything once no table is left.
+    /// Records a sample for the read rate, or resets the progress once all snapshots are complete.
     pub(crate) fn sample(&mut self, now: Time) {
         let [rows, .., left, _] = self.sums;
         if left == 0 {
@@ -113,7 +113,7 @@ impl Snapshots {
         }
     }
 
-    /// The first of the tables that are left.
+    /// The name of the first table whose snapshot is unfinished.
     pub(crate) fn current(&self) -> Option<String> {
         self.tables.iter().find(|(_, read)| !read.done).map(|((database, table), _)| format!("{database}.{table}"))
     }

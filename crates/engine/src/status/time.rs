@@ -19,7 +19,7 @@ impl Time {
         Self(micros as f64 / 1e6)
     }
 
-    /// This time and its age.
+    /// Formats the time, followed by how long ago it was.
     pub(super) fn ago(self, now: Self) -> String {
         format!("{self} ({} ago)", crate::text::span(now.since(self)))
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// After so long without progress the log says what the run waits for, and repeats that at the same interval.
 const REPORT: Duration = Duration::from_secs(60);
-/// After so long the run is no longer alive, unless a restart would not help.
+/// After this long without progress the liveness check fails, unless a restart would not help.
 const GIVE_UP: Duration = Duration::from_secs(600);
 
 /// What the loop waits for.
@@ -29,13 +29,14 @@ impl Wait {
 pub(super) struct Watchdog {
     progress: u64,
     wait: Option<Wait>,
-    /// Time without progress, and the part of it that was spent in short waits in a row.
+    /// The time without progress. `overdue` is the latest part of it that was spent only in `Wait::Short`.
     stalled: Duration,
     overdue: Duration,
 }
 
 impl Watchdog {
-    /// `elapsed` has passed. `progress` is any number that changes when work gets done. Returns whether to log the stall now.
+    /// Advances the watchdog by `elapsed`. `progress` is any number that changes when work gets done. Returns whether
+    /// to log the stall now.
     pub(super) fn observe(&mut self, elapsed: Duration, progress: u64, wait: Option<Wait>) -> bool {
         if wait.is_none() || progress != self.progress {
             *self = Self { progress, ..Self::default() };
@@ -50,7 +51,7 @@ impl Watchdog {
         reports(self.stalled) > before
     }
 
-    /// The stall in words, once it is worth reporting.
+    /// Describes the stall, once it has lasted long enough to be reported.
     pub(super) fn stall(&self) -> Option<String> {
         let wait = self.wait.filter(|_| self.stalled >= REPORT)?;
         Some(format!("no progress for {} s: waiting for {}", self.stalled.as_secs(), wait.what()))

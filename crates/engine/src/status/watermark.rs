@@ -1,4 +1,5 @@
-//! Freshness watermarks. A watermark T means that every change acknowledged before T is visible. Does no I/O.
+//! Computes freshness watermarks. A watermark T means that every change that the source acknowledged before T is
+//! visible. Each comes from a probe, which is a query of the source's binlog end position. This module does no I/O.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use millstream_binlog::{MariaGtidPos, Position};
 use super::time::Time;
 use crate::offset::SourceOffset;
 
-/// The most probes that wait in each stage. Beyond that, every second one is dropped.
+/// The maximum number of probes in each queue. Beyond that, every second probe is dropped.
 const MAX_PROBES: usize = 1000;
 
 /// The time source of a probe.
@@ -16,7 +17,7 @@ const MAX_PROBES: usize = 1000;
 pub(crate) enum Clock {
     /// The source is the primary, and this was its Unix time in microseconds.
     Own(u64),
-    /// It is a replica whose binlog has the primary's commit times, in order.
+    /// The source is a replica whose binlog has the primary's commit times, in order.
     Origin,
     Unknown,
 }
@@ -30,13 +31,13 @@ pub(crate) struct Probe {
     pub(crate) maria_gtids: Option<MariaGtidPos>,
 }
 
-/// A probe that the stream has passed.
+/// A probe whose binlog position the stream has reached.
 #[derive(Clone, Debug)]
 pub(crate) struct Watermark {
     pub(crate) probe: Probe,
     /// Unix time in microseconds.
     pub(crate) time: Option<u64>,
-    /// The stream's position then, and the time of the cascade tracker.
+    /// The stream's position and the cascade tracker's time at the moment when the probe's position was reached.
     pub(crate) offset: SourceOffset,
     pub(crate) cascade_time: u64,
 }
@@ -77,7 +78,8 @@ impl Watermarks {
         }
     }
 
-    /// The newest watermark of a target that has committed `offset`, and lacks the cascades from `oldest_cascade` on.
+    /// The newest watermark that is valid for a target that has committed up to `offset`. `oldest_cascade` is the time
+    /// of the oldest foreign key cascade that is not yet applied to the target.
     pub(crate) fn newest(&self, offset: &SourceOffset, oldest_cascade: Option<u64>) -> Option<&Arc<Watermark>> {
         let holds = |mark: &Arc<Watermark>| {
             oldest_cascade.is_none_or(|oldest| oldest > mark.cascade_time) && offset.is_superset(&mark.offset)

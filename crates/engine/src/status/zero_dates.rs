@@ -9,7 +9,7 @@ use crate::delivery::TargetNo;
 /// Every encoder has its own counter, and a target gets a new encoder when its table changes.
 #[derive(Default)]
 struct OfTarget {
-    /// What encoders that no longer exist have counted.
+    /// The total count of the encoders that have been dropped.
     earlier: u64,
     counters: Vec<Arc<AtomicU64>>,
 }
@@ -24,7 +24,7 @@ impl OfTarget {
 pub(crate) struct ZeroDates(Mutex<BTreeMap<String, BTreeMap<TargetNo, OfTarget>>>);
 
 impl ZeroDates {
-    /// Includes the counter of a new encoder.
+    /// Registers the counter of a new encoder.
     pub(crate) fn watch(&self, table: String, target: TargetNo, counter: &Arc<AtomicU64>) {
         let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let of_target = tables.entry(table).or_default().entry(target).or_default();
