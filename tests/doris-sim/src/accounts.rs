@@ -46,7 +46,7 @@ impl Privilege {
         Self::ShowView,
     ];
 
-    /// As SHOW GRANTS writes it.
+    /// The privilege's name in SHOW GRANTS.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Node => "Node_priv",

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Status line and body of an admin request.
+/// Handles an admin request, and returns the status line and body of the response.
 pub(crate) fn handle(shared: &Arc<Shared>, method: &str, what: &str, body: &[u8]) -> (&'static str, String) {
     match run(shared, method, what, body) {
         Ok(value) => ("200 OK", value.to_string()),

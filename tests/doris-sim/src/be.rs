@@ -11,7 +11,7 @@ use std::time::Duration;
 /// What becomes of the connection after a request.
 pub(crate) enum After {
     Keep,
-    /// Closed by a reset, without a reply: the request's reply is lost.
+    /// The connection is reset without a reply.
     Reset,
 }
 

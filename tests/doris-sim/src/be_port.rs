@@ -19,7 +19,7 @@ pub(crate) struct BePort {
 
 struct State {
     listener: Option<Listener>,
-    /// Keeps the address of a closed port from other tests.
+    /// Keeps the address bound while the port is closed, so that other tests cannot use it.
     reserved: Option<TcpSocket>,
     waker: Waker,
 }
@@ -56,7 +56,7 @@ impl BePort {
     fn reserve(&self) -> io::Result<TcpSocket> {
         let socket = if self.address.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
         socket.set_reuseaddr(true)?;
-        // A child process holds a copy of the old listener between fork and exec.
+        // Retry, because a child process may hold a copy of the old listener between fork and exec.
         for _ in 0..500 {
             if socket.bind(self.address).is_ok() {
                 return Ok(socket);

@@ -61,7 +61,7 @@ impl Codec {
                 "[INTERNAL_ERROR]Lz4 header size is between 7 and 15 bytes. but input size is only: {}",
                 body.len()
             )),
-            // The decoder accepts a frame that ends between two blocks, so it gets an error instead of the end.
+            // The decoder accepts a frame that is truncated between two blocks, so `Cut` turns EOF into an error.
             Self::Lz4Frame => Ok(Box::new(lz4_flex::frame::FrameDecoder::new(body.chain(Cut)))),
         }
     }

@@ -205,7 +205,7 @@ impl Parser {
         Some(name)
     }
 
-    /// An expression whose operators bind at least as much as `level`.
+    /// Parses an expression whose operators have a precedence of at least `level`.
     pub(crate) fn expression(&mut self, level: u8) -> Result<Expr, NoOperand> {
         let mut left = if self.eat_word("NOT") || self.eat("!") {
             Expr::Not(Box::new(self.expression(4)?))
@@ -366,7 +366,7 @@ impl Expr {
 }
 
 impl Expr<usize> {
-    /// Its value for a row, whose fields `field` gives.
+    /// Evaluates the expression for a row. `field` returns the row's source fields by index.
     pub(crate) fn value<'a>(&'a self, field: &impl Fn(usize) -> Option<&'a [u8]>) -> Option<Cow<'a, [u8]>> {
         let text = |text: &'a str| Some(Cow::Borrowed(text.as_bytes()));
         let of = |truth: Option<bool>| truth.and_then(|t| text(if t { "1" } else { "0" }));
@@ -379,7 +379,7 @@ impl Expr<usize> {
         }
     }
 
-    /// Whether it is true for a row; None is NULL.
+    /// Evaluates the expression as a condition; `None` is NULL.
     pub(crate) fn holds<'a>(&'a self, field: &impl Fn(usize) -> Option<&'a [u8]>) -> Option<bool> {
         match self {
             Self::Binary(op @ (Op::Or | Op::And), left, right) => {

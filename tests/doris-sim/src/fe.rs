@@ -12,7 +12,7 @@ use super::{Port, Shared, admin, forward, redirect, rest};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Body bytes the FE reads after its 307 before it gives the connection up.
+/// The number of body bytes that the FE discards after its 307 redirect before it closes the connection.
 const DRAIN: u64 = 16 << 20;
 
 /// The size of a request head that 4.0.1 accepts, whatever its settings say.

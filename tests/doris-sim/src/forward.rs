@@ -8,7 +8,7 @@ use super::options::{Release, Role};
 use super::redirect::userinfo;
 use super::reply::{envelope, quoted};
 
-/// What an FE in this `role` answers to `get_load_state`, where the master answers `of_master`.
+/// The response to `get_load_state` from an FE with this `role`. `of_master` is the master's response.
 pub(crate) fn load_state(shared: &Shared, role: Role, head: &Head, of_master: Answer) -> Answer {
     let (Role::Follower | Role::Observer, Some(master)) = (role, shared.master_addr) else { return of_master };
     let url = format!("http://{}@{master}{}", userinfo(head).unwrap_or_default(), head.path);
@@ -25,7 +25,7 @@ pub(crate) fn load_state(shared: &Shared, role: Role, head: &Head, of_master: An
     }
 }
 
-/// Without `Accept`, the forwarded reply loses the types of its numbers.
+/// Without an `Accept` header, the numbers in a forwarded reply become strings.
 fn numbers_as_strings(envelope: &str) -> String {
     let code = &serde_json::from_str::<serde_json::Value>(envelope).unwrap_or_default()["code"];
     envelope

@@ -28,7 +28,7 @@ pub(crate) struct Member {
     pub(crate) publish_delay: i64,
 }
 
-/// What the members know of their group.
+/// The transaction and outcome of a group commit, shared by the loads in the group.
 #[derive(Debug)]
 pub(crate) struct Receipt {
     pub(crate) txn: Begin,
@@ -42,7 +42,7 @@ pub(crate) struct Group {
     receipt: Arc<Receipt>,
     be: usize,
     wording: Wording,
-    /// The table when the transaction was planned.
+    /// The table's schema when the transaction was planned.
     schema: Arc<Schema>,
     due_ms: i64,
     members: Vec<Member>,
@@ -101,7 +101,7 @@ impl Db {
             if group.due_ms <= now && self.backends.is_alive(group.be) {
                 let outcome = self.commit_group(&mut group, now, last_txn);
                 if let Err(reason) = &outcome {
-                    // The FE may have aborted or forgotten it already.
+                    // Ignore errors: the FE may have aborted or purged the transaction already.
                     drop(self.txns.abort(&Selector::Label(group.receipt.txn.label.clone()), reason, now));
                 }
                 group.receipt.outcome.get_or_init(|| outcome);
@@ -114,7 +114,7 @@ impl Db {
         }
     }
 
-    /// Leaves the members in the group if a replay is needed.
+    /// Commits a group. Its loads stay in the group if they must be replayed from the WAL.
     fn commit_group(&mut self, group: &mut Group, now: i64, last_txn: &mut i64) -> Result<(), String> {
         let Begin { mut id, table_id, .. } = group.receipt.txn;
         let Some(schema) = self.table_by_id(table_id).map(|table| table.schema.clone()) else {

@@ -147,7 +147,7 @@ impl Conn {
                 scanned = 0;
             }
         };
-        // Header values are bytes; Latin-1 keeps each one visible to the checks.
+        // Headers need not be UTF-8. The Latin-1 fallback preserves every byte for later validation.
         let text = self.buf[self.at..self.at + end].to_vec();
         let text = String::from_utf8(text).unwrap_or_else(|e| e.into_bytes().iter().map(|b| char::from(*b)).collect());
         self.at += end + 4;
@@ -252,7 +252,8 @@ impl Conn {
         self.body != Body::Done
     }
 
-    /// Reads and drops the rest of the body, at most `limit` bytes, each read within `idle`. False: not all of it came.
+    /// Discards the rest of the body. Returns false if it exceeds `limit` bytes, or if a read fails or takes longer
+    /// than `idle`.
     pub(crate) async fn drain(&mut self, limit: u64, idle: Duration) -> bool {
         let mut total = 0;
         while self.body_pending() {

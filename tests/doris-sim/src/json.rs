@@ -76,7 +76,7 @@ impl ObjectReader {
         if line.get(at) == Some(&b'}') {
             return self.done(at + 1);
         }
-        // Rows of one writer name their columns in one order: try the next name before the map.
+        // Rows usually list their columns in the same order, so try the next column before the map lookup.
         let mut guess = 0;
         loop {
             let mark = self.scratch.len();

@@ -234,7 +234,7 @@ pub enum Fault {
         /// The state.
         after: LostAt,
     },
-    /// F18: finished transactions are forgotten when a transaction reached a state, before the reply.
+    /// F18: finished transactions and their labels are purged when a transaction reaches a state, before the reply.
     #[serde(rename = "F18")]
     Purge {
         /// The state.
@@ -269,7 +269,7 @@ pub enum Fault {
         /// The server behind the proxy.
         #[serde(default)]
         at: Side,
-        /// Whether it had passed the request on, so that only the reply is replaced.
+        /// Whether the proxy forwards the request first, so that only the reply is replaced.
         #[serde(default)]
         after: bool,
         /// The operation.
@@ -398,7 +398,7 @@ pub struct Knob {
     /// Only for labels that contain this.
     #[serde(default)]
     pub label: Option<String>,
-    /// How often; None is until cleared.
+    /// How many times the fault fires; `None` means until it is cleared.
     #[serde(default)]
     pub times: Option<u32>,
     /// For how long, in milliseconds of the simulator's clock; None is forever.
@@ -451,7 +451,7 @@ impl Knob {
 pub(crate) struct Knobs {
     /// Each knob with its expiry time.
     set: Vec<(Knob, Option<i64>)>,
-    /// How often a knob acted.
+    /// How many times any fault has fired.
     pub(crate) fired: u64,
 }
 

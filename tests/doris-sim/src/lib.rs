@@ -108,7 +108,7 @@ pub enum Port {
     Be(usize),
 }
 
-/// A request that was seen. It is logged when it has been answered or given up.
+/// An entry of the request log. It is added once the request is answered or abandoned.
 #[derive(Clone, Debug)]
 #[allow(missing_docs)]
 pub struct SeenRequest {
@@ -309,7 +309,7 @@ impl Shared {
     }
 }
 
-/// A running cluster. Dropping it ends it.
+/// A running simulated cluster. It shuts down when dropped.
 pub struct DorisSim {
     shared: Arc<Shared>,
     tasks: Vec<JoinHandle<()>>,
@@ -521,7 +521,7 @@ impl DorisSim {
         lock(&self.shared.world).cached.clear();
     }
 
-    /// How often a fault acted.
+    /// How many times any fault has fired.
     pub fn knobs_fired(&self) -> u64 {
         lock(&self.shared.knobs).fired
     }
@@ -548,7 +548,7 @@ impl DorisSim {
         lock(&self.shared.world).clean(now);
     }
 
-    /// F16: the FE restarts. PREPARE is forgotten, later states stay; connections to it are reset.
+    /// F16: restarts the FE, which resets its connections and loses the transactions in PREPARE.
     pub fn restart_fe(&self) {
         self.shared.restart_fe();
     }
@@ -600,8 +600,8 @@ impl DorisSim {
         self.shared.world().dbs.get(db).map(|d| d.tables.keys().cloned().collect()).unwrap_or_default()
     }
 
-    /// The tables that scans of `information_schema.columns` have made the FE describe since the last call, as
-    /// `database.table`, each with how often.
+    /// How often scans of `information_schema.columns` have read each table's definition since the last call, by
+    /// `database.table`.
     pub fn take_described_tables(&self) -> std::collections::BTreeMap<String, u64> {
         std::mem::take(&mut lock(&self.shared.world).described)
     }

@@ -83,7 +83,7 @@ pub(crate) struct Loader {
     pub(crate) errors: Vec<String>,
     /// The message of an error that ends the whole load.
     pub(crate) failure: Option<String>,
-    /// The same for an error of the tablet writer.
+    /// The message of a tablet writer error, which also fails the whole load.
     pub(crate) tablet_error: Option<String>,
     /// `FirstErrorMsg` of the reply.
     pub(crate) first_error: Option<String>,
@@ -143,7 +143,7 @@ impl Loader {
         self.plan.max_filter_ratio
     }
 
-    /// Takes the next bytes of the body.
+    /// Processes the next chunk of the body.
     pub(crate) fn push(&mut self, chunk: &[u8]) {
         self.batch.body_bytes += chunk.len() as u64;
         if let Some(count) = &mut self.counting {
@@ -302,7 +302,7 @@ impl Loader {
         }
     }
 
-    /// Takes a row of an INSERT, a value for each source field.
+    /// Adds a row of an INSERT. `values` has one value for each source field.
     pub(crate) fn insert(&mut self, values: &[Option<&[u8]>]) {
         self.total += 1;
         if let Err(reason) = self.row(|i| values.get(i).copied()) {

@@ -124,7 +124,8 @@ pub(crate) fn group_commit(head: &Head, release: Release) -> Result<GroupCommit,
     }
 }
 
-/// The checks between Basic auth and the begin: format, size limits, framing, timeout (in seconds, if there is one).
+/// The checks between authentication and the start of the transaction: format, size limits, framing and timeout.
+/// Returns the format and the timeout in seconds, if any.
 pub(crate) fn before_begin(head: &Head) -> Result<(Format, Option<i64>), Refusal> {
     let format = match given(head, "format").map(str::to_ascii_lowercase).as_deref() {
         None | Some("csv") => Format::Csv { head: 0 },

@@ -10,7 +10,7 @@ fn replaced(text: &[u8], from: &str, to: &str) -> Vec<u8> {
 }
 
 impl Shared {
-    /// The replacement of the first knob for this part whose text occurs in `text`.
+    /// Applies the first matching `Fault::Misread` to `text`. Returns `None` if none matches.
     fn misread(&self, part: Part, table: &str, text: &[u8]) -> Option<Vec<u8>> {
         self.knob(table, "", |fault| match fault {
             Fault::Misread { part: of, from, to } if *of == part => {

@@ -45,7 +45,7 @@ pub(crate) fn begins(unit: &str, at: i64, later: i64) -> Option<i64> {
     })
 }
 
-/// `2024-01-02 03:04:05.678`, or its beginning, as seconds since 1970.
+/// Parses a timestamp such as `2024-01-02 03:04:05.678` as Unix seconds. The time of day is optional.
 fn seconds(text: &str) -> Option<i64> {
     let number = |from: usize| text.get(from..from + 2).map_or(Some(0), |digits| digits.parse::<i64>().ok());
     let days = days_from_civil(text.get(..4)?.parse().ok()?, number(5)?, number(8)?);

@@ -89,7 +89,7 @@ impl Refusal {
         }
     }
 
-    /// A load's `Message`, which is also the reason that its transaction is aborted for.
+    /// The `Message` of the load's reply, which is also the abort reason of its transaction.
     pub(crate) fn message(&self, dialect: Dialect) -> String {
         format!("[{}]{}", self.code, self.words(dialect))
     }

@@ -99,7 +99,7 @@ impl LoadReply {
     }
 }
 
-/// A two-phase answer.
+/// The JSON reply to a two-phase commit or abort.
 pub(crate) fn two_phase_json(status: &str, msg: &str) -> String {
     format!("{{\"status\":{},\"msg\":{}}}", serde_json::Value::from(status), serde_json::Value::from(msg))
 }
@@ -130,10 +130,11 @@ pub(crate) fn rest_base_failure(msg: &str) -> String {
     two_phase_json("FAILED", msg)
 }
 
-/// Bytes that are not UTF-8 are kept in a `String` as private-use characters from here on.
+/// The first of the private-use code points that represent invalid UTF-8 bytes in a `String`.
 const RAW: u32 = 0x10_fe00;
 
-/// Any bytes as a text from which [`unescaped`] restores them. A BE cuts quoted values without regard to characters.
+/// Encodes arbitrary bytes as a string that [`unescaped`] decodes. A BE may truncate a value in an error message in the
+/// middle of a character.
 pub(crate) fn escaped(bytes: &[u8]) -> String {
     let raw = |byte: &u8| char::from_u32(RAW + u32::from(*byte));
     bytes.utf8_chunks().flat_map(|chunk| chunk.valid().chars().chain(chunk.invalid().iter().filter_map(raw))).collect()

@@ -58,9 +58,9 @@ pub(crate) struct Batch {
     marks: Vec<Mark>,
     /// For a partial update, which columns keep their stored values.
     pub(crate) stored: Option<std::sync::Arc<[bool]>>,
-    /// The same for each row of a flexible partial update.
+    /// For a flexible partial update, which columns of each row keep their stored values.
     pub(crate) stored_by_row: Vec<std::sync::Arc<[bool]>>,
-    /// The table as it was when the load began.
+    /// The table's schema when the load began.
     pub(crate) planned_for: Option<std::sync::Arc<super::table::Schema>>,
     /// Rows counted without being kept (counting mode).
     pub(crate) counted: u64,
@@ -136,7 +136,7 @@ impl Batch {
         &self.data[span(&self.ends, i)]
     }
 
-    /// Key bytes and marks of row `i` of a UNIQUE table.
+    /// The encoded key, sequence number and delete sign of row `i` of a UNIQUE table.
     pub(crate) fn keyed(&self, i: usize) -> (&[u8], Mark) {
         (&self.keys[span(&self.key_ends, i)], self.marks[i])
     }

@@ -97,14 +97,14 @@ impl Stream<'_> {
         self.shared.knob(&self.name, &self.label, pick)
     }
 
-    /// Whether the reply is lost now that the transaction is in this state.
+    /// Fires the faults that wait for this transaction state. Returns whether the reply is lost.
     fn reached(&self, state: LostAt) -> bool {
         self.shared.reached(&self.name, &self.label, Op::Load, state, self.index)
     }
 
     fn abort(&self, id: i64, reason: &str) {
         let now = self.shared.clock.now_ms();
-        // It may be gone or aborted by others already: nothing is left to roll back then.
+        // Ignore errors: the transaction may be purged or aborted already.
         drop(self.shared.world().abort(self.db, &Selector::Id(id), reason, now));
     }
 
@@ -468,7 +468,7 @@ impl Stream<'_> {
         let now = shared.clock.now_ms();
         let mut world = shared.world();
         let begun = match world.table(self.db, self.table) {
-            // It has no transaction until it joins a group.
+            // A group commit load has no transaction until it joins a group.
             Some(table) if reply.group_commit && full.is_none() => Ok((-1, table.schema.clone())),
             _ => world.begin(self.db, self.table, load, now),
         };
@@ -563,7 +563,7 @@ pub(crate) async fn wait_visible(shared: &Shared, db: &str, id: i64) -> bool {
     let until = shared.clock.now_ms() + clock::millis(shared.opts.publish_wait);
     loop {
         let state = shared.world().txn(db, id).map(|t| t.state);
-        // A purged transaction was visible before.
+        // A transaction that is no longer listed was published and then purged.
         if state != Some(TxnState::Committed) {
             return true;
         }

@@ -70,11 +70,11 @@ pub struct Txn {
     pub finished_ms: Option<i64>,
     pub timeout_ms: i64,
     pub reason: String,
-    /// The BE that took the load has restarted since.
+    /// Whether the coordinating BE has restarted since the transaction began.
     pub coordinator_restarted: bool,
     /// Rows accepted by the load.
     pub loaded_rows: u64,
-    /// By table, in the order of the loads.
+    /// The rows of each load with their table's ID, in load order.
     pub(crate) data: Vec<(i64, Arc<Batch>)>,
     pub(crate) publish_at: Option<i64>,
 }
@@ -84,9 +84,9 @@ pub struct Txn {
 pub struct Limits {
     /// Transaction IDs already used at startup: one in a new cluster, and a thousand more for each restart.
     pub txns_before: i64,
-    /// PREPARE + PRECOMMITTED + COMMITTED per database.
+    /// The maximum number of transactions in PREPARE, PRECOMMITTED or COMMITTED per database.
     pub running: usize,
-    /// COMMITTED per table.
+    /// The maximum number of transactions in COMMITTED per table.
     pub publishing: usize,
     /// Lifetime of PRECOMMITTED, milliseconds.
     pub precommit_timeout_ms: i64,
@@ -106,7 +106,8 @@ pub struct Limits {
     pub forgets_deletes: bool,
     /// `max_auto_partition_num`.
     pub auto_partitions: usize,
-    /// Whether the FE checks that limit before it creates partitions, as 2.1 and 3.0 do. Otherwise they stay.
+    /// Whether the FE checks `auto_partitions` before it creates partitions, as 2.1 and 3.0 do. Otherwise the load
+    /// fails afterwards, and the new partitions remain.
     pub counts_partitions_first: bool,
 }
 
@@ -142,7 +143,7 @@ pub enum BeginError {
     },
     /// The label was aborted too often.
     WornOut,
-    /// The running limit is reached.
+    /// The database has reached its limit of running transactions.
     TooMany {
         /// Transactions running now.
         running: usize,
@@ -193,11 +194,11 @@ pub enum TxnError {
         /// The attempted operation.
         step: Step,
     },
-    /// Its table is gone.
+    /// The table with this ID was dropped.
     TableId(i64),
     /// There is no table of that name any more.
     TableName(String),
-    /// The load needs the first number of partitions, and the FE allows the second.
+    /// Too many automatic partitions. Contains the number needed and the FE's limit.
     TooManyPartitions(usize, usize),
     /// The FE could not create an automatic partition, for this reason.
     PartitionNotCreated(String),
@@ -394,7 +395,7 @@ impl TxnManager {
         }
     }
 
-    /// The rows, by table, of the next committed transaction whose publish is due; it is VISIBLE from now on. Commit order is
+    /// Marks the next committed transaction that is due as VISIBLE, and returns its rows by table ID. Commit order is
     /// kept per table. Nothing is published to the `blocked` tables.
     pub(crate) fn take_due(&mut self, now: i64, mut blocked: Vec<i64>) -> Option<Vec<(i64, Arc<Batch>)>> {
         let at = self.committed.iter().position(|id| {

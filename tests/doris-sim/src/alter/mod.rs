@@ -1,8 +1,8 @@
 //! Table changes: column clauses ([`columns`]), schema change jobs ([`jobs`]), row conversion ([`rows`]), and renaming
 //! or dropping tables ([`tables`]).
 //!
-//! Light changes are done when the statement returns. Heavy ones are jobs, which wait forevery transaction that was
-//! begun before them (F26).
+//! Light changes are done when the statement returns. Heavy ones are jobs, which wait for every transaction that began
+//! before them. `Fault::HeavyJob` sets how long they then take.
 
 mod columns;
 mod jobs;
@@ -56,7 +56,7 @@ pub(crate) struct Origin {
 pub(crate) struct History {
     /// The next column ID.
     next_column: u32,
-    /// Its base index, which a heavy change replaces.
+    /// The ID of the table's base index, which a heavy schema change replaces.
     pub(crate) index: i64,
     /// How often its schema changed.
     pub(crate) version: u32,

@@ -83,8 +83,9 @@ fn key(schema: &crate::table::Schema, row: &[u8]) -> Vec<u8> {
     key
 }
 
-/// The keys that a DELETE finds now, where it is run as a load. That load has no sequence column, so it also removes newer
-/// rows with these keys (`DeleteFromCommand.completeQueryPlan`, `BaseTablet::calc_segment_delete_bitmap`).
+/// The keys that a DELETE currently matches, if Doris runs it as a load. That load has no sequence column, so it also
+/// removes newer rows with these keys (`DeleteFromCommand.completeQueryPlan`,
+/// `BaseTablet::calc_segment_delete_bitmap`).
 pub(super) fn read_keys(shared: &Shared, session: &Session, sql: &str) -> Option<Vec<Vec<u8>>> {
     let Statement::Delete { table, filter } = Parser::new(shared.release(), sql).ok()?.parse().ok()? else {
         return None;

@@ -78,7 +78,7 @@ pub(crate) struct Session {
     variables: HashMap<String, String>,
     /// Set after BEGIN.
     txn: Option<transaction::Open>,
-    /// What a slow DELETE has read.
+    /// The keys that a DELETE matched before `Fault::SlowDelete` delayed it.
     deleted_keys: Option<Vec<Vec<u8>>>,
 }
 

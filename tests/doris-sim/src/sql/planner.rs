@@ -42,7 +42,7 @@ pub(super) fn enqueue(shared: &Shared, session: &Session, source: &str) -> Resul
     Ok(())
 }
 
-/// The table at its cached version, if the session reads that one.
+/// A snapshot of the table at its cached version, if `Fault::StaleVersionCache` affects this session.
 pub(super) fn cached(shared: &Shared, session: &Session, db: &str, table: &str) -> Option<Source> {
     if session.is_direct || session.variables.get("cloud_partition_version_cache_ttl_ms").is_some_and(|ms| ms == "0") {
         return None;

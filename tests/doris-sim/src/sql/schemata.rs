@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// Databases that every cluster has.
 pub(super) const DATABASES: [&str; 3] = ["__internal_schema", "information_schema", "mysql"];
 
-/// Tables of information_schema in 2.1, and what came later.
+/// The tables of `information_schema` in 2.1. The following constants list later additions.
 const TABLES: &str = "character_sets collations column_privileges column_statistics columns engines events files \
                       global_variables key_column_usage metadata_name_ids parameters partitions profiling \
                       referential_constraints routines rowsets schema_privileges schemata session_variables statistics \

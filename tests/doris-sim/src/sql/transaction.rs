@@ -36,7 +36,7 @@ struct Begun {
     db: String,
     id: i64,
     deadline: i64,
-    /// Table, its id and the rows, by statement.
+    /// For each INSERT: the table's name, its ID and the rows.
     parts: Vec<(String, i64, Arc<Batch>)>,
 }
 
@@ -92,7 +92,7 @@ fn values(session: &Session, name: &Name, rows: &[Vec<Option<String>>]) -> Resul
     Ok(Outcome::Rows(columns, rows.iter().map(row).collect()))
 }
 
-/// INSERT: a part of the session's transaction, or one of its own.
+/// Runs an INSERT in the session's transaction, or with autocommit if there is none.
 pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) -> Result<Outcome, Fail> {
     if session.txn.is_some() && shared.release() < Release::V3_0 && matches!(insert.rows, Inserted::Select(_)) {
         return Err(detail("Insert into ** select is not supported in a transaction"));
@@ -120,7 +120,7 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
     let fail = |text: String| {
         if alone.is_some() {
             let now = shared.clock.now_ms();
-            // It may be aborted already.
+            // Ignore errors: the transaction may be aborted already.
             drop(shared.world().abort(&db, &Selector::Id(id), &text, now));
         }
         Err(detail(text))
@@ -291,7 +291,7 @@ pub(super) fn commit(shared: &Shared, session: &mut Session) -> Result<Outcome, 
     let done = shared.world().commit_sql(&db, id, data, now);
     if let Err(error) = done {
         let text = shared.wording("").failed(&error).text;
-        // It may be aborted already.
+        // Ignore errors: the transaction may be aborted already.
         drop(shared.world().abort(&db, &Selector::Id(id), &text, now));
         return Err(detail(text));
     }
@@ -317,7 +317,7 @@ pub(super) async fn visible(shared: &Shared, txn: &Committed) -> Option<Result<S
 pub(super) fn rollback(shared: &Shared, session: &mut Session, reason: &str) -> Outcome {
     let Some(Open { label, begun: Some(begun) }) = session.txn.take() else { return Outcome::Ok(0) };
     let now = shared.clock.now_ms();
-    // An FE restart or another session may have ended it already.
+    // Ignore errors: an FE restart or another session may have ended the transaction already.
     drop(shared.world().abort(&begun.db, &Selector::Id(begun.id), reason, now));
     Outcome::Remark(0, remark(&label, "ABORTED", &begun.id.to_string()))
 }

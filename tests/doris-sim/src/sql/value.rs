@@ -172,7 +172,7 @@ impl Scope<'_> {
             )),
             Expr::Binary("AND", a, b) => boolean(Node::And(Box::new(self.bind(a)?), Box::new(self.bind(b)?))),
             Expr::Binary("OR", ..) => {
-                // Without recursion: there may be thousands in a row.
+                // Iterate instead of recursing, since a chain may have thousands of ORs.
                 let (mut rest, mut others) = (e, Vec::new());
                 while let Expr::Binary("OR", a, b) = rest {
                     others.push(&**b);
@@ -192,7 +192,7 @@ impl Scope<'_> {
         if !(inner.ty.is_floating() && text) {
             return Bound { node: Node::Cast(Box::new(inner)), ty };
         }
-        // The FE of 4.0 answers a statement without FROM itself, whatever the session says.
+        // The FE of 4.0 evaluates a SELECT without FROM itself, even with `debug_skip_fold_constant`.
         let skips = (self.release() < Release::V4_0 || !self.schema.columns.is_empty())
             && variables::is_on(self.release(), self.session, "debug_skip_fold_constant");
         let hand = FloatFormat::of(self.release(), inner.is_constant() && !skips);
@@ -397,7 +397,7 @@ fn cast(from: ColType, to: ColType, value: Cow<'_, [u8]>) -> Value<'_> {
         (_, ColType::Varchar(n) | ColType::Char(n)) if value.len() > n as usize => {
             return shortened(&value, n as usize);
         }
-        // The value is widened, not its shortest text.
+        // Widen the binary FLOAT value. Parsing its text as a DOUBLE would give a different number.
         (ColType::Float, ColType::Double) => {
             format!("{:e}", f64::from(std::str::from_utf8(&value).ok()?.parse::<f32>().ok()?)).into_bytes()
         }

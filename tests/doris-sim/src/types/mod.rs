@@ -110,7 +110,7 @@ impl ColType {
         match self {
             Self::TinyInt | Self::SmallInt | Self::Int | Self::BigInt | Self::LargeInt => {
                 let (min, max) = self.int_range().ok_or(Reject::Cast)?;
-                // The common case, digits that are canonical already, is copied.
+                // Fast path: copy digits that are already in canonical form.
                 let digits = text.strip_prefix(b"-").unwrap_or(text);
                 if !digits.is_empty() && digits.len() < 19 && digits.iter().all(u8::is_ascii_digit) {
                     let v = digits.iter().fold(0i64, |a, b| a * 10 + i64::from(b - b'0'));
@@ -179,7 +179,7 @@ impl ColType {
             }
             Self::Ipv4 => address::<std::net::Ipv4Addr>(text, out),
             Self::Ipv6 => address::<std::net::Ipv6Addr>(text, out),
-            // No load of these is simulated.
+            // Loading these types is not simulated.
             Self::Time(_) | Self::Varbinary | Self::Bitmap | Self::Hll | Self::QuantileState | Self::Nested(_) => {
                 Err(Reject::Cast)
             }

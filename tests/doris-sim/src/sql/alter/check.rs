@@ -19,7 +19,7 @@ struct Check<'a> {
     schema: Option<Arc<Schema>>,
 }
 
-/// Checks each clause, and gives those that change columns.
+/// Validates each clause, and returns those that change columns.
 pub(super) fn clauses(
     shared: &Shared,
     session: &Session,
