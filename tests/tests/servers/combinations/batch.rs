@@ -1,4 +1,4 @@
-//! Groups combinations into pipelines, and finds the cells that are to blame if a whole pipeline fails.
+//! Groups combinations into pipelines, and finds the cells that are the cause if a whole pipeline fails.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,7 +23,7 @@ pub(super) struct Verdict {
     pub(super) interventions: Vec<String>,
 }
 
-/// The combinations of each batch can share a pipeline.
+/// Groups the combinations into batches, each of which can share one pipeline.
 pub(super) fn batches(combinations: &[Combination]) -> Vec<Vec<Combination>> {
     let mut groups: BTreeMap<_, Vec<Combination>> = BTreeMap::new();
     for it in combinations {
@@ -36,7 +36,7 @@ pub(super) fn batches(combinations: &[Combination]) -> Vec<Vec<Combination>> {
     groups.values().flat_map(|group| group.chunks(even(group)).map(<[_]>::to_vec)).collect()
 }
 
-/// One verdict for each combination, or none if the test is skipped.
+/// Runs a batch. Returns one verdict for each combination, or none if the test is skipped.
 pub(super) fn judge(server: &Server, batch: &[Combination], patience: Duration) -> Vec<Verdict> {
     judge_within(server, batch, patience, REPEATS)
 }
@@ -79,7 +79,8 @@ fn judge_within(server: &Server, batch: &[Combination], patience: Duration, repe
             }),
         );
 
-    // A fault usually belongs to an event. Within one event, halving finds a cell that the error does not name.
+    // One event usually causes the failure, so rerun each event separately. Within one event, bisect to find a cell
+    // that the error does not name.
     let events = Vec::from_iter(rest.chunk_by(|a, b| a.event.name == b.event.name));
     let (parts, repeats) = match events.as_slice() {
         [] | [_] if is_explained => (events, repeats.saturating_sub(1)),
@@ -90,7 +91,7 @@ fn judge_within(server: &Server, batch: &[Combination], patience: Duration, repe
     verdicts
 }
 
-/// Returns the path of the file.
+/// Saves a pipeline's transcript to a file, and returns the file's path.
 fn keep(record: &str) -> String {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("combinations-{}", std::process::id()));

@@ -10,7 +10,7 @@ use super::table::{Step, Table};
 /// The database of all targets.
 pub(super) const DORIS_DATABASE: &str = "ods";
 
-/// It is printed as `condition/event/kind`.
+/// One test case, printed as `condition/event/kind`.
 #[derive(Clone, Copy)]
 pub(super) struct Combination {
     pub(super) condition: Condition,
@@ -42,14 +42,14 @@ impl fmt::Display for Combination {
 pub(super) struct Settings {
     pub(super) kind: Kind,
     pub(super) is_captured: bool,
-    /// One route for each. It is appended to the names of the route's targets.
+    /// One entry per route: the suffix of that route's target names.
     pub(super) routes: Vec<&'static str>,
     /// The filter rejects the rows with this `flag`.
     pub(super) rejected_flag: u32,
     /// How many digits the mask keeps at the end.
     pub(super) mask_tail: u32,
     pub(super) shard_prefix: &'static str,
-    /// It is appended to the names of the filter's, the mask's and the partitions' inputs.
+    /// The suffix of the source column names that the filter, the mask and the partitioning refer to.
     pub(super) input_suffix: &'static str,
     pub(super) follows_drops: bool,
     /// `exclude = ["note"]`.
@@ -62,14 +62,14 @@ pub(super) struct Settings {
     pub(super) is_keyed_by_uid: bool,
     /// `types` maps `BIGINT UNSIGNED`.
     pub(super) maps_types: bool,
-    /// `resync --layout` applies it.
+    /// The configured number of buckets, which `resync --layout` applies.
     pub(super) buckets: Option<u32>,
 }
 
 /// Where the rows of one source table go.
 pub(super) struct Target<'c> {
     pub(super) table: &'c Table,
-    /// Without the database.
+    /// The name of the Doris table, without its database.
     pub(super) name: String,
     pub(super) shard: Option<String>,
 }
@@ -82,12 +82,13 @@ impl fmt::Display for Target<'_> {
 
 pub(super) struct Cell {
     pub(super) combination: Combination,
-    /// The names of all its tables contain this, such as `c017_`.
+    /// The text that all table names of this cell contain, such as `c017_`.
     pub(super) prefix: String,
-    /// The condition and the event happen to the first one. A shard has a sibling.
+    /// The source tables. The condition and the event apply to the first one. A cell with a merged target has a second
+    /// shard.
     pub(super) tables: Vec<Table>,
     pub(super) settings: Settings,
-    /// The first rule that it broke. It is not checked any further.
+    /// The first check that the cell failed. A failed cell is not checked any further.
     pub(super) failure: Option<String>,
     /// Why a person had to act after the event.
     pub(super) interventions: Vec<String>,
@@ -147,7 +148,7 @@ impl Cell {
     }
 
     pub(super) fn write(&self, step: Step) -> String {
-        // A sibling must notice the loss of the merged table without a change of its own.
+        // Leave the second shard idle: it must detect the loss of the merged table even without row changes.
         let has_idle_sibling = step == Step::AfterEvent && self.combination.event.is_in_doris();
         let tables = self.tables.iter().take(if has_idle_sibling { 1 } else { usize::MAX });
         tables.filter(|table| !table.is_gone).map(|table| table.write(step)).collect()

@@ -1,4 +1,4 @@
-//! Checks that a target equals its source as soon as `wait` or `ms_freshness` calls it complete.
+//! Checks that a target equals its source as soon as `wait` or `ms_freshness` reports it as complete.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,8 @@ use super::oracle;
 use super::run::Run;
 
 impl Run<'_> {
-    /// Call this right after writes. `is_recovered`: each target must also become complete.
+    /// Checks what `wait` and `ms_freshness` report right after writes. With `is_recovered`, each target must also
+    /// become complete.
     pub(super) fn check_completeness(&mut self, is_recovered: bool) -> Result<(), Stop> {
         if !self.shared.has_freshness || !self.pipeline.is_running() {
             return Ok(());

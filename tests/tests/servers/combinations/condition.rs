@@ -14,22 +14,23 @@ use super::table::{ASIDE, Step};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Condition {
     Live,
-    /// Its first snapshot has been started and is paused.
+    /// The table's first snapshot has been started and is paused.
     Snapshot,
-    /// It was quarantined, the advice was followed, and the snapshot for that is paused.
+    /// The table was quarantined, the command that `status` advises was run, and the resulting snapshot is paused.
     Rebuilding,
-    /// It is quarantined for a value, and a person later runs `resync`.
+    /// The table is quarantined because of a bad value, and an operator later runs `resync`.
     Quarantined,
     Stopped,
     /// The process is stopped, and the binlog with the event is purged before it starts again.
     Purged,
-    /// The same with `source.on_purged = "rebuild"`.
+    /// Like `Purged`, with `source.on_purged = "rebuild"`.
     AutoRebuild,
-    /// Its first snapshot waits for `snapshot.throttle_query`.
+    /// The table's first snapshot waits for `snapshot.throttle_query`.
     Throttled,
-    /// It is quarantined for a value, and a person later corrects the setting, so that it resumes from the binlog.
+    /// The table is quarantined because of a bad value. An operator later corrects the setting, and the table resumes
+    /// from the binlog.
     Corrected,
-    /// It is quarantined because Doris has rejected a load, and a person later runs `retry`.
+    /// The table is quarantined because Doris has rejected a load, and an operator later runs `retry`.
     Rejected,
 }
 
@@ -81,7 +82,7 @@ impl Condition {
         }
     }
 
-    /// Lets the pipeline continue. A quarantine ends later, when the advice is followed.
+    /// Lets the pipeline continue. A quarantine ends later, when the test runs the command that `status` advises.
     pub(super) fn leave(self, run: &mut Run<'_>) -> Result<(), Stop> {
         match self {
             Self::Live | Self::Quarantined | Self::Corrected | Self::Rejected => Ok(()),

@@ -41,7 +41,7 @@ pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> Stri
     let tables: String = captured().map(|cell| format!(", \"{DATABASE}.{}*\"", cell.prefix)).collect();
     let sections: String = captured().map(sections).collect();
     let mode = if *takes_snapshots { "initial" } else { "never" };
-    // Without retries, a quarantine lasts until the advice is followed, however slow the machine is.
+    // Without retries, a quarantine lasts until the test runs the advised command, however slow the machine is.
     format!(
         r#"name = "combinations"
 threads = 1

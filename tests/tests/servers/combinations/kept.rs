@@ -1,4 +1,5 @@
-//! Checks that the rows which only Doris has, such as marked rows and histories, survive an event and the recovery from it.
+//! Checks that rows which exist only in Doris survive an event and the recovery from it. Examples are histories, and
+//! rows that `keep_deleted` has marked as deleted.
 
 use std::collections::BTreeSet;
 
@@ -10,17 +11,19 @@ use super::condition::Condition;
 use super::events::{Action, Restart};
 use super::oracle::{self, Row};
 
-/// Those rows in any table of the cell, also in one that a rebuild has kept under a dated name.
+/// The cell's rows that exist only in Doris, including those in an old table that a rebuild has kept under a dated
+/// name.
 pub(super) fn rows(doris: &DorisSim, cell: &Cell) -> BTreeSet<String> {
     let tables = doris.tables(DORIS_DATABASE).into_iter().filter(|table| table.starts_with(&cell.prefix));
-    // Nothing tells of a partition that was dropped in a purged binlog, and a snapshot may not have read its rows.
+    // A dropped partition's rows need not survive if the DROP is in a purged binlog, or if the snapshot may not have
+    // read them.
     let Combination { event, condition, .. } = cell.combination;
     let keeps_partition = event.name.starts_with("drop_partition")
         && !cell.settings.follows_drops
         && !condition.is_purged()
         && !matches!(condition, Condition::Snapshot | Condition::Throttled);
     let kept = |row: Row| {
-        // Marked rows move with a renamed shard.
+        // Rows marked as deleted move with a renamed shard.
         let shard = row.get("_ms_shard").map(|shard| shard.trim_end_matches('2'));
         if keeps_partition && row.get("uid")?.ends_with('8') {
             return Some(format!("uid {} of {shard:?}", row.get("uid")?));
@@ -32,7 +35,8 @@ pub(super) fn rows(doris: &DorisSim, cell: &Cell) -> BTreeSet<String> {
     tables.filter_map(|table| oracle::read(doris, &table)).flatten().filter_map(kept).collect()
 }
 
-/// The first of the rows from `before` that is gone, unless the event is to remove it. Advice is no excuse.
+/// Reports the first row of `before` that Doris no longer has, unless the event is meant to remove it. A loss caused by
+/// an advised command counts too.
 pub(super) fn loss(doris: &DorisSim, cell: &Cell, before: &BTreeSet<String>) -> Option<String> {
     let event = cell.combination.event;
     let is_removed = match event.action {

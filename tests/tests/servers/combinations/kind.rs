@@ -23,15 +23,15 @@ pub(super) enum Feature {
     TakenOver,
     /// `snapshot.mode = "never"`.
     Never,
-    /// Its snapshot is large enough for bulk loads.
+    /// The table's snapshot is large enough for bulk loads.
     Bulk,
-    /// It gets partial row images, which become flexible updates.
+    /// The source logs partial row images, which become flexible updates.
     Minimal,
     /// Some rows have a date that Doris cannot store, and `sink.on_bad_value = "null"`.
     BadValue,
 }
 
-/// These need settings for the whole pipeline.
+/// The features that need pipeline-wide settings.
 pub(super) const PIPELINE_FEATURES: [Feature; 4] = [Never, Bulk, Minimal, BadValue];
 
 const FEATURES: [(Feature, &str); 14] = [

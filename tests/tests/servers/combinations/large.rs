@@ -14,7 +14,7 @@ impl Run<'_> {
         cell.failure.is_none() && cell.settings.buckets.is_some() && buckets() != cell.settings.buckets
     }
 
-    /// The command may be rejected, for example during a quarantine.
+    /// Runs `resync --layout`, which may be rejected, for example during a quarantine.
     pub(super) fn apply_layouts(&mut self) -> Result<(), Stop> {
         for cell in &self.cells {
             if self.has_old_layout(cell) {
@@ -24,7 +24,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// All targets are live, so the command must work now.
+    /// Completes the layout changes. All targets are live, so `resync --layout` must now succeed.
     pub(super) fn finish_layouts(&mut self) -> Result<(), Stop> {
         self.apply_layouts()?;
         if wait::within(self.patience, || !self.cells.iter().any(|cell| self.has_old_layout(cell))) {
@@ -38,7 +38,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// The pipeline must be stopped, so that its log is complete.
+    /// Checks that bulk loads and flexible updates were used. The pipeline must be stopped, so that its log is
+    /// complete.
     pub(super) fn check_load_kinds(&self) -> Result<(), Stop> {
         // In other conditions, the event may remove the rows before they are read.
         let has = |feature| self.cells[0].has(feature) && self.cells[0].combination.condition == Condition::Live;

@@ -1,4 +1,4 @@
-//! The lists of known failures and of slices, and their patterns.
+//! Parses the list of known failures and the list of slices (subsets of the combinations), and matches their patterns.
 //!
 //! A pattern has the form `condition/event/kind`. Each part lists alternatives, separated by commas, in which `*` matches any text.
 //! An alternative that starts with `!` excludes what it matches.

@@ -54,7 +54,7 @@ use cell::Combination;
 /// Why a whole pipeline failed.
 type Stop = String;
 
-/// Known failures are expected to use up their patience.
+/// The timeout for batches with known failures, which are expected to wait until it expires.
 const PATIENCE_WITH_KNOWN_FAILURES: Duration = Duration::from_secs(4);
 
 fn number(name: &str) -> Option<u64> {
@@ -87,7 +87,7 @@ fn chosen_slices() -> Vec<&'static str> {
     vec![slices[turn % slices.len()]]
 }
 
-/// The batches to run, each with its patience.
+/// The batches to run, each with its timeout.
 fn plan(known: &[lists::Entry]) -> Vec<(Vec<Combination>, Duration)> {
     let all = Vec::from_iter(Combination::all().into_iter().map(|it| (it.to_string(), it)));
     let select = |patterns: &str, is_known: bool| {

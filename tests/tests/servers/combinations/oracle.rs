@@ -15,12 +15,13 @@ use super::table::{Column, Step};
 /// Values by column name, as the `mysql` program prints them.
 pub(super) type Row = BTreeMap<String, String>;
 
-/// The differences that the manual announces. Each is limited to rows that were last written in a given step or earlier.
+/// The documented differences that a target may have from its source. Each is limited to rows that were last written in
+/// a given step or earlier.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Leeway {
     extra: Option<Step>,
     missing: Option<Step>,
-    /// Columns of the target.
+    /// The target columns whose values may differ.
     values: Vec<(&'static str, Step)>,
 }
 
@@ -40,7 +41,7 @@ impl Leeway {
 }
 
 fn number(row: &Row, column: &str) -> u64 {
-    // A damaged value then matches nothing.
+    // A damaged value gets a fallback that matches no source row.
     row.get(column).and_then(|value| value.parse().ok()).unwrap_or(u64::MAX)
 }
 
@@ -123,7 +124,7 @@ fn unrecorded(doris: &DorisSim, cell: &Cell, rows: &[Row]) -> Option<String> {
     Some(format!("the bad value of uid {uid} has no record"))
 }
 
-/// The rows that a history ends with. A row may be in several snapshots, but no change may be repeated.
+/// Replays a history and returns the resulting rows. A row may be in several snapshots, but no change may be repeated.
 fn replay(mut history: Vec<Row>, wrong: &mut Vec<String>) -> Vec<Row> {
     history.sort_by_key(|row| number(row, "_ms_seq"));
     let (mut state, mut seen) = (BTreeMap::new(), BTreeSet::new());

@@ -1,4 +1,4 @@
-//! The `millstream run` process, the commands against it, and the record of both.
+//! The `millstream run` process, the commands against it, and a transcript of both.
 
 use std::fmt::Display;
 use std::fs;
@@ -27,13 +27,13 @@ impl Pipeline {
         self.record += &format!("== {:.2} s: {text}\n", self.began.elapsed().as_secs_f64());
     }
 
-    /// Everything that was noted, with the logs of all processes.
+    /// The whole transcript, with the logs of all processes.
     pub(super) fn into_record(mut self) -> String {
         self.kill();
         self.record
     }
 
-    /// The directory with the state, and what was noted so far.
+    /// The directory with the state, and the transcript so far.
     pub(super) fn outputs(&self) -> (&std::path::Path, &str) {
         (self.home.path(), &self.record)
     }
@@ -74,7 +74,7 @@ impl Pipeline {
         if output.exit.success() { Ok(output) } else { Err(format!("`{command}` fails: {}", error_in(&output.stderr))) }
     }
 
-    /// `Null` if there is no answer.
+    /// The output of `status --json`, or `Null` if there is none.
     pub(super) fn status(&self) -> Result<Value, Stop> {
         Ok(serde_json::from_str(&self.finish("status --json")?.stdout).unwrap_or_default())
     }
@@ -83,7 +83,7 @@ impl Pipeline {
         self.process.is_some()
     }
 
-    /// Does not wait for the start.
+    /// Spawns the process without waiting for its startup to finish.
     pub(super) fn launch(&mut self, options: &str) {
         assert!(!self.is_running(), "a process is already running");
         self.note(format!("run {options}"));
@@ -102,7 +102,7 @@ impl Pipeline {
         process.sigterm().unwrap();
         let code = process.wait(wait::TIMEOUT).unwrap().map(|exit| exit.code);
         let log = self.take_log();
-        // 1: a target is quarantined.
+        // Exit code 1 means that a target is quarantined.
         if matches!(code, Some(0 | 1)) && !["panicked", "internal error"].iter().any(|text| log.contains(text)) {
             return Ok(());
         }

@@ -1,4 +1,5 @@
-//! Tests the oracle: it must find damage that is planted in correct targets, and leeway must cover no more than it says.
+//! Tests the oracle: it must find damage that is injected into correct targets, and tolerate only the differences that
+//! `Leeway` allows.
 
 use millstream_tests::doris::Damage;
 use millstream_tests::wait;
@@ -10,7 +11,7 @@ use super::settle::Goal;
 use super::table::Step::{AfterStart, BeforeStart};
 use super::{kept, lists, start_server};
 
-/// The kind, the rows to damage, the damage, the leeway, and what the oracle must say.
+/// The kind of target, the rows to damage, the damage, the allowed differences, and the oracle's expected message.
 type Case = (&'static str, &'static str, Damage, fn(&mut Leeway), Option<&'static str>);
 
 /// Row 7 is from the step before the start, and row 107 from the next one, which has also changed rows 1 to 5.

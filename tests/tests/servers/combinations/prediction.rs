@@ -8,7 +8,8 @@ use super::settle::table_in;
 use crate::torture::chaos::advice::Advice;
 
 impl Run<'_> {
-    /// The pipeline must be at rest, and nothing but writes may have happened since its start.
+    /// Compares the prediction with `status`. The pipeline must be idle, and only row changes may have happened since
+    /// its start.
     pub(super) fn compare_prediction(&mut self, is_predictable: impl Fn(&Event) -> bool) -> Result<(), Stop> {
         let Some(check) = self.prediction.take() else { return Ok(()) };
         let status = self.pipeline.status()?;

@@ -6,7 +6,8 @@ use super::batch::Verdict;
 use super::cell::Combination;
 use super::lists::{self, Entry};
 
-/// The cells that needed a person after their event, by cause. That includes all that were still quarantined.
+/// The cells that needed manual intervention after their event, by cause. That includes all that were still
+/// quarantined.
 pub(super) fn interventions(verdicts: &[Verdict]) -> String {
     let mut causes: BTreeMap<&str, (usize, BTreeSet<&str>)> = BTreeMap::new();
     for verdict in verdicts {
@@ -61,6 +62,6 @@ fn an_unlisted_failure_and_a_listed_success_are_both_reported() {
     assert_eq!(surprises(&verdicts(Some("wrong")), &listed("live/drop")), ["live/swap/plain: wrong"]);
     assert!(surprises(&verdicts(Some("wrong")), &listed("live/swap/plain")).is_empty());
     assert_eq!(surprises(&verdicts(None), &listed("live/swap/plain")).len(), 1);
-    // Its other cells were not run.
+    // The entry is not reported, because it also matches cells that were not run.
     assert!(surprises(&verdicts(None), &listed("live/swap")).is_empty());
 }

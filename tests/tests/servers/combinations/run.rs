@@ -32,13 +32,13 @@ pub(super) struct Run<'s> {
     pub(super) source: Session,
     pub(super) rig: Rig,
     pub(super) shared: Shared,
-    /// How long something may stay wrong without any change.
+    /// How long to wait without progress before a check fails.
     pub(super) patience: Duration,
-    /// The value that was last written to the bystander.
+    /// The value that was last written to the bystander, the table that belongs to no cell.
     pub(super) tick: u32,
     /// The output of `check --json` before the last start, unless something has happened that it could not know.
     pub(super) prediction: Option<serde_json::Value>,
-    /// Between the pipeline and the source, if a start had to be held.
+    /// A proxy between the pipeline and the source, if the test had to delay a start.
     proxy: Option<Proxy>,
     /// Whether the next start may ask for a resync of everything.
     has_lost_binlog: bool,
@@ -113,7 +113,7 @@ impl<'s> Run<'s> {
         self.sql(&self.cells.iter().map(|cell| cell.write(step)).collect::<String>());
     }
 
-    /// Each cell notes its own failure. An error is a failure of the whole pipeline.
+    /// Runs the scenario. Each cell records its own failure; an error means that the whole pipeline failed.
     pub(super) fn play(&mut self) -> Result<(), Stop> {
         let condition = self.cells[0].combination.condition;
         condition.enter(self)?;
@@ -255,7 +255,7 @@ impl<'s> Run<'s> {
         self.start_with(if self.shared.takes_snapshots { FIRST_START } else { "" })
     }
 
-    /// Runs `check`, also beside a running process, and then starts or restarts the pipeline.
+    /// Runs `check`, even if a process is running, and then starts or restarts the pipeline.
     pub(super) fn start(&mut self) -> Result<(), Stop> {
         self.start_with("")
     }
@@ -294,7 +294,7 @@ impl<'s> Run<'s> {
         }
     }
 
-    /// The start has succeeded when a new change of the bystander has reached Doris.
+    /// Waits until a new change of the bystander table has reached Doris, which shows that the start has succeeded.
     fn wait_for_start(&mut self) -> Result<(), Stop> {
         let mut result = Ok(false);
         let is_in_time = wait::within(wait::TIMEOUT, || {
@@ -314,7 +314,7 @@ impl<'s> Run<'s> {
         self.pipeline.command("run --until current").map(drop)
     }
 
-    /// The bystander is live, and table reads are throttled.
+    /// Starts the pipeline so that the bystander table is live and further snapshots are throttled.
     pub(super) fn start_throttled(&mut self) -> Result<(), Stop> {
         self.copy_bystander()?;
         self.sql(&format!("CREATE TABLE {ASIDE}.throttle (n INT); INSERT INTO {ASIDE}.throttle VALUES (1)"));
@@ -322,11 +322,11 @@ impl<'s> Run<'s> {
         self.start_first()
     }
 
-    /// The bystander is live, and no row of a cell has been read.
+    /// Starts the pipeline so that the bystander table is live and no row of a cell has been read.
     pub(super) fn start_with_paused_snapshots(&mut self) -> Result<(), Stop> {
         self.copy_bystander()?;
 
-        // The start waits for the source, and meanwhile accepts the command.
+        // Startup blocks on the connection to the source, and meanwhile accepts the command that pauses snapshots.
         let proxy = Proxy::to_port(self.server.port()).unwrap();
         self.shared.source_port = proxy.port();
         self.configure();

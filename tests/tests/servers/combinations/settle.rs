@@ -16,29 +16,30 @@ use super::run::Run;
 use super::table::DATABASE;
 use crate::torture::chaos::advice::Advice;
 
-/// Each goal includes that a new change of the bystander has reached Doris.
+/// The state to wait for. Every goal also requires that a new change of the bystander table has reached Doris.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Goal {
-    /// Only that.
+    /// No further requirement.
     Started,
-    /// The same after writes, so the pipeline has read them.
+    /// Like `Started`, but used after writes, to show that the pipeline has read them.
     CaughtUp,
     /// The first table of each cell is quarantined.
     Quarantined,
-    /// The first table of each cell waits for its snapshot. Advice is followed to get there.
+    /// The first table of each cell waits for its snapshot. The commands that `status` advises are run to reach this
+    /// state.
     Reading,
-    /// Each target equals its source, or `status` names it.
+    /// Each target equals its source, or `status` reports a problem with it.
     EqualOrNamed,
     /// Each target equals its source, after each advised command has been run once.
     Recovered,
-    /// Each target equals its source, and no advice is needed.
+    /// Each target equals its source, and no recovery command is needed.
     Equal,
 }
 
 /// The progress towards a goal.
 struct Settling {
     goal: Goal,
-    /// The cells that have not reached it, by number, each with what is wrong.
+    /// The cells that have not reached the goal, by number, each with what is wrong.
     pending: BTreeMap<usize, String>,
     /// The expected rows of each target of a cell. The source does not change meanwhile.
     expected: BTreeMap<usize, Vec<Vec<Row>>>,
@@ -58,10 +59,10 @@ impl Run<'_> {
         let mut settling = Settling { goal, pending, expected: BTreeMap::new(), followed: BTreeSet::new() };
         let (mut changed, mut result) = (Instant::now(), Ok(Value::Null));
         let is_over = wait::within(self.patience * 10, || {
-            // Read before the attempt, so that the last one begins after the deadline.
+            // Check the deadline before the attempt, so that the last attempt begins after it.
             let (is_last, before) = (changed.elapsed() > self.patience, settling.pending.clone());
             result = self.advance(&mut settling);
-            // A round of cascades may be scheduled for several seconds later.
+            // A round of cascade repairs may be scheduled for several seconds later.
             let has_round = result.as_ref().is_ok_and(|status| status["cascades"]["pending_seconds"].is_number());
             let has_changed = has_round || settling.pending != before;
             if has_changed {
@@ -143,7 +144,8 @@ impl Run<'_> {
         let targets = cell.targets();
         let read = |target| oracle::expected(&mut self.source, cell, target, self.shared.time_zone);
         let expected = settling.expected.entry(number).or_insert_with(|| targets.iter().map(read).collect());
-        // Damage to a merged table affects all of its shards, and its key is renamed only when all of them can follow.
+        // Damage to a merged table affects all of its shards, and its key is renamed only when all of them can apply
+        // the rename.
         let event = cell.combination.event;
         let affects_all = event.is_in_doris() || matches!(event.name, "rename_key" | "rename_inputs");
         let is_named = |table: String| named.iter().any(|it| it.table == table || affects_all);

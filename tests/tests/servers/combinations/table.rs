@@ -10,7 +10,7 @@ use super::oracle::Leeway;
 
 /// The captured database.
 pub(super) const DATABASE: &str = "src";
-/// Has parents of foreign keys and tables that were renamed away. It is not captured.
+/// An uncaptured database for the parent tables of foreign keys, and for tables renamed out of the captured database.
 pub(super) const ASIDE: &str = "aside";
 
 /// When a row was last written. Each row has it in its column `step`.
@@ -24,7 +24,7 @@ pub(super) enum Step {
     AfterRestart,
 }
 
-/// It must appear nowhere outside the source.
+/// Text in masked values, which must appear nowhere outside the source.
 pub(super) const SECRET: &str = "SECRET";
 
 /// The `uid` of a row that passes every filter and is never changed.
@@ -33,7 +33,7 @@ pub(super) const QUIET_ROW: u32 = 107;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Column {
     pub(super) name: &'static str,
-    /// Its first name, which determines its values.
+    /// The column's original name, which determines its values.
     pub(super) origin: &'static str,
     definition: &'static str,
 }
@@ -68,9 +68,9 @@ pub(super) struct Table {
     pub(super) options: &'static str,
     parent: Option<String>,
     kind: Kind,
-    /// It was dropped, or renamed to another table of the cell.
+    /// Whether the table was dropped, or renamed to another table of the cell.
     pub(super) is_gone: bool,
-    /// Its `phone` is masked throughout, and contains [`SECRET`].
+    /// Whether the column `phone` is masked throughout, and contains [`SECRET`].
     pub(super) has_secrets: bool,
     pub(super) leeway: Leeway,
 }
@@ -107,7 +107,7 @@ impl Table {
         self.columns.iter().find(|column| column.origin == origin).map(|column| column.name)
     }
 
-    /// Its values are those of `origin`. A column with an empty origin is never written.
+    /// Adds a column with the values generated for `origin`. A column with an empty origin is never written.
     pub(super) fn add_column(&mut self, name: &'static str, origin: &'static str) {
         self.columns.push(Column { name, origin, definition: "INT" });
     }
@@ -170,7 +170,7 @@ impl Table {
         };
         let changes = Vec::from_iter(self.columns.iter().filter_map(change)).join(", ");
         if self.kind.has(Feature::Minimal) {
-            // Two sets of columns in one transaction. A change of the key needs a full image.
+            // Update two different sets of columns in one transaction. A change of the key needs a full image.
             let update = format!("UPDATE {self} SET step = {}", step as u32);
             sql += &format!(
                 "SET binlog_row_image = MINIMAL; BEGIN; {update}, seen = NULL WHERE uid = {moved};\n\

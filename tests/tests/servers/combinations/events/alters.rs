@@ -21,7 +21,7 @@ pub(super) const EVENTS: &[Event] = &[
         differs(cell, &["code"]);
         alter(cell, "MODIFY code INT")
     }),
-    // A shard with another key needs another target.
+    // A shard whose key differs from the merged table's needs a different target.
     source("other_key", |cell| alter(cell, "DROP PRIMARY KEY, ADD PRIMARY KEY (uid, id)"))
         .only(|kind| !kind.has(Keyless) && !kind.has(Shard)),
     source("add_key", |cell| alter(cell, "ADD PRIMARY KEY (id)")).only(|kind| kind.has(Keyless)),
@@ -33,7 +33,7 @@ pub(super) const EVENTS: &[Event] = &[
         in_all_shards(cell, |cell| rename(cell, &[("flag", "flag2"), ("phone", "phone2"), ("day", "day2")]))
     })
     .corrected_by(|cell| {
-        // Otherwise the settings follow the renames.
+        // The engine applies renames to the settings automatically, unless their binlog was purged.
         if cell.combination.condition.is_purged() {
             cell.settings.input_suffix = "2";
         }
@@ -84,7 +84,7 @@ fn add(cell: &mut Cell, origin: &'static str, definition: &str) -> String {
 fn rename(cell: &mut Cell, names: &[(&'static str, &'static str)]) -> String {
     for (old, new) in names {
         cell.subject().rename_column(old, new);
-        // A merged table only gets the new name.
+        // A merged table gains a column with the new name; its old column is not renamed.
         if cell.has(Shard) {
             differs(cell, &[new]);
         }

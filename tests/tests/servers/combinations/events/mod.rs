@@ -1,4 +1,5 @@
-//! What can happen to a table. An event also grants the [`Leeway`] that the manual announces for it.
+//! What can happen to a table. An event also sets the [`Leeway`]: the differences from the source that the manual
+//! documents for that event.
 
 mod alters;
 mod operations;
@@ -12,11 +13,11 @@ use super::oracle::Leeway;
 pub(super) struct Event {
     pub(super) name: &'static str,
     pub(super) action: Action,
-    /// The kinds that it can happen to.
+    /// Whether the event applies to a kind of target.
     pub(super) fits: fn(Kind) -> bool,
     /// Changes the tables or the settings that the cell starts with.
     pub(super) prepare: fn(&mut Cell),
-    /// How a person corrects the configuration, if the advice asks for that.
+    /// How an operator corrects the configuration, if `status` advises a change.
     pub(super) correction: Option<fn(&mut Cell)>,
 }
 
@@ -24,7 +25,7 @@ pub(super) struct Event {
 pub(super) enum Action {
     /// Statements at the source.
     Source(fn(&mut Cell) -> String),
-    /// A statement in Doris, for the name of the target.
+    /// A statement to run in Doris, built from the target's name.
     Doris(fn(&str) -> String),
     /// A row is damaged in Doris, and `resync` with these options must repair it.
     Resync(&'static str),
@@ -41,7 +42,7 @@ pub(super) enum Action {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Restart {
     Killed,
-    /// After this command.
+    /// A restart after this `resync` command.
     Resync(&'static str),
     TimeZone(&'static str),
 }
@@ -89,7 +90,7 @@ fn follow_drops(cell: &mut Cell) {
     cell.settings.follows_drops = true;
 }
 
-/// Grants leeway to the cell's first table if it has a history, whose old rows never change.
+/// Allows differences in the cell's first table if it has an append target, whose old rows never change.
 fn in_history(cell: &mut Cell, grant: impl FnOnce(&mut Leeway)) {
     if cell.is_append() {
         grant(&mut cell.subject().leeway);

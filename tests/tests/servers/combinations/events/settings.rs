@@ -43,7 +43,7 @@ pub(super) const EVENTS: &[Event] = &[
         .only(|kind| !kind.has(Minimal)),
     change("set_rename", |cell| {
         cell.settings.renames = true;
-        // A merged table only gets the new name.
+        // A merged table gains a column with the new name; its old column is not renamed.
         if cell.has(Shard) {
             differs(cell, "amount");
         }
@@ -83,7 +83,7 @@ fn differs(cell: &mut Cell, column: &'static str) {
     grant(cell, cell.is_append(), |leeway| leeway.may_differ(column, BeforeEvent));
 }
 
-/// In a history, a filter applies to later rows.
+/// Allows extra and missing old rows in an append target, where a changed filter applies only to later rows.
 fn has_other_rows(cell: &mut Cell) {
     grant(cell, cell.is_append(), |leeway| {
         leeway.may_keep(BeforeEvent);
@@ -114,7 +114,7 @@ pub(super) fn toggle_mask(cell: &mut Cell) {
     toggle(cell, Mask);
 }
 
-/// For a cell whose mask will be removed.
+/// Omits the secret values from a cell whose mask will be removed.
 pub(super) fn without_secrets(cell: &mut Cell) {
     cell.tables.iter_mut().for_each(|table| table.has_secrets = false);
 }

@@ -25,7 +25,7 @@ pub(super) const EVENTS: &[Event] = &[
     source("drop_create_follow", drop_and_create).after(follow_drops),
     source("rename", rename),
     source("swap", swap),
-    // The tools do not support foreign keys.
+    // Online schema change tools do not support foreign keys.
     source("migration", migration).only(|kind| !kind.has(Cascade)),
 ];
 
