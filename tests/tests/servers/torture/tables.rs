@@ -168,7 +168,7 @@ impl Table {
                 let rows: Vec<String> = (0..rng.usize(1..4)).map(|_| values(rng)).collect();
                 format!("INSERT INTO {name} VALUES {} ON DUPLICATE KEY UPDATE n = VALUES(n)", rows.join(", "))
             }
-            // Which spelling stays is up to the server.
+            // The server decides which spelling of the key is kept.
             30..42 => format!("REPLACE INTO {name} VALUES {}", values(rng)),
             42..58 => {
                 format!("UPDATE {name} SET n = {n}, body = {} WHERE {}", (self.make_body)(rng), self.is_key(rng))

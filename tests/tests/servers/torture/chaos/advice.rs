@@ -5,9 +5,9 @@ use serde_json::Value;
 /// A quarantined target, or a refused table.
 pub(crate) struct Advice {
     pub(crate) table: String,
-    /// Empty for a refused table.
+    /// The target's name; empty for a refused table.
     pub(crate) target: String,
-    /// The reason and the way out, as `status` has them.
+    /// The reason and the fix, as `status` reports them.
     pub(crate) text: String,
 }
 
@@ -29,7 +29,7 @@ impl Advice {
         all
     }
 
-    /// Whether `status` promises that the target recovers without a person.
+    /// Whether `status` promises that the target recovers automatically.
     pub(crate) fn is_automatic(&self) -> bool {
         let promises =
             ["rebuilds this target automatically", "also does this automatically", "Wait: the replay continues"];
@@ -41,13 +41,13 @@ impl Advice {
         self.text.contains("set sink.on_bad_value = \"null\" (not for keys and filters), and restart")
     }
 
-    /// The `retry` that it names, without the configuration file.
+    /// The `retry` command in the advice, without its configuration file argument.
     pub(crate) fn retry(&self) -> Option<String> {
         let (_, rest) = self.text.split_once("`millstream retry -c FILE ")?;
         Some(format!("retry {}", rest.split_once('`')?.0))
     }
 
-    /// The first command that it names for a person who corrects rows in the source and changes no setting.
+    /// The first advised command for an operator who corrects rows in the source and changes no setting.
     pub(crate) fn command(&self) -> Option<String> {
         self.retry().filter(|_| !self.needs_setting()).or_else(|| resyncs_in(&self.text).next())
     }
@@ -63,7 +63,7 @@ impl Advice {
     }
 }
 
-/// Each `resync` that a message names, without the configuration file.
+/// Each `resync` command in a message, without its configuration file argument.
 pub(crate) fn resyncs_in(message: &str) -> impl Iterator<Item = String> {
     let rests = message.split("`millstream resync -c FILE ").skip(1);
     rests.filter_map(|rest| Some(format!("resync {}", rest.split_once('`')?.0)))

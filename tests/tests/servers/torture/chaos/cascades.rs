@@ -10,7 +10,7 @@ use super::source::Source;
 use super::table::DATABASE;
 use crate::cascades::workload::{SCHEMA, TABLES, statement};
 
-/// Events may name these, like the other tables. Cascades pass through both.
+/// The foreign key tables that commands and faults may choose. Cascades pass through both.
 pub(super) const VICTIMS: [&str; 2] = ["fk_c", "fk_k"];
 
 pub(super) fn create(source: &mut Source<'_>) {

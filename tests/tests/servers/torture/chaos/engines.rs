@@ -16,7 +16,7 @@ use crate::standby::store::Store;
 const RESTART_DELAY: Duration = Duration::from_millis(500);
 /// Exit codes after which a service manager restarts the process: done, a temporary failure, SIGKILL and SIGTERM.
 const RESTARTED: [i32; 4] = [0, 1, 128 + 9, 128 + 15];
-/// The log has this once a start has succeeded.
+/// The log message that shows a successful start.
 const RUNNING: &str = "loading into Doris";
 
 /// A host with its own state directory.
@@ -34,7 +34,8 @@ pub(super) struct Engines<'r> {
 }
 
 impl<'r> Engines<'r> {
-    /// With a store there are two hosts. [`supervise`](Self::supervise) starts the processes.
+    /// Creates one host, or two if the state is in an object store. [`supervise`](Self::supervise) starts the
+    /// processes.
     pub(super) fn new(name: &'static str, config: &str, store: Option<Store>, trace: &'r Trace) -> Self {
         let host = |_| {
             let (key, secret) = Seaweed::KEYS;
@@ -63,7 +64,8 @@ impl<'r> Engines<'r> {
         self.hosts.iter().position(|host| host.process.as_ref().is_some_and(is_writer)).unwrap_or(0)
     }
 
-    /// Starts the processes that are due. Fails if one has crashed, or has stopped for a reason that needs a person.
+    /// Starts the processes that are due. Fails if one has crashed, or has stopped for a reason that needs manual
+    /// intervention.
     pub(super) fn supervise(&mut self) -> Result<(), Failure> {
         for (number, host) in self.hosts.iter_mut().enumerate() {
             if let Some(exit) = host.process.as_mut().and_then(|process| process.try_wait().unwrap()) {
@@ -91,7 +93,7 @@ impl<'r> Engines<'r> {
     pub(super) fn signal(&mut self, host: usize, signal: &str) {
         if let Some(process) = &mut self.hosts[host].process {
             self.trace.note(format!("SIG{signal} to {} {host}", self.name));
-            // It may have just exited.
+            // The process may have just exited.
             process.signal(signal).ok();
         }
     }
@@ -112,7 +114,8 @@ impl<'r> Engines<'r> {
         for host in 0..self.hosts.len() {
             let file = self.hosts[host].home.path().join("millstream.toml");
             let (config, new) = (fs::read_to_string(&file).unwrap(), file.with_extension("new"));
-            // A command may be reading the file. The copy has its permissions.
+            // Replace the file atomically, because a command may be reading it. Copying it first preserves its
+            // permissions.
             fs::copy(&file, &new).unwrap();
             fs::write(&new, edit(&config)).unwrap();
             fs::rename(new, file).unwrap();
@@ -142,7 +145,7 @@ impl<'r> Engines<'r> {
         Ok(process.finish(Duration::ZERO))
     }
 
-    /// `Null` if there is no answer.
+    /// The output of `status --json`, or `Null` if there is none.
     pub(super) fn status(&mut self) -> Result<Value, Failure> {
         Ok(serde_json::from_str(&self.run("status --json")?.stdout).unwrap_or_default())
     }

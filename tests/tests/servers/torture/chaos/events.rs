@@ -40,7 +40,7 @@ pub(super) const EVENTS: &[Kind<Event>] = &[
     kind("wait", 3, |run, _| run.start(&format!("wait --timeout 20s {}", heartbeat::TABLE))),
 ];
 
-/// The events that can recover a target, and so hide that it needs a person.
+/// The events that can recover a target, and so hide that it needs manual intervention.
 pub(super) const RECOVERIES: [&str; 4] = ["resync", "sweep", "follow_advice", "retry"];
 
 fn a_few_seconds(rng: &mut Rng) -> Duration {
@@ -64,7 +64,8 @@ fn verify(run: &mut Run<'_>, rng: &mut Rng) {
     run.start(&format!("verify --json --show-values {}", options.join(" ")));
 }
 
-/// Restarts all processes with other shape settings for the tables without a history. The oracle's columns keep their text.
+/// Restarts all processes with other shape settings for the tables without a history. The values that the oracle
+/// compares do not change.
 fn reshape(run: &mut Run<'_>, rng: &mut Rng) {
     let section = |table: &str| {
         let settings = ["types = { \"bigint unsigned\" = \"decimal(20,0)\" }", "columns.restarted = \"'yes'\""];
@@ -88,7 +89,8 @@ fn end_engine(run: &mut Run<'_>, signal: &str, rng: &mut Rng) {
     run.engines.delay_restart(host, Duration::from_secs([0, 0, 1, 4][rng.usize(..4)]));
 }
 
-/// Often for longer than the lease, so that the standby takes over from a process that then continues.
+/// Suspends an engine, often for longer than the lease, so that the standby takes over from a process that later
+/// resumes.
 fn freeze_engine(run: &mut Run<'_>, rng: &mut Rng) {
     let host = run.engines.active();
     run.engines.signal(host, "STOP");
@@ -144,7 +146,7 @@ fn sql_fault(run: &mut Run<'_>, rng: &mut Rng) {
     run.rig.sim().set(knob);
 }
 
-/// One of three, as in a rolling upgrade.
+/// Stops one of the three BEs, as in a rolling upgrade.
 fn stop_be(run: &mut Run<'_>, rng: &mut Rng) {
     let be = rng.usize(..3);
     run.rig.sim().stop_be(be);
@@ -160,7 +162,7 @@ fn reject_rows(run: &mut Run<'_>, rng: &mut Rng) {
     run.rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table(&target).lasting(a_few_seconds(rng) * 2));
 }
 
-/// The simulator has one thread, so this stops all of it.
+/// Blocks the simulator's only thread, which freezes the whole cluster.
 fn freeze_doris(run: &mut Run<'_>, rng: &mut Rng) {
     let duration = a_few_seconds(rng);
     run.rig.runtime.spawn(async move { std::thread::sleep(duration) });
@@ -195,7 +197,7 @@ fn layout(run: &mut Run<'_>, rng: &mut Rng) {
     }
 }
 
-/// The statement may fail, because the workload restarts the source.
+/// Runs a statement on the source. It may fail, because the workload restarts the source.
 fn try_at_source(run: &Run<'_>, statement: &str) -> Vec<Vec<String>> {
     run.server
         .try_sql(statement)
@@ -207,7 +209,7 @@ fn throttle(run: &mut Run<'_>, rng: &mut Rng) {
     try_at_source(run, &format!("UPDATE {ASIDE}.throttle SET busy_until = NOW(3) + INTERVAL {} SECOND", rng.u8(2..6)));
 }
 
-/// The files get the new passwords a few seconds after the servers.
+/// Changes the passwords on the servers, and a few seconds later in the password files.
 fn rotate_passwords(run: &mut Run<'_>, rng: &mut Rng) {
     run.passwords.rotate(run.server, &run.rig);
     run.proxy.cut_now();
@@ -219,7 +221,8 @@ fn purge(run: &mut Run<'_>, rng: &mut Rng) {
     if run.settings.get("on_purged") != "rebuild" {
         return;
     }
-    // `keep_deleted` cannot mark what it has not seen. A history must still be complete, or named by `status`.
+    // `keep_deleted` cannot mark rows whose deletes were purged. A history must still be complete, unless `status`
+    // reports it.
     run.resynced.extend(run.victims.iter().filter(|(_, has_history)| !has_history).map(|(table, _)| table.clone()));
     run.proxy.refuse();
     run.proxy.cut_now();

@@ -1,4 +1,5 @@
-//! A table that only gets inserts, whose times are known. It shows whether `wait` or `ms_freshness` promises a row too early.
+//! An insert-only table with known commit times. It detects whether `wait` or `ms_freshness` reports a row as delivered
+//! too early.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -13,7 +14,7 @@ pub(super) const TABLE: &str = "s.heartbeat";
 const PAUSE: Duration = Duration::from_millis(300);
 
 pub(super) struct Heartbeat {
-    /// The name and the mode of each.
+    /// The name and the mode of each target.
     targets: Vec<(String, &'static str)>,
     /// The ID of each acknowledged row, and the source's UTC time after its commit.
     rows: Vec<(u32, String)>,
@@ -44,7 +45,8 @@ impl Heartbeat {
         }
     }
 
-    /// This may fail, because the workload restarts the source. The rows are wide enough for a resync to use bulk loads.
+    /// Inserts a row. This may fail, because the workload restarts the source. The rows are wide enough for a resync to
+    /// use bulk loads.
     pub(super) fn insert(&mut self, server: &Server) {
         (self.last_id, self.next_step) = (self.last_id + 1, Instant::now() + PAUSE);
         let sql = format!("INSERT INTO {TABLE} VALUES ({}, REPEAT('h', 1200)); SELECT UTC_TIMESTAMP(6)", self.last_id);
@@ -55,7 +57,7 @@ impl Heartbeat {
         self.rows.len()
     }
 
-    /// Finds the first of the first `count` rows that a target lacks.
+    /// Finds the earliest row that a target lacks, among the first `count` rows.
     fn missing(&self, doris: &DorisSim, target: &str, count: usize) -> Option<&(u32, String)> {
         let ids = doris.sql(&format!("SELECT id FROM {target}")).unwrap_or_default();
         let ids = BTreeSet::from_iter(ids.into_iter().flatten().flatten());
@@ -70,7 +72,8 @@ impl Heartbeat {
         })
     }
 
-    /// Returns whether `ms_freshness` promises any row.
+    /// Checks that the targets have every row that `ms_freshness` reports as delivered. Returns whether there is any
+    /// such row.
     pub(super) fn check_freshness(&self, doris: &DorisSim) -> Result<bool, Failure> {
         let mut promises_rows = false;
         for (target, _) in &self.targets {
@@ -81,7 +84,7 @@ impl Heartbeat {
             let until = promised();
             let count = self.rows.partition_point(|(_, time)| *time < until);
             promises_rows |= count > 0;
-            // The time is reset before a table is emptied, so read it again after the rows.
+            // The time in `ms_freshness` is reset before a table is emptied, so read it again after the rows.
             if let Some(row) = self.missing(doris, target, count).filter(|(_, time)| *time < promised()) {
                 return Err(format!("ms_freshness says that {target} is complete until {until}, but it lacks {row:?}"));
             }

@@ -1,12 +1,13 @@
 //! A black-box random test of all features together.
 //!
-//! A run has several rounds. In each, one thread writes to the source and changes its schemas ([`workload`]), while another injects
-//! faults and runs commands against the real binary ([`events`]). Then everything comes to rest, the advice of `status` is followed,
-//! and every target must equal the source ([`rest`]). The [`oracle`] reads both sides itself and shares no code with the engine.
-//! A second pipeline, the [`neighbor`], writes to the same merged tables. The [`heartbeat`] checks `wait` and `ms_freshness`.
+//! A run has several rounds. In each, one thread writes to the source and changes its schemas ([`workload`]), while
+//! another injects faults and runs commands against the real binary ([`events`]). Then writes and faults stop, the
+//! commands that `status` advises are run, and every target must equal the source ([`rest`]). The [`oracle`] reads both
+//! sides itself and shares no code with the engine. A second pipeline, the [`neighbor`], writes to the same merged
+//! tables. The [`heartbeat`] checks `wait` and `ms_freshness`.
 //!
-//! `CHAOS_SET=config=init` uses the settings that `init` writes. Nobody then recovers a target during a round, and the run fails if an
-//! upsert target needs a person.
+//! `CHAOS_SET=config=init` uses the settings that `init` writes. Nobody then recovers a target during a round, and the
+//! run fails if an upsert target needs manual intervention.
 //!
 //! To add a feature, add a row to one of these tables:
 //!
@@ -54,7 +55,7 @@ use millstream_tests::engine;
 /// What the engine did wrong.
 type Failure = String;
 
-/// It chooses the default delivery, format and schema policy, and leads to bulk loads, quarantines and rebuilds.
+/// This seed chooses the default delivery, format and schema policy, and leads to bulk loads, quarantines and rebuilds.
 const CI_SEED: u64 = 11;
 
 fn number(name: &str) -> Option<u64> {
@@ -70,7 +71,7 @@ fn patience() -> Duration {
     Duration::from_secs(number("CHAOS_PATIENCE").unwrap_or(300))
 }
 
-/// One kind of thing that can happen.
+/// One kind of write, schema change, command or fault.
 struct Kind<F> {
     name: &'static str,
     weight: u32,

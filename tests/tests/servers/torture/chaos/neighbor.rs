@@ -22,13 +22,13 @@ pub(super) struct Neighbor<'r> {
     trace: &'r Trace,
     rng: Rng,
     has_history: bool,
-    /// Its IDs overlap with those of the other shards.
+    /// The last row ID used. The IDs overlap with those of the other shards.
     last_id: u32,
     next_step: Instant,
 }
 
 impl<'r> Neighbor<'r> {
-    /// `config` is that of the first pipeline, for a state in a file.
+    /// `config` is the first pipeline's configuration, with its state in a file.
     pub(super) fn new(server: &'r Server, config: &str, seed: u64, trace: &'r Trace) -> Self {
         server.sql("CREATE DATABASE neighbor; CREATE TABLE neighbor.t (id INT PRIMARY KEY)");
         let has_history = config.contains(&format!("log_{DATABASE}.merged"));
@@ -46,7 +46,7 @@ impl<'r> Neighbor<'r> {
         Self { engines, server, trace, rng, has_history, last_id: 0, next_step: Instant::now() }
     }
 
-    /// Does the next random thing, if it is due.
+    /// Runs the next random action, if one is due.
     pub(super) fn step(&mut self) {
         if Instant::now() < self.next_step {
             return;
@@ -65,7 +65,7 @@ impl<'r> Neighbor<'r> {
         }
     }
 
-    /// The statement may fail, because the workload restarts the source.
+    /// Runs a statement on the source. It may fail, because the workload restarts the source.
     fn write(&self, statement: &str) {
         match self.server.try_sql(statement) {
             Ok(_) => self.trace.count("writes of the neighbor", 1),
@@ -73,7 +73,7 @@ impl<'r> Neighbor<'r> {
         }
     }
 
-    /// What is wrong with its shards. Follows the advice of its `status` if there is any.
+    /// How this pipeline's shards differ from their source. Also runs any command that its `status` advises.
     pub(super) fn differences(&mut self, doris: &DorisSim) -> Result<Vec<String>, Failure> {
         let ids = |database: &str| -> Vec<String> {
             let rows = doris.sql(&format!("SELECT id FROM {database}_{DATABASE}.merged WHERE _ms_shard = 'neighbor'"));

@@ -16,11 +16,11 @@ use super::table::{Change, Column, Table, Target};
 type Row = BTreeMap<String, String>;
 
 fn number(row: &Row, column: &str) -> u64 {
-    // A damaged value then matches nothing.
+    // A damaged value gets a fallback that matches no source row.
     row[column].parse().unwrap_or(u64::MAX)
 }
 
-/// One form for a value, however the source and Doris print it.
+/// Normalizes a value that the source and Doris may print differently.
 fn normalize(ty: &str, text: String) -> String {
     match ty {
         "LONGTEXT" if text.len() > 40 => {
@@ -73,7 +73,7 @@ fn read_target(doris: &DorisSim, table: &Table, target: &Target) -> Result<Vec<R
     let list: Vec<String> = columns.iter().map(|column| format!("`{}`", column.name)).collect();
     let live = target.rows_where(if target.keeps_deleted { "_ms_deleted_at IS NULL" } else { "uid IS NOT NULL" });
     let rows = doris.sql(&format!("SELECT {} FROM {} WHERE {live}", list.join(", "), target.name))?;
-    // As the `mysql` program prints it. No generated value is this text.
+    // Represent NULL as the `mysql` program prints it. No generated value is this text.
     let text = |value: Option<String>| value.unwrap_or_else(|| "NULL".to_owned());
     Ok(rows.into_iter().map(|values| named(&columns, values.into_iter().map(text))).collect())
 }
@@ -115,7 +115,8 @@ fn unrecorded(doris: &DorisSim, table: &Table, target: &Target, rows: &[Row]) ->
         .collect()
 }
 
-/// Returns whether an automatic rebuild has moved marked rows to a dated table, or has marked rows whose deletes it could not decode.
+/// Returns whether an automatic rebuild has moved rows marked as deleted to a table with a dated name, or has marked
+/// rows whose deletes it could not decode.
 pub(super) fn note_rebuilds(doris: &DorisSim, table: &mut Table) -> bool {
     let names =
         table.targets.iter().filter(|target| target.keeps_deleted).filter_map(|target| target.name.split_once('.'));
@@ -125,7 +126,8 @@ pub(super) fn note_rebuilds(doris: &DorisSim, table: &mut Table) -> bool {
     std::mem::replace(&mut table.dated_tables, count) != count || table.round.had_unlogged_change
 }
 
-/// With `keep_deleted`, a delete must have left a marked row if and only if its condition holds, unless the key was used again.
+/// With `keep_deleted`, a delete must have left a row marked as deleted if and only if the setting's condition holds,
+/// unless the key was used again.
 fn marks(doris: &DorisSim, table: &Table, target: &Target) -> Vec<String> {
     if !target.keeps_deleted {
         return Vec::new();

@@ -27,13 +27,14 @@ impl Passwords {
         format!("{account}:password@{}", self.rotations)
     }
 
-    /// Logins are denied from now until [`write_files`](Self::write_files). Returns whether both servers have confirmed it.
+    /// Changes the passwords on the servers, so logins are denied until [`write_files`](Self::write_files). Returns
+    /// whether both servers have confirmed the change.
     pub(crate) fn rotate(&mut self, server: &Server, rig: &Rig) -> bool {
         self.rotations += 1;
         self.set_on_servers(server, rig)
     }
 
-    /// Returns whether both servers have confirmed it.
+    /// Sets the current passwords on the source and on Doris. Returns whether both have confirmed the change.
     pub(crate) fn set_on_servers(&self, server: &Server, rig: &Rig) -> bool {
         let source = server.try_sql(&format!("ALTER USER repl@'%' IDENTIFIED BY '{}'", self.of("source")));
         let sink = rig.sim().sql(&format!("SET PASSWORD FOR '{}' = PASSWORD('{}')", rig.cluster.user, self.of("sink")));

@@ -13,14 +13,14 @@ use super::{Failure, oracle, patience, verify};
 
 const POLL: Duration = Duration::from_millis(400);
 
-/// Repeats `attempt` until it returns `None`. What it returns otherwise is the failure, should it last.
+/// Repeats `attempt` until it returns `None`. After the timeout, returns its last failure.
 pub(super) fn eventually(
     run: &mut Run<'_>,
     mut attempt: impl FnMut(&mut Run<'_>) -> Result<Option<Failure>, Failure>,
 ) -> Result<(), Failure> {
     let began = Instant::now();
     loop {
-        // Read before the attempt, so that the last one begins after the deadline.
+        // Check the deadline before the attempt, so that the last attempt begins after it.
         let is_last = began.elapsed() > patience();
         match attempt(run)? {
             None => return Ok(()),
@@ -59,10 +59,10 @@ fn wait_succeeds(run: &mut Run<'_>) -> Result<(), Failure> {
     run.heartbeat.check_wait(run.rig.sim(), run.heartbeat.acknowledged())
 }
 
-/// What a person has done during one rest.
+/// The manual interventions after one round.
 #[derive(Default)]
 struct Followed {
-    /// Each command. A `retry` may be repeated for another cause, so it is listed with its cause.
+    /// The commands that were run. A `retry` may be repeated for another cause, so it is listed with its cause.
     commands: BTreeSet<(String, Option<String>)>,
     /// The targets and causes that have been counted.
     counted: BTreeSet<[String; 3]>,
@@ -102,7 +102,7 @@ pub(super) fn settle(run: &mut Run<'_>, tables: &mut [Table]) -> Result<(), Fail
             .then(|| format!("wrong data, and `status` names no problem:\n{}\n{status}", wrong.join("\n"))))
     })?;
     if followed.has_changed_setting {
-        // The next round gets its quarantines too.
+        // Restore the setting, so that bad values cause quarantines in the next round too.
         run.engines.restart_with_sink_key("on_bad_value", "\"fail\"");
     }
     Ok(())
@@ -117,7 +117,8 @@ fn is_caught_up(run: &Run<'_>, status: &Value) -> bool {
         && status["tables"].as_array().is_some_and(|tables| tables.iter().all(is_settled))
 }
 
-/// Runs the advised commands that were not accepted before. Returns the failure in case the targets stay named.
+/// Runs the advised commands that were not accepted before. Returns the failure to report if `status` keeps listing the
+/// targets.
 fn follow(run: &mut Run<'_>, named: &[Advice], followed: &mut Followed) -> Result<Failure, Failure> {
     let mut failure = String::new();
     for advice in named.iter().filter(|advice| !advice.is_automatic()) {
@@ -125,7 +126,7 @@ fn follow(run: &mut Run<'_>, named: &[Advice], followed: &mut Followed) -> Resul
             run.trace.intervention(advice);
         }
     }
-    // A command for a history would also recover the other targets of its table.
+    // Wait for automatic recoveries first: a command for an append target would also recover its table's other targets.
     let waits = run.settings.is_init() && named.iter().any(Advice::is_automatic);
     for advice in named.iter().filter(|advice| !waits || advice.is_automatic()) {
         if advice.is_automatic() {

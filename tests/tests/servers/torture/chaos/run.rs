@@ -36,14 +36,14 @@ pub(super) struct Run<'r> {
     pub(super) passwords: Passwords,
     pub(super) settings: &'r Settings,
     pub(super) rig: Rig,
-    /// Between the engines and the source.
+    /// The proxy between the engines and the source.
     pub(super) proxy: Proxy,
     pub(super) server: &'r Server,
     pub(super) trace: &'r Trace,
-    /// The tables that events may name, and whether each has a history.
+    /// The tables that commands and faults may choose, and whether each has an append target.
     pub(super) victims: Vec<(String, bool)>,
     timers: Vec<Timer>,
-    /// Each with the number of heartbeats before its start.
+    /// The running commands, each with the number of heartbeat rows written before it started.
     commands: Vec<(String, usize, Engine)>,
     /// The tables that a `resync` has named since the last check.
     pub(super) resynced: BTreeSet<String>,
@@ -78,7 +78,8 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
         (1..=rounds).try_for_each(|round| {
             trace.note(format!("ROUND {round}"));
             if round % 2 == 0 {
-                // Every table is live now, and at this rate the sweep lasts through the round's schema changes and faults.
+                // Every table is live now, and at this rate the verification lasts through the round's schema changes
+                // and faults.
                 run.start("verify --json --show-values --rows-per-second 150");
             }
             if round % 3 == 0 {
@@ -235,7 +236,7 @@ impl<'r> Run<'r> {
         self.commands.iter().any(|(command, ..)| command.starts_with(name))
     }
 
-    /// Keeps engines, timers and commands going for so long.
+    /// Supervises the engines, timers and commands for `duration`.
     pub(super) fn wait(&mut self, duration: Duration) -> Result<(), Failure> {
         self.heartbeat.check_freshness(self.rig.sim())?;
         let end = Instant::now() + duration;

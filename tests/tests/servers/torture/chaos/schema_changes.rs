@@ -128,7 +128,7 @@ fn retype_key(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     }
 }
 
-/// Only the rows that follow it show this change.
+/// Adds a column without logging the ALTER, so only later row events reveal it.
 fn unlogged_alter(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     if table.columns.len() >= MOST_COLUMNS {
         return;
@@ -154,7 +154,7 @@ fn online_migration(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     source.run(&format!("CREATE TABLE {copy} LIKE {table}"));
     source.run(&format!("ALTER TABLE {copy} ADD {} {}", column.name, column.ty));
     source.run(&format!("INSERT IGNORE INTO {copy} ({names}) SELECT {names} FROM {table}"));
-    // A copy with other values: nothing in the binlog of the table says so.
+    // Sometimes change values in the copy. The binlog has no row events of the original table for this.
     let (at, _) = two_columns(table, rng);
     if rng.bool() && source.attempt(&format!("UPDATE {copy} SET {} = DEFAULT", table.columns[at].name)) {
         (table.columns[at].since, table.round.had_unlogged_change) = (table.tick(), true);
@@ -195,7 +195,7 @@ fn recreate(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     create(table, source, rng);
 }
 
-/// Changes the rows of the table's next generation where the engine does not see it.
+/// Changes the rows of the table's next generation while it is in the uncaptured database.
 fn edit_aside(table: &mut Table, source: &mut Source<'_>) {
     let huge = table.huge.take().unwrap_or(0);
     source.run(&format!("DELETE FROM {ASIDE}.next WHERE uid % 5 = 0 OR uid = {huge}"));

@@ -29,24 +29,26 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     ("load", &["64MiB", "64KiB"]),
     ("chunk", &["15", "50"]),
     ("rate", &["100", "400", "0"]),
-    // Of the source and of `sink.time_zone`.
+    // The time zone of the source, and the value of `sink.time_zone`.
     ("zone", &["+00:00", "+08:00", "-03:30"]),
     ("compression", &["none", "lz4", "gzip"]),
     ("threads", &["1", "2", "8"]),
     // Bulk loads start after a quarter of this size.
     ("bulk", &["0", "64KiB", "64KiB"]),
-    // `null`: `sink.on_bad_value`. Otherwise a person answers the quarantine with a `resync`, or with that `setting`.
+    // `null` sets `sink.on_bad_value` from the start. Otherwise an operator ends each quarantine with a `resync`, or by
+    // changing that `setting`.
     ("bad_values", &["resync", "null", "setting"]),
     ("retry", &["1s", "1s", "1s", "0s"]),
     ("max_delay", &["1s", "60s"]),
     ("password", &["file", "command"]),
     // Binlogs are purged only with `rebuild`.
     ("on_purged", &["stop", "stop", "rebuild"]),
-    // Or `init`.
+    // `CHAOS_SET` can choose `init` instead.
     ("config", &["random"]),
 ];
 
-/// The choices of `config=init`. Only `retry` is not what `init` gives, so that a run does not wait for minutes.
+/// The settings for `config=init`. Only `retry` differs from what `init` writes, so that a run does not wait for
+/// minutes.
 const INIT: [(&str, &str); 5] =
     [("state", "file"), ("bad_values", "null"), ("password", "file"), ("on_purged", "stop"), ("retry", "1s")];
 /// The keys that `init` leaves at their defaults.

@@ -50,7 +50,7 @@ impl<'r> Source<'r> {
         }
     }
 
-    /// The same for a statement that must succeed.
+    /// Like `attempt`, for a statement that must succeed.
     pub(super) fn run(&mut self, statement: &str) {
         assert!(self.attempt(statement), "the source rejects {statement}\n{}", self.trace.excerpt());
     }

@@ -16,7 +16,7 @@ use super::settings::Settings;
 use super::values::{any_type, hex, text_literal};
 
 pub(super) const DATABASE: &str = "s";
-/// A huge row has 1 MB in each of these, which is the most that the simulator stores in one value.
+/// A huge row has 1 MB in each of these columns, which is the most that the simulator stores in one value.
 pub(super) const BIG: [&str; 5] = ["big0", "big1", "big2", "big3", "big4"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,13 +34,13 @@ pub(super) struct Target {
     /// The table's name in `_ms_shard`, if the target is a merged table.
     pub(super) shard: Option<&'static str>,
 
-    /// It is partitioned by a date that most updates change.
+    /// Whether the target is partitioned by a date that most updates change.
     pub(super) is_partitioned: bool,
-    /// It has a longer flush interval than the others.
+    /// Whether the target has a longer flush interval than the others.
     pub(super) is_slow: bool,
-    /// It has the settings [`SHAPE`].
+    /// Whether the target has the settings [`SHAPE`].
     pub(super) is_shaped: bool,
-    /// It has the setting [`KEEP_DELETED`].
+    /// Whether the target has the setting [`KEEP_DELETED`].
     pub(super) keeps_deleted: bool,
 }
 
@@ -52,12 +52,12 @@ pub(super) const SHAPE: &str = "filter = \"ver MOD 3 <> 1\"\nrename = { big1 = \
 pub(super) const KEEP_DELETED: &str = "keep_deleted = \"ver <> 1\"\n";
 
 impl Target {
-    /// The condition for the source table's rows in it that also meet `condition`.
+    /// Restricts `condition` to this shard's rows, if the target is a merged table.
     pub(super) fn rows_where(&self, condition: &str) -> String {
         self.shard.map_or_else(|| condition.to_owned(), |shard| format!("_ms_shard = '{shard}' AND {condition}"))
     }
 
-    /// Whether it has this version of a row.
+    /// Whether this version of a row passes the target's filter.
     pub(super) const fn has(&self, ver: u64) -> bool {
         !self.is_shaped || ver % 3 != 1
     }
@@ -67,14 +67,15 @@ impl Target {
 pub(super) struct Column {
     pub(super) name: String,
     pub(super) ty: &'static str,
-    /// The clock at its last schema change. A history has its values only in rows that were written later.
+    /// The table's clock at the column's last schema change. A history has the column's current values only in rows
+    /// written later.
     pub(super) since: u64,
 }
 
 #[derive(Clone, Copy)]
 pub(super) struct Row {
     pub(super) ver: u64,
-    /// Determines its key. Rows reuse the slots of deleted ones.
+    /// The number from which the row's key is derived. New rows reuse the slots of deleted ones.
     pub(super) slot: u16,
 }
 
@@ -86,7 +87,7 @@ pub(super) struct Change {
     pub(super) is_delete: bool,
 }
 
-/// What happened to a table since the last rest.
+/// What has happened to a table in the current round.
 #[derive(Default)]
 pub(super) struct Round {
     pub(super) changes: Vec<Change>,
@@ -100,13 +101,13 @@ pub(super) struct Table {
     pub(super) name: &'static str,
     pub(super) key: Key,
     pub(super) targets: Vec<Target>,
-    /// It gets ordinary writes only. What happens to other tables must not affect it.
+    /// Whether the table gets ordinary writes only. What happens to other tables must not affect it.
     pub(super) is_bystander: bool,
     pub(super) exists: bool,
     pub(super) key_columns: Vec<Column>,
     /// The columns that schema changes work on.
     pub(super) columns: Vec<Column>,
-    /// By `uid`.
+    /// The current rows, by `uid`.
     pub(super) rows: BTreeMap<u64, Row>,
     /// The `uid` of the row that has huge values, until its next write.
     pub(super) huge: Option<u64>,
@@ -115,14 +116,14 @@ pub(super) struct Table {
     pub(super) vacated: BTreeMap<u16, (u64, u64)>,
     /// The `uid` and `ver` of each row that was written with a date that Doris cannot store.
     pub(super) bad_dates: Vec<(u64, u64)>,
-    /// How many dated tables its `keep_deleted` targets had at the last check.
+    /// How many old tables with dated names the `keep_deleted` targets had at the last check.
     pub(super) dated_tables: usize,
     pub(super) generation: u64,
     clock: u64,
     pub(super) round: Round,
-    /// The changes that its history must have.
+    /// The changes that the table's history must have.
     pub(super) expected: Vec<Change>,
-    /// Its key changed during a snapshot, which then repeats rows in the history.
+    /// Whether the table's key changed during a snapshot, which then repeats rows in the history.
     pub(super) may_repeat_rows: bool,
 }
 
@@ -132,7 +133,7 @@ pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
         is_history: database == "log",
         shard: None,
 
-        // Partial row images cannot move a row.
+        // Partial row images cannot move a row to another partition.
         is_partitioned: settings.get("image") == "FULL"
             && ["by_pair", "by_text", "parts_kept"].contains(&table)
             && database == "up",
@@ -250,13 +251,13 @@ impl Table {
         self.key_columns.iter().map(|column| column.name.clone()).zip(values).collect()
     }
 
-    /// A resync may have emptied its history.
+    /// Discards the expected changes, because a resync may have truncated the table's history.
     pub(super) fn forget_history(&mut self) {
         self.expected.clear();
         self.round.had_snapshot = true;
     }
 
-    /// Moves what is certain of the round's changes to what the history must have.
+    /// Adds the round's changes to those that the history must have, unless a snapshot may have absorbed them.
     pub(super) fn expect_round(&mut self) {
         let changes = std::mem::take(&mut self.round.changes);
         if self.round.had_snapshot {

@@ -74,7 +74,7 @@ impl Trace {
         format!("{}\n  a person was needed {total} time(s){}", counts.join(", "), reasons.concat())
     }
 
-    /// The end of each file, and where all of it is.
+    /// The end of each log file, and the location of the complete files.
     pub(super) fn excerpt(&self) -> String {
         let mut text = format!("the complete logs are in {}", self.dir.display());
         for path in fs::read_dir(&self.dir).unwrap().map(|entry| entry.unwrap().path()) {

@@ -32,7 +32,8 @@ pub(super) fn any_type(is_shard: bool, rng: &mut Rng) -> &'static str {
     rng.choice(if is_shard { SHARD_TYPES } else { TYPES }).unwrap()
 }
 
-/// A wider, a narrower or an unrelated type. Between them they need no change in Doris, an ALTER, a refill and a rebuild.
+/// A wider, a narrower or an unrelated type. Together these cover every outcome in Doris: no change, an ALTER, a refill
+/// and a rebuild.
 pub(super) fn other_type(ty: &'static str, rng: &mut Rng) -> &'static str {
     let others: &[&str] = match ty {
         "SMALLINT" => &["INT", "BIGINT", "VARCHAR(20)"],

@@ -13,7 +13,7 @@ use super::{Failure, oracle};
 const EQUAL: i32 = 0;
 const DIFFERENT: i32 = 3;
 
-/// The oracle has just found all targets equal.
+/// Tests `verify`. Call this right after the oracle has found all targets equal.
 pub(super) fn check(run: &mut Run<'_>, tables: &mut [Table], rng: &mut Rng) -> Result<(), Failure> {
     eventually(run, |run| Ok(run.is_running("verify").then(|| "`verify` does not end at rest".to_owned())))?;
     no_alarm_during_workload(run, tables)?;
@@ -36,7 +36,8 @@ fn not_equal(output: &Output) -> String {
 }
 
 fn no_alarm_during_workload(run: &mut Run<'_>, tables: &[Table]) -> Result<(), Failure> {
-    // Such a table does differ, until its next row or the comparison after a migration shows the engine that it has changed.
+    // A table with an unlogged change really differs, until the engine detects the change from the next row event or
+    // from the comparison after a migration.
     let is_excused =
         |name: &Value| tables.iter().any(|table| table.round.had_unlogged_change && *name == table.to_string());
     for output in std::mem::take(&mut run.verifications) {
@@ -60,7 +61,7 @@ fn no_alarm_during_workload(run: &mut Run<'_>, tables: &[Table]) -> Result<(), F
 fn verdict(run: &mut Run<'_>, arguments: &str) -> Result<(Output, bool), Failure> {
     let (mut last, mut tries) = (None, 0);
     eventually(run, |run| {
-        // A continuous verification, or one whose command has ended with an earlier engine.
+        // Stop any running verification: a continuous one, or one whose command exited with an earlier engine.
         run.engines.run("verify --stop")?;
         let output = last.insert(run.engines.run(&format!("verify --json --show-values {arguments}"))?);
         tries += 1;

@@ -14,10 +14,10 @@ use super::{Mix, list};
 const TRANSACTIONS: u32 = 200;
 const PAUSE: Duration = Duration::from_millis(45);
 
-/// All tables exist at the end.
+/// Runs one round of writes and schema changes. All tables exist at the end.
 pub(super) fn round(tables: &mut [Table], source: &mut Source<'_>, settings: &Settings, rng: &mut Rng) {
     let image = settings.get("image");
-    // In strict mode, the source cannot copy a table with such a date.
+    // In strict mode, the source cannot copy a table with an invalid date.
     tables.iter_mut().for_each(|table| writes::correct_date(table, source, &mut rng.fork()));
     let (writes, schema_changes) = (Mix::new(WRITES, rng), Mix::new(SCHEMA_CHANGES, rng));
     let may_restart = !list("CHAOS_WITHOUT").iter().any(|name| name == "restart_source");

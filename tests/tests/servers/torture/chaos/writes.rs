@@ -42,7 +42,7 @@ pub(super) fn finish(
     if let Some((name, _)) = setting.and_then(|setting| setting.split_once('=')) {
         sql = format!("SET {}; {sql}; SET {name} = DEFAULT", setting.unwrap());
     }
-    // A deadlock with the engine, or a lock that a frozen engine holds.
+    // This may fail on a deadlock with the engine, or on a lock that a suspended engine holds.
     let result = source.try_sql(&sql).map_err(|error| source.trace.note(format!("write failed: {error:.300}")));
     let committed = commit && result.is_ok();
     for Transaction { table, before, changes, .. } in parts {
@@ -98,7 +98,7 @@ impl<'t> Transaction<'t> {
         // A snapshot of such rows is large enough for bulk loads.
         values.push((BIG[2].to_owned(), "REPEAT('w', 400)".to_owned()));
         for column in &self.table.columns {
-            // The others get their defaults.
+            // Omit some columns, so that they get their defaults.
             if rng.u8(..5) > 0 {
                 values.push((column.name.clone(), literal(column.ty, rng)));
             }
@@ -160,7 +160,7 @@ pub(super) fn insert_rows(table: &mut Table, source: &mut Source<'_>, rows: usiz
     insist(table, source, |transaction| (0..rows).for_each(|_| transaction.insert(rng)));
 }
 
-/// A row of 5 MB, which passes through a file in the engine.
+/// Writes a row of 5 MB, which the engine spills to a file.
 fn huge_row(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     let Some(uid) = rng.choice(table.rows.keys().copied()).filter(|_| table.huge.is_none()) else { return };
     let value = |name: &str| {
