@@ -68,7 +68,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// `event` is the largest event of the log, or row of a snapshot, in bytes.
+    /// `event` is the size of the largest binlog event or snapshot row, in bytes.
     fn new(database: &'static str, event: u64) -> Option<Self> {
         let server = server().filter(|_| millstream_tests::paths::has_proc())?;
         server.sql(&format!("CREATE DATABASE {database}"));
@@ -270,7 +270,7 @@ fn rows_of_many_large_columns_arrive_and_a_value_too_long_is_named() {
     bed.run("a snapshot of 8 rows");
     bed.server.sql(&insert(8, 16));
     bed.run("8 rows in the stream");
-    // Both images are in the event.
+    // An UPDATE event contains both the before image and the after image.
     bed.limit(2 * row);
     bed.server.sql(
         "UPDATE big_row.t SET v = REVERSE(v), c1 = REVERSE(c1) WHERE id % 4 = 0; DELETE FROM big_row.t WHERE id = 3",

@@ -114,7 +114,7 @@ fn upsert_target_converges_after_restoring_an_old_state() {
     p.sql("UPDATE t SET n = 30 WHERE id = 1; INSERT INTO t VALUES (3, 33)");
     p.run();
     p.assert_right();
-    // The state that was in use meanwhile is the old one now.
+    // Restore the same old copy a second time.
     p.put_back(&old);
     p.sql("UPDATE t SET n = 31 WHERE id = 1");
     p.run();
@@ -256,7 +256,7 @@ fn two_engines(database: &'static str, mode: &'static str, set: impl FnOnce(&mut
     }
     running.sigterm().unwrap();
     let output = running.finish(PATIENCE);
-    // The last one that tried to take over may have found only then that its copy was old.
+    // The last engine that tried to take over may have stopped this one before detecting that its own copy was old.
     assert!(output.exit.success() || output.stderr.contains("taken this pipeline over"), "{}", output.stderr);
     let last = homes[0].finish(Some(&p.config()), &["run", "--until", "current"], PATIENCE);
     assert!(last.exit.success(), "{}", last.stderr);
@@ -281,8 +281,8 @@ fn one_of_two_engines_continues_with_an_atomic_database() {
     });
 }
 
-/// An account that cannot create or alter tables writes no ownership marks. Such pipelines must keep working, and
-/// detect old copies from the rows.
+/// An account that cannot create or alter tables cannot record its ownership in a marker table. Such pipelines must
+/// keep working, and detect old copies from the rows.
 #[test]
 fn old_state_is_detected_from_rows_without_marks() {
     for (database, mode) in [("copy_up_poor", "upsert"), ("copy_log_poor", "append")] {

@@ -30,7 +30,8 @@ fn status(rig: &Rig) -> String {
     rig.home.finish(Some(&rig.config()), &["status", "--json"], PATIENCE).stdout
 }
 
-/// A database name beyond ASCII, more than 8 KB of column names, and the FLOAT whose shortest text is rounded twice.
+/// Tests a non-ASCII database name, more than 8 KB of column names, and a FLOAT whose shortest text is subject to
+/// double rounding.
 #[test]
 fn unusual_names_and_floats_arrive() {
     let Some(server) = server::shared() else { return };

@@ -57,7 +57,7 @@ fn a_misspelled_exclude_rule_stops_the_start_but_a_dropped_table_does_not() {
     let dropped = "table: no captured table matches \"fh_rule.customers\"";
     expect(&command(&rig, &["check"]), 0, &["in use", dropped]);
     engine.kill9().unwrap();
-    // A full resync makes the state forget the table itself.
+    // A full resync removes the dropped table from the state.
     rig.begin_anew();
     for _ in 0..2 {
         expect(&rig.run(), 0, &[dropped]);

@@ -42,7 +42,7 @@ fn program(folder: &Path, name: &str, text: &str) {
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-/// An engine that ends with the test.
+/// An engine process that is killed when the test ends.
 struct Running(Child);
 
 impl Drop for Running {

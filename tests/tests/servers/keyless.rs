@@ -372,7 +372,7 @@ fn filtered_scan_continues_when_one_target_is_quarantined() {
     assert_eq!(there, here);
 }
 
-/// All tables of the database show each epoch at one moment.
+/// In an atomic database, an epoch becomes visible in all tables at the same moment.
 #[test]
 fn full_scan_works_in_an_atomic_database() {
     let Some(server) = server::shared() else { return };

@@ -32,7 +32,8 @@ fn steady_traffic_arrives_exactly_once_through_a_lost_connection_and_a_kill() {
     rig.assert_exact(&server.endpoint(), "live_steady", &["t"]);
 }
 
-/// Copies a table and some changes with loads that are cut and repeated. Returns the compressions of the loads by format.
+/// Replicates a table and some changes, with interrupted and retried loads. Returns the format and compression of the
+/// loads.
 fn compressed(server: &Server, database: &str, compression: &str, profile: Profile) -> Option<Vec<(String, String)>> {
     let mut traffic = Traffic::create(server, database, 1).unwrap();
     server.sql(&format!("INSERT INTO {database}.t VALUES (0, 0, '订单', NULL)"));

@@ -33,7 +33,7 @@ fn pair(database: &'static str, delivery: &str) -> Option<Pair<'static>> {
 }
 
 impl Pair<'_> {
-    /// A row for each table, in one transaction, and a change of an earlier one.
+    /// Inserts a row into each table in one transaction, and updates an earlier row.
     fn write(&mut self) {
         self.rows += 1;
         let (database, id) = (self.database, self.rows);
@@ -160,7 +160,7 @@ fn an_alter_does_not_wait_for_another_table_whose_loads_are_rejected() {
         pair.write();
         pair.wait_for(&mut engine, "fast", PATIENCE);
         assert_eq!(pair.count("slow"), 1);
-        // The restart begins at the position of the slow table, and meets the ALTER again.
+        // The restart begins at the position of the slow table, and reads the ALTER again.
         engine.kill9().unwrap();
         engine = pair.spawn();
     }

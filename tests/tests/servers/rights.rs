@@ -84,7 +84,7 @@ fn documented_privileges_are_sufficient_and_necessary() {
     }
 }
 
-/// A table of which the account may read some columns, the others being excluded.
+/// The account may read only some columns of a table, and the configuration excludes the others.
 #[test]
 fn excluded_columns_need_no_privilege() {
     for flavor in [Flavor::Mysql9, Flavor::Mariadb1011, Flavor::Mariadb118] {

@@ -22,7 +22,7 @@ fn run_without_mysql(filters: &[&str], required: bool) -> (bool, String) {
 fn a_test_without_its_server_is_ignored_with_the_reason() {
     let (success, output) = run_without_mysql(&["catalog::", "oracles::a_target_is_the_simulator"], false);
     assert!(success && output.contains(" 1 passed; 0 failed; 2 ignored;"), "{output}");
-    // Both tests of the suite report it, although only the first one looked for the server.
+    // Both tests of the suite report the missing server, although only the first one looked for the server.
     assert_eq!(output.matches("install micromamba or conda").count(), 2, "{output}");
 }
 

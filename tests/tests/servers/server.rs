@@ -228,7 +228,7 @@ fn a_killed_test_leaves_nothing_behind() {
         return;
     }
     let Some(_) = or_skip(server::Installation::locate(server::mysql())) else { return };
-    // Started at the same moment: they share the caches and must not share a port.
+    // Start two servers at the same time. They share the caches, but must not share a port.
     let mut holders = start_holders(2);
     let servers: Vec<_> = holders.iter().map(|holder| holder.server.clone()).collect();
     for (pid, _, dir) in &servers {

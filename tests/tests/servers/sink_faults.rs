@@ -215,7 +215,7 @@ fn password_is_never_printed_at_any_log_level() {
 fn too_many_versions_is_retried_and_too_many_segments_halves_the_load() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
-    // Half of any load that is rejected must be above the smallest load limit.
+    // Use enough data that a rejected load can be halved without reaching the minimum load size.
     server.sql(
         "CREATE DATABASE sf_v; CREATE TABLE sf_v.wide (id INT PRIMARY KEY, v VARCHAR(1000));
          CREATE TABLE sf_v.other (id INT PRIMARY KEY);

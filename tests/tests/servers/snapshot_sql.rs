@@ -207,7 +207,7 @@ fn check(name: &str, parts: &[Part]) {
         assert!(pair[0] < pair[1], "{name}: row {i} {:?} is not below {:?}", rows[i], rows[i + 1]);
     }
 
-    // Every shape of a chunk is a scan of the primary key's range, without a sort, and holds the rows it should.
+    // Every form of chunk query is a range scan on the primary key, needs no sort, and returns the expected rows.
     let (low, high) = (7_000, 7_900);
     let (l, h) = (Some(&keys[low]), Some(&keys[high]));
     for (low, high, access, limit, count) in [

@@ -294,7 +294,7 @@ async fn chunks_stay_within_row_and_byte_limits_for_any_distribution() {
         assert_eq!((walked.rows, walked.most_rows), (rows, 100), "{table}");
         assert!(walked.chunks <= rows / 100 + 1, "{table}: {walked:?}");
     }
-    // 40 MB in 100 rows: a chunk ends with the row that fills it.
+    // 40 MB in 100 rows: a chunk ends with the row that reaches its byte limit.
     let walked = walk(&mut connection, server, "wide", (1000, 2_000_000), |_| {}).await;
     assert_eq!((walked.rows, walked.most_rows), (100, 5));
     assert!(walked.most_bytes < 2_000_000 + 400_200, "{walked:?}");

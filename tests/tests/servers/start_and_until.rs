@@ -175,7 +175,7 @@ fn until_a_set_or_a_position_delivers_what_is_before_it() {
     assert!(ops(&log(rig.sim(), "log_su_until", "t")).contains(&"u 1 12".to_owned()));
     rig.run_well();
     rig.assert_exact(&server.endpoint(), "su_until", &["t"]);
-    // A set that the source has not reached: the run waits for it.
+    // A GTID set that the source has not reached: the run waits for it.
     let uuid = server.value("SELECT @@GLOBAL.server_uuid");
     let next: u64 = executed(server).rsplit(['-', ':']).next().unwrap().parse().unwrap();
     let until = format!("{uuid}:{}", next + 3);

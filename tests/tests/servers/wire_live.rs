@@ -197,7 +197,7 @@ async fn killed_or_timed_out_session_is_a_retryable_error() {
     let mut root = root(server).await;
     let mut c = Connection::connect(&server.connect_options("repl")).await.unwrap();
     root.execute(&format!("KILL {}", c.connection_id())).await.unwrap();
-    // The server closes the socket in its own time; until then it may still answer.
+    // The server closes the socket asynchronously; until then it may still answer.
     let e = loop {
         match c.ping().await {
             Ok(()) => tokio::time::sleep(Duration::from_millis(5)).await,

@@ -96,7 +96,7 @@ fn running_writers_survive_a_restart_of_the_server() {
     server.restart().unwrap();
     wait_for(50);
     let (workload, counts) = running.stop();
-    // A server on its way down may still take a connection, and then refuse the transaction.
+    // A server that is shutting down may still accept a connection, and then reject the transaction.
     assert!(counts.unknown <= 10, "{counts:?}");
     assert!(counts.changes() > counts.transactions);
     // Restart the stopped workload.

@@ -26,7 +26,7 @@ async fn accept(stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
     match TlsAcceptor::from(Arc::new(config.unwrap())).accept(stream).into_fallible().await {
         Ok(tls) => Ok(tls),
         Err((e, mut stream)) => {
-            // A close with unread bytes is a reset, which may overtake the alert.
+            // Closing a socket with unread bytes sends a TCP reset, which may arrive before the TLS alert.
             stream.shutdown().await?;
             io::copy(&mut stream, &mut io::sink()).await?;
             Err(e)

@@ -17,7 +17,7 @@ fn table(name: &str, engine: &str) -> String {
     format!("{} ALTER TABLE {name} ENGINE = {engine};", plain(&[name]))
 }
 
-/// `usual`, and in the long variant also `others`.
+/// The server flavors to test: `usual`, and in the long variant also `others`.
 fn flavors(usual: Flavor, others: &[Flavor]) -> Vec<Flavor> {
     [usual].into_iter().chain(others.iter().copied().filter(|_| is_long())).collect()
 }
@@ -32,7 +32,7 @@ fn a_myisam_table_is_copied_exactly_under_writes() {
         allow(&mut bed);
         expect(&bed, &["check"], 0, &["writers wait: app_myisam.m under 1 s (MyISAM, 8,192 rows"]);
 
-        // The sink takes one row a second, and writers do not wait for that.
+        // The snapshot delivers one row per second. Writers on the source must not have to wait for it.
         bed.rig.snapshot = "rows_per_second = 1".to_owned();
         let mut engine = bed.start();
         engine.wait_for_log("the scan", PATIENCE, |log| log.contains("starting a full table scan"));

@@ -15,7 +15,7 @@ fn home(rig: &Rig, password: &str) -> Home {
     Home::new().unwrap().env("MYSQL_PASSWORD", password).env("DORIS_PASSWORD", &*rig.cluster.password)
 }
 
-/// `init` for a database, which goes to `up_DATABASE`.
+/// Runs `init` for a source database, with `up_DATABASE` as its Doris database.
 fn init(home: &Home, rig: &Rig, server: &Server, database: &str) -> Output {
     let source = format!("mysql://{database}@127.0.0.1:{}/{database}", server.port());
     let doris = format!("{}/up_{database}", rig.cluster.fe_url.replace("://", &format!("://{}@", rig.cluster.user)));

@@ -62,7 +62,7 @@ fn readers_see_the_old_table_until_the_new_one_is_complete() {
         assert_says(&checked.stdout.to_lowercase(), &["column `v` changes from bigint to int"]);
         assert!(!checked.stdout.contains("column `w`"), "{}", checked.stdout);
 
-        // Killed while the snapshot is paused, and the old tool still writes.
+        // Kill the engine while its snapshot is paused and the old tool still writes to the table.
         bed.rig.snapshot = "chunk_rows = 1\nrows_per_second = 1".to_owned();
         let mut engine = bed.start();
         bed.command(&["pause", "snapshots"]);

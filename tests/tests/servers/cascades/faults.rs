@@ -63,7 +63,7 @@ fn a_standby_finishes_the_round_of_a_killed_process() {
         assert!(first.finish(Some(&config), &["run", "--until", "current"], PATIENCE).exit.success());
         let mut owner = first.spawn(Some(&config), &["run"]).unwrap();
         owner.wait_for_log("its start", PATIENCE, |log| log.contains("begins_at"));
-        // The parent's delete is committed, but no repair can be.
+        // Loads into the child's target fail, so only the parent's delete is committed.
         bed.rig.sim().set(Knob::always(Fault::Cut { at: 0 }).table("up_fk_standby.c"));
         bed.sql("DELETE FROM p WHERE id = 1");
         owner.wait_until("equal parent", || bed.differences("p").is_empty());
@@ -110,14 +110,14 @@ fn cascades_pass_through_a_quarantined_table() {
 
 #[test]
 fn an_outage_during_a_comparison_does_not_delay_the_next_one() {
-    // This collation makes every round a comparison.
+    // With this collation, every round of cascade repairs has to compare the child table with its target.
     let tables = "CREATE TABLE p (name VARCHAR(9) COLLATE utf8mb4_general_ci PRIMARY KEY);
         CREATE TABLE c (id INT PRIMARY KEY, p VARCHAR(9) COLLATE utf8mb4_general_ci, FOREIGN KEY (p) REFERENCES p (name) ON DELETE CASCADE);
         INSERT INTO p VALUES ('a'), ('b'), ('c'); INSERT INTO c VALUES (1, 'a'), (2, 'b'), (3, 'c')";
     for bed in beds("fk_outage", tables) {
         bed.rig.run_well();
         let mut engine = bed.start();
-        // A pause of ten times this outage would be longer than the test waits.
+        // If the engine then paused for ten times the length of this outage, the test would time out.
         bed.rig.sim().set(Knob::always(Fault::Cut { at: 0 }).table("up_fk_outage.c").lasting(PATIENCE / 8));
         for name in ["a", "b"] {
             bed.sql(&format!("DELETE FROM p WHERE name = '{name}'"));

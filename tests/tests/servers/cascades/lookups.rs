@@ -1,4 +1,4 @@
-//! The queries with which a round finds child rows in Doris.
+//! The queries that search Doris for the child rows affected by a cascade.
 
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::server;

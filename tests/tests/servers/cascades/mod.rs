@@ -58,8 +58,8 @@ fn status(bed: &Bed<'_>) -> Value {
     serde_json::from_str(&bed.status_json()).unwrap_or_default()
 }
 
-/// Runs `verify` while the engine runs. It must report no difference even before the rounds are over. Then compares the
-/// tables without the engine's help, and stops it.
+/// Runs `verify` while the engine runs. It must report no difference even before the cascades have been applied. Then
+/// compares the tables without the engine's help, and stops it.
 #[track_caller]
 fn ends_verified(bed: &Bed<'_>, mut engine: Engine, tables: &[&str]) -> Output {
     let is_live = |status: Value| {

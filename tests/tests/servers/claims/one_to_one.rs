@@ -20,7 +20,8 @@ fn the_second_pipeline_is_rejected_with_the_owners_name() {
         (vec!["1 own_a".into(), "2 own_a".into()], vec!["own_a owned".into()])
     );
 
-    // A table that is no longer configured is released, and its next owner numbers its rows above the deleted ones.
+    // A table that is no longer configured is released. Its next owner uses higher sequence numbers than the deleted
+    // rows had.
     site.server.sql("DELETE FROM own_a.t");
     (0..3).for_each(|_| drop(first.run()));
     site.create("own_a", "other");

@@ -77,7 +77,7 @@ impl Operation {
         let cases = (0..)
             .zip(&expected.statements)
             .flat_map(|(skip, sql)| [(skip, false)].into_iter().chain(is_write(sql).then_some((skip, true))));
-        // The statements of the operation come after those of the start.
+        // The operation's SQL statements come after those that every start runs.
         let (step, most) = if is_long() { (1, usize::MAX) } else { (5, 4) };
         for (skip, applied) in cases.collect::<Vec<_>>().into_iter().rev().step_by(step).take(most) {
             let message = "an error of a future version".to_owned();

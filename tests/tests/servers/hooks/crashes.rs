@@ -62,7 +62,7 @@ impl Fixture {
         Some(Self { rig, workload, endpoint })
     }
 
-    /// Writes, and lets a chunk be read now and then, until the gate is reached.
+    /// Writes to the source until the run reaches the gate, and occasionally allows more chunks to be read.
     fn trickle_until(&mut self, run: &Run, gate: GateId) {
         let mut times = 0;
         run.script.reached_by(gate, || {

@@ -11,7 +11,7 @@ pub(crate) fn number(key: &Key) -> i32 {
     (u32::from_be_bytes(bytes) ^ (1 << 31)).cast_signed()
 }
 
-/// The keys around a chunk, and numbers between them that no row has had.
+/// Tracks the existing keys around a chunk, and which keys have been used.
 struct Keys {
     rows: Vec<Vec<i32>>,
     taken: BTreeSet<i32>,
@@ -91,7 +91,8 @@ pub(crate) fn disturb(session: &mut Session, table: &str, lo: i32, rows: usize, 
              UPDATE TABLE SET id = {b} WHERE id = -1; COMMIT"
         ));
     }
-    // The bounds: the last row below the chunk, its first and its last, the first one above it, and both of the Unread range.
+    // The boundary keys: the last one below the chunk, the chunk's first and last, the first one above the chunk, and
+    // the two around the start of the Unread range.
     let bounds = [all[above - 1], inside[0], inside[rows - 1], all[above + rows], all[unread - 1], all[unread]];
     for (bound, kind) in bounds.into_iter().zip(round..) {
         match kind % 5 {

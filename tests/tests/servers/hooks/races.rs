@@ -52,7 +52,8 @@ const PLACES: [(Point, Stream); 23] = [
     (Point::AfterMark, Stream::Held),
 ];
 
-/// A table whose keys go up to 20,000, of which two readers see two ranges; the upper one stays Unread.
+/// Creates a table with keys up to 20,000, which is split into two ranges for two readers. The upper range stays
+/// Unread.
 pub(crate) fn rig(server: &Server, database: &str, rows: i32) -> Rig {
     server.sql(&format!(
         "CREATE DATABASE {database}; CREATE TABLE {database}.t (id INT PRIMARY KEY, v INT NOT NULL);

@@ -87,7 +87,7 @@ impl<'s> Tables<'s> {
 #[test]
 fn a_crash_at_every_step_of_a_schema_change() {
     let Some(server) = server::exclusive() else { return };
-    // Two targets have six steps each, at most.
+    // Each of the two targets has at most six schema change steps.
     let most = if std::env::var_os("MILLSTREAM_LONG").is_some() { 12 } else { 1 };
     let mut deaths = 0;
     for (n, alter) in ALTERS.into_iter().enumerate() {
@@ -129,7 +129,7 @@ impl Tables<'_> {
         self.server.sql(&format!("USE {}; {statements}", self.database));
     }
 
-    /// A run that does `action` at the first `point`.
+    /// Starts a run that performs `action` the first time it reaches `point`.
     fn run_with(&self, point: Point, action: Action) -> Run {
         let script = Arc::new(Script::default());
         script.open(script.gate(move |seen| seen.point == point), action);
@@ -147,7 +147,8 @@ impl Tables<'_> {
     }
 }
 
-/// Doris would accept such a load without an error, and put its values into the wrong columns.
+/// Doris would accept a load sent midway through a schema change without an error, and put its values into the wrong
+/// columns.
 #[test]
 fn no_load_goes_out_before_the_last_step() {
     let Some(server) = server::exclusive() else { return };
@@ -175,7 +176,7 @@ fn every_answer_to_a_step_may_be_lost() {
         ALTERS[2]
     ));
     let script = Arc::new(Script::default());
-    // Each step of the upsert target is done twice.
+    // Fail once after each schema change step of the upsert target, so that the step is repeated.
     for action in [Action::Fail, Action::GoOn].repeat(7) {
         script.open(script.gate(|seen| seen.point == Point::AfterStep && seen.database.starts_with("up_")), action);
     }

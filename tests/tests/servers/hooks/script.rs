@@ -81,7 +81,7 @@ struct State {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GateId(usize);
 
-/// What a test tells a run to do.
+/// The gates and limits with which a test controls a run.
 #[derive(Default)]
 pub(crate) struct Script {
     state: Mutex<State>,

@@ -83,7 +83,7 @@ fn weights_request_survives_a_disconnect_at_any_stage() {
         let again = weights(&run);
         run.script.open(at, Action::GoOn);
         run.script.reached(again);
-        // The connection that asks for the sizes of tables may be cut, too.
+        // There may be several cuts, because the connection that queries table sizes uses the proxy too.
         assert!(weighed.proxy.stats().cut > cuts, "cut after {bytes} bytes");
         at = again;
     }

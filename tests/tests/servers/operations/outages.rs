@@ -15,7 +15,7 @@ fn rejected_or_unpublished_loads_count_as_lag() {
     assert!(!is_durable(&status, &gtid) && lag(&status) > 2.0 && status["state"] == "waiting", "{status:#}");
     logged(&mut engine, "Doris is unavailable");
 
-    // Committed, and not visible.
+    // The load is committed, but Doris does not make it visible yet.
     shop.rig.sim().hold_publish();
     shop.rig.sim().clear_faults();
     let committed = shop.status_when(&engine, |s| is_durable(s, &gtid));

@@ -46,7 +46,7 @@ fn large_event_of_an_uncaptured_table_is_not_buffered() {
 #[test]
 fn huge_rows_make_the_stream_wait_for_doris() {
     let Some(mut shop) = Shop::open(server::database()) else { return };
-    // With another target, the stream would continue for its sake until that one is stuck too.
+    // Use a single target. With a second one, the stream would continue until that target is blocked too.
     shop.rig.appends = false;
     shop.sql("DROP TABLE b; ALTER TABLE a ADD (p LONGTEXT, q LONGTEXT, r LONGTEXT, s LONGTEXT, t LONGTEXT)");
     shop.rig.top = "memory = \"32MiB\"".to_owned();

@@ -1,5 +1,5 @@
-//! States that 24aeca15 left when it was killed: format 3, with shapes, shards, claims, pending cascades, a pending sweep
-//! and a partly committed epoch. `tests/fixtures/released/README.md` has the command that records them.
+//! States that release 24aeca15 left when it was killed: format 3, with shapes, shards, claims, pending cascades, a
+//! pending sweep and a partly committed epoch. `tests/fixtures/released/README.md` has the command that records them.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,8 @@ use super::{source, stored};
 use crate::schema_changes::bed::{assert_says, report};
 use crate::standby::store::Store;
 
-/// Names the binary. With it set, the test program writes the fixtures instead of running tests.
+/// The environment variable with the path of the old binary. If it is set, the test program writes the fixtures instead
+/// of running tests.
 pub(crate) const BINARY: &str = "MILLSTREAM_RECORD_24AECA15";
 
 const BEFORE: &[&str] = &[
@@ -61,7 +62,7 @@ last = true
 struct Pipeline {
     server: Server,
     rig: Rig,
-    /// With a store, the pipeline also has `delivery = "label"`.
+    /// The object store for the state, if any. With one, the pipeline also uses `delivery = "label"`.
     store: Option<Store>,
 }
 
@@ -137,7 +138,7 @@ fn continues_exactly(store: Option<Store>) {
     let Some(pipeline) = Pipeline::new(Home::new().unwrap(), store) else { return };
     let Pipeline { server, rig, store } = &pipeline;
     source::run(server, &[MEANWHILE, LAST].concat());
-    // The state recognizes its binlog file by the times in it.
+    // The state identifies its binlog file by the event timestamps, so restore the recorded file.
     std::fs::copy(pipeline.fixture().join("binlog"), pipeline.close_binlog()).unwrap();
     stored::restore(&pipeline.fixture(), rig, store.as_ref());
     assert!(store.is_some() || ["record_shards", "cascade_suspects"].iter().all(|key| stored::has_key(rig, key)));

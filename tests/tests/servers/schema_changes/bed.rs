@@ -114,7 +114,7 @@ impl<'s> Bed<'s> {
         self.rig.table(&self.up, table).unwrap().0.join(" ")
     }
 
-    /// The rows of an append target in their order, by these columns.
+    /// These columns of an append target's rows, in delivery order.
     pub(crate) fn history_of(&self, table: &str, columns: &[&str]) -> Vec<Vec<Option<String>>> {
         let (names, mut rows) = self.rig.table(&self.log, table).unwrap();
         rows.sort_by_key(|row| row[0].as_deref().unwrap().parse::<i64>().unwrap());

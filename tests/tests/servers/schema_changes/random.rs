@@ -46,7 +46,7 @@ struct Table {
     name: String,
     columns: Vec<Column>,
     next: u32,
-    /// Whether the targets keep no dropped data, so that they may be rebuilt.
+    /// Whether to generate statements that cause a rebuild. That requires targets that do not retain dropped data.
     may_rebuild: bool,
     /// Rows that were inserted, updated or deleted.
     changes: usize,

@@ -21,7 +21,7 @@ fn quarantine_at_the_end_of_a_run_reports_the_committed_position() {
         let ended = report(&output);
         assert!(!output.exit.success() && ended["quarantined"].as_array().unwrap().len() == 2, "{}", output.stderr);
         let number = |set: &str| set.rsplit(['-', ':']).next().unwrap().parse::<u64>().ok();
-        // Other tests write to this server too, so only the order is known.
+        // Other tests write to this server too, so only the order of the GTIDs can be checked.
         let [before, at, end] =
             [&before, ended["quarantined"][0]["at"].as_str().unwrap(), ended["gtids"].as_str().unwrap()].map(number);
         assert!(before.is_none() || before <= at && at < end, "{ended}");
@@ -114,7 +114,7 @@ fn altered_table_blocks_no_other_after_a_restart() {
         let mut engine = bed.start();
         bed.sql(&wide("big", 30));
         bed.rig.wait_for_rows(&mut engine, &bed.up, "big", 23);
-        // More rows than fit into memory wait for the table.
+        // The rows that wait for the schema change exceed the memory budget.
         bed.sql(&format!("ALTER TABLE t MODIFY v BIGINT; {}; INSERT INTO other (id) VALUES (3)", wide("t", 500)));
         bed.rig.wait_for_rows(&mut engine, &bed.up, "other", 3);
         assert_says(&bed.status(), &["is being changed"]);

@@ -154,7 +154,7 @@ fn all_statements(server: &Server) {
     let log = bed.rig.run_well().stderr;
     let faults: Vec<String> = cases.iter().flat_map(|(table, case)| case.faults(&bed, table, &log)).collect();
     assert!(faults.is_empty() && !log.contains("reloading the table's schema"), "{}\n{log}", faults.join("\n"));
-    // The next start finds every target as it expects it.
+    // A restart must find that every target matches its stored schema.
     bed.ends_equal(&[]);
 }
 

@@ -6,7 +6,7 @@ use millstream_tests::server::{self, Flavor};
 use crate::schema_changes::bed::{Bed, assert_says, beds, is_long, report};
 use crate::stored::{edit_table, set_labels};
 
-/// MySQL 5.7 and MariaDB log neither character sets nor labels with their rows.
+/// Fixtures on MySQL 5.7 and MariaDB, whose row events have neither character sets nor ENUM and SET labels.
 fn each_server(database: &'static str, tables: &'static str) -> impl Iterator<Item = Bed<'static>> {
     let flavors = [Flavor::Mysql57, Flavor::Mysql9, Flavor::Mariadb1011];
     flavors.into_iter().filter_map(server::shared_of).filter_map(move |server| Bed::new(server, database, tables))
@@ -55,7 +55,7 @@ fn a_label_that_cannot_be_learned_is_rejected_by_its_column() {
     assert_says(&bed.rig.run().stderr, &["sc_unused.t: cannot read the labels of column mood"]);
     bed.sql("INSERT INTO t VALUES (2, 2)");
     bed.ends_equal(&["t"]);
-    // The stored labels stay valid without the row.
+    // The stored ENUM labels stay valid after the row that revealed them is deleted.
     bed.sql("DELETE FROM t WHERE id = 2");
     bed.ends_equal(&["t"]);
     bed.sql("INSERT INTO t VALUES (3, 2)");

@@ -114,7 +114,8 @@ fn held_commit_is_not_lost(server: &Server, database: &str, dialect: ChunkReadMo
     rig.assert_exact(&server.endpoint(), database, &["t"]);
 }
 
-/// Control test: without the fence, the snapshot finishes while the commit is held, and the row is lost.
+/// Control test: without the watermark wait (`unfenced`), the snapshot finishes while the commit is held, and the row
+/// is lost.
 fn without_the_fence_it_is_lost(server: &Server, database: &str) {
     let rig = table(server, database);
     let held = Held::insert(server, database);
@@ -344,7 +345,7 @@ fn mysql_9_with_gtids() {
 fn mysql_9_without_gtids() {
     let Some(server) = mysql(false) else { return };
     held_commit_is_not_lost(&server, "locked", ChunkReadMode::LockingRead);
-    // Before the grant: log_status itself waits for a commit that is held.
+    // Run this before granting access to `log_status`, because querying that table waits for a held commit.
     without_the_fence_it_is_lost(&server, "unfenced");
     server.sql("GRANT BACKUP_ADMIN, XA_RECOVER_ADMIN ON *.* TO 'repl'@'%'");
     held_commit_is_not_lost(&server, "status", ChunkReadMode::LogStatus);

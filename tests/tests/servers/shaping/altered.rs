@@ -32,7 +32,7 @@ fn expressions_track_their_columns_through_schema_changes() {
         equals("SELECT id, SHA2(n, 256), UPPER(memo) FROM t WHERE level > 0");
         assert_says(&bed.status(), &["note (now memo)"]);
 
-        // The value stays, but its text gets longer.
+        // The number is unchanged, but its text gets longer, which changes its hash.
         bed.sql("ALTER TABLE t MODIFY n DECIMAL(8,3)");
         equals("SELECT id, SHA2(n, 256), UPPER(memo) FROM t WHERE level > 0");
 

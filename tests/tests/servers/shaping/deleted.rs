@@ -6,7 +6,7 @@ use millstream_tests::server;
 use super::{attempt, rows, run_and_verify, shaped};
 use crate::schema_changes::bed::{Bed, assert_says};
 
-/// The keys in the target. Those of marked rows have a star.
+/// The keys in the target, with a star for rows that are marked as deleted.
 fn keys(bed: &Bed<'_>) -> String {
     let show =
         |row: &String| format!("{}{}", row.split('|').next().unwrap(), if row.ends_with("|NULL") { "" } else { "*" });
@@ -33,7 +33,8 @@ fn old_rows_are_marked_and_young_ones_deleted() {
         assert!(bed.history("t").contains("d1"));
         let marked = rows(&bed, "t")[0].clone();
 
-        // A repair and a sweep mark the rows that the source lacks, and delete one that is outside the filter.
+        // A repair and a sweep mark rows as deleted if the source lacks them, and delete one that is outside the
+        // filter.
         let mut engine = bed.start();
         let plant = |id| bed.rig.sim().damage(&bed.up, "t", "id = 6", &Damage::add("id", id)).unwrap();
         plant("8");
@@ -50,14 +51,14 @@ fn old_rows_are_marked_and_young_ones_deleted() {
         run_and_verify(&bed);
         assert_eq!(rows(&bed, "t")[0], marked);
 
-        // A rebuild carries the marked rows over, and marks the row whose delete it has missed.
+        // A rebuild keeps the rows that are marked as deleted, and also marks the row whose delete it has missed.
         bed.sql("ALTER TABLE t MODIFY id BIGINT; DELETE FROM t WHERE id = 6; INSERT INTO t VALUES (2, NULL, 2)");
         assert_says(&bed.rig.run_well().stderr, &["rebuild done"]);
         run_and_verify(&bed);
         assert_eq!((&*keys(&bed), &rows(&bed, "t")[0]), ("1* 2 3* 6* 7* 8* 9*", &marked));
         assert_eq!(bed.old_tables(&bed.up, "t"), [""; 0]);
 
-        // The marked rows may not fit the new type, so they stay in the old table.
+        // The rows marked as deleted may not fit the new type, so they stay in the old table.
         bed.sql("ALTER TABLE t MODIFY v DECIMAL(5,1)");
         run_and_verify(&bed);
         assert_eq!(keys(&bed), "2");
@@ -80,7 +81,7 @@ fn a_partitioned_target_keeps_marked_rows_and_one_live_row_per_key() {
         assert_says(&run_and_verify(&bed), &["1 row kept"]);
         assert_eq!(keys(&bed), "1 2* 2 3");
 
-        // A repair marks a row that the source lacks, and deletes a second live row of a key.
+        // A repair marks a row as deleted if the source lacks it, and deletes a second live row of a key.
         let mut engine = bed.start();
         for damage in [Damage::add("id", "4"), Damage::add("created", "2019-01-01")] {
             bed.rig.sim().damage(&bed.up, "t", "id = 1", &damage).unwrap();

@@ -128,7 +128,7 @@ fn an_overflow_a_dropped_input_and_a_partial_image_each_stop_one_table() {
         assert!(!output.stderr.contains("98765"));
         assert_eq!(rows(&bed, "masked"), selected(&bed, "SELECT id, v MOD 7, w FROM masked"));
 
-        // A resync that cannot work names the setting again, and does not stop the other tables.
+        // A resync that cannot succeed reports the faulty setting again, and does not stop the other tables.
         attempt(&bed, &["resync", "sh_stop.dropped"]);
         bed.sql("DELETE FROM big WHERE id = 3; DELETE FROM masked WHERE id = 3");
         bed.follow_advice("big");

@@ -1,4 +1,4 @@
-//! The value of a replaced column appears in no target, file or output.
+//! The original value of a masked column appears in no target, file or output.
 
 use std::path::Path;
 
@@ -117,7 +117,7 @@ fn a_masked_column_is_never_exposed_under_another_name() {
         assert!(!bed.columns("restored").contains("tel") && rows(&bed, "restored").len() == 2);
         assert_says(&bed.status(), &["phone (now tel)", "withheld in its place: tel"]);
 
-        // The names are remembered when the tables are read from the catalog again.
+        // Renamed columns stay masked after a full resync, which reads the tables from the catalog again.
         bed.rig.begin_anew();
         run_and_verify(&bed);
         assert_never_clear(&bed);

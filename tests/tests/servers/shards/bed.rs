@@ -186,7 +186,7 @@ impl Shards {
         output
     }
 
-    /// The loads that Doris has committed in a database, without those of the claims.
+    /// The number of committed loads into a database's merged table. Loads into `ms_claims` do not count.
     pub(super) fn loads(&self, database: &str) -> usize {
         self.rig
             .sim()

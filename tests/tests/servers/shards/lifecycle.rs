@@ -27,7 +27,7 @@ fn a_truncate_removes_only_the_earlier_rows_of_its_shard() {
 #[test]
 fn shards_that_fail_are_quarantined_alone_and_a_sweep_recovers_each() {
     let Some(bed) = Shards::new("failing", 6) else { return };
-    // Doris rejects ids from 100 on, since no partition takes them.
+    // Doris rejects ids from 100 on, since no partition covers them.
     let create = |partitions: &str| {
         format!(
             "CREATE TABLE up_failing.t (_ms_shard VARCHAR(255) NOT NULL, id BIGINT NOT NULL, v INT, w VARCHAR(40)) \

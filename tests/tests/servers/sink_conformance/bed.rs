@@ -114,7 +114,7 @@ impl Target {
         batch.seal().unwrap()
     }
 
-    /// Rows `ids` with sequence numbers that are the ids.
+    /// A load body with the rows `ids`. Each row's sequence number is its ID.
     pub(crate) fn numbered(&mut self, ids: std::ops::Range<i64>) -> Body {
         let rows: Vec<_> = ids.map(|id| (vec![text("n"), ColumnValue::Int(id)], id, Op::Create)).collect();
         self.body(&rows)

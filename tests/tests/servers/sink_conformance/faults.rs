@@ -32,7 +32,7 @@ async fn upserts_and_deletes_give_the_last_state() {
         row(1, "a2", 13, Op::Update),
     ]);
     let second = t.body(&[row(2, "b", 20, Op::Delete), row(4, "d", 21, Op::Create), row(4, "d", 22, Op::Delete)]);
-    // The later load is committed first: the sequence decides, not the order of loads.
+    // The later load is committed first: sequence numbers determine the result, not the commit order.
     let b = t.load(&client, &second, label(1), TwoPhase::Yes).await.unwrap();
     let a = t.load(&client, &first, label(0), TwoPhase::Yes).await.unwrap();
     assert_eq!(client.count("ods", "orders").await.unwrap(), 0, "nothing is visible before the second phase");
@@ -446,7 +446,7 @@ async fn wrong_credentials_and_missing_tables_are_reported() {
 
     let probe = good.probe().await.unwrap();
     assert_eq!(probe.backends.len(), 1);
-    // An ordinary account is shown no settings.
+    // Doris shows no FE settings to an account without administrator privileges.
     assert_eq!(good.frontend_config(&["label_num_threshold"]).await.unwrap(), []);
     let root = ClientOptions::new(vec![sim.fe_url()], sim.sql_addr().to_string(), "root", "");
     let root = DorisClient::new(root).unwrap();

@@ -168,7 +168,7 @@ fn t15_expired_transactions_are_resolved_from_the_data() {
             let found = bed.client.any_row_in_seq_range(&bed.database, "log", low, low + 9).await.unwrap();
             assert_eq!(found, want);
         }
-        // Settings are shown to administrators alone.
+        // Doris shows FE settings only to administrators.
         let mut options = SimOptions { user: "root".into(), ..SimOptions::default() };
         (options.limits.keep_count, options.limits.keep_ms) = (100, 600_000);
         let bed = Bed::simulated_with("t15", options).await.unwrap();

@@ -21,12 +21,12 @@ async fn t07_existing_labels_are_resolved_by_their_state() {
     // RUNNING: an earlier request is still running on the BE, and is aborted when it takes too long.
     bed.set(Knob::once(Fault::HoldRunning { ms: 3_600_000, cut: true }));
     bed.commit(t.load(&bed.client, &a, label(0), TwoPhase::Yes).await.unwrap()).await;
-    // PRECOMMITTED by this very call: adopted, not sent again.
+    // PRECOMMITTED by the same call: the client adopts the transaction and does not resend the load.
     bed.sim().clear_requests();
     bed.set(Knob::once(Fault::ReplyLost { op: Op::Load, state: LostAt::PreCommitted }));
     bed.commit(t.load(&bed.client, &b, label(1), TwoPhase::Yes).await.unwrap()).await;
     assert_eq!(bed.loads().1.len(), 1);
-    // PRECOMMITTED by an earlier run: aborted by id, sent again.
+    // PRECOMMITTED by an earlier run: the client aborts the transaction by its ID and resends the load.
     let earlier = t.load(&bed.client, &c, label(2), TwoPhase::Yes).await.unwrap();
     let again = t.load(&bed.client, &c, label(2), TwoPhase::Yes).await.unwrap();
     assert_ne!(earlier.txn_id, again.txn_id);
@@ -131,7 +131,8 @@ async fn t11_extra_fields_and_all_dialects_are_parsed() {
         bed.set(Knob::always(Fault::RecordReply));
         let body = t.numbered(0..10);
         let loaded = t.load(&bed.client, &body, label(0), TwoPhase::Yes).await.unwrap();
-        // The label is taken, by this pipeline's earlier load: aborted by the id in the text, and sent again.
+        // An earlier load of this pipeline holds the label. The client aborts it by the transaction ID in the error
+        // text, and resends.
         let again = t.load(&bed.client, &body, label(0), TwoPhase::Yes).await.unwrap();
         assert_ne!(loaded.txn_id, again.txn_id, "{dialect:?}");
         let gone = bed.client.commit(&bed.database, loaded.txn_id.unwrap()).await.unwrap();

@@ -94,7 +94,8 @@ async fn t02_body_is_sent_only_after_the_redirect() {
     }
 }
 
-/// One framing header, no empty load, and a batch over the size that `flush.bytes` allows is several loads.
+/// A request has exactly one framing header and is never empty. A batch larger than `flush.bytes` is split into several
+/// loads.
 /// Conformance: T3
 #[test]
 async fn t03_requests_have_one_framing_header_and_are_never_empty() {
@@ -222,7 +223,7 @@ async fn t05_redirects_keep_credentials_and_are_restricted() {
         let part = u16::try_from(part).unwrap();
         t.load(&bed.client, &body, label(part), TwoPhase::Yes).await.unwrap();
     }
-    // A chain is followed, a loop is not.
+    // The client follows a chain of redirects, but not a loop.
     bed.set(Knob::once(Fault::RedirectAgain { at: Side::Fe }).times(2));
     t.load(&bed.client, &body, label(3), TwoPhase::Yes).await.unwrap();
     bed.set(Knob::once(Fault::RedirectAgain { at: Side::Be }));

@@ -60,7 +60,7 @@ fn shown(sim: &DorisSim) -> (usize, usize) {
 /// Conformance: T30
 #[test]
 async fn t30_multi_table_transaction_is_atomic() {
-    // 3.0 shows transactions to administrators alone.
+    // Doris 3.0 shows transactions only to administrators.
     let options = SimOptions { user: "root".into(), ..SimOptions::profile(Profile::V3_0) };
     let sim = DorisSim::start(options).await.unwrap();
     let client = client(&sim);

@@ -34,7 +34,7 @@ fn write(site: &Site<'_>, lane: u32, rows: u32, end: &mpsc::Receiver<()>) {
     }
 }
 
-/// The owner according to the state object. Only the engine of `struck` may have exited.
+/// The active process according to the state object. Only the engine on the machine `struck` may have exited.
 fn owner(site: &Site<'_>, machines: &mut [Machine], struck: Option<usize>) -> Option<usize> {
     let body = site.store.inside().objects.get("/states/shop/state")?.1.clone();
     let header: Value = serde_json::from_slice(body.split(|b| *b == b'\n').next()?).unwrap();
@@ -59,7 +59,7 @@ fn fault(rng: &mut Rng) -> Fault {
 fn take_over(site: &Site<'_>, machines: &mut [Machine], rng: &mut Rng) {
     let pause = |rng: &mut Rng, most| std::thread::sleep(Duration::from_millis(rng.u64(..most)));
     site.rig.sim().set(Knob::once(fault(rng)).times(rng.u32(1..3)));
-    // Most owners get as far as a commit; the others get their fault while they start.
+    // Usually wait until the active process has committed a load. Otherwise inject the fault during its startup.
     let history = || site.rig.sim().row_count(&format!("log_{}", site.database), "t");
     let (before, early, mut at) = (history(), rng.u8(..4) == 0, None);
     wait::until("a commit", || {

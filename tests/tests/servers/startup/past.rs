@@ -1,4 +1,4 @@
-//! A new pipeline that starts in the past is rejected if it cannot decode the rows since.
+//! A new pipeline that starts in the past is rejected if it cannot decode the rows logged since then.
 
 use super::fixture;
 use crate::schema_changes::bed::assert_says;

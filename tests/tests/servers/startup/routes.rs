@@ -13,7 +13,7 @@ fn a_removed_target_is_released_and_the_others_are_not_read_again() {
     assert_eq!(report(&bed.ends_equal(&["t", "u"]))["snapshot_rows"], 0);
     assert_eq!(bed.history("t"), "r1 r2");
 
-    // The released table has a gap, so it does not silently continue.
+    // The released target has missed changes, so adding its route again must fail instead of resuming.
     bed.rig.appends = true;
     for args in [&["check"][..], &["run", "--until", "current"]] {
         let output = command(&bed, &bed.rig.config(), args);

@@ -4,7 +4,8 @@ use std::process::Command;
 
 use super::*;
 
-/// Inserts one row in each transaction. Old servers have times in whole seconds, so the test chooses them.
+/// Inserts one row in each transaction. Old servers log times in whole seconds, so the test sets a distinct timestamp
+/// for each.
 fn insert(server: &Server, ids: std::ops::Range<u32>) {
     ids.for_each(|id| {
         drop(server.sql(&format!("SET TIMESTAMP = UNIX_TIMESTAMP() - {id}; INSERT INTO d.t VALUES ({id}, 0)")))
@@ -25,7 +26,7 @@ fn reused_gtids_are_noticed_on_the_server_and_on_its_replica() {
         insert(&primary, 2..5);
         rig.run_well();
 
-        // The running engine sees nothing of the restore but a lost connection.
+        // To the running engine, the restore looks like a lost connection.
         let proxy = millstream_tests::proxy::Proxy::to_port(primary.port()).unwrap();
         rig.source_url = primary.url("repl").replace(&format!(":{}", primary.port()), &format!(":{}", proxy.port()));
         let mut engine = rig.spawn();

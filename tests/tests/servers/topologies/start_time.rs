@@ -36,7 +36,8 @@ fn a_pipeline_starts_at_the_first_transaction_after_a_time() {
         stops_with(&run(&time, &["run", "--until", "current"]), 0, &[]);
         let mut ids: Vec<_> = rig.rows("up_d", "t").into_iter().map(|row| row[0].clone().unwrap()).collect();
         ids.sort();
-        // Without commit times, the earlier INSERT may have ended after the time.
+        // Without commit timestamps, the earlier INSERT is included, because it may have committed after the start
+        // time.
         assert_eq!(ids.join(" "), if flavor == Flavor::Mysql9 { "3 4" } else { "2 3 4" }, "{flavor}");
     }
 }

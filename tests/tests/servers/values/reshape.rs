@@ -78,7 +78,7 @@ fn append_target_keeps_the_old_converted_column_and_reread_ask_is_respected() {
 const PEOPLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT, phone VARCHAR(12));
     INSERT INTO t VALUES (1, 10, '5550001'), (2, 20, '5550002'), (3, 30, '5550003');";
 
-/// Releases that know no masks open only the formats 1 and 2.
+/// Whether the state has format 1 or 2, the only formats that releases without mask support can open.
 fn is_open_to_old_releases(bed: &Bed<'_>) -> bool {
     let state = FileBackend::open(&bed.rig.home.path().join("state")).unwrap();
     state.value("format").unwrap().unwrap().parse::<u32>().unwrap() <= 2

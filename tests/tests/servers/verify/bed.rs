@@ -46,7 +46,7 @@ pub(crate) struct Bed {
 }
 
 impl Bed {
-    /// Copies everything, then starts an engine. `more` is the end of its configuration.
+    /// Completes the snapshot, then starts an engine. `more` is the end of its configuration.
     pub(crate) fn start(rig: Rig, more: &str) -> Self {
         let config = rig.config() + more;
         let copied = rig.home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
@@ -54,7 +54,7 @@ impl Bed {
         Self { engine: running(&rig, &config), rig, config }
     }
 
-    /// Starts an engine and does not wait for the copy.
+    /// Starts an engine and does not wait for the snapshot.
     pub(crate) fn running(rig: Rig, more: &str) -> Self {
         let config = rig.config() + more;
         Self { engine: running(&rig, &config), rig, config }

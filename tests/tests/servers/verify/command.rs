@@ -277,7 +277,7 @@ fn a_sweep_waits_for_a_rebuild_or_a_replacement_of_its_table() {
         sweep.wait_for_log("the wait", PATIENCE, |log| log.contains("waiting: the table is being resynced"));
         assert_has(&bed.says("verify up_rebuilt.t", 2), &["rebuilt.t -> up_rebuilt.t", "its snapshot is not complete"]);
         bed.says("set rows_per_second=0", 0);
-        // Lifts the sweep's limit, as soon as the table can be verified.
+        // Remove the running pass's rate limit, as soon as the table can be verified.
         wait::until("new table", || bed.spawn("verify rebuilt.t --detach").finish(PATIENCE).exit.success());
         assert_eq!(Results::of(&bed.ends(sweep, 0)).target("up_rebuilt.t")["equal"], rows, "{statements}");
     }

@@ -87,7 +87,7 @@ fn logged_schema_changes_and_hidden_columns_are_no_difference() {
         for (n, alter) in alters() {
             server.sql(&format!("ALTER TABLE predicted.t{n} {alter}"));
         }
-        // Some of the tables are read again first.
+        // Retry, because some of the tables are resynced first.
         wait::until("verification", || {
             let output = bed.spawn("verify --json").finish(PATIENCE);
             assert_ne!(

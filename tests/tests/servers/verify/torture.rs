@@ -1,4 +1,5 @@
-//! Sweeps over constantly changing rows with difficult keys, with kills, source failovers and Doris delays.
+//! Verification passes (sweeps) over constantly changing rows with difficult keys, with kills, source failovers and
+//! Doris delays.
 //!
 //! Without damage, no sweep may report anything. With damage, a sweep must report exactly the damaged keys of idle
 //! tables, and only damaged keys of busy tables. Its repairs must leave every table equal.

@@ -214,7 +214,7 @@ async fn mysql_5_6() {
     every_transport(server, "mysql_native_password").await;
     empty_passwords(server, &["mysql_native_password"]).await;
 
-    // This build has no RSA: it takes sha256_password inside TLS only, and its TLS ends at 1.1.
+    // This build has no RSA: it accepts sha256_password only over TLS, and supports at most TLS 1.1.
     create(server, "w_sha256", "sha256_password");
     assert!(refused(&Way::Plain.options(server, "w_sha256")).await.to_string().contains("server_public_key"));
     for way in [Way::Socket, Way::PlainRetrieval] {

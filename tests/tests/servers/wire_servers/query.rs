@@ -78,7 +78,7 @@ async fn session_stays_usable_after_errors() {
         assert_eq!(e.unwrap().server_error().unwrap().code, 1242, "{flavor}");
         let want: Vec<i64> = (1..900).collect();
         assert!(text == want && binary == want, "{flavor}: {} {}", text.len(), binary.len());
-        // What is left of an answer that ends in an error does not disturb the next statement.
+        // An unread result that ends in an error must not affect the next statement.
         drop(c.query(sql).await.unwrap());
         c.close_statement(prepared).await.unwrap();
         assert_eq!(c.query_all("SELECT COUNT(*) FROM t").await.unwrap().scalar(), Some("1000"));
@@ -168,7 +168,7 @@ async fn cursors_give_the_rows_in_batches() {
         }
         assert!(cursor.next().await.unwrap().is_none());
         drop(c.open_cursor(&select, &[Value::Int(0)], 10).await.unwrap());
-        // Without a cursor MySQL 9.7 would answer in a way that no client can follow.
+        // Without a cursor, MySQL 9.7 would send a response that no client can parse.
         let e = c.execute_statement(&select, &[Value::Int(0)]).await.unwrap_err();
         assert!(e.to_string().contains("was used with a cursor") && e.is_connection_usable(), "{e}");
         c.close_statement(select).await.unwrap();

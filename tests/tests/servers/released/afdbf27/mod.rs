@@ -1,5 +1,6 @@
-//! States that afdbf27 left when it was killed with an ALTER, a rebuild, a quarantine, two resyncs, a prepared XA transaction
-//! and an unfinished epoch in progress. `record.rs` wrote them; `tests/fixtures/released/README.md` has the command.
+//! States that release afdbf27 left when it was killed with an ALTER, a rebuild, a quarantine, two resyncs, a prepared
+//! XA transaction and an unfinished epoch in progress. `record.rs` wrote them; `tests/fixtures/released/README.md` has
+//! the command.
 
 pub(crate) mod record;
 
@@ -44,7 +45,7 @@ const ALTERS: &[&str] = &[
     "INSERT INTO rel.altered VALUES (4, 5000000000)",
 ];
 
-/// Changes of rows that were already read again, and of rows that were not.
+/// Changes to rows that the resyncs have already read, and to rows that they have not.
 const MEANWHILE: &[&str] = &[
     "UPDATE rel.rebuilt SET v = 'text' WHERE id IN (1, 59); DELETE FROM rel.rebuilt WHERE id IN (2, 58)",
     "UPDATE rel.resynced SET v = 0 WHERE id IN (1, 59); DELETE FROM rel.resynced WHERE id IN (2, 58)",
@@ -114,7 +115,7 @@ impl Site {
 
     fn config(&self) -> String {
         let config = self.rig.config().replace("match = \"*.*\"\nto = \"log_", "match = \"rel.*\"\nto = \"log_");
-        // That release does not know this key.
+        // Release afdbf27 does not support this configuration key.
         let config = config.replace("retry_quarantined = \"0s\"", "");
         if self.form != Form::ObjectStore {
             return config;
@@ -195,7 +196,7 @@ fn continues_exactly(form: Form) {
     engine.sigterm().unwrap();
     engine.finish(PATIENCE);
 
-    // The append target of `rebuilt` has the new column only in later changes, so every row gets one.
+    // The append target of `rebuilt` has the new column only in later changes, so update every row.
     server.sql("XA COMMIT 'rel'; UPDATE rel.rebuilt SET v = CONCAT(v, '!'); DELETE FROM rel.poisoned WHERE id = 3");
     site.command(&["resync", "--truncate", "rel.poisoned"]);
     site.command(&["run", "--until", "current"]);

@@ -8,7 +8,8 @@ use millstream_tests::engine::Home;
 use super::{ALTERS, Form, LAST, MEANWHILE, POISON, Site};
 use crate::released::{source, stored};
 
-/// Names the binary. With it set, the test program writes the fixtures instead of running tests.
+/// The environment variable with the path of the old binary. If it is set, the test program writes the fixtures instead
+/// of running tests.
 pub(crate) const BINARY: &str = "MILLSTREAM_RECORD_AFDBF27";
 
 pub(crate) fn write_fixtures(binary: &Path) {
@@ -33,7 +34,7 @@ fn run_and_kill(site: &Site) {
     source::run(server, POISON);
     engine.wait_until("the quarantine", || site.state_of("rel.poisoned") == "quarantined");
     site.command(&["set", "rows_per_second=10"]);
-    // Tables are read one after another. Each form has another one half read, and the other two queued.
+    // Tables are read one after another. In each fixture, a different table is half read and the other two are queued.
     let rebuild: Read<'_> =
         (&|| source::run(server, ALTERS), &|| site.new_tables().iter().any(|table| rig.row_count("up_rel", table) > 0));
     let is_read_again = |database, table| rig.rows(database, table).iter().any(|row| row[1].as_deref() == Some("-1"));

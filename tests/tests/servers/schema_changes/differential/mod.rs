@@ -66,7 +66,7 @@ struct Episode<'s> {
 }
 
 impl Episode<'_> {
-    /// Reports the tables that `fault` finds something in, and stops using them.
+    /// Records a failure for each table in which `fault` finds a problem, and stops using those tables.
     fn check(&mut self, mut fault: impl FnMut(&Bed<'_>, &Table) -> Option<String>) {
         let Self { bed, tables, log, faults, .. } = self;
         tables.retain(|table| {

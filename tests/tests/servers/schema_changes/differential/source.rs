@@ -52,8 +52,8 @@ fn expression(name: &str, data_type: &str) -> String {
     }
 }
 
-/// Whether millstream may have to read the statement's result from the catalog. That is exact only while it follows live
-/// (docs/schema-changes.md, Limits).
+/// Whether millstream may have to read the statement's result from the catalog. That is exact only while millstream is
+/// running and caught up (docs/schema-changes.md, Limits).
 fn needs_catalog(clauses: &[String], columns: &[Column]) -> bool {
     let has_odd_labels =
         |text: &str| (text.contains("ENUM(") || text.contains("SET(")) && (!text.is_ascii() || text.contains("utf16"));
@@ -137,7 +137,8 @@ impl Source {
         table
     }
 
-    /// MySQL 5 can reveal a 4-byte label only if a row uses it.
+    /// The restrictions for this server. On MySQL 5, an ENUM or SET label with 4-byte characters can be read only from
+    /// a row that uses it.
     fn limits(&self, is_live: bool) -> Limits {
         Limits { any_labels: is_live && (self.flavor.is_mariadb() || self.flavor.is_mysql_since((8, 0))) }
     }

@@ -20,7 +20,7 @@ fn now<T>(future: impl Future<Output = T>) -> T {
     value
 }
 
-/// Runs one sweep with repairs, resuming after kills. Returns the reported keys.
+/// Runs one verification pass with repairs, resuming after kills. Returns the reported keys.
 fn sweep(model: &mut Model) -> BTreeSet<u8> {
     model.left = vec![SinkRange::default()];
     loop {
@@ -39,7 +39,8 @@ fn sweep(model: &mut Model) -> BTreeSet<u8> {
     }
 }
 
-/// Runs sweeps during writes. After the writes stop, one sweep must find exactly the differences, and the next none.
+/// Runs verification passes during writes. After the writes stop, one pass must find exactly the differences, and the
+/// next none.
 fn history(seed: u64, flaw: Flaw) -> Model {
     let mut model = Model::new(seed, flaw);
     for _ in 0..3 {

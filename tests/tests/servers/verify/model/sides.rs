@@ -40,7 +40,7 @@ pub(crate) struct Model {
     pub(crate) world: World,
     flaw: Flaw,
     terms: Terms,
-    /// Each key's place in the source's order.
+    /// Each key's rank in the source's order.
     rank: Vec<u8>,
     /// Whether the table needs a full scan. `view` is the number of changes that the scan sees.
     whole: bool,
@@ -70,7 +70,7 @@ fn text(key: u8, row: Row, has: impl Fn(usize) -> bool) -> RowText {
     columns.chain([Field::Text(&key)]).collect()
 }
 
-/// Histories meet the same few rows again and again, and MD5 is slow without optimization.
+/// Hashes a row with a cache: the same few rows recur often, and MD5 is slow without optimization.
 fn hash(text: &RowText) -> RowHash {
     thread_local!(static KNOWN: RefCell<HashMap<RowText, RowHash>> = RefCell::default());
     KNOWN.with_borrow_mut(|known| *known.entry(text.clone()).or_insert_with(|| text.hash()))
@@ -164,7 +164,7 @@ impl Model {
     }
 
     fn check(&mut self, is_right: bool, what: &str, key: u8) {
-        // A change that the engine loses only has to be found by the next sweep.
+        // A change that the engine loses only has to be found by the next pass.
         if !is_right && !self.world.loses {
             self.wrong.get_or_insert_with(|| format!("{what}: key {key}"));
         }

@@ -32,7 +32,7 @@ pub(crate) struct World {
     /// The engine drops some changes before loads and ledgers see them.
     pub(crate) loses: bool,
     log: Vec<Logged>,
-    /// The source after each number of changes.
+    /// Entry `n` is the source table after `n` changes.
     pub(crate) states: Vec<Table>,
     /// Where transactions end.
     ends: Vec<usize>,

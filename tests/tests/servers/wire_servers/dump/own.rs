@@ -95,12 +95,14 @@ async fn semi_sync(server: &Server) {
     let mut c = table(server, "own_semi_sync").await;
     let place = Place::now(&mut c).await;
     insert(&mut c, "semi-00").await;
-    // Where semi-sync is off, or not there, asking for it changes nothing. (MariaDB marks its events all the same.)
+    // Requesting semi-sync has no effect if it is disabled or not installed. MariaDB still adds the semi-sync header to
+    // its events.
     let heartbeat = Duration::from_millis(50);
     let mut asking = BinlogDump { semi_sync: true, non_blocking: false, heartbeat, ..dump(place.start(), 6001) };
     let mut log = Log::open(server, asking.clone()).await.unwrap();
     let off = log.up_to("semi-00").await;
-    // MariaDB's thread for acknowledgements does not notice that a replica left or came while it listens to others.
+    // MariaDB's acknowledgement thread does not notice a replica connecting or disconnecting while it listens to
+    // others.
     drop(log);
     let dumps = "SELECT COUNT(*) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'";
     wait::until_async("no dump is open", async || c.query_all(dumps).await.unwrap().scalar() == Some("0")).await;

@@ -199,7 +199,7 @@ async fn a_cut_in_the_middle_of_a_group_loses_and_repeats_nothing(flavor: Flavor
             Ok(log) => log,
             Err(e) => panic!("{flavor}: cut too early: {e}"),
         };
-        // A group is done when the next one begins, or at the end.
+        // A transaction's event group is complete when the next one begins, or when the dump ends.
         let mut group: Option<(Id, Vec<String>)> = None;
         let mut done = |group: Option<(Id, Vec<String>)>| {
             if let Some((id, texts)) = group {

@@ -276,7 +276,7 @@ async fn parameters_of_every_type_round_trip() {
                 Value::Text(&long),
                 date(9999, 12, 31),
                 at((2024, 2, 29), (23, 59, 59), 999_999),
-                // MySQL 9.7.4 takes 838 hours as a parameter only without a fraction.
+                // MySQL 9.7.4 accepts 838 hours as a parameter only without a fraction.
                 span(true, (34, 21), 59, 58, 1),
             ],
             [
