@@ -42,7 +42,7 @@ fn reason<'a>(reasons: &'a [Reason], id: &str) -> Option<&'a str> {
     reasons.iter().find(|reason| reason.id == id).map(|reason| reason.why)
 }
 
-/// A cell: the tests, then what is not done.
+/// Formats a table cell: the tests, then what is not implemented. Returns `None` if there is neither.
 fn cell(tests: &str, why: Option<&str>) -> Option<String> {
     match (tests.is_empty(), why) {
         (true, None) => None,

@@ -19,7 +19,7 @@ const GTID: u8 = 33;
 /// Flag of an event that is generated for the dump and is not in the binlog.
 const ARTIFICIAL: u16 = 0x20;
 
-/// An event that ends at `end`, or is in no file if that is 0.
+/// Encodes an event that ends at the offset `end`, which is 0 for an event that is in no binlog file.
 fn event(ty: u8, flags: u16, end: u32, body: &[u8]) -> Vec<u8> {
     let time = if flags == ARTIFICIAL { 0 } else { TIME };
     let length = u32::try_from(19 + body.len() + 4).unwrap();

@@ -64,7 +64,7 @@ struct Line {
     /// `None` inside once the connection is broken.
     pipe: Pipe,
     outside: Arc<Outside>,
-    /// What was received and not read.
+    /// Bytes that were received but not read yet.
     input: BytesMut,
     /// Timers for a hanging receive and a hanging send.
     waits: [Option<Pin<Box<Sleep>>>; 2],

@@ -11,8 +11,8 @@ use crate::model::server::{KEYS, Val, What};
 use crate::model::world::World;
 
 impl Run {
-    /// Checks that checkpoints stay bounded: one that repeats a target's loads adds none for it. Otherwise the list of a
-    /// target that is always late could grow with each checkpoint.
+    /// Checks that checkpoints stay bounded: one that repeats a target's loads adds no new loads for that target.
+    /// Otherwise the list of loads could grow with each checkpoint if the target is always postponed.
     pub(crate) fn check_checkpoint(&mut self) -> Result<(), String> {
         let OnWay::Write(record) = &self.on_way else { return Ok(()) };
         let before = std::mem::replace(&mut self.listed, record.loads.iter().map(|load| load.id).collect());
@@ -25,7 +25,7 @@ impl Run {
 }
 
 impl World {
-    /// Rows of a target that are, or will be, visible, in the order in which they come.
+    /// Rows of a target that are, or will be, visible, in the order in which they become visible.
     fn rows<'a>(&'a self, target: TargetNo, run: Option<&'a Run>) -> impl Iterator<Item = &'a OutRow> {
         let era = run.map(|r| r.era);
         let durable = self.doris.txns.iter().filter(move |t| {

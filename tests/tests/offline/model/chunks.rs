@@ -50,7 +50,8 @@ struct Chunk {
     late_lw: Option<SourceOffset>,
     /// A consistent snapshot that was taken with LW.
     view: Option<Rows>,
-    /// XA transactions that were committed or rolled back in D and may not be visible yet, if any.
+    /// XA transactions that were committed or rolled back in D (the transactions processed so far) and may not be
+    /// visible yet, if any.
     decided: Option<Arc<BTreeSet<Xid>>>,
     /// What XA RECOVER has listed between the SELECT and HW.
     unlogged: Option<BTreeSet<Xid>>,
@@ -77,8 +78,8 @@ impl Worker {
     }
 }
 
-/// Reads LW, and the consistent snapshot if there is one. The merge rejects LW until it covers D, so the driver
-/// retries.
+/// Reads LW, and the consistent snapshot if there is one. The merge rejects LW until it covers D (the transactions
+/// processed so far), so the driver retries.
 fn low_watermark(world: &mut World, covers: &SourceOffset) -> (SourceOffset, Option<Rows>) {
     let flaw = world.cfg.flaw;
     match world.cfg.server.fence {
@@ -307,7 +308,7 @@ fn limit(world: &World, run: &Run, chunk: &Chunk) -> usize {
     run.rows.get(&chunk.table).copied().unwrap_or(world.cfg.chunk_rows)
 }
 
-/// A locking read sees what is committed, key by key, and waits where a transaction holds one.
+/// A locking read sees what is committed, key by key, and waits at a key that a transaction has locked.
 fn lock(world: &mut World, run: &Run, chunk: Chunk, next: u8, mut rows: Vec<(Key, Val)>) -> Stage {
     let (limit, at) = (limit(world, run, &chunk), next as usize);
     if rows.len() >= limit || at > KEYS {

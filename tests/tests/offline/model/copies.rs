@@ -153,7 +153,8 @@ impl World {
         unknown
     }
 
-    /// Writes a new mark before a target is truncated, so that older copies of the state are recognized as stale.
+    /// Writes a new ownership mark before a target is truncated, so that older copies of the state are recognized as
+    /// stale.
     pub(crate) fn will_empty(&mut self, era: u32, own: &mut Option<Mark>) -> Result<(), StoreError> {
         if self.cfg.flaw == Flaw::EmptiedUnmarked || self.doris.mark != *own {
             return Ok(());

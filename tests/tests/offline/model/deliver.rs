@@ -48,7 +48,7 @@ impl World {
         })
     }
 
-    /// One of a dead engine's requests arrives.
+    /// Delivers one of the requests that a crashed engine left in flight.
     pub(crate) fn zombie_step(&mut self) {
         let Some(mut zombie) = self.zombie.take() else { return };
         let mut era = zombie.era;

@@ -5,11 +5,11 @@ use millstream_engine::delivery::{LoadId, TableMode, TargetNo, TxnFact};
 
 use crate::model::server::{KEYS, Val, spelling};
 
-/// A row of an append table; upsert tables get the same, collapsed.
+/// A row of an append table. Upsert tables receive the same rows, collapsed by key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OutRow {
     pub seq: i64,
-    /// r, c, u or d.
+    /// The operation: `r` (snapshot read), `c` (insert), `u` (update) or `d` (delete).
     pub op: u8,
     pub key: u8,
     /// The after image; the before image of a delete.
@@ -36,7 +36,7 @@ pub(crate) struct LoadTxn {
     pub rows: Vec<OutRow>,
     pub state: State,
     pub forgotten: bool,
-    /// Loads of a target come in this order: that of their commits, then that of the loads themselves.
+    /// The sort key of a target's loads: commit order first, then load ID.
     pub order: (usize, LoadId),
 }
 

@@ -72,7 +72,7 @@ pub(crate) enum OnWay {
     Mark(u64),
 }
 
-/// A dead engine's requests.
+/// The requests that a crashed or superseded engine has left in flight.
 pub(crate) struct Zombie {
     pub era: u32,
     /// The engine's ownership mark, if the process is still alive and checks it.
@@ -118,7 +118,7 @@ pub(crate) struct Run {
     pub chunks: BTreeMap<ChunkId, GroupId>,
     /// Chunks waiting for XA commits that the SELECT may have seen, but that may be logged after HW.
     pub unlogged: BTreeMap<ChunkId, (Position, BTreeSet<Xid>)>,
-    /// Rows per chunk of tables whose held changes forced smaller ones.
+    /// The reduced chunk size, in rows, of each table whose held changes exceeded their limit.
     pub rows: BTreeMap<GroupId, usize>,
     /// Ranges that a mutant wrongly considers finished.
     pub finished: Vec<(GroupId, KeyRange)>,
@@ -414,7 +414,7 @@ pub(crate) enum Alive {
 }
 
 impl Run {
-    /// Whether an epoch would have anything in it.
+    /// Whether there are rows, loads or state changes for a new epoch to record.
     pub(crate) fn has_news(&self) -> bool {
         self.delivery.has_loads()
             || self.delivery.wants_record()
@@ -468,7 +468,7 @@ impl Run {
         self.put_off_bulk_loads(world);
     }
 
-    /// Called before and after each checkpoint.
+    /// Postpones the target with bulk loads, if any. Called before and after each checkpoint.
     pub(crate) fn put_off_bulk_loads(&mut self, world: &mut World) {
         if let Some(target) = world.cfg.bulk {
             self.put_off(world, target);

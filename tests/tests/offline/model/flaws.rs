@@ -20,7 +20,7 @@ pub(crate) enum Flaw {
     OneReadView,
     /// The start uses the GTID set and the position of one status row as if they were consistent.
     StartFromBothColumns,
-    /// (max, inf) is Done without a chunk.
+    /// The range above the highest key is marked Done without reading a chunk.
     AboveMaxIsLive,
     /// A key-changing update is handled according to its old key alone.
     OldKeyOnly,
@@ -42,7 +42,7 @@ pub(crate) enum Flaw {
     ForgottenIsDone,
     /// The addition of a table is lost together with the epoch of its first load.
     AddingNotDurable,
-    /// The start fence, a position on the old server, is still used after a failover.
+    /// The start fence (the old server's binlog end at startup) is still used after a failover.
     FenceOutlivesFailover,
     /// Rows of an XA transaction are processed at its PREPARE.
     RowsAtPrepare,
@@ -54,7 +54,8 @@ pub(crate) enum Flaw {
     UndecidedAtAdding,
     /// A restart resumes at the checkpoint without rereading prepared XA transactions.
     PreparedIsForgotten,
-    /// Where LW says nothing about XA decisions, a chunk does not wait until those in D are visible.
+    /// On servers whose LW does not cover XA commits and rollbacks, a chunk does not wait until the processed ones are
+    /// visible.
     DecidedIsVisible,
     /// A chunk does not wait until XA commits that an earlier run processed are visible.
     DecidedBeforeStart,

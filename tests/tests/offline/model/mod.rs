@@ -145,7 +145,7 @@ fn filtered_and_partitioned_targets_are_exact_when_loads_are_lost() {
     }
 }
 
-/// Bulk loads are put off before and after each checkpoint.
+/// Bulk loads are postponed before and after each checkpoint.
 #[test]
 fn a_target_that_is_always_late_is_exact_and_checkpoints_stay_bounded() {
     let histories = if number("MILLSTREAM_LONG").is_some() { 100_000 } else { 500 };

@@ -101,7 +101,7 @@ pub(crate) fn copied(c: &mut Config) {
     c.copies = 3;
 }
 
-/// Crashes that lose and forget loads.
+/// Crashes in which Doris loses uncommitted loads and the transaction records of finished ones.
 pub(crate) fn stormy(c: &mut Config) {
     c.crashes = 3;
     c.lose = 60;

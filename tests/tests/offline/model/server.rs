@@ -77,9 +77,9 @@ pub(crate) enum Kind {
     Plain,
     /// XA PREPARE.
     Prepare,
-    /// XA COMMIT of a prepared one.
+    /// XA COMMIT of a prepared transaction.
     Commit(usize),
-    /// XA ROLLBACK of a prepared one.
+    /// XA ROLLBACK of a prepared transaction.
     RollBack(usize),
 }
 
@@ -99,7 +99,7 @@ pub(crate) struct Txn {
     pub listed: bool,
     ops_left: usize,
     rolls_back: bool,
-    /// An XA COMMIT or XA ROLLBACK of it has begun.
+    /// Whether an XA COMMIT or XA ROLLBACK of this transaction has begun.
     is_decided: bool,
     /// Whether this XA COMMIT or ROLLBACK is already visible, regardless of its phase.
     shown: bool,
@@ -171,7 +171,7 @@ impl WatermarkReader {
         }
     }
 
-    /// Whether LW covers XA decisions too.
+    /// Whether LW covers XA commits and rollbacks too.
     pub(crate) const fn covers_xa(self) -> bool {
         !matches!(self, Self::ListedEarly | Self::LoggedLate | Self::LogStatus | Self::Snapshot)
     }
@@ -189,7 +189,7 @@ pub(crate) struct ServerConfig {
     /// `binlog_order_commits`.
     pub order: bool,
     pub txns: usize,
-    /// Weights of: begin, row operation or flush, sync, engine commit, gtid_executed.
+    /// The relative frequencies of the steps: begin, row operation or flush, sync, engine commit, gtid_executed.
     pub speed: [usize; 5],
     /// Keys come in two spellings.
     pub spellings: bool,
@@ -214,7 +214,7 @@ pub(crate) struct Server {
     /// Counts failovers.
     pub number: u8,
     locks: [[Option<usize>; KEYS + 1]; TABLES],
-    /// LOCK TABLES … READ.
+    /// The table that `LOCK TABLES … READ` has locked, if any.
     locked_table: Option<usize>,
     next_gno: u64,
     next_val: Val,
@@ -295,7 +295,7 @@ impl Server {
         self.end_of(|t| matches!(t.phase, Phase::Passed | Phase::Visible))
     }
 
-    /// XA RECOVER: prepared, and the decision (if there is one) is not visible yet.
+    /// The result of XA RECOVER: prepared transactions whose commit or rollback, if any, is not visible yet.
     pub(crate) fn prepared(&self) -> BTreeSet<Xid> {
         let decided = |t: usize| self.txns.iter().any(|d| d.phase == Phase::Visible && d.decides() == Some(t));
         let is = |t: &usize| self.txns[*t].kind == Kind::Prepare && self.txns[*t].listed && !decided(*t);
@@ -326,7 +326,7 @@ impl Server {
         (0..self.txns.len()).filter(is).collect()
     }
 
-    /// The changes whose rows a transaction of the log locks.
+    /// The changes whose rows the binlog transaction `t` locks.
     fn touches(&self, t: usize) -> &[Change] {
         match self.txns[t].kind {
             Kind::Plain => &self.txns[t].changes,

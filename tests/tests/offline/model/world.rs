@@ -32,7 +32,7 @@ pub(crate) struct Config {
     pub all_wait: bool,
     /// Tables whose targets have a filter, and a partition column in upsert mode.
     pub shaped: [bool; TABLES],
-    /// Bytes of held changes beyond which the youngest chunk that holds any is given up.
+    /// The limit on held changes, in bytes. Above it, the youngest chunk that holds any is abandoned.
     pub held_limit: usize,
     /// The number of resync requests, and of table removals from the configuration.
     pub resyncs: usize,
@@ -49,7 +49,8 @@ pub(crate) struct Config {
     pub chunk_rows: usize,
     pub crashes: usize,
     pub failovers: usize,
-    /// Percent of the precommitted loads that a crash loses, and of the finished ones that it lets Doris forget.
+    /// The percentage of pre-committed loads that a crash loses, and of finished loads whose transaction records
+    /// expire.
     pub lose: usize,
     pub forget: usize,
     /// Whether a crashed engine's requests may still arrive, and the extra chance per step, in percent, that one does.
@@ -64,9 +65,9 @@ pub(crate) struct Config {
     pub cut_connection: usize,
     /// The chance per delivery step, in percent, that the closed epoch postpones a target.
     pub put_off: usize,
-    /// A target with bulk loads: no epoch waits for it, and it seals further loads while it is late.
+    /// A target with bulk loads: no epoch waits for it, and it seals further loads while it is postponed.
     pub bulk: Option<TargetNo>,
-    /// Weights of: server, stream, chunk workers, delivery (of the whole history's steps).
+    /// The relative frequencies of the steps of the server, the stream, the chunk workers and delivery.
     pub speed: [usize; 4],
     pub rules: Rules,
     pub flaw: Flaw,
@@ -227,10 +228,10 @@ pub(crate) struct World {
     /// Whether the process has written its ownership mark, and whether it has checked the targets against its state.
     pub holds: bool,
     pub is_known: bool,
-    /// Tables that the configuration names, and targets that the engine has forgotten.
+    /// Tables that the configuration names, and targets that the engine has removed from its state.
     wanted: [bool; TABLES],
     gone: Vec<bool>,
-    /// XA transactions that were being prepared when S0 was read.
+    /// XA transactions that were being prepared when the start position S0 was read.
     pub in_flight: BTreeSet<Xid>,
     /// Whether the engine has stopped with an expected error.
     pub is_stopped: bool,

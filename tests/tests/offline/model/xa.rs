@@ -21,7 +21,7 @@ pub(crate) struct Xa {
 }
 
 impl Xa {
-    /// For a stream that begins at `begin`, while the log ends at `end`.
+    /// Creates the XA state for a stream that starts at `begin`, when the binlog ends at `end`.
     pub(crate) fn new(place: XaCheckpoint, begin: SourceOffset, end: Position, world: &World) -> Self {
         let lists = world.cfg.server.xa > 0 && world.cfg.flaw != Flaw::UndecidedAtStart;
         let place = if world.cfg.flaw == Flaw::PreparedIsForgotten { XaCheckpoint::default() } else { place };
@@ -61,7 +61,7 @@ impl Xa {
 }
 
 impl World {
-    /// The connection that lists prepared transactions: XA RECOVER, then the end of the log.
+    /// Runs one step of listing the prepared transactions: XA RECOVER, then reading the binlog end.
     pub(crate) fn list_step(&mut self) -> Result<(), String> {
         self.with_run(|world, run| {
             run.list(world);

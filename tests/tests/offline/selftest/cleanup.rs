@@ -20,7 +20,7 @@ fn create_others(cluster: &Cluster) {
     }
 }
 
-/// The tables beside [`OTHERS`], which must be untouched.
+/// Returns all tables except [`OTHERS`], which must be untouched.
 fn scratch_tables(cluster: &Cluster) -> Vec<String> {
     for table in OTHERS {
         assert_eq!(cluster.sim.sql(&format!("DESC ods.{table}")).unwrap().len(), 1, "{table}");
@@ -84,7 +84,7 @@ async fn an_interrupted_run_cleans_up() {
 async fn concurrent_runs_leave_each_other_alone() {
     let cluster = Cluster::new(Profile::V4_0);
     create_others(&cluster);
-    // The first run takes much longer than the others watch it.
+    // The first run lasts much longer than the other runs wait to see whether it is alive.
     cluster.sim.set(Knob::always(Fault::HeavyJob { ms: 60_000 }));
     let later = async || {
         sleep(Duration::from_secs(1)).await;

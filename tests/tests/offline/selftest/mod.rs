@@ -30,7 +30,7 @@ struct Cluster {
     sim: Arc<DorisSim>,
     fe: Vec<String>,
     sql: Vec<String>,
-    /// The end of the configuration, which begins in `[sink]`.
+    /// Text appended to the configuration, starting inside `[sink]`.
     rest: String,
 }
 

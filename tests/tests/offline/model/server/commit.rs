@@ -85,7 +85,7 @@ impl Server {
         Some(self.show(t))
     }
 
-    /// An XA decision that is visible before it is flushed.
+    /// Makes an XA commit or rollback visible before it is flushed.
     pub(super) fn show_early(&mut self, t: usize) -> String {
         self.txns[t].shown = true;
         let changes = self.txns[t].changes.clone();
@@ -113,7 +113,7 @@ impl Server {
             ready.extend(self.in_phase(Phase::Passed));
         }
         ready.retain(|t| !self.txns[*t].listed);
-        // Others do not wait for an XA decision.
+        // Other transactions do not wait for an XA commit or rollback to enter `gtid_executed`.
         let decision = ready.iter().copied().find(|t| self.txns[*t].decides().is_some());
         let t = match decision {
             Some(t) if rng.percent(50) => t,

@@ -77,7 +77,7 @@ pub(super) struct World {
 pub(super) type Shared = Rc<RefCell<World>>;
 
 impl World {
-    /// The transaction that has a label, or a new one.
+    /// Returns the pre-committed or visible transaction with this label, or pre-commits a new one.
     pub(super) fn upload(&mut self, label: Label) -> usize {
         let has = |txn: &Txn| txn.label == label && matches!(txn.fact, TxnFact::PreCommitted | TxnFact::Visible);
         self.txns.iter().position(has).unwrap_or_else(|| {
@@ -138,7 +138,7 @@ impl World {
     }
 }
 
-/// Puts a request on the wire, and gives its answer if one comes.
+/// Sends a request over the modeled network, and returns its reply if one arrives.
 pub(super) async fn ask<T: 'static>(
     world: &Shared,
     from: char,
