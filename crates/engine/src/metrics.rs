@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::checkpoint::StoredTarget;
 use crate::delivery::TargetOffset;
 
-/// A quarantined target. It receives no more rows until it is resynced.
+/// A quarantined target. It receives no more rows until it resumes or is resynced.
 #[derive(Clone, Debug, Serialize)]
 pub struct Quarantined {
     /// The source table, as `database.table`.

@@ -86,7 +86,7 @@ pub(crate) fn rows_name((database, table): (&str, &str), shard: Option<&str>) ->
 pub(crate) enum Writer {
     /// Rows for Stream Load.
     Doris { encoder: RowEncoder, batch: Batch, plan: Arc<TargetTable> },
-    /// Change events, all tables in one buffer ([`Batcher::lines`](crate::sink::batcher::Outputs::lines)).
+    /// Change events, all tables in one buffer ([`Batcher::lines`](crate::sink::batcher::Batcher::lines)).
     Jsonl { encoder: Box<EventEncoder> },
 }
 

@@ -234,7 +234,7 @@ PROPERTIES (
 "enable_mow_light_delete" = "false"
 );"#
     );
-    // 2.1 writes in capitals, has a comment forevery table, and fewer properties.
+    // 2.1 writes in capitals, has a comment for every table, and fewer properties.
     let old = shown(&sims[0]);
     for part in ["`id` BIGINT NOT NULL", "COMMENT 'when'", "\nCOMMENT 'OLAP'\n", "sequence_type\" = \"BIGINT\""] {
         assert!(old.contains(part), "{part}: {old}");
