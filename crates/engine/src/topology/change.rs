@@ -239,7 +239,7 @@ impl Topology {
                 return self.recover_if_unserved(&name, context);
             }
             Outcome::Shared(why) => {
-                // The other pipeline that shares a merged table may rewrite it, after which a retry succeeds.
+                // The other pipeline that shares a merged table may replace it with a copy that has the new types, after which a retry succeeds.
                 let cause = if destination.shard.is_some() { Cause::Rejection } else { Cause::Decision };
                 self.stop_at(no, (&change.statement, &why), cause, context)?;
                 return self.recover_if_unserved(&name, context);

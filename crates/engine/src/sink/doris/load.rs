@@ -23,7 +23,7 @@ use crate::sink::doris::{CommitStrategy, DorisSink};
 use crate::sink::event::{Failed, SinkEvent, Uploaded};
 use crate::sink::open_load::{OpenLoad, Upload};
 
-/// The attempts for a load that Doris rejects because of its rows or its table.
+/// The maximum number of attempts for a load that Doris rejects with an error specific to its rows or table.
 const TABLE_TRIES: u32 = 3;
 /// A delayed load is spilled only if it uses more memory than this. Loads that are already spilled use less.
 const PARKED: usize = 64 << 10;

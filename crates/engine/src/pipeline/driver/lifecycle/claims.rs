@@ -33,7 +33,7 @@ const WAITING_INTERVAL: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
 pub(crate) struct ClaimKeeper {
-    /// No search for unused claims is pending.
+    /// Cleared when a claim may have become unused, and set again when the search for such claims starts.
     is_tidy: bool,
     releasing: JoinSet<()>,
     /// The task that reads the claims again. It returns the waiting tables whose targets no other pipeline claims any
