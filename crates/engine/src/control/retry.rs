@@ -31,6 +31,8 @@ pub(crate) fn add_request<B: Backend>(store: &mut Store<B>, mut request: ResumeR
 }
 
 impl Retry {
+    pub(crate) const NOTHING_TO_DO: &str = "No target of these tables is quarantined.";
+
     /// Stores a request to resume the selected tables' quarantined targets, and returns the reply for the user. `when`
     /// is the phrase that tells the user when they resume.
     pub(crate) fn store<B: Backend>(
@@ -68,7 +70,7 @@ impl Retry {
         }
         match add_request(store, request).map_err(|e| e.to_string())? {
             true => Ok(lines.join(" ")),
-            false if lines.is_empty() => Ok("No target of these tables is quarantined.".to_owned()),
+            false if lines.is_empty() => Ok(Self::NOTHING_TO_DO.to_owned()),
             false => Err(lines.join(" ")),
         }
     }

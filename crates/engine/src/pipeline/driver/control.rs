@@ -8,6 +8,7 @@ use crate::checkpoint::resume::ResumeRequest;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status, TableState, TableStatus};
 use crate::control::resync::Options;
 use crate::control::resync::{self, Asking};
+use crate::control::retry::Retry;
 use crate::control::{Asked, left_out, uncaptured};
 use crate::error::RunError;
 use crate::merge::RangeState;
@@ -41,7 +42,8 @@ impl<B: Backend> Driver<'_, B> {
                 if let (Ok(text), Some(max_delay)) = (&mut answer, retry.max_delay)
                     && super::replay::Replay::extend(self, &retry.tables, max_delay)?
                 {
-                    text.insert_str(0, "The running replay continues with this --max-delay. ");
+                    let others = if text == Retry::NOTHING_TO_DO { String::new() } else { format!(" {text}") };
+                    *text = format!("The running replay continues with this --max-delay.{others}");
                 }
                 reply.send(answer).ok();
                 self.replay.requested =
