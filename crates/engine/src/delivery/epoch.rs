@@ -77,6 +77,8 @@ enum Phase {
 /// and its target are called *late*.
 #[derive(Debug)]
 struct Late {
+    /// The epoch that continued without it.
+    epoch: u64,
     /// The states before and after the change, both with explicit binlog positions.
     change: TargetChange,
     loads: Vec<LoadId>,
@@ -393,7 +395,7 @@ impl Delivery {
                     load.epoch = None;
                     ours.push(*id);
                 }
-                late.push_back(Late { change: placed(change, &previous, &next), loads: ours, recorded: false });
+                late.push_back(Late { epoch, change: placed(change, &previous, &next), loads: ours, recorded: false });
                 false
             });
         }
@@ -569,7 +571,8 @@ impl Delivery {
                 // The next checkpoint must still store the target's explicit position.
                 first.change.previous = first.change.next.clone();
                 first.loads.clear();
-                first.recorded = false;
+                // Nothing is left to wait for. The changes after it may be from earlier epochs than the one that postponed it.
+                (first.recorded, first.epoch) = (false, 0);
             }
             self.unmarked.take().map(|last| last.permit.epoch())
         } else {

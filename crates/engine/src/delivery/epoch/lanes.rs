@@ -110,12 +110,13 @@ impl Delivery {
 
     /// Whether a shard's change must stay postponed because a postponed load for the same merged table is not
     /// PRECOMMITTED yet.
-    pub(super) fn waits_for_lane(&self, target: TargetNo) -> bool {
+    /// Loads after the change's `epoch` do not count: a partial update is sent only once the earlier epochs are committed.
+    pub(super) fn waits_for_lane(&self, target: TargetNo, epoch: u64) -> bool {
         let Some(lane) = self.lanes.of.get(&target).filter(|_| self.rules.hold(Broken::LaneReturnsTogether)) else {
             return false;
         };
         let mut open = self.loads.iter().filter(|(_, load)| load.epoch.is_none() && load.precommitted.is_none());
-        open.any(|(id, _)| self.lane(id.target) == *lane)
+        open.any(|(id, _)| id.epoch <= epoch && self.lane(id.target) == *lane)
     }
 
     /// Like [`put_off`](Self::put_off), for all shards of `target`'s merged table. All are postponed if any of them

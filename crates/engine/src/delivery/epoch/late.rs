@@ -53,7 +53,7 @@ impl Delivery {
                 load.epoch = None;
             }
         }
-        self.late.entry(target).or_default().push_front(Late { change: late, loads, recorded });
+        self.late.entry(target).or_default().push_front(Late { epoch: closed.epoch, change: late, loads, recorded });
         Some(put_off)
     }
 
@@ -94,7 +94,7 @@ impl Delivery {
     /// Whether all loads are PRECOMMITTED.
     fn is_fully_precommitted(&self, late: &Late) -> bool {
         late.loads.iter().all(|id| self.loads.get(id).is_none_or(|load| load.precommitted.is_some()))
-            && !self.waits_for_lane(late.change.target)
+            && !self.waits_for_lane(late.change.target, late.epoch)
     }
 
     /// Adds late changes whose loads are all PRECOMMITTED to the closed epoch.

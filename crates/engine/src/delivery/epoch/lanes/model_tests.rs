@@ -157,6 +157,22 @@ impl World {
         Ok(())
     }
 
+    /// Finishes all loads. Like partial updates, they are sent only when the earlier epochs are committed.
+    fn drain(&mut self) -> Result<(), String> {
+        for _ in 0..1000 {
+            let Some(first) = self.delivery.first_uncommitted().into_values().min() else { return self.crash() };
+            for (id, txn) in
+                (0..).zip(&mut self.doris).filter(|(_, txn)| txn.fact == TxnFact::Prepare && txn.load.epoch <= first)
+            {
+                txn.fact = TxnFact::PreCommitted;
+                self.delivery.precommitted(txn.load, id, 0);
+            }
+            self.close();
+            self.step()?;
+        }
+        Err("some loads are never committed".to_owned())
+    }
+
     fn act(&mut self) -> Result<(), String> {
         let shard = self.any_shard();
         match self.random.u8(..100) {
@@ -231,7 +247,8 @@ fn run(seed: u64, mut delivery: Delivery) -> Result<usize, String> {
             .and_then(|()| world.check_resume_points())
             .map_err(|e| format!("seed {seed}, step {step}: {e}"))?;
     }
-    Ok(world.doris.iter().filter(|txn| txn.fact == TxnFact::Visible).count())
+    let committed = world.doris.iter().filter(|txn| txn.fact == TxnFact::Visible).count();
+    world.drain().map(|()| committed).map_err(|e| format!("seed {seed}: {e}"))
 }
 
 #[test]
