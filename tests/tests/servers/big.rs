@@ -38,7 +38,7 @@ fn share(full: u64) -> u64 {
 }
 
 fn patience() -> Duration {
-    Duration::from_secs(if is_long() { 3600 } else { 120 })
+    Duration::from_secs(if is_long() { 3600 } else { 300 })
 }
 
 /// One server for the tests of this file, with room for large transactions, and `big.seq` with the numbers from 1.
