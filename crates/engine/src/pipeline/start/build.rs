@@ -302,8 +302,8 @@ async fn sink(
                         path.display()
                     )));
                 }
-                let anew = lines::is_from_later_era(path, keep, era);
-                if anew
+                let is_rewritten = lines::is_from_later_era(path, keep, era);
+                if is_rewritten
                     .map_err(|e| StopReason::OutputFile.refused(format!("{} cannot be read: {e}", path.display())))?
                 {
                     return Err(StopReason::OldState.stopped(format!(

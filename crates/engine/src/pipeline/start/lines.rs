@@ -39,14 +39,14 @@ mod tests {
         let text = format!("{}{}", line(3), line(4));
         std::fs::write(&path, &text).unwrap();
         let length = |text: &str| u64::try_from(text.len()).unwrap();
-        for (keep, era, anew) in [
+        for (keep, era, is_rewritten) in [
             (length(&text), 5, false),
             (length(&text), 4, true),
             (length(&line(3)), 4, false),
             (length(&line(3)) - 1, 9, true),
             (0, 1, false),
         ] {
-            assert_eq!(is_from_later_era(&path, keep, era).unwrap(), anew, "{keep} {era}");
+            assert_eq!(is_from_later_era(&path, keep, era).unwrap(), is_rewritten, "{keep} {era}");
         }
     }
 }
