@@ -34,6 +34,8 @@ pub(crate) struct Reshaped {
     pub(crate) exposed: Vec<String>,
     /// A previously masked or excluded column would be loaded in clear text.
     pub(crate) is_unmasked: bool,
+    /// A quarantined target may still be rebuilt automatically, because a running one would follow this change too.
+    pub(crate) allows_retry: bool,
     /// The steps to apply, or the reason why a resync is required. `None` if nothing is needed or the target starts
     /// empty.
     pub(crate) plan: Option<Result<Reshape, String>>,
@@ -185,6 +187,7 @@ fn plan_target(
         is_outdated: false,
         exposed: Vec::new(),
         is_unmasked: false,
+        allows_retry: false,
         plan: None,
     };
     if let Ok(old) = &old {
@@ -203,9 +206,6 @@ fn plan_target(
     };
     let (is_outdated, has_other_values) = (outdates(true), outdates(false));
     reshaped.is_outdated = is_outdated;
-    if is_emptied || target.quarantine.is_some() {
-        return Ok((tables.is_rekeyed || old.ok() != new.ok()).then_some(reshaped));
-    }
     let rules = &configs[1].table_rules;
     let situation = Situation {
         mode,
@@ -217,7 +217,17 @@ fn plan_target(
         is_altering: !steps.is_empty(),
         is_rebuilding: pending.beside.contains_key(&no),
     };
-    let (new, is_shard) = (new?, pending.shard(target).is_some());
+    let is_shard = pending.shard(target).is_some();
+    if is_emptied || target.quarantine.is_some() {
+        if let (Ok(old), Ok(new), TableMode::Upsert, false) = (&old, &new, mode, reshaped.is_unmasked) {
+            let fits = |plan: Reshape| {
+                !is_shard || reshape::unfit_for_shards([old, new], mode).is_none() && plan.for_shard(&situation).is_ok()
+            };
+            reshaped.allows_retry = reshape::plan([old, new], &situation).is_ok_and(|plan| plan.is_none_or(fits));
+        }
+        return Ok((tables.is_rekeyed || old.ok() != new.ok()).then_some(reshaped));
+    }
+    let new = new?;
     if let Some(what) = old.iter().filter(|_| is_shard).find_map(|old| reshape::unfit_for_shards([old, &new], mode)) {
         return Err(StopReason::TargetChanged.refused(format!(
             "{} is a merged table, and cannot {what}. Restore the settings, or route its shards to a new table",

@@ -208,10 +208,7 @@ impl Topology {
             TableEvent::Damaged(members) => self.damaged(members, context)?,
             TableEvent::ResyncRequested(requests) => self.resync_requested(requests, context)?,
             TableEvent::Retry(target) => self.retry(target, context)?,
-            TableEvent::RetryCancelled(target) => {
-                self.set_retry(target, None)?;
-                self.cannot_resume(target, "its settings have changed")?;
-            }
+            TableEvent::RetryCancelled(target) => self.set_retry(target, None)?,
             TableEvent::Resumed(target, state) => self.resumed(target, *state, context)?,
             TableEvent::CannotResume(target, why) => self.cannot_resume(target, &why)?,
             TableEvent::CascadesMissed(target) => self.cascades_missed(target)?,

@@ -253,3 +253,18 @@ fn failover_before_or_during_a_replay_needs_a_resync_on_mariadb_10_11() {
         assert_only_a_needs_resync(&p, why);
     }
 }
+
+#[test]
+fn rejected_upsert_target_with_new_settings_is_rebuilt_automatically_unless_a_mask_was_removed() {
+    let Some(mut p) = Pipeline::mysql() else { return };
+    let mask = |table| format!("[[table]]\nmatch = \"$db.{table}\"\ncolumns.v = \"mask(v, 0, 0)\"");
+    p.tail = mask("b");
+    p.go_live();
+    p.quarantine(&["a", "b"]);
+    (p.tail, p.rig.sink) = (mask("a"), "retry_quarantined = \"1s\"".to_owned());
+    p.start();
+    p.until("the rebuild", || p.query("SELECT id, v FROM up_$db.a") == ["1 *", "1000 NULL", "2 *"]);
+    let status = p.table_status("b").to_string();
+    assert!(status.contains("settings have changed") && !status.contains("automatically"), "{status}");
+    assert_eq!(p.query("SELECT id, v FROM up_$db.b"), ["1 *", "2 *"]);
+}

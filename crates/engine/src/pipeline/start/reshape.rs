@@ -29,9 +29,11 @@ pub(super) fn apply(
 ) -> Result<(), RunError> {
     let proof = AllCommitted::when(true).ok_or_else(|| impossible("the last checkpoint is not settled"))?;
     for (table, changed) in tables {
-        // An automatic retry would load rows in the new shape without the checks that a shape change requires.
         for target in changed.iter().filter(|target| target.plan.is_none()) {
-            executor.apply(TableEvent::RetryCancelled(target.no))?;
+            executor.apply(TableEvent::CannotResume(target.no, "its settings have changed".to_owned()))?;
+            if !target.allows_retry {
+                executor.apply(TableEvent::RetryCancelled(target.no))?;
+            }
         }
         let mut notes = executor.topology().source(&QualifiedName::of(&table.schema))?.notes.clone();
         note(&mut notes, &changed);
