@@ -10,6 +10,7 @@ use super::sql::literal;
 use crate::classify::{StatementRefusal, classify_statement};
 use crate::error::{Kind, SinkError};
 use crate::replication::Replication;
+use crate::table::DELETE_SIGN;
 
 /// The name of that table in each target database.
 pub const CLAIMS: &str = "ms_claims";
@@ -89,7 +90,7 @@ impl Claim {
         let pipeline = format!("{:016x}", self.pipeline);
         let Self { target, shard, name, server, source, fingerprint, era, version, .. } = self;
         let texts = [&**target, shard, &pipeline, self.state.name(), name, server, source, fingerprint];
-        format!("({}, {era}, {version})", texts.map(literal).join(", "))
+        format!("{}, {era}, {version}", texts.map(literal).join(", "))
     }
 
     /// A state that a later version has added counts as owned. Columns that were not selected are empty.
@@ -209,6 +210,19 @@ impl<'a> ClaimTable<'a> {
     /// # Errors
     /// Fails if an SQL statement fails. Any of the claims may be written all the same.
     pub async fn write(self, claims: &[Claim]) -> Result<(), SinkError> {
+        self.insert(COLUMNS, claims, "").await
+    }
+
+    /// Deletes claims, unless they have a higher version by now.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write).
+    pub async fn delete(self, claims: &[Claim]) -> Result<(), SinkError> {
+        // A `DELETE` statement ignores the sequence column, so a delayed one could remove a newer claim.
+        self.insert(&format!("{COLUMNS}, `{DELETE_SIGN}`"), claims, ", 1").await
+    }
+
+    async fn insert(self, columns: &str, claims: &[Claim], more_values: &str) -> Result<(), SinkError> {
         let (what, table) = (format!("writing {}.{}", self.database, self.table), name(self.database, self.table));
         let mut session = self.client.sql.session(&what, TIMEOUT).await?;
         // Set these explicitly, because their global values may have been changed.
@@ -216,8 +230,8 @@ impl<'a> ClaimTable<'a> {
             "SET enable_insert_strict = true, enable_unique_key_partial_update = false, group_commit = 'off_mode'";
         session.execute(settings).await.map_err(|error| self.client.sql.error(&what, error))?;
         for some in claims.chunks(ROWS_AT_ONCE) {
-            let values: Vec<String> = some.iter().map(Claim::values).collect();
-            let sql = format!("INSERT INTO {table} ({COLUMNS}) VALUES {}", values.join(", "));
+            let values: Vec<String> = some.iter().map(|claim| format!("({}{more_values})", claim.values())).collect();
+            let sql = format!("INSERT INTO {table} ({columns}) VALUES {}", values.join(", "));
             let Err(error) = session.execute(&sql).await else { continue };
             match error.server_error().map(|e| classify_statement(&e.message)) {
                 Some(StatementRefusal::VisibleLater) => {}

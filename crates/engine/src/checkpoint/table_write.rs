@@ -28,6 +28,8 @@ pub(crate) enum TableWrite {
     },
     /// The source has dropped a table that is not captured.
     Gone(QualifiedName),
+    /// Removes the entries of dropped tables whose targets were dropped too.
+    Pruned(Vec<QualifiedName>),
     /// Adds to the stored requests.
     Requests(Vec<(QualifiedName, Request)>),
     /// Replaces the list of tables that cannot be captured.
@@ -174,6 +176,7 @@ impl<B: Backend> Store<B> {
                     batch.set(key(RENEWAL, name), Some(&DetachedTable { gone: true, ..renewal }))?;
                 }
             }
+            TableWrite::Pruned(tables) => batch.removed.extend(tables.iter().map(|name| key(RENEWAL, name))),
             TableWrite::Requests(requests) => {
                 requests.iter().try_for_each(|(name, request)| self.add_request(name, *request, &mut batch))?;
             }

@@ -125,6 +125,11 @@ impl<'c> Protection<'c> {
         self.sections().into_iter().flat_map(ShapeSection::names).map(str::to_owned).chain(self.excluded()).collect()
     }
 
+    /// Whether the table has any mask, excluded column or filter.
+    pub(crate) fn exists(&self) -> bool {
+        !self.excluded().is_empty() || self.sections().into_iter().any(ShapeSection::protects)
+    }
+
     pub(crate) fn inherits_any(&self) -> bool {
         !self.inherited_excludes().is_empty() || self.sections().iter().any(|section| self.is_inherited(section))
     }

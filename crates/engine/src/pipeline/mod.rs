@@ -13,6 +13,7 @@ mod gone;
 mod memory_tables;
 mod prepare;
 mod progress;
+mod prune;
 mod ready;
 mod session;
 pub(crate) mod shards;

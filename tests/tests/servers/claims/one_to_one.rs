@@ -138,3 +138,34 @@ fn an_account_that_cannot_create_tables_works_without_claims() {
     expect(pipeline.run(), 0, &["cannot claim the targets in database ods"]);
     assert_eq!(site.rows("t"), ["2 poor_a"]);
 }
+
+#[test]
+fn tables_dropped_on_both_sides_are_forgotten_and_an_old_state_cannot_take_them_back() {
+    let Some(site) = Site::new() else { return };
+    let (mut first, second) = (site.pipeline("prune_a"), site.pipeline("prune_b"));
+    // With a merged table, the claims are first refreshed after a second instead of a minute.
+    first.config += "[[route]]\nmatch = '*.part'\nto = 'ods.merged'\nshard = '{db}'\n";
+    ["part", "u", "v", "w"].iter().for_each(|table| site.create("prune_a", table));
+    first.run();
+    let state = first.home.path().join("state/millstream.redb");
+    let copy = std::fs::read(&state).unwrap();
+    site.server.sql("DROP TABLE prune_a.t, prune_a.u, prune_a.v");
+    first.run();
+    for table in ["t", "u"] {
+        site.sim().sql(&format!("DROP TABLE ods.{table}")).unwrap();
+    }
+    site.server.sql("DROP TABLE prune_a.w");
+    let mut engine = first.spawn();
+    engine.wait_for_log("the pruning", PATIENCE, |log| log.contains("the source and Doris tables=2"));
+    assert_eq!(["t", "u", "v"].map(|table| site.claims(table).join("")), ["", "", "prune_a released"]);
+
+    site.create("prune_a", "u");
+    engine.wait_until("the new table", || site.rows("u").len() == 2);
+    assert_eq!(site.claims("u"), ["prune_a owned"]);
+    engine.kill9().unwrap();
+
+    second.run();
+    std::fs::write(&state, copy).unwrap();
+    expect(first.try_run(&first.config), 2, &["belongs to pipeline", "prune_b"]);
+    assert_eq!(site.rows("t"), ["1 prune_b", "2 prune_b"]);
+}

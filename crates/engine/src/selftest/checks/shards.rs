@@ -70,7 +70,7 @@ async fn claims(cx: &Context<'_>) -> Verdict {
         let started = Instant::now();
         loop {
             let mut claims = table.read(&["t"], 1).await?.unwrap_or_default();
-            if claims.len() >= count || started.elapsed() > PUBLISH_LIMIT {
+            if claims.len() == count || started.elapsed() > PUBLISH_LIMIT {
                 claims.sort_by_key(|claim| (claim.target.clone(), claim.shard.clone()));
                 return Ok(claims);
             }
@@ -90,7 +90,10 @@ async fn claims(cx: &Context<'_>) -> Verdict {
     table
         .write(&[claim("u", "", 1, ClaimState::Owned, i64::MAX - 1), claim("v", "", 1, ClaimState::Pending, 3)])
         .await?;
-    expect("the claims after an older version arrived late", visible(4).await?, all)?;
+    expect("the claims after an older version arrived late", visible(4).await?, all.clone())?;
+    table.delete(&[claim("u", "", 1, ClaimState::Released, 1), claim("v", "", 1, ClaimState::Pending, 3)]).await?;
+    all.pop();
+    expect("the claims after one current and one outdated delete", visible(3).await?, all)?;
     let summary = table.summary(Some("t")).await?.into_iter().map(|claim| (claim.shard, claim.pipeline));
     expect("the owners of a table", summary.collect::<Vec<_>>(), [("A".to_owned(), u64::MAX)])
 }

@@ -14,6 +14,7 @@ use crate::config::{Config, TableMode};
 use crate::error::{RunError, RunErrorKind};
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::claims::{remember, routes};
+use crate::pipeline::prune::Pruner;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
@@ -36,6 +37,7 @@ pub(crate) struct ClaimKeeper {
     /// Cleared when a claim may have become unused, and set again when the search for such claims starts.
     is_tidy: bool,
     releasing: JoinSet<()>,
+    pruner: Pruner,
     /// The task that reads the claims again. It returns the waiting tables whose targets no other pipeline claims any
     /// more.
     refreshing: JoinSet<Result<Vec<QualifiedName>, RunError>>,
@@ -213,6 +215,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         }
 
         let keeper = &mut self.background.claims;
+        keeper.pruner.finish(self.store, self.era, self.dispatcher.topology())?;
         let first = || if ledger.has_merged_tables() || ledger.is_unchecked() { FIRST_INTERVAL } else { INTERVAL };
         let (last, interval) = *keeper.schedule.get_or_insert_with(|| (now, first()));
         if keeper.refreshing.is_empty() && now.saturating_duration_since(last) >= interval {
@@ -220,6 +223,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             let waiting = Vec::from_iter(awaited.flat_map(|routes| unclaimed(&self.preparer.config, &ledger, routes)));
             let longest = if waiting.is_empty() { INTERVAL } else { WAITING_INTERVAL };
             keeper.schedule = Some((now, interval.saturating_mul(2).min(longest)));
+            keeper.pruner.start(self.store, &ledger, (&self.preparer.config, self.preparer.case))?;
             keeper.refreshing.spawn(refresh(Arc::clone(self.preparer), ledger, waiting));
         }
         Ok(())
@@ -260,6 +264,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         if let (Sink::Doris(sink), false) = (&*self.sink, writes.is_empty()) {
             // Flush the state first, so that a restart cannot find a stored target whose claim was released.
             self.store.flush()?;
+            keeper.pruner.request();
             let (ledger, unseen) = (Arc::clone(ledger), sink.unseen());
             keeper.releasing.spawn(async move { ledger.release(writes, unseen).await });
         }

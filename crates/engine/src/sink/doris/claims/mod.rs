@@ -6,6 +6,7 @@
 mod model_tests;
 mod notices;
 mod owners;
+mod prune;
 mod retire;
 mod rules;
 mod wanted;

@@ -57,6 +57,8 @@ struct OfTarget<'c> {
 /// One read of a database's claims, as one pipeline sees it.
 pub(crate) struct View<'c> {
     pipeline: u64,
+    /// The highest version of the pipeline's claims, if it has any.
+    last_version: Option<i64>,
     targets: BTreeMap<&'c str, OfTarget<'c>>,
 }
 
@@ -71,7 +73,8 @@ impl<'c> View<'c> {
                 target.fingerprints.insert((is_owned, &claim.fingerprint), claim);
             }
         }
-        Self { pipeline, targets }
+        let last_version = claims.iter().filter(|claim| claim.pipeline == pipeline).map(|claim| claim.version).max();
+        Self { pipeline, last_version, targets }
     }
 
     fn own(&self, wanted: &Claim) -> Option<&'c Claim> {
@@ -126,7 +129,14 @@ impl<'c> View<'c> {
                 let values = |c: &Claim| [&c.name, &c.server, &c.source, &c.fingerprint].map(String::clone);
                 return if values(own) == values(wanted) { Plan::Keep } else { Plan::Confirm };
             }
-            None if is_loaded && wanted.shard.is_empty() => return Plan::Confirm,
+            None if is_loaded && wanted.shard.is_empty() => {
+                // If the pipeline has other claims, this one was deleted, and all other pipelines came after that.
+                let later = self.last_version.and_then(|_| self.others(wanted).pop());
+                let obstacle = |other: &Claim| {
+                    self.obstacle(wanted, history).unwrap_or_else(|| Obstacle::LaterOwner(other.clone()))
+                };
+                return later.map(obstacle).map_or(Plan::Confirm, Plan::Refuse);
+            }
             _ => {}
         }
         let released = own.filter(|own| is_loaded && own.state == ClaimState::Released);
@@ -151,6 +161,16 @@ impl<'c> View<'c> {
         }
         let other = target.fingerprints.values().rfind(|other| other.fingerprint != wanted.fingerprint)?;
         Some(Obstacle::Fingerprint((*other).clone()))
+    }
+
+    /// Whether a claim may be deleted once its Doris table no longer exists. The pipeline's newest claim stays, so that
+    /// an old copy of the state can tell a deleted claim from one that was never written.
+    pub(super) fn is_obsolete(&self, claim: &Claim) -> bool {
+        claim.pipeline == self.pipeline
+            && claim.state == ClaimState::Released
+            && claim.shard.is_empty()
+            && Some(claim.version) < self.last_version
+            && self.others(claim).is_empty()
     }
 
     /// The lowest era whose sequence numbers are above those of earlier owners, whose delete markers would hide lower

@@ -1,0 +1,100 @@
+//! Forgets tables that were dropped in both the source and Doris, so that short-lived tables do not make the state and
+//! `ms_claims` grow.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use tokio::task::JoinSet;
+
+use crate::checkpoint::{Backend, DetachedTable, Store, StoreError, TableWrite};
+use crate::config::Config;
+use crate::config::NameCase;
+use crate::schema::ident::QualifiedName;
+use crate::sink::doris::claims::Ledger;
+use crate::topology::{Topology, dated_prefix};
+
+/// Searches for such tables in the background, after the source has dropped another table.
+#[derive(Default)]
+pub(super) struct Pruner {
+    is_due: bool,
+    task: JoinSet<Vec<DetachedTable>>,
+}
+
+impl Pruner {
+    pub(super) const fn request(&mut self) {
+        self.is_due = true;
+    }
+
+    /// Starts a search, if one was requested. This reads the whole state.
+    pub(super) fn start<B: Backend>(
+        &mut self,
+        store: &Store<B>,
+        ledger: &Arc<Ledger>,
+        (config, case): (&Config, NameCase),
+    ) -> Result<(), StoreError> {
+        if !self.task.is_empty() || !core::mem::take(&mut self.is_due) {
+            return Ok(());
+        }
+        let pending = store.pending_changes()?;
+        let mut dropped = pending.renewals;
+        dropped.retain(|table| table.gone);
+        let databases = BTreeSet::from_iter(dropped.iter().flat_map(|table| &table.targets).map(|sink| sink.0.clone()));
+        // The highest target number stays reserved, so that no number is used twice.
+        dropped.sort_by_key(|table| table.detached.iter().map(|target| target.no).max());
+        dropped.pop();
+        // A table with masks or filters may still pass them on to a renamed table or a copy.
+        dropped.retain(|table| {
+            let name = (&*table.database, &*table.table);
+            let protection = config.protection(name, &pending.lineage.of(name, case).origins, case);
+            table.notes.unmasked.is_empty() && !protection.exists()
+        });
+        self.task.spawn(without_targets(Arc::clone(ledger), databases, dropped));
+        Ok(())
+    }
+
+    /// Removes the tables that a finished search has found from the state, unless they have reappeared since.
+    pub(super) fn finish<B: Backend>(
+        &mut self,
+        store: &mut Store<B>,
+        era: u32,
+        topology: &Topology,
+    ) -> Result<(), StoreError> {
+        let mut names = Vec::new();
+        for table in self.task.try_join_next().and_then(Result::ok).unwrap_or_default() {
+            let name = QualifiedName::new(&table.database, &table.table);
+            if topology.source(&name).is_err() && store.renewal(&table.database, &table.table)? == Some(table) {
+                names.push(name);
+            }
+        }
+        if !names.is_empty() {
+            let tables = names.len();
+            store.write_table(era, &TableWrite::Pruned(names))?;
+            tracing::info!(tables, "removed tables from the state that were dropped in both the source and Doris");
+        }
+        Ok(())
+    }
+}
+
+/// Returns the `tables` of which Doris has neither a target nor a dated copy.
+async fn without_targets(
+    ledger: Arc<Ledger>,
+    databases: BTreeSet<String>,
+    mut tables: Vec<DetachedTable>,
+) -> Vec<DetachedTable> {
+    let mut existing = BTreeMap::new();
+    for database in databases {
+        match ledger.prune(&database).await {
+            Ok(names) => drop(existing.insert(database, names)),
+            Err(reason) => tracing::debug!(database, %reason, "cannot search for dropped tables"),
+        }
+    }
+    let is_absent = |(database, table): &(String, String)| {
+        let prefix = dated_prefix(table).to_lowercase();
+        existing.get(database).is_some_and(|names| {
+            let has_copy = names.range(prefix.clone()..).next().is_some_and(|name| name.starts_with(&prefix));
+            !has_copy && !names.contains(&table.to_lowercase())
+        })
+    };
+    tables.retain(|table| table.targets.iter().all(is_absent));
+    tables
+}
