@@ -539,7 +539,7 @@ async fn examine(
         if catalog.tables.len() == 1 { "table" } else { "tables" }
     ));
     let Some(dialect) = choose_read_mode(connection, &facts, found).await else { return Ok(None) };
-    reads::throttle(connection, config, found).await;
+    reads::throttle(address, config, found).await;
     cascades::look(connection, (config, &facts, &catalog), found).await;
     keys::prove(connection, &catalog, found).await?;
     if config.snapshot.mode != SnapshotMode::Never {

@@ -4,19 +4,23 @@ use millstream_wire::{Connection, Flavor};
 
 use super::Findings;
 use super::account::Account;
-use crate::config::Config;
-use crate::source::throttle::busy_reason;
+use crate::config::{Address, Config, ReadLimits};
+use crate::source::throttle::poll_once;
 
-pub(super) async fn throttle(connection: &mut Connection, config: &Config, found: &mut Findings) {
+pub(super) async fn throttle(address: &Address, config: &Config, found: &mut Findings) {
+    let (limits, mut connection) = (&config.routes.added.read_limits, None);
     // Skip this check on restarts, so that a slow throttle query does not delay binlog replication.
-    if !found.is_check && !found.fresh {
+    if !found.is_check && !found.fresh || *limits == ReadLimits::default() {
         return;
     }
-    match busy_reason(connection, &config.routes.added.read_limits).await {
+    match poll_once(&config.source.connect_options_to(address), limits, &mut connection).await {
         Ok(reason) => found.warnings.extend(reason.map(|why| format!("table reads would wait at present: {why}"))),
         Err(error) if found.fresh => found.problems.push(error),
         // Only a warning: a failing throttle query blocks table reads, but not binlog replication.
         Err(error) => found.warnings.push(format!("{error}. Table reads wait until this works")),
+    }
+    if let Some(connection) = connection {
+        connection.close().await;
     }
 }
 

@@ -23,7 +23,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Returns why table reads must wait, or `None` if the source is within `limits`. Fails if the source's load cannot be
 /// determined.
-pub(crate) async fn busy_reason(connection: &mut Connection, limits: &ReadLimits) -> Result<Option<String>, String> {
+async fn busy_reason(connection: &mut Connection, limits: &ReadLimits) -> Result<Option<String>, String> {
     if let Some(limit) = limits.max_threads_running {
         let status = connection.query_all("SHOW GLOBAL STATUS LIKE 'Threads_running'").await;
         let status =
@@ -99,6 +99,33 @@ async fn limit_query_time(connection: &mut Connection) {
     }
 }
 
+/// Runs [`busy_reason`] with a time limit. `kept` holds the connection between calls; it is dropped after an error.
+pub(crate) async fn poll_once(
+    source: &ConnectOptions,
+    limits: &ReadLimits,
+    kept: &mut Option<Connection>,
+) -> Result<Option<String>, String> {
+    let ask = async {
+        let mut connection = match kept.take() {
+            Some(connection) => connection,
+            None => {
+                let mut connection =
+                    connect(source).await.map_err(|e| format!("cannot check the load of the source: {}", chain(&e)))?;
+                limit_query_time(&mut connection).await;
+                connection
+            }
+        };
+        let reason = busy_reason(&mut connection, limits).await?;
+        *kept = Some(connection);
+        Ok(reason)
+    };
+    timeout(TIMEOUT, Box::pin(ask)).await.unwrap_or_else(|_| {
+        Err(format!(
+            "the check of the source's load (snapshot.throttle_query, max_threads_running) took over {TIMEOUT:?}"
+        ))
+    })
+}
+
 async fn poll(source: ConnectOptions, limits: ReadLimits, shared: Arc<Shared>) {
     let (mut kept, mut logged) = (None::<Connection>, None::<Instant>);
     loop {
@@ -109,24 +136,7 @@ async fn poll(source: ConnectOptions, limits: ReadLimits, shared: Arc<Shared>) {
             }
             shared.wanted.notified().await;
         }
-        let ask = async {
-            let mut connection = match kept.take() {
-                Some(connection) => connection,
-                None => {
-                    let mut connection = connect(&source)
-                        .await
-                        .map_err(|e| format!("cannot check the load of the source: {}", chain(&e)))?;
-                    limit_query_time(&mut connection).await;
-                    connection
-                }
-            };
-            let reason = busy_reason(&mut connection, &limits).await?;
-            kept = Some(connection);
-            Ok(reason)
-        };
-        let answer = timeout(TIMEOUT, Box::pin(ask))
-            .await
-            .unwrap_or_else(|_| Err("the check of the source's load timed out".to_owned()));
+        let answer = poll_once(&source, &limits, &mut kept).await;
         let (pause, reason) = answer.map_or_else(|error| (TIMEOUT, Some(error)), |reason| (INTERVAL, reason));
         if reason.is_some() && logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
             logged = Some(Instant::now());

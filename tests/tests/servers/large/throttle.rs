@@ -160,3 +160,19 @@ fn the_grants_in_the_readme_avoid_row_locks_on_a_default_mysql_8_4() {
     server.sql("REVOKE BACKUP_ADMIN ON *.* FROM millstream");
     assert_contains(&p.succeeds(&["check"]), "GRANT BACKUP_ADMIN");
 }
+
+#[test]
+fn check_gives_up_on_a_blocked_throttle_query_and_leaves_none_running() {
+    let Some(mut p) = Pipeline::new(1) else { return };
+    add_throttle(&mut p);
+    let mut blocker = p.server.session().unwrap();
+    blocker.sql(&format!("LOCK TABLES {}.busy WRITE", p.db)).unwrap();
+    let output = p.command(&["check"]);
+    assert_eq!(output.exit.code, 2, "{output:?}");
+    assert_contains(&(output.stdout + &output.stderr), "snapshot.throttle_query");
+    let running = format!(
+        "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'repl' AND info LIKE '%{}.busy%'",
+        p.db
+    );
+    millstream_tests::wait::until("the end of the query", || p.server.value(&running) == "0");
+}
