@@ -1,5 +1,7 @@
 //! Divides a table into key ranges, so that no statement reads all of a large table.
 
+use millstream_wire::ResultSet;
+
 use super::DorisClient;
 use super::copy::RowSet;
 use super::fresh::Rows;
@@ -37,23 +39,44 @@ fn both(a: Option<String>, b: Option<String>) -> Option<String> {
     a.into_iter().chain(b).reduce(|a, b| format!("{a} AND {b}"))
 }
 
-/// Growing upper bounds of the first key column, within which the `limit` keys after the literal `after` are searched.
-/// Doris stops a sorted scan early only up to `topn_opt_limit_threshold` (1,024) rows, so a search without a bound may read
-/// all remaining keys. The bounds do not affect which key is found.
-fn windows(column: &str, type_text: &str, after: &str, limit: u64) -> Vec<String> {
-    let column = quote_name(column);
-    if let Ok(after) = after.parse::<i64>() {
-        let spans = core::iter::successors(limit.max(1).checked_mul(2), |span| span.checked_mul(16));
+/// Growing upper bounds for the values of a column that follow the literal `after`. For numbers, the first is `span` away.
+fn upper_bounds(type_text: &str, after: &str, span: u64) -> Vec<String> {
+    let type_text = type_text.to_lowercase();
+    let Some(text) = after.strip_prefix('\'') else {
+        let whole = after.split('.').next().and_then(|whole| whole.parse::<i64>().ok());
+        let spans = core::iter::successors(Some(span.max(1)), |span| span.checked_mul(16));
+        // Doris would have to convert a decimal column to compare it with a longer number.
+        let fits =
+            |end: &i64| !type_text.contains("decimal") || end.to_string().len() <= whole.unwrap_or(0).to_string().len();
         return spans
-            .map_while(|span| after.checked_add_unsigned(span))
-            .map(|end| format!("{column} <= {end}"))
+            .map_while(|span| whole?.checked_add_unsigned(span).filter(fits))
+            .map(|end| end.to_string())
             .collect();
-    }
-    let Some(text) = after.strip_prefix('\'').filter(|_| type_text.to_lowercase().contains("char")) else {
-        return Vec::new();
     };
-    let plain = text.bytes().take(12).take_while(|byte| byte.is_ascii_alphanumeric() || b"-_.:".contains(byte)).count();
-    (1..=plain).rev().filter_map(|length| text.get(..length)).map(|prefix| format!("{column} <= '{prefix}~'")).collect()
+    if type_text.contains("date") {
+        let ends = [(13, ":59:59"), (10, " 23:59:59"), (7, "-28"), (4, "-12-31")].into_iter();
+        let ends = ends.skip(if type_text.contains("datetime") { 0 } else { 2 });
+        return ends.filter_map(|(length, end)| Some(format!("'{}{end}'", text.get(..length)?))).collect();
+    }
+    let is_plain = |byte: &u8| type_text.contains("char") && (byte.is_ascii_alphanumeric() || b"-_.:".contains(byte));
+    let plain = text.bytes().take(12).take_while(is_plain).count();
+    (1..=plain).rev().filter_map(|length| text.get(..length)).map(|prefix| format!("'{prefix}~'")).collect()
+}
+
+/// Conditions for growing key ranges, within which the `limit` keys after the key `after` are searched in turn.
+///
+/// Doris stops a sorted scan early only up to `topn_opt_limit_threshold` (1,024) rows, so a search without a bound may
+/// read all remaining keys. The conditions do not affect which key is found.
+fn windows(key: &[&ExistingColumn], after: &[String], limit: u64) -> Vec<String> {
+    let (mut all, mut prefix) = (Vec::new(), String::new());
+    for (position, (column, value)) in (1..).zip(key.iter().zip(after)) {
+        // One value of a leading column, such as a tenant ID, can have any number of rows.
+        let span = if position == key.len() { limit.saturating_mul(2) } else { 1 };
+        let (name, ends) = (quote_name(&column.name), upper_bounds(&column.type_text, value, span));
+        all.splice(..0, ends.iter().map(|end| format!("{prefix}{name} <= {end}")));
+        prefix = format!("{prefix}{name} = {value} AND ");
+    }
+    all
 }
 
 impl DorisClient {
@@ -74,18 +97,21 @@ impl DorisClient {
         let names = Vec::from_iter(key.iter().map(|column| quote_name(&column.name)));
         let above = compare(&names, after, (">", ">"));
         let (list, what) = (names.join(", "), format!("finding a key range of {}.{}", rows.database, rows.table));
-        let windows = key
-            .first()
-            .zip(after.first())
-            .map(|(column, after)| windows(&column.name, &column.type_text, after, limit));
-        let mut end: Option<Vec<String>> = None;
-        for window in windows.into_iter().flatten().map(Some).chain([None]) {
+        let key_of = |found: &ResultSet| -> Option<Vec<String>> {
+            key.iter().map(|column| literal(column, found.text(0, &column.name)?)).collect()
+        };
+        let all = RowSet::new((rows.database, rows.table), rows.mode, rows.shard);
+        let (mut start, mut end) = (after.to_vec(), None);
+        if start.is_empty() {
+            let first = format!("SELECT {list} FROM {} ORDER BY {list} LIMIT 1", all.sql());
+            start = key_of(&self.sql.read(&what, Rows::Live, &first).await?).unwrap_or_default();
+        }
+        for window in windows(&key, &start, limit).into_iter().map(Some).chain([None]) {
             let condition = both(above.clone(), window);
-            let rest = RowSet::new((rows.database, rows.table), rows.mode, rows.shard).within(condition.as_deref());
+            let rest = all.within(condition.as_deref());
             let sql =
                 format!("SELECT {list} FROM {} ORDER BY {list} LIMIT 1 OFFSET {}", rest.sql(), limit.saturating_sub(1));
-            let found = self.sql.read(&what, Rows::Live, &sql).await?;
-            end = key.iter().map(|column| literal(column, found.text(0, &column.name)?)).collect();
+            end = key_of(&self.sql.read(&what, Rows::Live, &sql).await?);
             if end.is_some() {
                 break;
             }
@@ -107,5 +133,22 @@ mod tests {
         for (ty, after) in [("bigint", "9223372036854775800"), ("date", "'2026-01-01'"), ("varchar(9)", "'订单'")] {
             assert_eq!(windows("id", ty, after, 10), [""; 0]);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_dates_and_text_have_growing_bounds() {
+        assert_eq!(upper_bounds("BIGINT", "-5", 10).get(..2).unwrap(), ["5", "155"]);
+        assert_eq!(upper_bounds("DECIMAL(5, 2)", "100.25", 10), ["110", "260"]);
+        assert_eq!(upper_bounds("DATE", "'2024-02-03'", 1), ["'2024-02-28'", "'2024-12-31'"]);
+        assert_eq!(
+            upper_bounds("DATETIME(6)", "'2024-02-03 04:05:06.7'", 1).get(..2).unwrap(),
+            ["'2024-02-03 04:59:59'", "'2024-02-03 23:59:59'"]
+        );
+        assert_eq!(upper_bounds("VARCHAR(9)", r"'ab\'c'", 1), ["'ab~'", "'a~'"]);
     }
 }

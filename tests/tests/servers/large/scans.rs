@@ -54,6 +54,21 @@ fn key_ranges_cover_each_row_once() {
     }
 }
 
+#[test]
+fn only_the_search_for_the_last_key_range_is_unbounded() {
+    let Some(mut p) = Pipeline::new(90) else { return };
+    p.rig.appends = false;
+    p.sql("ALTER TABLE big DROP PRIMARY KEY, ADD PRIMARY KEY (n, id)");
+    p.run();
+    shorten_ranges(&p);
+    p.sim().take_statements();
+    p.succeeds(&["resync", "--sweep", &p.big()]);
+    p.run();
+    let searches = Vec::from_iter(p.sim().take_statements().into_iter().filter(|sql| sql.contains("OFFSET")));
+    assert!(searches[..5].iter().all(|sql| sql.contains("`n` = 0 AND `id` <= ")), "{searches:#?}");
+    assert_eq!(searches.iter().filter(|sql| !sql.contains("<=")).count(), 1, "{searches:#?}");
+}
+
 /// Makes Doris end each key range after 20 rows instead of a million.
 fn shorten_ranges(p: &Pipeline<'_>) {
     let (from, to) = ("OFFSET 999999".to_owned(), "OFFSET 19".to_owned());
