@@ -6,12 +6,12 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 use clap::Parser;
 use millstream_tests::doris::SimOptions;
 use millstream_tests::engine::Engine;
 use millstream_tests::lab::measure::Usage;
-use millstream_tests::lab::traffic::Traffic;
+use millstream_tests::lab::traffic::{Traffic, latency};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::Server;
 
@@ -70,17 +70,6 @@ impl Run {
         sim.clear_requests();
         Ok([used.time.as_secs_f64() * 1e6, used.switches as f64, bytes as f64].map(|total| total / count as f64))
     }
-
-    /// The milliseconds from each of the last transactions until it was visible, in ascending order.
-    fn latencies(&self, sent: &[i64]) -> Result<Vec<i64>> {
-        let loads = self.rig.sim().transactions("up_live");
-        let loads = loads.iter().rev().filter_map(|load| Some((load.visible_ms?, load.loaded_rows)));
-        let visible = loads.flat_map(|(at, rows)| (0..rows).map(move |_| at));
-        let mut latencies: Vec<i64> = visible.zip(sent.iter().rev()).map(|(visible, sent)| visible - sent).collect();
-        ensure!(latencies.len() == sent.len(), "the simulator has forgotten some loads: use fewer --seconds");
-        latencies.sort_unstable();
-        Ok(latencies)
-    }
 }
 
 /// One line of [`COLUMNS`] for each rate, and one for the backlog.
@@ -101,8 +90,8 @@ fn round(args: &Args, server: &Server) -> Result<Vec<[f64; 7]>> {
         let sent = traffic.steady(*rate, args.seconds)?;
         let reached = sent.len() as f64 / begin.elapsed().as_secs_f64();
         let [cpu, switches, bytes] = run.cost(before, sent.len())?;
-        let latencies = run.latencies(&sent)?;
-        let [p50, p99] = [50, 99].map(|percent| latencies[latencies.len() * percent / 100] as f64);
+        let [p50, p99] = latency(run.rig.sim(), "up_live", &sent)
+            .context("the simulator has forgotten some loads: use fewer --seconds")?;
         lines.push([reached, cpu, f64::NAN, switches, bytes, p50, p99]);
     }
 

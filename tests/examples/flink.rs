@@ -12,11 +12,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use clap::Parser;
-use millstream_tests::doris::{DorisSim, Profile, SimOptions};
+use millstream_tests::doris::{DorisSim, Port, Profile, SimOptions};
 use millstream_tests::engine;
 use millstream_tests::guard::{DirGuard, Guarded};
 use millstream_tests::lab::measure::{peak_memory, processor_time};
-use millstream_tests::lab::traffic::Traffic;
+use millstream_tests::lab::traffic::{Traffic, latency};
 use millstream_tests::server::{Flavor, REPL_PASSWORD, Server, ServerOptions};
 
 /// How long one step may take.
@@ -37,10 +37,18 @@ struct Args {
     /// Number of runs of each program. The results are medians.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
+    /// millstream's `flush.interval`. The default equals Flink's checkpoint interval.
+    #[arg(long, default_value = "3s")]
+    interval: String,
+    /// Runs only millstream, for profiling.
+    #[arg(long)]
+    alone: bool,
 }
 
-const FIGURES: [&str; 4] =
-    ["snapshot, CPU µs per row", "backlog, CPU µs per change", "live traffic, CPU µs per change", "peak memory, MiB"];
+const STEPS: [&str; 3] = ["snapshot", "backlog", "live traffic"];
+/// What is measured for each step. The first two are divided by the number of rows or changes.
+const COSTS: [&str; 4] = ["CPU µs per row", "bytes per row", "loads", "SQL statements"];
+const OTHERS: [&str; 3] = ["live traffic, median latency, ms", "live traffic, p99 latency, ms", "peak memory, MiB"];
 
 /// Writes a program's configuration into a directory, and gives the command that runs it.
 type Program = fn(&Args, &Server, &DorisSim, &Path) -> Result<Command>;
@@ -74,14 +82,14 @@ fn flink(args: &Args, server: &Server, sim: &DorisSim, dir: &Path) -> Result<Com
     Ok(java)
 }
 
-fn millstream(_: &Args, server: &Server, sim: &DorisSim, dir: &Path) -> Result<Command> {
+fn millstream(args: &Args, server: &Server, sim: &DorisSim, dir: &Path) -> Result<Command> {
     let (url, fe, sql, user, password) = (server.url("repl"), sim.fe_url(), sim.sql_addr(), sim.user(), sim.password());
-    let (file, state) = (dir.join("side.toml"), dir.join("state"));
+    let (file, state, interval) = (dir.join("side.toml"), dir.join("state"), &args.interval);
     // Flink CDC does not use TLS by default.
     let config = format!(
         r#"name = "side"
 source = {{ url = "{url}", tables = ["side.t"], ssl_mode = "disabled", allow_public_key_retrieval = true }}
-sink = {{ type = "doris", fe = ["{fe}"], sql = "{sql}", user = "{user}", password = "{password}" }}
+sink = {{ type = "doris", fe = ["{fe}"], sql = "{sql}", user = "{user}", password = "{password}", flush.interval = {interval:?} }}
 state = {{ dir = {state:?} }}
 "#
     );
@@ -141,12 +149,23 @@ impl Run<'_> {
         self.until(&format!("equal {columns}"), |sim| sim.sql(&select).is_ok_and(|rows| rows == want)).map(drop)
     }
 
-    /// Waits until the target has `rows` rows, and returns the CPU seconds up to then. The comparison that follows
-    /// takes long, and what the program uses while idle is not counted.
-    fn until_rows(&mut self, rows: u32) -> Result<f64> {
+    /// Starts a step: resets the simulator's counts, and returns the CPU seconds so far.
+    fn begin(&self) -> f64 {
+        self.sim.clear_requests();
+        self.sim.take_statements();
+        self.cpu_seconds()
+    }
+
+    /// Waits until the target has `rows` rows, and returns the [`COSTS`] of a step with `count` changes. The comparison
+    /// that follows takes long, and what the program uses while idle is not counted.
+    fn finish(&mut self, cpu_before: f64, rows: u32, count: u32) -> Result<[f64; 4]> {
         let used = self.until(&format!("{rows} rows"), |sim| sim.row_count("side", "t") == u64::from(rows))?;
+        let (mut loads, statements) = (self.sim.requests(), self.sim.take_statements().len());
+        loads.retain(|request| request.port != Port::Fe && request.path.ends_with("/_stream_load"));
+        let bytes: u64 = loads.iter().map(|load| load.body_bytes).sum();
         self.until_equal("*", i32::MAX.unsigned_abs())?;
-        Ok(used)
+        let [cpu, bytes] = [(used - cpu_before) * 1e6, bytes as f64].map(|total| total / f64::from(count));
+        Ok([cpu, bytes, loads.len() as f64, statements as f64])
     }
 
     fn change_columns(&mut self) -> Result<()> {
@@ -163,21 +182,22 @@ impl Run<'_> {
     }
 }
 
-/// The [`FIGURES`] of one run.
-fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, alters: bool) -> Result<[f64; 4]> {
+/// The [`COSTS`] of each step of one run, followed by the [`OTHERS`].
+fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, alters: bool) -> Result<Vec<f64>> {
     let mut traffic = Traffic::create(server, "side", args.rows * 2)?;
     server.sql(&format!("SET cte_max_recursion_depth = {}; {}", args.rows, insert(1, args.rows)));
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     // Flink CDC's connector fetches the table schema before a MODIFY, and cannot parse the reply of Doris 4.0.
     let sim =
         runtime.block_on(DorisSim::start(SimOptions { user: "root".into(), ..SimOptions::profile(Profile::V2_1) }))?;
+    sim.take_statements();
     let dir = DirGuard::temp()?;
     let command = program(args, server, &sim, dir.path())?;
     let process = Guarded::spawn(&command, &dir.path().join("out"), &dir.path().join("err"))?;
     let mut run = Run { server, sim, process, dir };
     // Flink creates the target when its job runs and has read the first rows.
     let started = if counts_start { 0.0 } else { run.until("the target", |sim| sim.schema("side", "t").is_some())? };
-    let snapshot = run.until_rows(args.rows)? - started;
+    let snapshot = run.finish(started, args.rows, args.rows)?;
     // Once this delete arrives, the program is known to be streaming.
     server.sql("DELETE FROM side.t WHERE id = 10");
     run.until("the delete", |sim| sim.row_count("side", "t") < u64::from(args.rows))?;
@@ -187,13 +207,15 @@ fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, a
     for some in Vec::from_iter(0..transactions).chunks(1000) {
         server.sql(&some.iter().map(|n| transaction(*n, args.rows)).collect::<String>());
     }
-    let (before, rows) = (run.cpu_seconds(), args.rows - 1 + 2 * transactions);
+    let (before, rows) = (run.begin(), args.rows - 1 + 2 * transactions);
     run.process.signal("CONT")?;
-    let backlog = run.until_rows(rows)? - before;
+    let backlog = run.finish(before, rows, transactions * 10)?;
 
-    let before = run.cpu_seconds();
-    let changes = u32::try_from(traffic.steady(1000, args.seconds)?.len())?;
-    let live = run.until_rows(rows + changes)? - before;
+    let before = run.begin();
+    let sent = traffic.steady(1000, args.seconds)?;
+    let changes = u32::try_from(sent.len())?;
+    let live = run.finish(before, rows + changes, changes)?;
+    let [p50, p99] = latency(&run.sim, "side", &sent).context("the simulator has forgotten some loads")?;
 
     let peak = peak_memory(run.process.pid()).context("the program exited unexpectedly")?;
     if alters {
@@ -201,8 +223,7 @@ fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, a
     }
 
     run.process.kill()?;
-    let each = |seconds: f64, count: u32| seconds * 1e6 / f64::from(count);
-    Ok([each(snapshot, args.rows), each(backlog, transactions * 10), each(live, changes), (peak >> 20) as f64])
+    Ok([&snapshot[..], &backlog, &live, &[p50, p99, (peak >> 20) as f64]].concat())
 }
 
 fn main() -> Result<()> {
@@ -213,19 +234,20 @@ fn main() -> Result<()> {
     let server = Server::start(options.flag("--net-write-timeout=1200"))?;
     let mut programs = [("Flink CDC", flink as Program, Vec::new()), ("millstream", millstream, Vec::new())];
     for round in 1..=args.rounds {
-        for (name, program, runs) in &mut programs {
+        for (name, program, runs) in programs.iter_mut().skip(args.alone.into()) {
             let figures = measure(&args, &server, *program, *name == "millstream", round == 1).context(*name)?;
-            println!("round {round}, {name}: the target equals the source after each step; {figures:.1?}");
+            println!("round {round}, {name}: the target equals the source after each step; {figures:.2?}");
             runs.push(figures);
         }
     }
     println!("\n{:44} {:>10} {:>10} {:>6}", format!("{} rows", args.rows), programs[0].0, programs[1].0, "ratio");
-    for (i, figure) in FIGURES.iter().enumerate() {
+    let costs = STEPS.iter().flat_map(|step| COSTS.map(|cost| format!("{step}, {cost}")));
+    for (i, figure) in costs.chain(OTHERS.map(str::to_owned)).enumerate() {
         let [theirs, ours] = programs.each_mut().map(|(_, _, runs)| {
             runs.sort_by(|a, b| a[i].total_cmp(&b[i]));
-            runs[runs.len() / 2][i]
+            runs.get(runs.len() / 2).map_or(f64::NAN, |run| run[i])
         });
-        println!("{figure:44} {theirs:10.1} {ours:10.1} {:6.1}", theirs / ours);
+        println!("{figure:44} {theirs:10.2} {ours:10.2} {:6.1}", theirs / ours);
     }
     if cfg!(debug_assertions) {
         println!("this is a debug build of millstream: its results are not representative");

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use millstream_wire::Connection;
 
 use super::LabError;
+use crate::doris::DorisSim;
 use crate::server::Server;
 
 /// Inserts into one table, with increasing keys.
@@ -67,4 +68,15 @@ impl Traffic {
         }
         Ok(sent)
     }
+}
+
+/// The median and the 99th percentile of the milliseconds until the last rows of `database` were visible. `sent` is the
+/// result of [`Traffic::steady`]. Returns `None` if the simulator no longer has all their loads.
+pub fn latency(sim: &DorisSim, database: &str, sent: &[i64]) -> Option<[f64; 2]> {
+    let loads = sim.transactions(database);
+    let loads = loads.iter().rev().filter_map(|load| Some((load.visible_ms?, load.loaded_rows)));
+    let visible = loads.flat_map(|(at, rows)| (0..rows).map(move |_| at));
+    let mut latencies: Vec<i64> = visible.zip(sent.iter().rev()).map(|(visible, sent)| visible - sent).collect();
+    latencies.sort_unstable();
+    (latencies.len() == sent.len()).then(|| [50, 99].map(|percent| latencies[latencies.len() * percent / 100] as f64))
 }
