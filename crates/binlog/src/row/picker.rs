@@ -41,6 +41,18 @@ impl ColumnPicker {
         })
     }
 
+    /// Like the first item of [`find`](Self::find), but faster. Returns `None` for NULL too.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn first<'a>(&self, image: &'a [u8]) -> Option<&'a [u8]> {
+        let ((at, gap), (nulls, values)) = (self.picks.first()?, image.split_at_checked(self.null_bytes)?);
+        let nulls = Bitmap::new(nulls);
+        if nulls.is_clear(at.wrapping_add(1)) {
+            return gap.pass(values);
+        }
+        self.pass(nulls, 0..*at, values).filter(|_| !nulls.is_set(*at))
+    }
+
     fn pass<'a>(&self, nulls: Bitmap<'_>, columns: core::ops::Range<usize>, values: &'a [u8]) -> Option<&'a [u8]> {
         let steps = self.steps.get(columns.clone())?.iter().zip(columns);
         steps.filter(|(_, at)| !nulls.is_set(*at)).try_fold(values, |rest, (step, _)| Some(step.split(rest)?.1))

@@ -44,6 +44,11 @@ impl Buffers {
     }
 
     #[inline(always)]
+    fn len(&self, runs: &[Range<usize>]) -> usize {
+        runs.iter().map_while(|run| self.place(run)).map(|place| place.end - place.start).sum()
+    }
+
+    #[inline(always)]
     fn copy(&self, runs: &[Range<usize>], out: &mut Vec<u8>) {
         for text in runs.iter().map_while(|run| self.line.slice(self.place(run)?)) {
             out.extend_from_slice(text);
@@ -75,8 +80,8 @@ pub(super) struct LinePlan {
     /// Ranges of consecutive parts: those to send, in output order, and those to hash.
     sent: Vec<Range<usize>>,
     hashed: Vec<Range<usize>>,
-    /// The start and end of an upsert target's key, each as (index into `sent`, part index).
-    key: Option<[(usize, usize); 2]>,
+    /// For an upsert target, the ranges of the parts that are sent before the key, and those of the key.
+    key: Option<[Vec<Range<usize>>; 2]>,
     /// The ordinals of the target's columns that are not in the image, ascending.
     pub(super) computed: Vec<usize>,
 }
@@ -118,13 +123,12 @@ impl LinePlan {
         let hashed =
             framed(parts(&mut rows.csv_order().filter(|n| rows.columns.get(*n).is_some_and(|plan| plan.hashed)))?);
         let key_parts = parts(&mut rows.key.iter().copied().filter(|_| rows.mode == Mode::Upsert))?;
-        let sent_runs = runs(&sent);
-        let run_of = |part: &usize| sent_runs.iter().position(|run| run.contains(part));
-        let key = key_parts.first().zip(key_parts.last());
-        let key = key.and_then(|(first, last)| Some([(run_of(first)?, *first), (run_of(last)?, last + 1)]));
+        let position = |part: Option<&usize>| sent.iter().position(|other| Some(other) == part);
+        let key = position(key_parts.first()).zip(position(key_parts.last()));
+        let key = key.and_then(|(first, last)| Some([runs(sent.get(..first)?), runs(sent.get(first..=last)?)]));
         let columns = rows.csv_order().zip(sent.iter().copied().skip(1)).collect();
         let (schema, rows) = (Arc::clone(schema), Arc::clone(rows));
-        Some(Self { schema, rows, steps, columns, sent: sent_runs, key, hashed: runs(&hashed), computed })
+        Some(Self { schema, rows, steps, columns, sent: runs(&sent), key, hashed: runs(&hashed), computed })
     }
 
     /// Writes the prefix that all lines of an event share, after the operation byte. Returns its end offset.
@@ -257,18 +261,11 @@ impl LinePlan {
     #[inline(always)]
     pub(super) fn send(&self, buffers: &Buffers, out: &mut Vec<u8>) -> KeySpan {
         let mut span = KeySpan { start: out.len(), end: out.len() };
-        let [first, last] = self.key.unwrap_or([(usize::MAX, 0); 2]);
-        for (number, run) in self.sent.iter().enumerate() {
-            let Some(place) = buffers.place(run) else { break };
-            let moved = |part: usize| buffers.starts.get(part).map_or(0, |at| out.len() + at - place.start);
-            if number == first.0 {
-                span.start = moved(first.1);
-            }
-            if number == last.0 {
-                span.end = moved(last.1);
-            }
-            out.extend_from_slice(buffers.line.slice(place).unwrap_or_default());
+        if let Some([before, key]) = &self.key {
+            span.start += buffers.len(before);
+            span.end = span.start + buffers.len(key);
         }
+        buffers.copy(&self.sent, out);
         out.push(LINE);
         span
     }

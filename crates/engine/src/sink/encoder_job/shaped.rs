@@ -55,11 +55,14 @@ impl ShapePlan {
     /// Whether the shape certainly leaves these changes as they are.
     fn passes(&self, images: &[Image], data: &[u8]) -> bool {
         let Some((picker, step)) = &self.copied_key else { return false };
-        images.iter().filter(|image| image.op == Op::Update).all(|image| {
+        let keeps_key = |image: &Image| {
             let [before, after] = image.both(data);
-            let key = |image: Option<_>| Some(step.split(picker.find(image?).next()?.1?)?.0);
-            key(before).is_some_and(|before| key(after) == Some(before))
-        })
+            let (before, after) = (picker.first(before?)?, picker.first(after?)?);
+            // The compared bytes include a length prefix.
+            let length = before.len().wrapping_sub(step.split(before)?.1.len());
+            Some(before.get(..length)? == after.get(..length)?)
+        };
+        images.iter().all(|image| image.op != Op::Update || keeps_key(image) == Some(true))
     }
 
     fn change(
