@@ -38,7 +38,8 @@ use crate::topology::Description;
 /// Why a table could not be prepared for capture.
 #[derive(Debug)]
 pub(crate) enum PrepareError {
-    /// The table is missing from the catalog. Unless the binlog drops it by this position, a privilege is missing.
+    /// The catalog does not list the table. Unless the binlog has a DROP for it before this position, the source user
+    /// lacks the privilege to see it.
     Gone(Position),
     /// The object is a view or a sequence, and has no rows to replicate.
     NoTable,
@@ -129,8 +130,8 @@ impl TablePreparer {
         let mut notes = renewal.map(DetachedTable::next_notes).unwrap_or_default();
         let (before, has_gap) = renewal.map_or((&[][..], false), |renewal| (&*renewal.columns, renewal.has_gap));
         protection::reload((&self.config, self.case), (before, &table.schema), (ancestry, has_gap), &mut notes);
-        // The notes of a dropped or renamed table with this name lack the column renames that the other shards have
-        // made since.
+        // Learn from the other shards which columns must be masked or excluded. Metadata left by a dropped or renamed
+        // table with this name is not enough: it lacks the column renames that those shards have made since.
         if renewal.is_none_or(|renewal| renewal.gone) {
             siblings.protect(&self.config, self.case, &table.schema, &mut notes);
         }
@@ -183,9 +184,10 @@ impl TablePreparer {
         Ok((Description { table: table.stored(), notes, fence, routes, excluded: table.excluded_names() }, collations))
     }
 
-    /// Returns `notes` with the extra key columns of user-created upsert targets. A former target counts as
-    /// user-created only if it is partitioned and empty, as it is after a user has recreated it. Otherwise its key may
-    /// just be outdated.
+    /// Adds to `notes` the extra key columns of upsert targets that the user created in Doris.
+    ///
+    /// A table that was a target before counts as user-created only if it is partitioned and empty, as it is after a
+    /// user has recreated it. Otherwise its key may just be outdated.
     async fn adopt_keys(
         &self,
         table: &TableSpec,

@@ -1,4 +1,4 @@
-//! Finds the claims that a pipeline's targets need, and acquires them at a start.
+//! Finds the claims that a pipeline's targets need, and acquires them at startup.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use crate::sink::doris::claims::{Claimant, History, Ledger, Obstacle, Slot, Want
 use crate::source::liveness;
 use crate::topology::Topology;
 
-/// Lists each source table with its Doris tables, including detached ones that it may write to again. Only the targets
-/// of captured tables have a target number.
+/// Lists each source table with its Doris tables. This includes source tables that are currently not captured but may
+/// be again; their entries have no target number.
 pub(super) fn routes(
     topology: &Topology,
 ) -> impl Iterator<Item = (Option<TargetNo>, &QualifiedName, QualifiedName, TableMode)> {
@@ -46,7 +46,7 @@ pub(super) struct StartClaims {
     ledger: Arc<Ledger>,
     least_era: u32,
     client: Arc<DorisClient>,
-    /// The targets that this start creates or empties.
+    /// The claims for targets that are created or emptied during this startup.
     new: Vec<Wanted>,
     /// The new targets that are not in the state yet.
     unstored: BTreeSet<Slot>,
@@ -64,7 +64,8 @@ impl StartClaims {
         let history = match past {
             StartMode::Kept if store.claims()?.behind => History::OldCopy,
             StartMode::Kept => History::Loaded,
-            // A first start that was interrupted has stored its targets, and loaded nothing.
+            // A new pipeline can have stored targets if its first startup was interrupted. No rows were loaded into
+            // them.
             StartMode::New | StartMode::Dropped => History::Emptied,
         };
         let wants = |(is_stored, source, sink, mode)| {
@@ -127,7 +128,8 @@ impl StartClaims {
                 for pipeline in &predecessors {
                     liveness::require_ended(source, *pipeline).await?;
                 }
-                // A start with the wrong state directory fails here, before it has stopped the running pipeline.
+                // Check the targets for existing rows first. A process that was given the wrong state directory then
+                // fails before it retires the pipeline that owns them.
                 if !config.accepts_existing_rows() {
                     prepare().await?;
                 }
@@ -137,13 +139,13 @@ impl StartClaims {
         };
         let prepared = prepared.await;
         if prepared.as_ref().is_err_and(|e| e.kind() != RunErrorKind::Away) {
-            // A start that is rejected must not block other pipelines.
+            // Startup has failed, so release the new claims, which would block other pipelines.
             self.ledger.release(self.ledger.give_up(|slot| !self.unstored.contains(slot)), Vec::new()).await;
         }
         prepared.map(|(least_era, rest)| (least_era.max(self.least_era), rest))
     }
 
-    /// Returns the pipeline's set of claims, updated with the era that the start has chosen.
+    /// Returns the pipeline's set of claims, updated with the era chosen at startup.
     pub(super) fn into_ledger(self, era: u32) -> Arc<Ledger> {
         self.ledger.set_era(era);
         self.ledger

@@ -31,7 +31,7 @@ pub(crate) struct ClearTextSearch {
     running: JoinSet<Vec<Exposure>>,
 }
 
-/// Whether the target is still to be rebuilt or altered, which `status` shows anyway.
+/// Whether the target with the clear text is still to be rebuilt or altered. `status` reports that separately.
 fn is_changing(exposure: &Exposure, topology: &Topology) -> bool {
     topology.source(&(&exposure.source).into()).is_ok_and(|source| {
         let mut targets = topology.targets_of(source).filter(|(_, target)| target.name.pair() == exposure.sink);
@@ -50,7 +50,8 @@ async fn search(client: &DorisClient, exposure: &Exposure, is_gone: bool) -> Res
             continue;
         };
         let rows = RowSet::new((database, table), mode, shard.as_deref().filter(|_| table == target));
-        // A table that millstream replaced, but did not create, may have no sequence numbers.
+        // The query can fail on the backup of a user-created table, which may lack `_ms_seq`. Then search all of its
+        // rows.
         let has_any = match client.has_any(rows.up_to(Some(*up_to)).matching(&has_value)).await {
             Err(e) if !e.is_retryable() && table != target => client.has_any(rows.matching(&has_value)).await?,
             result => result?,

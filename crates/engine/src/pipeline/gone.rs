@@ -49,7 +49,8 @@ pub(super) struct Removal<'a> {
     kept_up_to: Option<i64>,
     case: NameCase,
     fate: Fate<'a>,
-    /// The new name of a renamed shard. Kept rows, which may exist only in Doris, are moved to its shard name.
+    /// The new name of a renamed shard. Rows that Doris retains after their removal from the source are moved to the
+    /// new shard name.
     heir: Option<&'a QualifiedName>,
     /// Whether the rows are removed from all upsert targets. If not, they are removed only from merged tables that will
     /// load them again under the table's new name.
@@ -99,8 +100,8 @@ impl<'a> Removal<'a> {
         self.config.routes.shard_of((&heir.database, &heir.table), (&table.database, &table.table), self.case)
     }
 
-    /// Returns the event that assigns a renamed shard's kept rows to its new name. Store the event before moving the
-    /// rows.
+    /// Returns the event that assigns a renamed shard's retained rows, which exist only in Doris, to its new name.
+    /// Store the event before moving the rows.
     pub(super) fn inheritance<B: Backend>(
         &mut self,
         store: &Store<B>,
@@ -139,8 +140,8 @@ impl<'a> Removal<'a> {
                     .map(|heir| claims.claimant.wants(self.config, (heir, table, TableMode::Upsert), History::New)),
             );
             let is_free = obstacles(client, &wanted, |_| false).await.map_err(unanswered)?.is_empty();
-            // Unless the binlog shows a DROP, the rows may be loaded again under another name, and are missing until
-            // then.
+            // Reset the table's freshness unless the binlog shows a DROP. After a rename, the rows are missing until
+            // they are loaded again under the new name.
             if self.fate != Fate::Dropped {
                 Box::pin(reset_freshness(self.config, &table.to_string())).await?;
             }
@@ -156,7 +157,8 @@ impl<'a> Removal<'a> {
         Ok(())
     }
 
-    /// Removes `rows` from one Doris table. `heir` is the shard name to which kept rows are copied first.
+    /// Removes `rows` from one Doris table. `heir` is the shard name to which rows that exist only in Doris are copied
+    /// first.
     async fn remove(&self, client: &DorisClient, rows: RowSet<'_>, heir: Option<String>) -> Result<(), SinkError> {
         let RowSet { database, table, shard, .. } = rows;
         let Some(found) = client.describe_table(database, table).await? else { return Ok(()) };

@@ -1,8 +1,8 @@
 //! Notices that a restart of the source has emptied the captured MEMORY tables.
 //!
 //! The server writes the emptying to the binlog when a table is next opened, so this module opens the tables. MySQL 8
-//! logs nothing if the table's statistics are queried first. On such a server, a source restart therefore starts a new
-//! attempt, and every attempt compares the targets of MEMORY tables with the source.
+//! logs nothing if the table's statistics are queried first. On such a server, a source restart therefore restarts the
+//! pipeline, and every startup compares the targets of MEMORY tables with the source.
 
 use std::sync::Arc;
 use std::time::Duration;

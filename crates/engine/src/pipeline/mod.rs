@@ -215,7 +215,8 @@ fn show_stored<B: Backend>(store: &Store<B>, board: &Board) {
     }
 }
 
-/// Reports why an attempt has ended. An error from the source or from Doris is reported as an outage of that server.
+/// Reports why the pipeline is restarting. An error from the source or from Doris is reported as an outage of that
+/// server.
 fn report_retry(board: &Board, error: &RunError, pause: Duration) {
     let mut causes = core::iter::successors(error.source(), |cause| (*cause).source());
     let sides = if error.source().is_some_and(|cause| cause.is::<millstream_doris_sink::SinkError>()) {
@@ -229,7 +230,7 @@ fn report_retry(board: &Board, error: &RunError, pause: Duration) {
         tracing::warn!(reason = %error, retry_in_ms, "restarting from the last checkpoint");
     }
     match sides {
-        // Every attempt connects to the source first.
+        // Startup connects to the source before Doris, so a Doris error means that the source was reachable.
         Some((Side::Doris, other)) => board.connected(other),
         Some((Side::Source, other)) => board.not_asked(other),
         _ => {}
@@ -278,7 +279,7 @@ async fn attempts<B: Backend>(
         };
         if core::mem::take(&mut session.is_planned_restart) {
             session.board.interrupted((&carried.total).into());
-            // The pause prevents a busy loop if the next attempt cannot begin its binlog replay either.
+            // The pause prevents a busy loop if the pipeline keeps restarting for a binlog replay that cannot begin.
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         }

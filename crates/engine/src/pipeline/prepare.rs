@@ -1,4 +1,4 @@
-//! Carries out the planner's decisions about Doris tables, at a start and for a table that is added later.
+//! Carries out the planner's decisions about Doris tables, at startup and for a table that is added later.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -85,8 +85,10 @@ pub(crate) struct NewRoute<'t> {
     pub(crate) mode: TableMode,
 }
 
-/// Creates, empties or keeps the tables of new targets. Returns the lowest era allowed, and the shards that do not fit
-/// their merged table, by index and with the reason. Updates the source tables' notes in `all_notes`.
+/// Creates, empties or reuses the Doris tables of new targets, and updates `all_notes`.
+///
+/// Returns the lowest era whose sequence numbers exceed those of existing rows. Also returns the shards that do not fit
+/// their merged table, each as its index in `targets` and the reason.
 pub(crate) async fn prepare_targets(
     (config, client): (&Config, &DorisClient),
     (targets, annotations): (&[NewRoute<'_>], &Annotations),

@@ -13,7 +13,8 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::Ledger;
 use crate::topology::{Topology, dated_prefix};
 
-/// Searches for such tables in the background, after the source has dropped another table.
+/// Searches in the background for tables that exist in neither the source nor Doris. Each DROP in the source triggers a
+/// search.
 #[derive(Default)]
 pub(super) struct Pruner {
     is_due: bool,
@@ -39,10 +40,10 @@ impl Pruner {
         let mut dropped = pending.renewals;
         dropped.retain(|table| table.gone);
         let databases = BTreeSet::from_iter(dropped.iter().flat_map(|table| &table.targets).map(|sink| sink.0.clone()));
-        // The highest target number stays reserved, so that no number is used twice.
+        // Never prune the table with the highest target number, so that no number is used twice.
         dropped.sort_by_key(|table| table.detached.iter().map(|target| target.no).max());
         dropped.pop();
-        // A table with masks or filters may still pass them on to a renamed table or a copy.
+        // Do not prune a table with masks or filters: a renamed table or a copy may still have to inherit them.
         dropped.retain(|table| {
             let name = (&*table.database, &*table.table);
             let protection = config.protection(name, &pending.lineage.of(name, case).origins, case);
@@ -75,7 +76,7 @@ impl Pruner {
     }
 }
 
-/// Returns the `tables` of which Doris has neither a target nor a dated copy.
+/// Returns those `tables` for which Doris contains neither a target nor a backup table.
 async fn without_targets(
     ledger: Arc<Ledger>,
     databases: BTreeSet<String>,

@@ -1,5 +1,5 @@
-//! The state that all attempts of a run share: the status data, the services that read it, and speed settings from the
-//! control socket.
+//! The state that survives pipeline restarts within a run: the status data, the services that read it, and speed
+//! settings from the control socket.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::status::Board;
 use crate::status::CascadeStatus;
 use crate::{http, preflight};
 
-/// The state shared by all attempts of a run.
+/// The state that survives pipeline restarts within a run.
 pub(crate) struct RunContext {
     pub(crate) control: Control,
     pub(crate) rate: RowRate,
@@ -36,11 +36,11 @@ pub(crate) struct RunContext {
     /// Targets for which bulk loads are disabled, because Doris rejected a load as too large and it could not be made
     /// smaller. A merged table is listed under its first shard.
     pub(crate) without_bulk: BTreeSet<TargetNo>,
-    /// The last attempt ended on purpose, so the next one starts at once.
+    /// The pipeline is restarting deliberately rather than after a failure, so no backoff applies.
     pub(crate) is_planned_restart: bool,
     /// The counters for repairs of foreign key cascades.
     pub(crate) cascades: CascadeStatus,
-    /// The source host that the most recent attempt read from.
+    /// The source host that the pipeline most recently read from.
     source: watch::Sender<Option<ConnectOptions>>,
     _services: JoinSet<()>,
     began: Instant,

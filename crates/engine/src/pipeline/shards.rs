@@ -24,7 +24,7 @@ use crate::sink::shards::does_not_fit;
 use crate::topology::impossible;
 use crate::verify::kept;
 
-/// How long one attempt waits for a schema change job. The next one finds the job again.
+/// How long to wait for a Doris schema change job. After a timeout, the retry finds the same job and continues to wait.
 const JOB_WAIT: Duration = Duration::from_secs(10);
 
 /// A new shard whose merged table must be prepared.

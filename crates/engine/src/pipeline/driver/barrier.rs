@@ -36,7 +36,8 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Applies the table events found at startup. Nothing has been read yet, so this counts as a barrier.
+    /// Applies the table events found at startup, then adds and resyncs the tables that are ready. No pause is needed,
+    /// because no binlog event has been read yet.
     pub(crate) async fn begin(&mut self, events: Vec<TableEvent>) -> Result<(), RunError> {
         events.into_iter().try_for_each(|event| self.lifecycle().apply(event))?;
         match AllCommitted::when(self.dispatcher.delivery().is_at_rest()) {
@@ -59,15 +60,15 @@ impl<B: Backend> Driver<'_, B> {
         {
             self.lifecycle().apply(TableEvent::Passed(here))?;
         }
-        // Do not pause for a barrier while loads from earlier epochs are outstanding. The stream continues until Doris
-        // accepts them.
+        // Do not pause the stream to add or resync tables while loads from earlier epochs are outstanding. Wait until
+        // Doris has accepted them.
         let wants_barrier = self.lifecycle().wants_barrier() && !self.dispatcher.delivery().has_late();
         self.pausing = !self.ending
             && (self.dispatcher.is_held() || wants_barrier || self.dispatcher.topology().is_altering_atomic());
         Ok(())
     }
 
-    /// Returns a proof if the stream is paused and everything before the pause is committed.
+    /// Returns an `AllCommitted` token if the stream is paused and all changes before the pause are committed in Doris.
     fn settled(&self) -> Option<AllCommitted> {
         let Self { dispatcher, commits, .. } = self;
         AllCommitted::when(
@@ -79,7 +80,8 @@ impl<B: Backend> Driver<'_, B> {
         )
     }
 
-    /// Applies the table changes that wait for a barrier, and starts background work that is due.
+    /// Applies pending table changes once the stream is paused and its loads are committed. Also starts background work
+    /// that is due.
     pub(super) async fn make_changes(&mut self) -> Result<(), RunError> {
         let may_change = !self.dispatcher.topology().is_altering_atomic() && self.dispatcher.is_ready_for_held();
         let proof = self.settled().or_else(|| AllCommitted::when(self.pausing && self.dispatcher.awaits_only_others()));
@@ -88,7 +90,7 @@ impl<B: Backend> Driver<'_, B> {
                 self.at(Point::BeforeSchemaChange).await?;
                 self.lifecycle().apply_statement(&held, proof).await?;
                 self.at(Point::AfterSchemaChange).await?;
-                // The transaction may continue after the statement.
+                // Move the stream past the DDL statement. Its transaction may contain further events.
                 self.dispatcher.pass(held)?;
             } else {
                 self.lifecycle().barrier(proof).await?;

@@ -30,7 +30,7 @@ const NAMED: usize = 8;
 const SILENT: &str = "no response";
 
 impl CommitState {
-    /// Records that a load is committed, so the targets in its `parts` no longer count as rejected.
+    /// Clears the retry state of every target with rows in a load that Doris has now committed.
     pub(super) fn accepted(&mut self, target: &OpenLoad, parts: impl Iterator<Item = LoadId>) {
         if !self.refused.is_empty()
             && parts.filter_map(|part| self.refused.remove(&part.target)).count() > 0
@@ -70,7 +70,8 @@ impl<B: Backend> Driver<'_, B> {
             .for_each(|reason| self.commits.schedule.refused(reason));
         let targets: Vec<TargetNo> = self.commits.stuck.keys().copied().collect();
         let others = self.dispatcher.targets().any(|t| !self.commits.stuck.contains_key(&t.no));
-        // If Doris accepts no load at all, continuing without the stuck targets gains nothing.
+        // Let the epoch commit without the stuck targets, unless all targets are stuck, in which case that gains
+        // nothing.
         let mut lanes = BTreeSet::new();
         for no in targets {
             if self.dispatcher.numbered(no).is_some() {
@@ -101,9 +102,10 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Handles stuck loads that block a DDL statement, which pauses the stream until everything before it is committed. A statement that
-    /// needs manual action anyway does not wait for a table whose loads are rejected while others commit. A schema change waits as long as
-    /// the loads are retried.
+    /// Handles stuck loads while the stream is paused at a DDL statement, waiting for all earlier loads to commit.
+    ///
+    /// If the statement needs manual action anyway, it stops waiting for a table whose loads Doris rejects while
+    /// accepting others. A schema change that can be applied automatically waits for as long as the loads are retried.
     fn handle_blocked_statement(&mut self, stuck: &[Stuck], now: Instant) -> Result<(), RunError> {
         if !self.dispatcher.held_tables().iter().any(|table| table.follow == Follow::LeaveOut) {
             self.commits.held_since = None;
@@ -197,9 +199,11 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// Whether this target alone blocks the stream at a DDL statement, and may be quarantined for that. Other tables
-    /// then load nothing, so their commits cannot prove that Doris works. Only a target that is retried automatically
-    /// qualifies.
+    /// Whether this target's stuck loads alone keep the stream paused at a DDL statement, so that it may be
+    /// quarantined.
+    ///
+    /// Other tables load nothing during the pause, so the fault may lie with all of Doris. Therefore only a target that
+    /// recovers from quarantine automatically qualifies.
     fn holds_up_others(&self, no: TargetNo) -> bool {
         let lane = |no| self.dispatcher.delivery().lane(no);
         self.dispatcher.is_held()
@@ -208,7 +212,8 @@ impl<B: Backend> Driver<'_, B> {
             && self.dispatcher.topology().may_retry(no)
     }
 
-    /// Whether all undelivered rows belong to late targets, which are those that an epoch was closed without.
+    /// Whether all undelivered rows belong to targets whose loads were postponed so that an epoch could commit without
+    /// them.
     pub(crate) fn is_only_late(&self) -> bool {
         let dispatcher = &self.dispatcher;
         let lanes = dispatcher.delivery().late_lanes();

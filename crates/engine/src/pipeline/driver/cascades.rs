@@ -1,5 +1,5 @@
-//! Connects the tracking of foreign key cascades to the source's catalog, the state and the repair rounds, which fix
-//! the affected child rows.
+//! Drives the replication of foreign key cascades: reads foreign keys from the source, saves pending repairs in the
+//! state, and schedules the repair of affected child rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,7 +35,7 @@ type Answer = Result<(Definitions, bool), RunError>;
 #[derive(Default)]
 pub(super) struct CascadeState {
     reading: JoinSet<Answer>,
-    /// The unreplicated cascades that a warning covers. Some may not be logged yet.
+    /// The unreplicated foreign key cascades for which a warning was already logged or queued.
     reported: Option<Unfollowed>,
     unreported: Option<(Unfollowed, Instant)>,
     /// When the run met its stop condition, on the clock of [`Cascades::now`].
@@ -55,7 +55,7 @@ impl CascadeState {
         }
     }
 
-    /// Logs the warning that is waiting, if it is due or the run ends.
+    /// Logs the queued warning about unreplicated cascades, if its delay has passed or the run is ending.
     pub(super) fn warn(&mut self, ends: bool) {
         let due = self.unreported.take_if(|(_, since)| ends || since.elapsed() >= QUIET);
         if let Some(warning) = due.and_then(|(unfollowed, _)| unfollowed.warning()) {
@@ -82,7 +82,7 @@ async fn read(
     Ok(((tables, end), native.text(0, "Value").is_some_and(catalog::are_logged)))
 }
 
-/// Reads the foreign keys of the captured `tables` at the start of an attempt.
+/// Reads the foreign keys of the captured `tables` when the pipeline starts or restarts.
 pub(crate) async fn start(
     connection: &mut Connection,
     stored: Stored,
@@ -116,9 +116,10 @@ impl<B: Backend> Driver<'_, B> {
         if has_ended { self.save_suspects(false) } else { Ok(()) }
     }
 
-    /// Saves the suspects (parent key values whose child rows may need a repair) if they have changed. They must be
-    /// durable no later than the checkpoint that covers the parent change, and before a repair overwrites the only copy
-    /// of such a value in Doris.
+    /// Saves the parent key values whose child rows may need a repair, if that set has changed.
+    ///
+    /// The values must be durable no later than the checkpoint that covers the parent change, and before a repair
+    /// overwrites the only copy of such a value in Doris.
     pub(super) fn save_suspects(&mut self, at_once: bool) -> Result<(), RunError> {
         let Some(suspects) = self.dispatcher.cascades_mut().take_unsaved() else { return Ok(()) };
         Ok(self.store.set_suspects(self.era, &suspects, at_once)?)

@@ -40,7 +40,8 @@ pub(super) struct ChunkScheduler {
     pub(super) outcomes: VecDeque<Outcome>,
     /// Tables with a range that is being split. They are not read meanwhile.
     pub(super) cutting: BTreeSet<GroupId>,
-    /// Tables whose first Unread range was just considered for a split. It is read before the next split.
+    /// Tables whose first unread key range was just considered for a split. A chunk is read from it before another
+    /// split is tried.
     pub(super) whole: BTreeSet<GroupId>,
     /// Tables whose schema changed during a read: when that was first seen, when to retry, and the source's error.
     pub(super) altered: BTreeMap<GroupId, (Instant, Instant, String)>,
@@ -332,8 +333,8 @@ impl<B: Backend> Driver<'_, B> {
         rows.map_or(u64::MAX, |rows| u64::try_from(rows).unwrap_or(u64::MAX).max(1))
     }
 
-    /// The next range to read or to split: the first Unread one. Where there are fewer ranges than idle readers, the range is split first,
-    /// so that the others have work too.
+    /// Returns a job that reads or splits the first unread key range. The range is split if there are fewer ranges than
+    /// idle readers, so that every reader has work.
     pub(crate) fn next_job(&mut self, now: Instant) -> Option<Job> {
         let idle = self.workers.count().saturating_sub(self.workers.running());
         let mut ranges = 0usize;

@@ -102,7 +102,7 @@ impl<B: Backend> Driver<'_, B> {
         ))
     }
 
-    /// Stores the request; it is carried out at the next barrier.
+    /// Stores a resync request. It is carried out once the stream has been paused and all loads are committed.
     fn request_resync(&mut self, resync: &Resync, options: Options) -> Result<Result<String, String>, RunError> {
         if self.ending && self.replay.restarting.is_none() {
             return Ok(Err("millstream is stopping; try again after it has stopped".to_owned()));

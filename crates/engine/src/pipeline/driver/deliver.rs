@@ -25,16 +25,17 @@ use crate::status::Phase;
 use crate::status::delay::Retrying;
 use crate::verify::Verifier;
 
-/// How long a stop waits for loads that Doris does not accept, when everything else is done.
+/// How long a shutdown waits for loads that Doris does not accept, when everything else is done.
 const LATE_LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Loads and commits in flight.
 pub(super) struct CommitState {
     pub(super) committing: FxHashSet<LoadId>,
-    /// All commits of the epoch are in flight. A delivery step iterates over every load, so the next step is delayed
-    /// until the sink responds or the epoch changes, but for at most a second.
+    /// Set while all commits of the epoch are in flight. Polling for the next delivery step scans every load, so it is
+    /// skipped until the sink responds, the epoch changes, or a second has passed.
     pub(super) awaits_commits: bool,
-    /// The column check for the closed epoch's tables is running. The checkpoint waits for it.
+    /// Set while Doris is queried to confirm that the closed epoch's tables still have the loaded columns. The
+    /// checkpoint waits for the result.
     pub(super) looking: bool,
     /// The checkpoint that is being written to the object store.
     pub(super) recording: Option<Recording>,
@@ -44,8 +45,8 @@ pub(super) struct CommitState {
     pub(super) refused: BTreeMap<TargetNo, Retrying>,
     /// When the stream paused for the pending statement.
     pub(super) held_since: Option<Instant>,
-    /// The epoch's rows in staging tables. Set from the checkpoint write until the transaction that publishes them
-    /// begins.
+    /// The epoch's rows in the atomic database's staging tables. Set from the checkpoint write until the transaction
+    /// that makes them visible begins.
     pub(super) group: Option<Group>,
     pub(super) uploading_bytes: usize,
     /// Partial update loads, which wait until the epoch before theirs is committed.
@@ -56,7 +57,7 @@ pub(super) struct CommitState {
     pub(super) leftovers_at: Instant,
     /// Whether the warning about old pre-committed loads was logged.
     precommit_warned: bool,
-    /// When the pre-commit age was last checked, in seconds since the attempt began.
+    /// When the age of pre-committed loads was last checked, in seconds since the pipeline last started or restarted.
     precommit_checked: u64,
     began: Instant,
 }
@@ -83,7 +84,7 @@ impl CommitState {
         }
     }
 
-    /// Milliseconds since the attempt began.
+    /// Milliseconds since the pipeline last started or restarted.
     pub(super) fn clock(&self, now: Instant) -> u64 {
         millis(now.duration_since(self.began))
     }
@@ -199,7 +200,7 @@ impl<B: Backend> Driver<'_, B> {
         self.dispatcher.outputs().check_lines(self.sink.lines_written())?;
         self.dispatcher.drain_encoders()?;
         // The encoders may have rejected a row just now. The target's quarantine must be durable before a checkpoint
-        // passes the row.
+        // advances past that row.
         self.lifecycle().apply_found()?;
         self.observe_strain(clock);
         let overflow = self.dispatcher.select_throttled(&self.commits.schedule, close, clock);
@@ -208,7 +209,8 @@ impl<B: Backend> Driver<'_, B> {
             self.commits.awaits_commits = false;
             self.report_close();
         }
-        // The first change after an idle period is sent at once. Waiting rows are checked again a tick later.
+        // Restart the flush timer only if an epoch was closed or rows are still waiting. The first change after an idle
+        // period is then sent at once, and waiting rows are checked again a tick later.
         if closed || close == Close::Overflow || self.dispatcher.outputs().active().any(|(_, t)| t.held) {
             self.commits.schedule.closed(close, clock, overflow);
         }
@@ -224,7 +226,7 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Warns of loads that wait long for their commit, and ends the attempt before Doris discards them.
+    /// Warns about loads that stay pre-committed for a long time, and restarts the pipeline before Doris discards them.
     pub(super) fn check_precommit_age(&mut self, now: Instant) -> Result<(), RunError> {
         let clock = self.commits.clock(now);
         // Check only once per second: the check iterates over every load, and the age limits are many minutes.
@@ -274,7 +276,8 @@ impl<B: Backend> Driver<'_, B> {
                 }
             }
             SinkEvent::Committed { id, result } => {
-                // A load in the load log can no longer be split.
+                // A failed load cannot be split into smaller ones at this point, because it is already saved in the
+                // load log.
                 if let Err(failed) = result {
                     return self.sink_failed(id, failed, 0);
                 }
@@ -349,7 +352,8 @@ impl<B: Backend> Driver<'_, B> {
                             continue;
                         }
                         if self.dispatcher.delivery().is_staged(id) {
-                            // The list has all staged loads. One transaction, started for the first, publishes them all.
+                            // One Doris transaction makes all of the epoch's loads in staging tables visible. Start it
+                            // when the first of them comes up.
                             if let (Some(permit), Some(group)) =
                                 (self.dispatcher.delivery().permit(), self.commits.group.take())
                             {

@@ -138,10 +138,12 @@ impl<B: Backend> Driver<'_, B> {
         match event {
             FullScanEvent::Locked { hw, seen, noted } => {
                 if noted.send(()).is_err() {
-                    // The lock was already released, which the scan reports itself.
+                    // The scan task has stopped waiting and released the table lock. It reports that in a separate
+                    // event.
                     return Ok(());
                 }
-                // No binlog event is processed between recording the position and this call.
+                // No binlog event may be processed between the acknowledgement above, which lets the scan unlock the
+                // table, and this call.
                 if self.dispatcher.open_full_scan(id, hw.clone(), seen) {
                     tracing::info!(
                         table = reading.name,
@@ -264,13 +266,13 @@ impl<B: Backend> Driver<'_, B> {
         self.dispatcher.finish_whole()
     }
 
-    /// jsonl: writes the spilled lines, which precede all other pending lines. No epoch can end and no other line can be written between
-    /// them.
+    /// Writes the spilled lines to the JSON Lines sink, ahead of all other pending lines. No epoch can end and no other
+    /// line can be written in between.
     pub(crate) async fn write_pieces(&mut self) -> Result<(), RunError> {
         while let Some(piece) = self.dispatcher.outputs_mut().next_piece() {
             for part in piece.parts() {
                 self.sink.write_lines(&part.map_err(lost)?)?;
-                // There may be many pieces, so let the keep-alive tasks run.
+                // Writing the spilled lines may take long, so let the keep-alive tasks run.
                 tokio::task::yield_now().await;
             }
         }

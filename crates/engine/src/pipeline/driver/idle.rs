@@ -15,14 +15,14 @@ const SETTLING: u32 = 2;
 /// The longest idle wait. A healthy source sends a heartbeat sooner, and a silent one must be reported.
 const REST: Duration = Duration::from_millis(1250);
 
-/// How the loop waits for its next tick.
+/// How the main loop waits for its next tick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TickWait {
     /// Events are waiting to be processed, so no timer is needed.
     No,
     Tick,
-    /// The loop has processed live traffic, and needs no tick for this long. If more events arrive, a tick that is due
-    /// runs with them, without a separate wake-up.
+    /// The stream is receiving changes, and the next epoch is due after this duration. If more events arrive, a tick
+    /// that is due runs with them, without a separate wake-up.
     Traffic(Duration),
     /// The pipeline is idle.
     Rest,
@@ -75,7 +75,8 @@ impl<B: Backend> Driver<'_, B> {
     /// How to wait when there are no events to process.
     pub(super) fn next_wait(&self, ticks: &Ticks) -> TickWait {
         let dispatcher = &self.dispatcher;
-        // After a heartbeat, ticks find out that the source is idle.
+        // A heartbeat means that the end of the binlog was reached. Regular ticks are then needed to detect that the
+        // source is idle.
         let follows_traffic = !dispatcher.activity().is_at_end() && !self.is_stream_awaited();
         let until_close = Duration::from_millis(self.commits.schedule.until_due(self.commits.clock(Instant::now())));
         if ticks.in_a_row >= SETTLING && self.is_settled() && self.is_all_closed() {
@@ -87,7 +88,7 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Whether all that the source has sent is in closed epochs.
+    /// Whether every change received from the source belongs to an epoch that is already closed.
     fn is_all_closed(&self) -> bool {
         let dispatcher = &self.dispatcher;
         dispatcher.closed_at().passed == *dispatcher.merge().judged()

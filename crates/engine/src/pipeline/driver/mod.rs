@@ -1,4 +1,5 @@
-//! The main loop of one attempt of a run. It connects the source, the snapshot readers, the sink and the state.
+//! The pipeline's main loop, which is rebuilt at every restart. It connects the source, the snapshot readers, the sink
+//! and the state.
 
 mod barrier;
 mod behind;
@@ -66,7 +67,7 @@ use crate::source::unwanted::Unwanted;
 use crate::source::{SourceReader, StreamPlan};
 use xa::XaTimers;
 
-/// The most events to handle before the loop polls its other inputs.
+/// The most events to handle before the main loop polls its other inputs.
 const EVENTS_PER_TURN: usize = 4096;
 
 /// While an event waits for collation weights: how many later events to scan, and how many strings to request in one query.
@@ -86,7 +87,7 @@ pub(crate) enum StopCondition {
     Live,
 }
 
-/// Limits of one attempt.
+/// The main loop's memory, size and time limits.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     /// The memory limit for binlog events that are read ahead, in bytes.
@@ -137,12 +138,12 @@ pub(crate) struct Parts<'r, B> {
     pub(crate) inherited: Inherited,
 }
 
-/// The result of an attempt, and the state carried over to the next one.
+/// The result of the main loop, and the state to carry over if the pipeline restarts.
 pub(crate) struct Ended {
     pub(crate) result: Result<(), RunError>,
     pub(crate) report: Report,
     pub(crate) paces: Throttles,
-    /// Targets that get partial row images.
+    /// Targets that have received partial row images from the binlog.
     pub(crate) partial_updates: BTreeSet<TargetNo>,
 }
 
@@ -183,7 +184,8 @@ pub(crate) struct Driver<'r, B> {
     /// The error from an event that cannot be applied, and when it occurred. The run ends with this error once all
     /// earlier events are delivered.
     stopped: Option<(RunError, Instant)>,
-    /// A table change is waiting for a barrier. No event is processed, and no chunk is started or emitted.
+    /// The stream is paused until all loads are committed, so that a table can be changed. No event is processed, and
+    /// no chunk is started or emitted.
     pausing: bool,
 }
 
@@ -253,7 +255,7 @@ impl<'r, B: Backend> Driver<'r, B> {
         }
     }
 
-    /// Runs the attempt until it finishes or fails.
+    /// Runs the main loop until it finishes or fails.
     pub(crate) async fn run(mut self) -> Ended {
         tracing::debug!(era = self.era, "attempt started");
         tracing::info!(

@@ -1,5 +1,5 @@
-//! Restarts the attempt so that quarantined targets can resume by replaying the binlog. The replay delays other tables,
-//! so it runs in time slices of limited length.
+//! Restarts the pipeline so that quarantined targets can resume by replaying the binlog. The replay delays other
+//! tables, so it runs in time slices of limited length.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::reason::StopReason;
 use crate::status::Time;
 use crate::topology::{Cause, Destination, Failure, TableEvent};
 
-/// How long a restart waits for the last epoch. Recovery finishes the rest.
+/// How long a restart waits for the last epoch to commit. If it takes longer, recovery at startup finishes it.
 const FLUSH_TIME: Duration = Duration::from_secs(10);
 /// An automatic replay starts only while the lag is below `CURRENT` seconds, or once it is overdue by `MAX_WAIT`
 /// seconds.
@@ -30,7 +30,7 @@ pub(super) struct Replay {
     began: Instant,
     /// The Unix time from which the stored resume request is due, if there is one.
     pub(super) requested: Option<u64>,
-    /// When the attempt began to shut down for a restart.
+    /// When the main loop began to shut down for a restart.
     pub(super) restarting: Option<Instant>,
 }
 
@@ -83,7 +83,8 @@ impl Replay {
         if driver.replay.requested.is_some_and(|due| now < due) || driver.reporter.paused().stream {
             return Ok(false);
         }
-        // A start waits until every committed load is visible, which would stop all tables.
+        // Do not restart while committed loads are not visible yet. Startup would wait for them, and block all tables
+        // meanwhile.
         if !driver.sink.unpublished().is_empty() {
             return Ok(false);
         }
@@ -171,7 +172,7 @@ impl Replay {
         postpones
     }
 
-    /// If the attempt is ending to start or pause a replay, returns the error that triggers the restart.
+    /// If the main loop is ending to start or pause a replay, returns the error that triggers the restart.
     pub(super) fn restart<B: Backend>(driver: &mut Driver<'_, B>) -> Result<(), RunError> {
         if driver.replay.restarting.is_none() || *driver.stop.borrow() || driver.stopped.is_some() {
             return Ok(());

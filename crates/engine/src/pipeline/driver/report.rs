@@ -29,8 +29,8 @@ const SILENCE: Duration = Duration::from_secs(7);
 const COUNT: Duration = Duration::from_secs(1);
 const KEEP: Duration = Duration::from_secs(10);
 
-/// For how many seconds an idle source is still assumed to lag behind its primary by the replication delay of its last
-/// transaction.
+/// If the source is a replica: for how many seconds of idleness the replication delay of its last transaction still
+/// counts toward the lag.
 const TRANSIT_HOLDS: f64 = 10.0;
 
 /// The main loop's state for status reports.
@@ -41,7 +41,8 @@ pub(super) struct Reporter {
     clock_ahead: f64,
     /// The last time at which the stream was fully caught up.
     idle_at: Option<Time>,
-    /// When the stream last delivered data (`heard`), and when the loop was last too busy to read the stream (`busy`).
+    /// When the stream last delivered data (`heard`), and when the main loop was last too busy to read the stream
+    /// (`busy`).
     heard: Instant,
     busy: Instant,
     /// Tables with a running snapshot. Each has its name, its row counter when the snapshot began, and the number of

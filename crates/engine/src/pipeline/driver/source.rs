@@ -72,7 +72,7 @@ impl<B: Backend> Driver<'_, B> {
                 "the source is now a different server ({uuid} instead of {})",
                 self.plan.server_uuid
             ))),
-            // The next attempt checks at startup whether the changed binlog affects committed data.
+            // Restart the pipeline. Startup then checks whether the changed binlog affects committed data.
             Some(Err(StreamEnd::BinlogChanged(how))) => Err(RunError::away(how)),
             Some(Err(StreamEnd::Read(e))) => self.source_lost(&e.to_string(), Duration::ZERO),
             Some(Err(StreamEnd::Wire(e))) => self.lost(e).await,
@@ -96,7 +96,7 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Restarts the attempt if the source's host should no longer be used. The next attempt checks the host that it
+    /// Restarts the pipeline if the current source host should no longer be used. Startup then checks the host that it
     /// connects to.
     pub(super) fn check_monitor(&mut self) -> Result<(), RunError> {
         match self.monitor.take().filter(|_| !self.ending) {
@@ -150,8 +150,8 @@ impl<B: Backend> Driver<'_, B> {
 
     async fn lost(&mut self, e: millstream_wire::Error) -> Result<(), RunError> {
         if e.server_error().is_some_and(|e| e.message.contains("more GTIDs than")) {
-            // A transaction can be sent before the source lists it as executed. The next start waits for that, and stops with a specific
-            // error if the source really lacks it.
+            // The source can send a transaction before adding it to `gtid_executed`. Restart the pipeline: startup
+            // waits for the GTID to appear, and stops with a specific error if it never does.
             return Err(RunError::away(format!(
                 "the source has not yet listed as executed all transactions that it sent: {e}"
             ))

@@ -49,7 +49,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// What the loop waits for, for the watchdog; `None` if it has no work that is due.
+    /// Describes what the main loop is waiting for, so that the watchdog can report a stall. `None` if no work is due.
     pub(super) fn wait(&self) -> Option<Wait> {
         let (dispatcher, paused) = (&self.dispatcher, self.reporter.paused());
         let reads =

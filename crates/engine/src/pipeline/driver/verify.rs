@@ -34,7 +34,8 @@ pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, throttle: Re
 }
 
 impl<B: Backend> Driver<'_, B> {
-    /// The values of [`Stream::at_boundary`] and [`Stream::has_room`].
+    /// Returns whether `verify` may act now ([`Stream::at_boundary`]), and whether there is memory for repaired rows
+    /// ([`Stream::has_room`]).
     pub(super) fn verifier_may(&self) -> (bool, bool) {
         let at_boundary = !(self.dispatcher.is_inside()
             || self.dispatcher.is_held()

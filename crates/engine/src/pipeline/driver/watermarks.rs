@@ -1,4 +1,5 @@
-//! Keeps each target's freshness watermark, for `millstream wait` and for the table `ms_freshness`.
+//! Tracks each target's freshness watermark, the point in the source up to which it is current. Used by
+//! `millstream wait` and the table `ms_freshness`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use crate::topology::{Destination, SourceTable};
 const REFRESH: Duration = Duration::from_secs(1);
 const PUBLISH: Duration = Duration::from_secs(10);
 
-/// The parts of the loop that watermarks depend on.
+/// The parts of the main loop from which freshness watermarks are computed.
 #[derive(Clone, Copy)]
 pub(super) struct View<'d> {
     pub(super) dispatcher: &'d Dispatcher,
@@ -141,8 +142,8 @@ impl WatermarkTracker {
         }
     }
 
-    /// Records which probed source positions the stream has passed. Call this between transactions, after the stream's
-    /// table events are applied.
+    /// Records which samples of the source's binlog position the stream has now reached. Call this between
+    /// transactions, after the stream's table events are applied.
     pub(super) fn pass(&mut self, dispatcher: &Dispatcher) {
         while let Some(probe) = self.prober.next() {
             self.marks.add(probe);
@@ -156,7 +157,8 @@ impl WatermarkTracker {
     fn refresh(&mut self, view: View<'_>) {
         let (topology, mut before, now) =
             (view.dispatcher.topology(), core::mem::take(&mut self.targets), Instant::now());
-        // Without regular refreshes, a table may have been emptied and filled again since the last one.
+        // Discard the previous watermarks if the last refresh was long ago. A table may have been emptied and refilled
+        // unnoticed since then.
         if self.refreshed.replace(now).is_some_and(|last| now.duration_since(last) > PUBLISH) {
             before.clear();
         }

@@ -16,8 +16,9 @@ use crate::reason::StopReason;
 use crate::snapshot::weights::{batch, fetch_weights};
 use crate::text::advice::argument;
 
-/// Compares the stored bounds of tables that are still being read with the source's current collation weights. A server whose collation has
-/// other weights than the one that the snapshot began with would route changes to the wrong side of a bound.
+/// Checks the stored key range bounds of unfinished snapshots against the source's current collation weights.
+///
+/// If the sort order has changed since a snapshot began, binlog changes would be assigned to the wrong key range.
 pub(crate) async fn check_bounds(
     control: &mut Connection,
     tables: &[TableSpec],

@@ -1,5 +1,5 @@
-//! Decides whether a pipeline can continue from a server: the server must have the history that was replicated, and the
-//! binlogs of everything after it.
+//! Decides whether a pipeline can continue from a server: it must have executed all transactions replicated so far, and
+//! still have the binlogs of all later ones.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::source::ScanError;
 use crate::source::history::{Binlog, compare, has_same};
 use crate::source::identity::{self, SourceFacts, Unfit, unavailable};
 
-/// The server that a start is connected to.
+/// The source server that is being checked at startup.
 pub(super) struct Candidate<'a> {
     pub(super) control: &'a mut Connection,
     pub(super) connect: &'a ConnectOptions,
@@ -38,7 +38,8 @@ impl Stored {
         Self { positions, accepted: Vec::new() }
     }
 
-    /// The `targets` are relative to `begin`, as [`resume`](crate::delivery::resume) leaves them.
+    /// Collects the stored positions. A target without its own position is at `begin`, as arranged by
+    /// [`resume`](crate::delivery::resume).
     pub(super) fn read<B: Backend>(
         store: &Store<B>,
         state: &StoredState,

@@ -17,7 +17,7 @@ use crate::topology::{Cause, Context, Failure, Policy, TableAction, TableEvent, 
 
 pub(crate) struct Executor {
     topology: Topology,
-    /// The committed state of each target, and the position of targets without an explicit one.
+    /// The committed state of each target. `stream` is the position of targets that store none of their own.
     committed: BTreeMap<TargetNo, TargetState>,
     stream: TargetOffset,
     /// The resume points of targets that have loads in the last checkpoint, until that checkpoint is recovered.

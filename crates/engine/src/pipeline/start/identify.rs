@@ -1,4 +1,4 @@
-//! The first step of a start: connects to the source and Doris, and reads or creates the state.
+//! The first step of startup: connects to the source and Doris, and reads or creates the state.
 
 use std::sync::Arc;
 
@@ -24,14 +24,14 @@ use crate::snapshot::reader;
 use crate::source::failover::Hosts;
 use crate::source::upstream::Upstream;
 
-/// The connections and facts that the first step of a start produces.
+/// The connections and server information from the first startup step.
 pub(crate) struct Known {
     /// A source connection for metadata queries.
     pub(crate) control: Connection,
     pub(crate) connect: ConnectOptions,
     pub(crate) facts: SourceFacts,
     pub(crate) upstream: Upstream,
-    /// The end of the binlog when the start connected.
+    /// The end of the source's binlog when this connection was opened.
     pub(crate) fence: Position,
     /// The source may log partial row images.
     pub(crate) partial_row_images: bool,

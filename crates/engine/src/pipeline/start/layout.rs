@@ -95,7 +95,7 @@ pub(crate) async fn lay_out<B: Backend>(
     Ok(layout)
 }
 
-/// Restores the topology of this attempt.
+/// Restores the topology from the stored state.
 async fn restore<B: Backend>(
     known: &mut Known,
     options: &RunOptions,
@@ -154,7 +154,7 @@ impl Layout {
         found: &Found,
     ) -> Result<(), RunError> {
         let Survey { plan, pending, continued, .. } = &self.survey;
-        // After a full resync, what is left of the last epoch is aborted before anything is loaded.
+        // A full resync skips recovery: the last epoch's remaining transactions are aborted before anything is loaded.
         if *past != StartMode::Dropped {
             let load_log = LoadLog::new(&config.state_dir).shared(store.lease());
             let owned = self.marks.as_ref().map(Marks::owned).unwrap_or_default();
@@ -188,7 +188,8 @@ impl Layout {
         wait_published(client, labels.collect::<Vec<_>>().into_iter()).await
     }
 
-    /// Compares the stored targets with Doris, and claims and prepares the new ones. Returns the lowest era allowed.
+    /// Compares the stored targets with Doris, and claims and prepares the new ones. Returns the lowest era that this
+    /// run may use.
     async fn prepare<B: Backend>(
         &mut self,
         Known { control, state, config, connect, .. }: &mut Known,
@@ -222,7 +223,8 @@ impl Layout {
         Ok(least_era.max(store.metadata(MetadataKey::LeastEra)?.unwrap_or(0)))
     }
 
-    /// Chooses the era in which this run loads, and writes it to the marker table in each Doris database.
+    /// Chooses the era in which this run loads, and writes it to the fencing table (`ms_mark_*`) in each Doris
+    /// database.
     async fn mark<B: Backend>(
         &mut self,
         Known { facts, config, .. }: &mut Known,

@@ -1,5 +1,5 @@
-//! Starts an attempt: identifies the source, recovers the last epoch, prepares tables and targets, and finds the binlog
-//! position to start from.
+//! Starts or restarts the pipeline: identifies the source, recovers the last epoch, prepares tables and targets, and
+//! finds the binlog position to start from.
 
 mod bounds;
 mod build;
@@ -46,13 +46,13 @@ use crate::sink::doris::takeover::Hold;
 use crate::sink::throttle::Throttles;
 use crate::source::failover::Hosts;
 
-/// The state carried from one attempt to the next.
+/// The state that is carried across pipeline restarts within a run.
 pub(crate) struct RetryState {
     /// Which host of the source is used.
     pub(crate) hosts: Hosts,
     /// Where the run ends, once that is known.
     goal: Option<StopCondition>,
-    /// The counters of all attempts so far.
+    /// The run's counters, summed across pipeline restarts.
     pub(crate) total: Report,
     /// The load throttle of each target.
     paces: Throttles,
@@ -60,7 +60,7 @@ pub(crate) struct RetryState {
     partial_updates: BTreeSet<TargetNo>,
     /// How far this process has got in taking ownership of the pipeline.
     hold: Hold,
-    /// Whether the warning that a marker table cannot be written was logged.
+    /// Whether the warning about an unwritable fencing table (`ms_mark_*`) was already logged.
     told: bool,
 }
 
@@ -78,8 +78,8 @@ impl RetryState {
     }
 }
 
-/// Runs one attempt from the last checkpoint. It ends at the stop condition, on a stop request, before a transaction
-/// that cannot be replicated, or with an error.
+/// Runs the pipeline once, from the last checkpoint. It ends at the stop condition, on a stop request, before a
+/// transaction that cannot be replicated, or with an error.
 pub(crate) async fn run_once<B: Backend>(
     config: &Config,
     options: &RunOptions,

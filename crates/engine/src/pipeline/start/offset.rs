@@ -32,8 +32,8 @@ pub(crate) struct Offset {
     pub(crate) history: History,
 }
 
-/// Finds the start position, and each table's schema at that position. `None`: the stored positions were replaced, so the start must begin
-/// again.
+/// Finds the start position, and each table's schema at that position. `None`: the stored positions were replaced, so
+/// startup must be repeated.
 pub(crate) async fn find_offset<B: Backend>(
     known: &mut Known,
     layout: &mut Layout,

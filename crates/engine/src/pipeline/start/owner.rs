@@ -1,5 +1,4 @@
-//! Takes ownership of the pipeline: chooses the era of this start, and finds rows in the targets that the state does
-//! not record.
+//! Takes ownership of the pipeline: chooses a new era, and finds rows in the targets that the state does not record.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -18,8 +17,8 @@ use crate::sink;
 use crate::sink::doris::takeover::{Found, Hold, Marks, Search};
 use crate::source::identity::SourceFacts;
 
-/// Takes ownership of the pipeline. Every attempt calls this. `partial_row_images`: the source may log partial row
-/// images.
+/// Takes ownership of the pipeline. Called at every start and restart. `partial_row_images`: the source may log partial
+/// row images.
 pub(crate) async fn own<B: Backend>(
     config: &Config,
     store: &mut Store<B>,
@@ -52,8 +51,8 @@ pub(crate) async fn own<B: Backend>(
     Ok((era, Some(marks), found))
 }
 
-/// The Doris databases that need a marker table for this process: those of `targets`, and of tables that are about to
-/// be captured again. After `resync --all --rebuild`, every table is one of the latter.
+/// The Doris databases that need a fencing table (`ms_mark_*`): those of `targets`, and of tables that are about to be
+/// captured again. After `resync --all --rebuild`, every table is one of the latter.
 pub(super) fn databases(
     (config, case): (&Config, NameCase),
     targets: &[StoredTarget],

@@ -26,7 +26,7 @@ use crate::source::identity::check_xa;
 use crate::topology::{AllCommitted, TableEvent, impossible};
 use crate::verify::files::REPAIRS;
 
-/// Stores the result of the start. Returns the new targets.
+/// Saves the outcome of startup in the state. Returns the new targets.
 pub(crate) async fn persist<B: Backend>(
     known: &mut Known,
     layout: &mut Layout,
@@ -47,14 +47,15 @@ pub(crate) async fn persist<B: Backend>(
         store.accept(era, is_early(config), &marks.left())?;
         *hold = Hold::Known;
     }
-    // Every load in the load log is either committed or belongs to an epoch without a checkpoint.
+    // The load log is no longer needed: each load in it is either committed or belongs to an epoch that was never
+    // checkpointed.
     LoadLog::new(&config.state_dir).shared(store.lease()).clear().map_err(|e| {
         StopReason::StateDirectory
             .stopped(format!("cannot clean up {}: {e}", config.state_dir.display()))
             .with_source(e)
     })?;
-    // Save the binlog history before the source, so that a crash cannot pair this source with the history of another
-    // binlog.
+    // Save the binlog's fingerprint before the source's identity, so that a crash cannot leave this source paired with
+    // the fingerprint of another binlog.
     if store.metadata(MetadataKey::History)?.as_ref() != Some(&offset.history) {
         store.set_metadata(MetadataKey::History, &offset.history)?;
     }
@@ -118,8 +119,8 @@ fn store_tables<B: Backend>(
     for target in plan.routing.targets.iter().filter(|t| holds_more(t)) {
         recovered.entry(target.target).and_modify(|state| state.may_hold_more = true);
     }
-    // The loads of a released target were not recovered, so it must be removed from the state before the checkpoint
-    // counts as committed.
+    // Remove targets that are no longer configured before marking the checkpoint as committed, because recovery skipped
+    // their loads.
     if past != StartMode::Dropped {
         store.write_tables(*era, &core::mem::take(removal), Vec::new())?;
     }

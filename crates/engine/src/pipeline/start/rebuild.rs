@@ -16,7 +16,8 @@ use crate::schema::catalog;
 use crate::source::identity::unavailable;
 use crate::topology::TableEvent;
 
-/// Each step can be repeated, and the request stays until the last write.
+/// Carries out `resync --all --rebuild`. It is safe to interrupt: each step is idempotent, and only the last write
+/// clears the request.
 pub(super) async fn rebuild_all<B: Backend>(
     known: &mut Known,
     layout: &mut Layout,

@@ -24,7 +24,8 @@ use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::Owned;
 use crate::sink::{self, Ahead, Failed};
 
-/// The placeholder transaction ID of a saved load that Doris does not accept now. Its rows come from the source again.
+/// The placeholder transaction ID for a load that Doris did not accept when it was resent from the load log. Its rows
+/// are read from the source again.
 const ABANDONED: u64 = u64::MAX;
 
 /// Finds the outcome of the last checkpoint's loads, commits those that it can, and returns each target's position.
@@ -133,7 +134,8 @@ async fn resend(
         let Some(target) = state.targets.iter().find(|t| t.target == no && !executor.is_out(no)) else {
             continue;
         };
-        // An upsert target may get rows twice. An append target may not, and an earlier request may still be in flight.
+        // Only a load for an upsert target may time out, since sending its rows twice is harmless. In an append target,
+        // a request that is still in flight could cause duplicates.
         let patience = if load.mode == TableMode::Upsert {
             let bytes = load_log.size(&load.label)?;
             PATIENCE.saturating_add(Duration::from_secs(bytes >> 20))

@@ -73,7 +73,7 @@ pub(super) async fn begin<B: Backend>(
 ) -> Result<bool, RunError> {
     let Some(mut request) = store.metadata::<ResumeRequest>(MetadataKey::Resume)? else { return Ok(false) };
     // A changed configuration is applied first, because it may invalidate resume points. The main loop then restarts
-    // the attempt for the replay.
+    // the pipeline for the replay.
     let survey = &layout.survey;
     let is_reconfigured =
         survey.former.is_some() || survey.new_targets().next().is_some() || !survey.plan.routing.released.is_empty();
@@ -87,7 +87,8 @@ pub(super) async fn begin<B: Backend>(
         let table = topology.destination(no)?.name.clone();
         let why = match judge(known, layout, store, &stop, request.is_manual).await? {
             Verdict::Resume(state) => {
-                // The resume point's XA state belongs to its own position, which may be before `state`.
+                // The saved XA state is valid at the resume point, which may precede `state`. In that case, read the
+                // binlog from the resume point.
                 let from = stop.point.progress.offset();
                 let read_from = stop
                     .point
@@ -142,7 +143,7 @@ pub(super) async fn begin<B: Backend>(
     Ok(!head.targets.is_empty())
 }
 
-/// Ends a replay that no target needs any more. Returns whether the start must begin again.
+/// Ends a replay that no target needs any more. Returns whether startup must be repeated.
 pub(super) fn end<B: Backend>(
     known: &Known,
     layout: &Layout,
@@ -194,7 +195,7 @@ pub(super) fn abandon<B: Backend>(
 }
 
 /// Discards resume points that precede a schema change which needed no DDL in Doris. A replay from them would need the
-/// earlier schema, which this start deletes.
+/// earlier schema, which is deleted during this startup.
 pub(super) fn forget_outdated_points<B: Backend>(layout: &mut Layout, store: &Store<B>) -> Result<(), RunError> {
     let points = layout.executor.topology().all_resumable().map(|stop| (stop.target, stop.point.progress.offset()));
     for (no, at) in Vec::from_iter(points) {

@@ -1,4 +1,4 @@
-//! Applies changed shape settings at a start, as if they were a schema change at the position of the last checkpoint.
+//! Applies changed shape settings at startup, as if they were a schema change at the position of the last checkpoint.
 
 use std::collections::BTreeMap;
 
@@ -55,7 +55,7 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
         let Some(Ok(plan)) = &target.plan else { continue };
         tracing::warn!(table = %target.name, "the configuration has changed: this target {} (changed: {})", plan.action, plan.changed);
         notes.kept_mut(target.mode).clone_from(&plan.kept);
-        // This stays in `status` after the work is done.
+        // `status` keeps showing this text after the change has been applied.
         done.push(format!("{} ({})", target.name, plan.changed));
     }
     if !done.is_empty() {

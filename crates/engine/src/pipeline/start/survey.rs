@@ -21,12 +21,12 @@ use crate::schema::{storage, trusted_key};
 use crate::source::identity::SourceFacts;
 use crate::topology::{Cause, Destination, Failure, TableEvent, Topology, impossible};
 
-/// The plan of a start, and its inputs.
+/// The startup plan and the inputs from which it was made.
 pub(crate) struct Survey {
     pub(crate) plan: StartPlan,
-    /// The stored pending changes, including the planner's updates to the table notes.
+    /// The unfinished work from the state, including the planner's updates to each table's `TableNotes`.
     pub(crate) pending: PendingChanges,
-    /// The table notes as they were before planning.
+    /// Each table's stored metadata as it was before planning.
     pub(crate) stored_notes: BTreeMap<TableKey, TableNotes>,
     /// The configuration of the last run, if stored targets may need a change.
     pub(crate) former: Option<Config>,
@@ -96,7 +96,7 @@ impl Survey {
         Ok(Self { plan, pending, stored_notes, former, continued })
     }
 
-    /// The targets that this start creates or empties.
+    /// The targets that are created or emptied during this startup.
     pub(super) fn new_targets(&self) -> impl Iterator<Item = &StoredTarget> {
         self.plan.routing.targets.iter().filter(|target| !self.continued.contains(&target.target))
     }

@@ -28,7 +28,7 @@ pub(super) async fn complete(client: &DorisClient, executor: &mut Executor) -> R
     Ok(())
 }
 
-/// Updates the notes' lists of kept old tables: removes the tables that the user has since dropped in Doris.
+/// Removes from `TableNotes::old_tables` the backup tables that the user has since dropped in Doris.
 pub(super) async fn forget_dropped(client: &DorisClient, pending: &mut PendingChanges) -> Result<(), RunError> {
     for notes in pending.notes.values_mut() {
         for old in core::mem::take(&mut notes.old_tables) {

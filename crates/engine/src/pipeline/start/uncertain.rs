@@ -67,7 +67,8 @@ pub(super) async fn settle(
         statuses.push(status);
     }
     if destination.mode == TableMode::Upsert {
-        // A shared load may have been sent again without this shard, under the same label.
+        // Advance past the visible loads, except for a shard: its merged table's load may have been resent under the
+        // same label without this shard's rows.
         progress.advance(
             statuses.iter().take_while(|status| **status == TxnStatus::Visible && destination.shard.is_none()).count(),
         );
@@ -75,7 +76,7 @@ pub(super) async fn settle(
             || stop.point.progress.loads.last().is_some_and(|load| load.seq.1 < stop.last_sequence);
         return Ok(Verdict::Resume(Box::new(progress.state)));
     }
-    // Doris forgets labels, but an append target keeps the sequence numbers of its rows.
+    // Doris expires old labels, but the sequence numbers in an append target still show which loads arrived.
     let mut after = None;
     while let Some((first, last)) = progress.loads.first().map(|load| load.seq) {
         after = Some(last);

@@ -157,7 +157,8 @@ impl<B: Backend> Lifecycle<'_, B> {
             return Err(self.restart_in(acquired.least_era, "a new target had another owner"));
         }
         if let Sink::Doris(sink) = &mut *self.sink {
-            // `millstream retire` stops a pipeline through its marker tables, so each database with a claim needs one.
+            // `millstream retire` stops a pipeline through its fencing tables (`ms_mark_*`), so each database with a
+            // claim needs one.
             let won = wanted.iter().filter(|wanted| ledger.has_won(wanted));
             sink.mark(self.store, self.era, &won.map(|wanted| wanted.sink.database.to_string()).collect()).await?;
         }
@@ -170,7 +171,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(Some(NotCreated::Owned(StopReason::Claimed.marked(&text), owned)))
     }
 
-    /// Ends the attempt, so that the next one has at least this era.
+    /// Stores `era` as the minimum for the next startup, and returns the error that restarts the pipeline.
     pub(super) fn restart_in(&mut self, era: u32, why: &str) -> RunError {
         match self.store.set_metadata(MetadataKey::LeastEra, &era) {
             Ok(()) => RunError::away(format!("{why}; a restart is needed to continue with higher sequence numbers")),

@@ -40,11 +40,12 @@ use crate::status::Board;
 use crate::topology::{AllCommitted, Barrier, Description, NotCreated, TableAction, TableEvent, impossible};
 use crate::verify::Verifier;
 
-/// Target state carried over from earlier attempts.
+/// Target state that survives a restart of the pipeline within this process.
 #[derive(Default)]
 pub(crate) struct Inherited {
     pub(crate) paces: Throttles,
-    /// The source logs partial row images by default, or has done so for these targets.
+    /// Whether the source logs partial row images by default. `partial_updates` lists the targets that have received
+    /// such images.
     pub(crate) partial_row_images: bool,
     pub(crate) partial_updates: BTreeSet<TargetNo>,
 }
@@ -111,7 +112,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(())
     }
 
-    /// Whether a barrier here would change a table.
+    /// Whether a table is ready to be added or resynced, so that the stream should pause at its current position.
     pub(super) fn wants_barrier(&self) -> bool {
         !self.dispatcher.is_replaying()
             && self.dispatcher.topology().wants_barrier(self.dispatcher.merge().position(), self.may_add())
@@ -134,7 +135,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         while self.wants_barrier() {
             let renamable = self.dispatcher.topology().renamable().cloned().collect();
             let shared = Arc::new(claims::shared(self.preparer, renamable).await?);
-            // Reserve a sequence number for a truncation marker.
+            // Reserve a sequence number for the row that records a truncation in an append target.
             self.dispatcher.outputs_mut().next_seq()?;
             let barrier = Barrier {
                 shared,

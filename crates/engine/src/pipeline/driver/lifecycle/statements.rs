@@ -115,7 +115,8 @@ impl<B: Backend> Lifecycle<'_, B> {
         proof: AllCommitted,
     ) -> Result<(), RunError> {
         let (before, notes) = self.store.table(&changed.name.database, &changed.name.table)?;
-        // Another storage engine can change how the table is read, and chunks are of no use to a full table scan.
+        // A new storage engine can switch the table between chunked reads and a full table scan. Treat that like a
+        // change of key order, which invalidates the chunks read so far.
         let is_read_differently = evolution.catalog.as_ref().is_some_and(|catalog| catalog.whole != before.whole);
         let evolution = &Evolution { reordered: evolution.reordered || is_read_differently, ..evolution.clone() };
         if evolution.reordered {
@@ -162,8 +163,8 @@ impl<B: Backend> Lifecycle<'_, B> {
         else {
             return Ok(false);
         };
-        // The notes must be unchanged: a restart from a position before the statement restores the earlier schema, but
-        // not the earlier notes.
+        // The `TableNotes` must be unchanged too, because a restart from a position before the statement restores only
+        // the earlier schema.
         let is_idle = evolution.rows == Rows::Same
             && notes == known
             && plans.iter().all(|(_, plan)| plan.as_ref().is_ok_and(Plan::is_idle));

@@ -27,7 +27,8 @@ const fn has_copied_a_part(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::CopiedRange(_) | Outcome::Carried(0..))
 }
 
-/// Whether a target's next step removes rows that an older copy of the state directory would expect to exist.
+/// Whether a target's next step empties its table. After that, an older copy of the state directory no longer matches
+/// Doris.
 fn empties(destination: &Destination) -> bool {
     destination
         .altering()
@@ -78,7 +79,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         })
     }
 
-    /// Advances completed rebuilds and refills to their swap or sweep.
+    /// Starts the final step of rebuilds (the table swap) and refills (the sweep) whose snapshot is complete.
     pub(crate) fn finish_rebuilds(&mut self, settled: Option<AllCommitted>) -> Result<(), RunError> {
         let rebuilt = self.dispatcher.topology().changing().filter(|(_, destination)| destination.has_last_step());
         for no in rebuilt.map(|(no, _)| no).collect::<Vec<_>>() {
@@ -102,7 +103,8 @@ impl<B: Backend> Lifecycle<'_, B> {
         let now = Instant::now();
         self.background.is_due = false;
         self.begin_descriptions(now)?;
-        // Wait until no epoch is in flight, because it would expect the marker tables to be unchanged.
+        // Update the fencing tables (`ms_mark_*`) before a table is emptied. Wait until no epoch is in flight, because
+        // its commit expects them to be unchanged.
         if self.background.will_empty && self.dispatcher.delivery().is_idle() {
             self.sink.will_empty(self.store).await?;
             self.background.will_empty = false;
@@ -208,7 +210,8 @@ impl<B: Backend> Lifecycle<'_, B> {
     }
 
     pub(super) fn step_ended(&mut self, no: TargetNo, result: StepResult) -> Result<(), RunError> {
-        // A rebuild would begin the target's snapshot again, and the checkpoint of an earlier epoch would undo that.
+        // While an epoch with this target is in flight, retry the step instead of starting a rebuild or refill. That
+        // epoch's checkpoint would undo the reset of the snapshot progress.
         let is_in_epoch = self.dispatcher.delivery().committed_state(no).is_some();
         let obstacle = self.dispatcher.layout_obstacle(no).filter(|_| result.as_ref().is_ok_and(has_copied_a_part));
         let result =
