@@ -228,7 +228,8 @@ impl Topology {
     ) -> Result<(), RunError> {
         let Description { table, mut notes, routes, excluded, .. } = description;
         let request = self.requests.remove(name).unwrap_or_default();
-        // A restart may read the binlog from an earlier position, because a target that is being altered lags behind.
+        // A target that is being altered lags behind, so a restart may read the binlog from an earlier position. Record
+        // from which position this table's schema is valid.
         notes.since = self.is_altering().then(|| barrier.offset.passed.clone());
         let source = self.source_mut(name)?;
         let (renewal, was_refused) = (source.renewal.take(), source.refusal.take().is_some());

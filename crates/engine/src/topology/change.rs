@@ -121,8 +121,9 @@ impl Topology {
         let mut leftovers = Vec::new();
         for (no, plan) in &plans {
             let destination = self.destination_mut(*no)?;
-            // `Draining` is allowed because a rebuild in the atomic database may have to delay its swap for this
-            // change. A new rebuild is also allowed while altering: it replaces the unfinished steps of an earlier run.
+            // The target must be `Open`, with two exceptions. It may be `Draining`, because a rebuild in the atomic
+            // database can have its swap delayed by this change. It may be `Altering` if the plan is a rebuild, which
+            // replaces the unfinished steps of an earlier run.
             let is_ready = matches!(destination.state, DestinationState::Open | DestinationState::Draining);
             if !is_ready && (destination.is_quarantined() || plan.steps.first() != Some(&Step::Create)) {
                 return Err(impossible(format_args!(

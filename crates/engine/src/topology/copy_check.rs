@@ -47,7 +47,8 @@ impl Topology {
                 let update = self.update(name, [])?;
                 self.commit(update);
             }
-            // The request stays in the state until the rebuild replaces it, so a restart compares again.
+            // Keep the stored comparison request until the rebuild starts, so that a restart before then repeats the
+            // comparison.
             CheckResult::Differs(why) => drop(self.differing.insert(name.clone(), why)),
             CheckResult::SchemaDiffers(why) => {
                 notes.unchecked = None;
@@ -57,7 +58,8 @@ impl Topology {
         Ok(())
     }
 
-    /// Rebuilds the upsert targets of a table that differs from the source. Called at a `Barrier`.
+    /// Rebuilds the upsert targets of a table that differs from the source. The stream must be paused, with all loads
+    /// committed.
     pub(super) fn rebuild_differing(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
         let why = self.differing.remove(name).unwrap_or_default();
         let source = self.source(name)?;

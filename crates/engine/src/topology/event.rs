@@ -20,7 +20,7 @@ pub(crate) struct Context<'c> {
     pub(crate) now: u64,
     /// The next sequence number of a change.
     pub(crate) sequence: i64,
-    /// Returns a target's committed state. `ahead` is always set.
+    /// Returns a target's committed state, always with an explicit binlog position in `ahead`.
     pub(crate) committed: &'c dyn Fn(TargetNo) -> TargetState,
     /// Where a target would resume if it were quarantined now.
     pub(crate) resume_point: &'c dyn Fn(TargetNo) -> Option<ResumePoint>,
@@ -34,7 +34,7 @@ pub(crate) struct Context<'c> {
 pub(crate) struct AllCommitted(());
 
 impl AllCommitted {
-    /// Creates the proof if `condition` holds. Only the main loop's barrier check and model tests call this.
+    /// Creates the proof if `condition` holds. Only the main loop and model tests call this.
     pub(crate) fn when(condition: bool) -> Option<Self> {
         condition.then_some(Self(()))
     }
@@ -74,7 +74,7 @@ pub(crate) struct Description {
     pub(crate) excluded: Vec<String>,
 }
 
-/// The schema, notes and new targets that the planner produced for a new or known table at startup.
+/// The schema, metadata and new targets that the planner produced for a new or known table at startup.
 #[derive(Clone, Debug)]
 pub(crate) struct Planned {
     pub(crate) table: StoredTable,
@@ -95,12 +95,12 @@ pub(crate) struct NewTarget {
     pub(crate) origin: Origin,
 }
 
-/// The previous use of a new target's Doris table.
+/// What a new target's Doris table was used for before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
     /// The Doris table was not a target before. It is used as it is, unless `TableNotes::replaces` lists it.
     New,
-    /// It belonged to this target before a full resync. It is emptied.
+    /// The Doris table belonged to this target before a full resync, and is emptied.
     Resynced,
     /// The Doris table was a target in the other mode (upsert or append). It is rebuilt, and the old table is kept.
     OtherMode,
@@ -159,11 +159,11 @@ pub(crate) struct TargetPlan {
     pub(crate) reread: bool,
     /// Stale rows are removed after that refill.
     pub(crate) sweep: Option<Sweep>,
-    /// Its position after the statement.
+    /// The target's position after the DDL statement.
     pub(crate) state: TargetState,
 }
 
-/// How a step in Doris ended.
+/// The result of running one schema change step in Doris.
 #[derive(Clone, Debug)]
 pub(crate) enum Outcome {
     Done,
@@ -196,8 +196,8 @@ pub(crate) enum Outcome {
     /// A shard must be emptied for a full table scan, but its rows have higher sequence numbers than the scan would
     /// use. The run must restart first, which raises the scan's numbers.
     NeedsRestart,
-    /// Shards of the merged table are [damaged](TableEvent::Damaged), and the step would hide the evidence. It runs
-    /// after the damage is stored.
+    /// Shards of the merged table have [lost rows or values](TableEvent::Damaged), which could no longer be detected
+    /// after this step. The step runs once the loss is recorded in the state.
     Damaged(Vec<(TargetNo, String)>),
     Refused(String),
 }
@@ -212,7 +212,7 @@ impl Outcome {
 /// The result of comparing a table with the source after an online migration.
 #[derive(Clone, Debug)]
 pub(crate) enum CheckResult {
-    /// Its upsert targets equal the source, possibly after repairs.
+    /// The table's upsert targets equal the source, possibly after repairs.
     Equal,
     /// The targets differ from the source, or could not be compared.
     Differs(String),
@@ -222,20 +222,21 @@ pub(crate) enum CheckResult {
 
 #[derive(Clone, Debug)]
 pub(crate) enum TableEvent {
-    /// At a start: the configuration no longer has these tables and these targets.
+    /// At startup: these tables and targets were removed from the configuration.
     Unrouted {
         tables: Vec<QualifiedName>,
         targets: Vec<TargetNo>,
     },
-    /// At a start: the stream begins at a position where a table had another schema.
+    /// At startup: the stream begins at a position where a table had another schema.
     Rewound(Box<Rewind>),
-    /// At a start: the planner has new targets, notes or a completed schema for a table.
+    /// At startup: the planner has added targets to a table, updated its metadata, or filled in missing parts of its
+    /// schema.
     Planned(Box<Planned>),
-    /// At a start: changed settings affect the targets of a table that is not captured.
+    /// At startup: changed settings affect the targets of a table that is not captured.
     RenewalChanged(Box<DetachedTable>),
     /// At startup: a full resync has been stored, which fulfils the resync requests for these tables.
     ResyncBegun(Vec<QualifiedName>),
-    /// The last checkpoint is recovered, and targets are at `states`. The `new` ones were created by this start.
+    /// The last checkpoint is recovered, and targets are at `states`. The `new` ones were created during this startup.
     Started {
         states: BTreeMap<TargetNo, TargetState>,
         new: BTreeSet<TargetNo>,
@@ -260,7 +261,8 @@ pub(crate) enum TableEvent {
     /// The stream has reached this position.
     Passed(Position),
     Barrier(Barrier),
-    /// The answer to [`TableAction::Create`]: whether the tables keep rows from before, or why they cannot be used.
+    /// The answer to [`TableAction::Create`]: whether the Doris tables keep pre-existing rows, or why they cannot be
+    /// used.
     Created {
         table: QualifiedName,
         result: Result<bool, NotCreated>,
@@ -303,7 +305,8 @@ pub(crate) enum TableEvent {
         table: QualifiedName,
         what: String,
     },
-    /// The table's current schema must be read from the catalog.
+    /// The table's changes can no longer be decoded with the stored schema, so the schema must be reloaded from the
+    /// catalog.
     RowsDoNotFit {
         table: QualifiedName,
         what: String,
@@ -321,13 +324,14 @@ pub(crate) enum TableEvent {
     Retry(TargetNo),
     /// A quarantined target is no longer retried automatically. This is stored with the next update of its table.
     RetryCancelled(TargetNo),
-    /// At a start: a quarantined target continues from this state.
+    /// At startup: a quarantined target continues from this state.
     Resumed(TargetNo, Box<TargetState>),
     /// A quarantined target's resume point is unusable, for this reason.
     CannotResume(TargetNo, String),
-    /// A cascade round runs without this quarantined target.
+    /// Foreign key cascades are being repaired, and this target misses the repair because it is quarantined.
     CascadesMissed(TargetNo),
-    /// Doris does not accept a target's loads, so a `Barrier`, which needs them committed, cannot be reached.
+    /// Doris does not accept a target's loads. This blocks adding and resyncing tables, which requires all loads to be
+    /// committed.
     Blocked(TargetNo),
     ScanInterrupted(TargetNo),
     /// The answer to [`TableAction::FindLogEnd`].
@@ -357,8 +361,8 @@ pub(crate) enum TableAction {
     Detach(TargetNo),
     /// Encode these targets' rows by the stored schema from now on. With `reread`, their snapshot begins again.
     Reconfigure { targets: Vec<(TargetNo, TargetState)>, reread: bool },
-    /// The state or name of a target's Doris table has changed: update the target's `Gate`, and run its next step, if
-    /// any.
+    /// The state or name of a target's Doris table has changed: update whether its rows are loaded, held or dropped,
+    /// and run its next step, if any.
     Advance(TargetNo),
     /// Drop the table of an abandoned rebuild, and answer with [`TableEvent::LeftoverDropped`].
     DropLeftover(QualifiedName),

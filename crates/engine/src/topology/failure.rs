@@ -167,7 +167,8 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         if self.sources.get(name).is_some_and(SourceTable::is_captured) {
-            // An idle table's stored schema may be out of date.
+            // If all of the table's targets were quarantined, DDL was not applied to it, so its stored schema may be
+            // out of date.
             let was_idle = self.is_idle(name);
             return self.release(name, statement, context, |renewal| {
                 (renewal.gone, renewal.altered) = (gone, was_idle);
@@ -232,8 +233,8 @@ impl Topology {
         self.rows_do_not_fit(name, what, context)
     }
 
-    /// Handles a gap in the binlog: reloads the table's schema from the catalog, and records the gap for its append
-    /// targets.
+    /// Handles a skipped part of the binlog: reloads the table's schema from the catalog, and records that its append
+    /// targets lack those changes.
     pub(super) fn changes_lost(
         &mut self,
         name: &QualifiedName,
@@ -259,7 +260,8 @@ impl Topology {
             (renewal.altered, renewal.gone, renewal.has_gap) = (true, gone, true);
             renewal.notes.keeps_rows &= !emptied;
             if renewal.notes.keeps_rows {
-                // The source may have dropped further partitions in the gap.
+                // The skipped part of the binlog may have dropped more partitions, so any row loaded so far may have to
+                // be retained.
                 renewal.notes.keep_rows(context.sequence.saturating_sub(1));
             }
             renewal.notes.gaps.extend(has_history.then_some(gap));

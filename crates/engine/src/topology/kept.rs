@@ -68,7 +68,8 @@ impl Topology {
         let is_old_history = |(other, d): (TargetNo, &Destination)| {
             other != no && d.mode == TableMode::Append && (d.is_changing() || d.is_quarantined())
         };
-        // A swept or emptied append target restarts from its new snapshot, so earlier gaps no longer matter.
+        // A swept or emptied append target restarts from its new snapshot, so changes that it missed earlier no longer
+        // matter.
         let closes_gaps = mode == TableMode::Append
             && rebuild.is_none()
             && matches!(step, Some(Step::Sweep | Step::Reset))
@@ -81,7 +82,8 @@ impl Topology {
         notes.keep_old_table(&table.database, dated);
         match step {
             Some(Step::Empty) if is_last => notes.keeps_rows = false,
-            // The old table of a rebuild still has the truncated rows, which must not come back.
+            // During a rebuild, the old table still contains the truncated rows. Mark it as outdated, so that they are
+            // not copied into the new table.
             Some(Step::Empty) if rebuild.is_some() && notes.keeps_rows => drop(notes.outdated.insert(table.pair())),
             Some(Step::Sweep | Step::Replace | Step::Reset) => {
                 notes.outdated.remove(&table.pair());

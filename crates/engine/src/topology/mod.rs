@@ -142,8 +142,8 @@ pub(crate) struct Topology {
     exclusive: BTreeSet<TargetNo>,
     /// Merged tables to check for whether all of their shards have now renamed a key column.
     aliased: BTreeSet<QualifiedName>,
-    /// When each quarantined target is retried, in Unix seconds. Omits retries that are already due and only wait for a
-    /// `Barrier`.
+    /// When each quarantined target is retried, in Unix seconds. Omits retries that are already due and only wait for
+    /// the stream to pause.
     retry_times: BTreeMap<TargetNo, u64>,
     /// Captured tables that must be compared with the source. `differing` lists those that failed the comparison, with
     /// the reason.

@@ -17,7 +17,7 @@ use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TxnId};
 use crate::key::KeyRange;
 
-/// The second one is read by a full table scan.
+/// The source tables. `whole` is read by a full table scan.
 const TABLES: [&str; 2] = ["keyed", "whole"];
 
 type Rows = BTreeSet<u8>;
@@ -32,7 +32,7 @@ enum Logged {
     Alter,
     /// An ALTER after which rows may be missing.
     Rebuild,
-    /// An ALTER whose result only the catalog knows.
+    /// An ALTER whose resulting schema must be read from the catalog.
     Unclear,
 }
 
@@ -61,7 +61,7 @@ struct World {
     sequence: i64,
     /// Tables with rows that were deleted without logging, and for which no sweep was requested since.
     stale: BTreeSet<&'static str>,
-    /// The settings have changed, and no start has stored that yet.
+    /// The settings have changed, and the pipeline has not yet restarted and stored them.
     has_new_settings: bool,
     /// The action count at which the next crash happens. `actions` is the count so far.
     fuse: Option<usize>,

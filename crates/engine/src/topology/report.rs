@@ -155,7 +155,8 @@ impl Topology {
             let then = if is_history { "moves its earlier history to a dated table" } else { "removes its stale rows" };
             return format!("{first} `millstream resync -c FILE {name}`. This reads the shard again, and then {then}.");
         }
-        // Emptying needs fewer privileges than a rebuild, but is advised only where it loses nothing.
+        // Recommend truncation, which needs fewer privileges, only if Doris has rejected a rebuild and no data would be
+        // lost.
         if !notes.rebuild_refused
             || is_history
             || notes.keeps_rows

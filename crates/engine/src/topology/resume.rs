@@ -45,7 +45,7 @@ impl Topology {
         let (name, destination, point) =
             (self.source_of(no)?.clone(), self.destination(no)?, (context.resume_point)(no));
         let source = self.source(&name)?;
-        // A pending comparison will run without this target.
+        // A pending comparison with the source will skip this target, so request another one when it resumes.
         let missed_cascades = source.notes.unchecked.is_some();
         let is_scanned = matches!(source.state, CaptureState::Captured { whole: true, .. });
         let obstacle = match (&point, failure.why) {
@@ -106,7 +106,7 @@ impl Topology {
     /// catch up.
     pub(super) fn next_slice(&self, no: TargetNo) -> Option<u64> {
         let length: Duration = self.resumable(no)?.slice?;
-        // The other tables first catch up, which normally takes less than the slice did.
+        // Pause the replay for as long as it last ran. That is normally enough for the other tables to catch up.
         Some(self.destination(no).ok()?.quarantine()?.since.saturating_add(length.as_secs()))
     }
 

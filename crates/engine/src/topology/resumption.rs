@@ -15,7 +15,8 @@ pub(super) enum Resumption<'r> {
     },
     /// An append target continues with a snapshot of the new table.
     Continue,
-    /// An append target with a gap stays quarantined, and so does a target that would lose a mask.
+    /// The target stays quarantined, because it is an append target that has missed changes, or because a masked column
+    /// would be loaded in clear text.
     Wait(&'r Quarantine),
 }
 

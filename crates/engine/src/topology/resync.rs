@@ -51,8 +51,10 @@ impl Topology {
         Ok(())
     }
 
-    /// Starts a resync or retry immediately if it need not wait for a `Barrier`. That is the case if all targets of the
-    /// table are quarantined, or if a target to be truncated is being altered, which may take hours.
+    /// Starts a resync or retry immediately if it need not wait for the stream to pause.
+    ///
+    /// That is the case if all targets of the table are quarantined, or if a target to be truncated is being altered,
+    /// which may take hours.
     pub(super) fn recover_if_unserved(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
         let (source, request) = (self.source(name)?, self.request(name));
         let is_altered = |d: &Destination| {
@@ -88,7 +90,7 @@ impl Topology {
         Ok(())
     }
 
-    /// Whether a barrier at `here` would change anything.
+    /// Whether any table could be added or resynced if the stream paused at `here`.
     pub(crate) fn wants_barrier(&self, here: Option<&Position>, may_add: bool) -> bool {
         self.next_ready(here, may_add).is_some() || self.renamable().next().is_some()
     }
@@ -203,7 +205,8 @@ impl Topology {
             all.map(|(no, state)| (*no, Some(state.clone()))).chain(copied.iter().map(|no| (*no, None))),
         )?;
         for target in update.targets.iter_mut().filter(|t| self.destination(t.no).is_ok_and(Destination::is_replaced)) {
-            // A load shared with other shards may have written rows of a quarantined shard that no checkpoint lists.
+            // Account for all sequence numbers used so far. A load shared with other shards may have written rows of a
+            // quarantined shard that no checkpoint lists.
             target.last = target.rebuild.is_none().then(|| barrier.sequence.1.saturating_sub(1));
         }
         self.commit(TableUpdate { leftovers, ..update });

@@ -112,7 +112,7 @@ impl Topology {
         )
     }
 
-    /// Starts a retry that is due. Like a resync, it waits for a `Barrier` unless all targets of the table are
+    /// Starts a retry that is due. Like a resync, it waits for the stream to pause, unless all targets of the table are
     /// quarantined.
     pub(super) fn retry(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         if self.retry_times.remove(&no).is_none() {

@@ -32,7 +32,7 @@ impl Destination {
         }
     }
 
-    /// Whether its existing rows are being replaced by a new snapshot.
+    /// Whether the target's existing rows are being replaced by a new snapshot.
     pub(crate) fn is_replaced(&self) -> bool {
         self.rebuild.is_some() || self.shard.is_some() && (self.sweep.is_some() || self.is_reset())
     }

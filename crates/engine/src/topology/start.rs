@@ -71,7 +71,8 @@ impl Topology {
         if is_new {
             (source.state, source.renewal) = (captured(&table), None);
         }
-        // This start may have quarantined targets since the planner read the notes.
+        // Keep the current retry and quarantine records: targets may have been quarantined since the planner copied
+        // `notes`.
         notes.retries = core::mem::take(&mut source.notes.retries);
         notes.stops = core::mem::take(&mut source.notes.stops);
         if is_new || !targets.is_empty() {

@@ -16,11 +16,11 @@ use crate::schema::ident::QualifiedName;
 #[derive(Clone, Debug)]
 pub(crate) struct SourceTable {
     pub(crate) state: CaptureState,
-    /// Empty unless it is captured.
+    /// The table's targets. Empty unless the table is captured.
     pub(super) targets: Vec<TargetNo>,
     /// The table's stored metadata while it is captured.
     pub(crate) notes: TableNotes,
-    /// Its former targets and notes, while it is not captured.
+    /// The table's former targets and metadata, while it is not captured.
     pub(crate) renewal: Option<Box<DetachedTable>>,
     /// Why the last attempt to capture the table failed. It stays set while the schema is read again.
     pub(crate) refusal: Option<String>,
@@ -64,8 +64,8 @@ pub(crate) enum CaptureState {
     /// The table cannot be captured. It is retried after a DDL statement on it, a resync request or a restart, and when
     /// another pipeline releases the `awaited` Doris tables.
     Refused { awaited: Vec<(QualifiedName, TableMode)> },
-    /// Its rows go to the targets that are not quarantined. If there is none, statements are not applied and `schema` may be out of
-    /// date.
+    /// The table's rows are sent to its targets that are not quarantined. If all are quarantined, DDL is not applied
+    /// and `schema` may be out of date.
     Captured { schema: Arc<TableSchema>, whole: bool },
 }
 
@@ -100,7 +100,7 @@ pub(crate) struct Destination {
     pub(crate) shard: Option<Arc<str>>,
     pub(crate) mode: TableMode,
     pub(crate) state: DestinationState,
-    /// Set while loads go into a new table that will replace it.
+    /// Set while rows are loaded into a new Doris table that will replace this one.
     pub(crate) rebuild: Option<Rebuild>,
     /// Set from the start of a refill until its stale rows are removed.
     pub(crate) sweep: Option<Sweep>,
@@ -120,7 +120,7 @@ pub(crate) enum DestinationState {
     /// A rebuild, or the refill before a sweep, has read all rows, and its last loads are being committed. Stored as
     /// `Open`.
     Draining,
-    /// It gets no rows until it is resynced or retried.
+    /// The target receives no rows until it is resynced or retried.
     Quarantined(Quarantine),
 }
 
@@ -156,17 +156,17 @@ impl Destination {
         self.quarantine().is_some()
     }
 
-    /// Whether its loads wait for a statement in Doris.
+    /// Whether the target's loads must wait for a DDL statement to finish in Doris.
     pub(crate) const fn is_held(&self) -> bool {
         matches!(self.state, DestinationState::Altering(_) | DestinationState::Draining)
     }
 
-    /// Whether it is still to be emptied.
+    /// Whether the Doris table is waiting to be emptied.
     pub(crate) fn is_reset(&self) -> bool {
         self.altering().is_some_and(|change| change.steps.contains(&Step::Reset))
     }
 
-    /// Whether its table is created or emptied before it gets its next row.
+    /// Whether the Doris table will be created or emptied before the next row is loaded.
     pub(super) fn begins_empty(&self) -> bool {
         let empties = |step: &Step| matches!(step, Step::Create | Step::Reset | Step::Clear);
         self.altering().is_some_and(|change| change.steps.iter().any(empties))
@@ -176,7 +176,7 @@ impl Destination {
         self.is_held() || self.has_last_step()
     }
 
-    /// Whether a swap or a sweep follows when its snapshot is complete.
+    /// Whether a table swap or a sweep must run once the target's snapshot is complete.
     pub(crate) const fn has_last_step(&self) -> bool {
         self.rebuild.is_some() || self.sweep.is_some()
     }
@@ -220,7 +220,7 @@ impl Gate {
     pub(crate) const OPEN: Self = Self { takes_rows: true, holds_loads: false };
 
     pub(super) fn of(destination: &Destination, policy: &Policy) -> Self {
-        // For the atomic database the stream pauses instead.
+        // Loads into the atomic database are never held for a schema change. The whole stream pauses instead.
         let holds_loads =
             destination.is_held() && !destination.is_atomic(policy) && policy.rules.hold(Broken::SchemaHolds);
         Self { takes_rows: !destination.is_quarantined(), holds_loads }
@@ -230,7 +230,7 @@ impl Gate {
         self.takes_rows
     }
 
-    /// Whether its rows wait, because its table is being changed.
+    /// Whether the target's loads must wait because its Doris table is being altered.
     pub(crate) const fn holds_loads(self) -> bool {
         self.holds_loads
     }

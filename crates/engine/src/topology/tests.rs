@@ -1,4 +1,4 @@
-//! Every event in every state, and the transitions whose order matters.
+//! Tests every topology event in every state, and the transitions whose order matters.
 #![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 
 use millstream_binlog::{Charset, Column, ColumnType, Position, TableSchema};
@@ -83,7 +83,7 @@ fn apply_when(topology: &mut Topology, event: TableEvent, at: usize, now: u64) -
     )
 }
 
-/// A topology with the state that it writes. `d.other` has the targets 1 and 2.
+/// A test fixture: a topology and the state store that it writes to. The table `d.other` uses target numbers 1 and 2.
 pub(super) struct Bench {
     pub(super) topology: Topology,
     pub(super) store: Store<MemoryBackend>,
@@ -158,7 +158,7 @@ impl Bench {
         TableEvent::StepEnded(UPSERT, Outcome::Swapped { extra: Vec::new(), old: None })
     }
 
-    /// Creates a bench in which `d.t` and its upsert target are in the named state.
+    /// Creates a fixture in which `d.t` and its upsert target are in the named state.
     pub(super) fn in_state(state: &str) -> Self {
         let from = |before, event: &dyn Fn(&Self) -> TableEvent| {
             let mut bench = Self::in_state(before);

@@ -102,7 +102,7 @@ impl World {
         Catalog { case: CASE, tables: self.source.keys().map(described).collect(), collations, warnings, left_out }
     }
 
-    /// Before `Started`, only the writes of an event are carried out.
+    /// Applies an event and carries out only its state writes, as startup does before the `Started` event.
     fn writes_of(&mut self, event: TableEvent) -> Vec<TableWrite> {
         let committed = &|_| TargetState { ahead: Some(offset(self.at)), ..TargetState::default() };
         let context =
