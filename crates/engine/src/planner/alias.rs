@@ -39,7 +39,8 @@ impl TableSpec {
         })
     }
 
-    /// Replaces the aliases of a target. `stored` gives the name in Doris of a required column.
+    /// Recomputes which of a shard's key and partition columns have a different name in the merged table. `stored`
+    /// returns a column's name in Doris.
     fn set_aliases(
         &mut self,
         (sink, mode): Route<'_>,
@@ -71,8 +72,10 @@ impl TableSpec {
         });
     }
 
-    /// Infers renames that the binlog does not show. A required column that `table` lacks is mapped to one that the
-    /// shard lacks, if `is_plausible` accepts the name.
+    /// Infers column renames that the binlog does not show.
+    ///
+    /// If the merged `table` lacks one of the shard's key or partition columns, and `is_plausible` accepts its name,
+    /// that column is mapped to a key or NOT NULL column of `table` that the shard lacks.
     pub(crate) fn adopt_key_names(
         &mut self,
         route: Route<'_>,

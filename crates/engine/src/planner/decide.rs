@@ -22,7 +22,7 @@ use crate::sink::partition;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
     Create,
-    /// The existing table is used. Its key has `further_keys` besides the source's.
+    /// The existing Doris table is reused. `further_keys` lists its key columns that are not in the source table's key.
     Use {
         rows: Rows,
         further_keys: Vec<String>,
@@ -136,8 +136,8 @@ impl Target<'_> {
     pub(crate) fn differences(&self, found: &FoundTable) -> Result<Vec<String>, RunError> {
         let (schema, plan) = (&self.spec.schema, self.plan()?);
         let mut differences = partition::differences(&self.spec.mapping(self.sink)?, &plan, found);
-        // A column that Doris kept after the source dropped it is distinct from an excluded column that has since
-        // reused its name.
+        // Do not report an excluded column as present in Doris if the Doris column only shares its name, and was
+        // retained from a column that the source dropped earlier.
         let is_kept = |at: &usize| schema.columns.get(*at).is_some_and(|c| is_among(&c.name, &self.notes.all_kept()));
         let excluded: Vec<usize> = self.spec.excluded.iter().copied().filter(|at| !is_kept(at)).collect();
         differences.extend(excluded_there(schema, &excluded, &plan, found));

@@ -1,4 +1,4 @@
-//! Turns the plan of a start into events for the topology.
+//! Turns the startup plan into events for the topology.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 

@@ -1,4 +1,4 @@
-//! Decides what each table and target needs, for `check`, for a start and for a table that is added later. Does no I/O.
+//! Decides what each table and target needs, for `check`, for startup and for a table that is added later. Does no I/O.
 
 mod alias;
 mod decide;

@@ -1,9 +1,9 @@
-//! Decides whether a start is the first one, continues, or begins a full resync.
+//! Decides whether the pipeline starts for the first time, resumes from a checkpoint, or begins a full resync.
 
 use crate::checkpoint::{ResyncRequest, StoredState, StoredTable};
 use crate::config::{Config, NameCase};
 
-/// The state from which a start continues.
+/// How the pipeline starts, depending on its stored state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StartMode {
     /// The pipeline is new and has no state.
@@ -24,7 +24,8 @@ impl StartMode {
             state.resync.iter().find(is_same).is_some_and(|r| r.truncate)
         };
         let mut tables = state.tables.iter().filter(captured).peekable();
-        // A running pipeline releases a table as soon as its truncation is requested, so only the requests may remain.
+        // A running pipeline stops capturing a table as soon as its truncation is requested. The state may therefore
+        // contain truncate requests but no tables.
         let is_any = tables.peek().is_some() || !state.resync.is_empty() && state.resync.iter().all(|r| r.truncate);
         if is_any && tables.all(emptied) { Self::Dropped } else { Self::Kept }
     }

@@ -162,7 +162,7 @@ impl Predictions {
     }
 }
 
-/// The planned start of a pipeline that has run before.
+/// The startup plan for a pipeline that has run before.
 pub(crate) struct Resumed<'r> {
     pub(crate) plan: &'r StartPlan,
     pub(crate) pending: &'r PendingChanges,

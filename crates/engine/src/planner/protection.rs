@@ -90,8 +90,10 @@ pub(crate) fn reload(
     notes.excluded.dedup();
 }
 
-/// The columns that may have been renamed from `name`, although another column now has that name: new columns at its
-/// old position, or a column that was swapped with it. The other `named` columns may have moved in the same way.
+/// Finds the columns that may be the former column `name` under a new name, when `name` itself still exists.
+///
+/// The candidates are new columns at its old position, or a column that has swapped positions with it. The other
+/// `named` columns may have moved in the same way, so they are not used to locate that position.
 fn rename_candidates((name, named): (&str, &[String]), before: &[String], now: &[String]) -> Option<Vec<usize>> {
     let (old, new) = (position(name, before)?, position(name, now)?);
     if old != new && now.get(old).is_some_and(|other| position(other, before) == Some(new)) {
@@ -101,7 +103,8 @@ fn rename_candidates((name, named): (&str, &[String]), before: &[String], now: &
     let left = before.iter().take(old).rev().filter(|left| is_fixed(left)).find_map(|left| position(left, now));
     let place = now.iter().enumerate().skip_while(|(at, _)| Some(*at) <= left);
     let place = Vec::from_iter(place.take_while(|(at, column)| *at != new && !is_fixed(column)));
-    // If the column has not moved, the first candidates are its renamed neighbors.
+    // If `name` has not moved, new names just before it may be its renamed left neighbors. Skip one candidate for each
+    // such neighbor that has disappeared.
     let has_moved = place.last().is_none_or(|(at, _)| at.saturating_add(1) != new);
     let neighbors =
         before.iter().take(old).rev().take_while(|left| !(has_moved || is_fixed(left) && is_among(left, now)));
@@ -125,7 +128,7 @@ pub(crate) fn inherited_protection(
     ancestry
 }
 
-/// Guesses from which tables the current ones were renamed or copied during a gap in the binlog.
+/// Guesses which tables were renamed or copied in a skipped part of the binlog, and from which originals.
 ///
 /// A new table may derive from any stored table with mostly the same columns; tables that share its name prefix are
 /// preferred. A stored table that now has exactly the former columns of another may have replaced it.

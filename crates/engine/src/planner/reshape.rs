@@ -1,4 +1,4 @@
-//! Compares every stored target under the settings of the last run and the present ones, for a start and for `check`.
+//! Finds the stored targets whose shape settings have changed since the last run. Used at startup and by `check`.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -34,7 +34,8 @@ pub(crate) struct Reshaped {
     pub(crate) exposed: Vec<String>,
     /// A previously masked or excluded column would be loaded in clear text.
     pub(crate) is_unmasked: bool,
-    /// A quarantined target may still be rebuilt automatically, because a running one would follow this change too.
+    /// Whether a quarantined target may still be rebuilt automatically. True if a healthy target would also apply this
+    /// change without a resync.
     pub(crate) allows_retry: bool,
     /// The steps to apply, or the reason why a resync is required. `None` if nothing is needed or the target starts
     /// empty.
@@ -153,7 +154,7 @@ pub(crate) fn plan<'p>(
     Ok(all)
 }
 
-/// A table under the two configurations.
+/// A table's spec under the previous and the current configuration.
 #[derive(Clone, Copy)]
 struct Versions<'t> {
     old: Result<&'t TableSpec, &'t RunError>,
@@ -234,7 +235,7 @@ fn plan_target(
             reshaped.name
         )));
     }
-    // The ranges that a snapshot has finished are ranges of the old key.
+    // The key ranges that a partial snapshot has completed are valid only for the old key.
     let is_partly_read = target.state.done != [KeyRange::default()];
     reshaped.plan = match old {
         _ if tables.is_rekeyed && mode == TableMode::Append && is_partly_read => {

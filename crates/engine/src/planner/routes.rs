@@ -1,4 +1,4 @@
-//! Compares the routes of a start's tables with the stored targets.
+//! Compares the configured routes with the stored targets at startup.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -28,7 +28,7 @@ fn new_target(target: TargetNo, source: (String, String), sink: (String, String)
 }
 
 impl Routing {
-    /// Assigns targets to the tables, and adds the shard names to the notes in `pending`.
+    /// Assigns targets to the tables, and adds the shard names to the `TableNotes` in `pending`.
     ///
     /// # Errors
     /// A merged table would get rows twice or in two modes.
@@ -81,7 +81,7 @@ impl Routing {
         Ok(all)
     }
 
-    /// The released targets whose tables get no more rows.
+    /// The targets that are no longer routed, and whose Doris tables receive no more rows.
     pub(crate) fn ended<'r>(&'r self, pending: &'r PendingChanges) -> impl Iterator<Item = &'r StoredTarget> {
         let remoded = self.targets.iter().filter(|t| self.remoded.contains(&t.target));
         let continued: HashSet<&TableKey> = remoded.map(|t| &t.sink).collect();

@@ -6,8 +6,8 @@ use crate::checkpoint::TableNotes;
 use crate::config::{Config, NameCase};
 use crate::text::advice::argument;
 
-/// Stores a table's shard name for the target `sink` in its notes. `has_rows`: the table was loaded there before.
-/// `empties`: the target is about to be emptied.
+/// Stores a table's shard name for the target `sink` in its `TableNotes`. `has_rows`: the table was loaded there
+/// before. `empties`: the target is about to be emptied.
 ///
 /// # Errors
 /// The name is invalid, or the rows in Doris have a different shard name, so every row would be duplicated.

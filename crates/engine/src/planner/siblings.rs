@@ -44,7 +44,7 @@ impl Siblings {
         self.0.iter().any(|sibling| is_among(column, &sibling.columns))
     }
 
-    /// The shards that have the column `name` or satisfy `remembers`, and all their columns.
+    /// Returns the shards that have the column `name` or satisfy `remembers`, and the union of their column names.
     fn holders(&self, name: &str, remembers: impl Fn(&Sibling) -> bool) -> (Vec<&Sibling>, Vec<String>) {
         let holders: Vec<_> = self.0.iter().filter(|s| is_among(name, &s.columns) || remembers(s)).collect();
         let columns: BTreeSet<&String> = holders.iter().flat_map(|holder| &holder.columns).collect();

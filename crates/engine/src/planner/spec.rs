@@ -42,7 +42,7 @@ pub(crate) struct TableSpec {
     pub(crate) index: Option<String>,
     /// Each column's default.
     pub(crate) defaults: Arc<[ColumnDefault]>,
-    /// Ordinals of columns that no target gets, ascending.
+    /// Ordinals of the columns that are excluded from all targets, ascending.
     pub(crate) excluded: Vec<usize>,
     /// The table needs a full table scan, because it cannot be read in chunks.
     whole: bool,
@@ -115,7 +115,7 @@ impl TableSpec {
         StoredTable { schema, index, defaults: self.defaults.to_vec(), whole: self.whole }
     }
 
-    /// The columns that no target gets.
+    /// The names of the columns that are excluded from all targets.
     pub(crate) fn excluded_names(&self) -> Vec<String> {
         self.excluded.iter().filter_map(|i| Some(self.schema.columns.get(*i)?.name.clone())).collect()
     }
@@ -264,7 +264,7 @@ pub(crate) fn by_name(tables: &[TableSpec]) -> HashMap<(&str, &str), usize> {
     tables.iter().enumerate().map(|(i, t)| (name(&t.schema), i)).collect()
 }
 
-/// Brings a table's notes in line with its shape settings. Returns whether they have changed.
+/// Updates a table's stored metadata to match its shape settings. Returns whether `notes` changed.
 pub(crate) fn follow_configuration(
     config: &Config,
     case: NameCase,

@@ -1,4 +1,4 @@
-//! Plans a start from the configuration, the state and the source's catalog.
+//! Makes the startup plan from the configuration, the state and the source's catalog.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -24,7 +24,7 @@ use crate::schema::trusted_key;
 pub(super) const CATCH_UP: &str = "The source has changed the table's columns since the last run. First run `millstream run \
                                    -c FILE --until current` with the earlier settings, then change them";
 
-/// The inputs for planning a start.
+/// The inputs for the startup plan.
 #[derive(Clone, Copy)]
 pub(crate) struct Start<'a> {
     pub(crate) config: &'a Config,
@@ -39,7 +39,7 @@ pub(crate) struct Start<'a> {
     pub(crate) empties_silently: bool,
 }
 
-/// The tables and targets with which an attempt starts.
+/// The tables and targets with which the pipeline starts.
 #[derive(Debug, Default)]
 pub(crate) struct StartPlan {
     /// The tables that are captured from the first event on. Stored ones have their stored schema.
@@ -73,7 +73,7 @@ fn rejected(why: impl Into<String>) -> RunError {
 }
 
 impl StartPlan {
-    /// Plans a start, and updates the table notes in `pending`.
+    /// Makes the startup plan, and updates the `TableNotes` in `pending`.
     ///
     /// # Errors
     /// The configuration is rejected.
@@ -152,7 +152,8 @@ impl StartPlan {
                 notes.request_check();
             }
         }
-        // An expression can start to depend on column formats only when the settings change.
+        // Changed settings may add an expression that needs FLOAT scales or ZEROFILL widths, which earlier releases did
+        // not store. Take them from the catalog.
         if start.former.is_some() && now.is_some_and(|now| upgrade::add_formats(&mut table, now)) {
             self.unstored.insert(key.clone());
         }
