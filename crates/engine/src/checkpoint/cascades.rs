@@ -1,5 +1,5 @@
-//! Stores whether a pipeline replicates foreign key cascades by default, and the unrepaired suspects: foreign key
-//! values whose child rows a cascade may have changed without binlog events.
+//! Stores whether a pipeline replicates foreign key cascades by default, and the foreign key values that await repair
+//! because a cascade may have changed their child rows without binlog events.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

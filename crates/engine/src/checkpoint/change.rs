@@ -252,8 +252,8 @@ impl PendingChanges {
     }
 }
 
-/// A table's schema before a statement that changed no target. A restart from an earlier position replays the
-/// statement.
+/// A table's schema before a DDL statement that needed no change in Doris. A restart from an earlier position needs it,
+/// and then replays the statement.
 #[derive(Serialize, Deserialize)]
 struct Before {
     txn: TxnId,
@@ -333,7 +333,7 @@ impl<B: Backend> Store<B> {
         self.backend.value(key)?.map(|text| decode(key, &text)).transpose()
     }
 
-    /// Reads a captured table and its notes.
+    /// Reads a captured table's schema and metadata.
     pub(crate) fn table(&self, database: &str, table: &str) -> Result<(StoredTable, TableNotes), StoreError> {
         let key = state::table_key(database, table);
         let missing = || StoreError::Corrupt { key: key.clone(), reason: "it is missing".to_owned() };
@@ -346,7 +346,7 @@ impl<B: Backend> Store<B> {
         self.decoded(&named(RENEWAL, database, table))
     }
 
-    /// Updates a table's notes.
+    /// Updates a table's stored metadata.
     pub(crate) fn note(
         &mut self,
         era: u32,
@@ -363,7 +363,7 @@ impl<B: Backend> Store<B> {
         self.apply(&[encode(&named(NOTES, database, table), &notes)?], &[])
     }
 
-    /// Reads a table's notes, or the default if none are stored.
+    /// Reads a table's stored metadata, or the default if there is none.
     pub(crate) fn notes(&self, (database, table): (&str, &str)) -> Result<TableNotes, StoreError> {
         Ok(self.decoded(&named(NOTES, database, table))?.unwrap_or_default())
     }
@@ -454,7 +454,8 @@ impl<B: Backend> Store<B> {
     pub(crate) fn as_of(&self, name: &QualifiedName, place: &SourceOffset) -> Result<Option<Rewind>, StoreError> {
         let key = named(BEFORE, &name.database, &name.table);
         let Some(all) = self.decoded::<Vec<Before>>(&key)? else { return Ok(None) };
-        // Rows from before a statement may be read again because another table needs that part of the binlog.
+        // If a schema change precedes `place`, record that the schema is valid only from `place`. Older rows may be
+        // read again when another table needs that part of the binlog.
         let since = all.iter().any(|before| place.contains(&before.txn)).then(|| place.clone());
         let before = all.into_iter().find(|before| !place.contains(&before.txn));
         let table = before.map(|before| schema::from_stored(before.table, &key)).transpose()?;

@@ -13,7 +13,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 /// The number of low bits in a sequence number. The era is stored above them.
 pub const SEQUENCE_BITS: u32 = 44;
 
-/// Half of an era's sequence numbers. The next era uses the upper half for rows that must sort before its changes.
+/// Half the number of sequence numbers in an era. An era's upper half is reserved for the next era, which uses it for
+/// rows that must sort before its own binlog changes.
 const HALF: i64 = 1 << (SEQUENCE_BITS - 1);
 
 /// Returns the lowest sequence number that the run of `era` can assign.
@@ -33,7 +34,7 @@ pub fn era_of(number: i64) -> u32 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(clippy::exhaustive_structs, reason = "made by starts")]
 pub struct Mark {
-    /// The era of the start.
+    /// The era of the startup that wrote this token.
     pub era: u32,
     /// Random bits that make the mark unique.
     pub bits: u64,
@@ -74,30 +75,32 @@ impl<'de> Deserialize<'de> for Mark {
     }
 }
 
-/// How a fencing mark found in Doris relates to this state.
+/// How a fencing token found in Doris relates to this state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(clippy::exhaustive_enums, reason = "each has its consequence")]
 pub enum Standing {
-    /// The mark is older than this state: Doris was restored from a backup.
+    /// The token is older than this state: Doris was restored from a backup.
     Beyond,
-    /// This state wrote the mark.
+    /// A process that used this state wrote the token.
     Current,
     /// A process has since started from another copy of the state.
     Behind,
 }
 
-/// The maximum number of fencing marks remembered for starts that did not pass the startup checks.
+/// The maximum number of fencing tokens that are remembered from startups that failed their checks.
 const TRIES: usize = 32;
 
-/// The fencing history of the starts from this state. It is unrelated to the table claims in `ms_claims`.
+/// The eras and fencing tokens that processes using this state have taken. Unrelated to the table claims in
+/// `ms_claims`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Claims {
-    /// Rows with lower sequence numbers are accounted for by this state, or have passed the checks at a start.
+    /// Rows in Doris with a lower sequence number are trusted: this state accounts for them, or an earlier startup has
+    /// checked them.
     pub known: i64,
     /// The era of the last start.
     pub begun: u32,
-    /// The fencing marks that this state may have written to Doris.
+    /// The fencing tokens that this state may have written to Doris.
     pub marks: Vec<Mark>,
     /// Whether the last start found that another copy of the state had been used. `accept` clears this.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
@@ -108,7 +111,7 @@ pub struct Claims {
 }
 
 impl Claims {
-    /// Returns the fencing history for a state whose last start, in `era`, was by a release without fencing marks. All
+    /// Returns the fencing history for a state whose last start, in `era`, was by a release without fencing tokens. All
     /// rows up to that era are assumed to be accounted for.
     #[must_use]
     pub const fn without(era: u32) -> Self {
@@ -128,27 +131,27 @@ impl Claims {
         }
     }
 
-    /// Returns the era for a start that found `marks` and sequence numbers up to `greatest`. It is higher than every
-    /// era written so far.
+    /// Returns an era higher than every era written so far, given the fencing tokens (`marks`) and the highest sequence
+    /// number (`greatest`) found in Doris.
     #[must_use]
     pub fn next_era<'m>(&self, marks: impl IntoIterator<Item = &'m Mark>, greatest: Option<i64>) -> u32 {
         let seen = marks.into_iter().map(|mark| mark.era).chain(greatest.map(era_of));
         seen.fold(self.begun, u32::max).saturating_add(1)
     }
 
-    /// Records the fencing mark that a start is about to write to Doris.
+    /// Records a fencing token before it is written to Doris.
     pub(crate) fn claim(&mut self, mark: Mark, behind: bool) {
         self.behind |= behind;
         self.begun = mark.era;
         if self.marks.len() >= TRIES {
-            // Keep the first mark, which belongs to the last accepted run.
+            // Keep the first token, which belongs to the last run that passed its startup checks.
             self.marks.remove(1);
         }
         self.marks.push(mark);
     }
 
-    /// Records that the current start has passed its checks. `left` lists the earlier fencing marks that remain in
-    /// Doris because they could not be replaced.
+    /// Records that the startup checks have passed. `left` lists the earlier fencing tokens that remain in Doris
+    /// because they could not be replaced.
     pub(crate) fn accept(&mut self, early: bool, left: &[Mark]) {
         self.known = first_number(self.begun);
         let begun = self.begun;
@@ -163,7 +166,7 @@ impl Claims {
 pub struct Reach {
     /// The highest sequence number that the state accounts for.
     pub number: i64,
-    /// Whether a checkpoint has recorded rows for the target. Rows loaded by releases without fencing marks do not
+    /// Whether a checkpoint has recorded rows for the target. Rows loaded by releases without fencing tokens do not
     /// count.
     pub rows: bool,
 }

@@ -18,7 +18,8 @@ pub(crate) enum MetadataKey {
     Worker,
     /// The tables that `exclude` rules named at the last start. Such a rule stays valid if its table disappears.
     ProtectedTables,
-    /// The [history](crate::offset::history) of the binlog, as of the last checkpoint.
+    /// The [fingerprint](crate::offset::history) of the source's binlog at the last checkpoint, used to detect a reset
+    /// or replaced binlog.
     History,
     /// The GTIDs that `millstream accept` has declared harmless.
     Accepted,
@@ -27,19 +28,19 @@ pub(crate) enum MetadataKey {
     LeastEra,
     /// The Doris databases in which the pipeline may have entries in `ms_claims`.
     ClaimDatabases,
-    /// A [`Lineage`](crate::schema::lineage::Lineage).
+    /// Which tables were renamed or copied from which others ([`Lineage`](crate::schema::lineage::Lineage)).
     Lineage,
     /// The columns that were loaded in clear text before they were masked or excluded.
     Exposures,
-    /// A [`ResumeRequest`](super::resume::ResumeRequest).
+    /// A pending request to resume quarantined targets ([`ResumeRequest`](super::resume::ResumeRequest)).
     Resume,
-    /// A [`ReplayHead`](super::resume::ReplayHead).
+    /// The position at which the current binlog replay ends ([`ReplayHead`](super::resume::ReplayHead)).
     ReplayHead,
     /// Whether the pending [`Rebuild`](Self::Rebuild) was requested by `source.on_purged` rather than by a user.
     RebuildIsAutomatic,
     /// For each Doris table, the last load that may not yet have been visible at the last checkpoint.
     Unpublished,
-    /// A [`RebuildWhen`].
+    /// A pending request to rebuild all targets, stored as a [`RebuildWhen`].
     Rebuild,
 }
 

@@ -1,4 +1,5 @@
-//! Stores a table's history: dropped columns, kept rows, and the position from which its schema is valid.
+//! Stores a table's metadata beyond its schema: dropped columns, rows that exist only in Doris, and the position from
+//! which the schema is valid.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,7 @@ pub(crate) struct LogPlace {
     pub(crate) offset: u64,
 }
 
-/// The stored history of a table, apart from its schema.
+/// A table's stored metadata beyond its schema, mainly the effects of earlier DDL and failures on its targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct TableNotes {
@@ -96,7 +97,7 @@ pub(crate) struct TableNotes {
     /// The upsert targets must be compared with the source. The number identifies this request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unchecked: Option<u64>,
-    /// The time and position of each binlog gap. Append targets lack the changes in these gaps.
+    /// The time and position of each skipped part of the binlog. Append targets lack the changes from these parts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) gaps: Vec<String>,
     /// A digest of the last mismatch between the binlog's rows and the schema.
@@ -190,7 +191,7 @@ impl TableNotes {
         all.into_iter().cloned().collect()
     }
 
-    /// Clears the notes about the targets' content after a truncation.
+    /// Clears what is recorded about the targets' content after a truncation.
     pub(crate) fn emptied(&mut self) {
         self.gaps.clear();
         self.replaces.clear();
@@ -210,8 +211,8 @@ impl TableNotes {
         self.keeps_rows.then_some(self.last_kept.unwrap_or(i64::MAX))
     }
 
-    /// Whether `resync --truncate --quarantined` empties a quarantined target. If the table has kept rows, an append
-    /// target is rebuilt instead, which preserves the old table.
+    /// Whether `resync --truncate --quarantined` empties a quarantined target. If Doris retains rows that the source
+    /// has dropped, an append target is rebuilt instead, which preserves the old table.
     pub(crate) fn is_discarded(&self, mode: TableMode) -> bool {
         mode == TableMode::Upsert || !self.keeps_rows || self.rebuild_refused
     }
@@ -286,7 +287,7 @@ impl TableNotes {
         self.supersede(before.iter().cloned());
     }
 
-    /// Reconciles the notes with the source's current columns when a quarantine ends.
+    /// Records how the source's columns have changed during a quarantine that is now ending.
     pub(crate) fn recovered(&mut self, now: &[String], keep: bool) {
         let frozen = core::mem::take(&mut self.frozen_columns);
         self.reconcile(&frozen, now, keep);

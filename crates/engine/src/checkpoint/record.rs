@@ -54,7 +54,8 @@ impl<B: Backend> Store<B> {
         Ok(CommitPermit::issue(record.epoch))
     }
 
-    /// Starts to write a checkpoint and the binlog history. The future yields the permit once they are durable.
+    /// Starts to write a checkpoint and the binlog's fingerprint. The future yields the permit to commit once both are
+    /// durable.
     ///
     /// In an object store, a checkpoint without loads is deferred to the next write, since it has nothing to commit.
     pub(crate) fn begin_record(

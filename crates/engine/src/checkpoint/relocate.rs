@@ -55,8 +55,8 @@ impl<B: Backend> Store<B> {
         Ok(self.target(target)?.1)
     }
 
-    /// Removes the format number from `values` during a binlog replay, so that the replay's higher number is not
-    /// overwritten.
+    /// Removes the state format version from `values` during a binlog replay. A replay sets a higher version, which
+    /// must not be overwritten.
     pub(super) fn keeping_format(
         &self,
         mut values: Vec<(String, String)>,

@@ -16,11 +16,11 @@ pub(crate) struct Request {
     pub(crate) sweep: bool,
     /// Rebuild all targets, using the schema in the source's catalog.
     pub(crate) rebuild: bool,
-    /// Apply the configured layout to its targets. This does not read the source or authorize any other change.
+    /// Apply the configured layout to the table's targets. This does not read the source or authorize any other change.
     pub(crate) layout: bool,
-    /// Empty all of its targets first.
+    /// Empty all of the table's targets first.
     pub(crate) truncate: bool,
-    /// Recover its quarantined targets. Every other request does that too.
+    /// Recover the table's quarantined targets. Every other request does that too.
     pub(crate) recover: bool,
     /// Empty the quarantined targets instead of rebuilding them.
     pub(crate) discard: bool,

@@ -208,11 +208,12 @@ mod tests {
             after.iter().filter(|(key, text)| super::super::state::is_target(key) && before[*key] != **text).count()
         };
         assert_eq!(write(&mut store, record(1, 60, 1)), 60);
-        // Only the first shard has a change that no other one repeats.
+        // Only the first shard's entry is rewritten. The other shards' changes duplicate it, so they need no write.
         assert_eq!(write(&mut store, record(2, 60, 1)), 1);
         assert_eq!(write(&mut store, EpochRecord { loads: Vec::new(), ..record(3, 60, 1) }), 0);
         assert_eq!(write(&mut store, record(4, 40, 1)), 1);
-        // Too many shards are idle now. Among these ten, the change of shard 7 is also unique.
+        // Too many shards are idle now, so their 50 entries are rewritten. So are those of the first shard and shard 7,
+        // whose changes are not duplicates.
         assert_eq!(write(&mut store, record(5, 10, 1)), 50 + 2);
         assert_eq!(write(&mut store, record(6, 40, 1)), 1);
 
