@@ -23,7 +23,7 @@ use crate::sink::open_load::OpenLoad;
 
 /// The settings and carried-over state that the dispatcher gets before its first event.
 pub(crate) struct Carried {
-    /// The counters of earlier attempts.
+    /// The counters from before the pipeline restarted.
     pub(crate) report: Report,
     /// The stream ends before this transaction.
     pub(crate) barrier: Option<TxnId>,
@@ -93,7 +93,7 @@ impl Dispatcher {
         self.delivery.parts(load).find_map(|part| self.numbered(part.target))
     }
 
-    /// The progress of snapshots relative to the stream.
+    /// The state that merges snapshot chunks with the stream, including each table's snapshot progress.
     pub(crate) const fn merge(&self) -> &Merge<BufferedRow> {
         &self.merge
     }
@@ -113,7 +113,8 @@ impl Dispatcher {
         &self.outputs
     }
 
-    /// Mutable access is safe because the batcher withholds no processed row.
+    /// Mutable access to the batches. It cannot lose rows, because the batcher passes on every row that it has
+    /// received.
     pub(crate) const fn outputs_mut(&mut self) -> &mut Batcher {
         &mut self.outputs
     }
@@ -152,7 +153,8 @@ impl Dispatcher {
         self.history.checkpoint(record, standing.chain(self.delivery.late_places()))
     }
 
-    /// The binlog history to store before any table's position advances to `end`, the end of the pending statement.
+    /// The binlog fingerprint and GTID states to store before any table's position advances to `end`, the end of the
+    /// pending statement.
     pub(crate) fn history_with(&mut self, end: &TargetOffset) -> Option<History> {
         self.history.note_end(end)
     }
@@ -171,7 +173,8 @@ impl Dispatcher {
         Ok(true)
     }
 
-    /// Passes a chunk's rows to the merge. Returns `false` if the chunk was abandoned.
+    /// Passes a chunk's rows to `Merge`, which orders them with the binlog changes. Returns `false` if the chunk was
+    /// abandoned.
     pub(crate) fn chunk_read(&mut self, chunk: ChunkId, read: ReadChunk) -> bool {
         let ReadChunk { lw, rows, covered, hw } = read;
         let rows: Vec<(Key, BufferedRow)> =

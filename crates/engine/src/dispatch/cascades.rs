@@ -57,8 +57,10 @@ impl Dispatcher {
         !members.is_empty()
     }
 
-    /// Has cascade rounds remove duplicates from a target that retains rows which the source has dropped. With extra
-    /// key columns in Doris, a new row does not overwrite a retained row that has the same source key.
+    /// Makes the cascade repair also remove duplicates from a target that retains rows which the source has dropped.
+    ///
+    /// Duplicates arise if Doris has extra key columns: a new row then does not overwrite a retained row with the same
+    /// source key.
     pub(crate) fn watch_kept_keys(&mut self, no: TargetNo) {
         let Some(target) =
             self.numbered(no).filter(|t| t.mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty()))
@@ -78,7 +80,8 @@ impl Dispatcher {
         let Some(table_id) = unwanted::table_id(head) else { return Ok(()) };
         self.cascades.count(None);
         if self.cascades.is_parent(table_id) {
-            // After the restart, this parent table is known before the stream opens, so its rows are not skipped.
+            // The table has become a foreign key parent, so its rows are needed. After a restart, the reader knows that
+            // from the beginning and does not skip them.
             return Err(RunError::away(
                 "a new foreign key needs rows that the binlog reader has skipped; reading them again",
             ));

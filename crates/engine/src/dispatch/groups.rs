@@ -42,7 +42,8 @@ impl Dispatcher {
         index
     }
 
-    /// Adds targets of a table between transactions. Each begins at its `last` state, which must be durable.
+    /// Adds targets of a table between transactions. Each starts from the position and snapshot progress in its `last`
+    /// field, which must be durable.
     pub(crate) fn attach(&mut self, table: usize, targets: Vec<OpenLoad>) {
         let targets = targets.into_iter().map(|target| self.outputs.add_target(OpenLoad { source: table, ..target }));
         let targets: Vec<usize> = targets.collect();
@@ -52,14 +53,16 @@ impl Dispatcher {
         self.form_groups(table, &targets);
     }
 
-    /// Resets these targets of a table to their `last` states. Returns the groups that no longer exist.
+    /// Resets these targets of a table to the position and snapshot progress in their `last` fields. Returns the groups
+    /// that no longer exist.
     pub(crate) fn regroup(&mut self, table: usize, targets: &[usize]) -> Vec<GroupId> {
         let gone = targets.iter().filter_map(|target| self.leave_group(*target)).collect();
         self.form_groups(table, targets);
         gone
     }
 
-    /// Groups targets by position. A group shares chunks and verdicts.
+    /// Groups targets by position. Targets in a group share snapshot chunks, and the decision to emit, hold or drop
+    /// each change.
     fn form_groups(&mut self, table: usize, targets: &[usize]) {
         let mut groups: Vec<(TargetState, Vec<usize>)> = Vec::new();
         for (index, state) in targets.iter().filter_map(|index| Some((*index, &self.outputs.target(*index)?.last))) {
@@ -142,7 +145,8 @@ impl Dispatcher {
         self.maps.clear();
     }
 
-    /// Discards the range splits of an unread table whose key order has changed. Returns the groups that no longer exist.
+    /// Discards the key ranges into which an unfinished snapshot was split, after the table's key order has changed.
+    /// Returns the target groups that no longer exist.
     pub(crate) fn forget_splits(&mut self, table: usize) -> Vec<GroupId> {
         let is_unread = |index: &usize| self.target(*index).is_some_and(|t| !self.merge.is_live(t.group));
         let unread: Vec<usize> = self.of_table(table).into_iter().filter(is_unread).collect();
@@ -159,7 +163,8 @@ impl Dispatcher {
         self.of_table(table).into_iter().filter_map(|index| Some(self.target(index)?.no)).collect()
     }
 
-    /// Whether a table is ahead of the stream.
+    /// Whether any target of a table already contains changes that the stream has not reached, as can happen after a
+    /// restart.
     pub(crate) fn is_ahead(&self, table: usize) -> bool {
         self.tables.get(table).is_some_and(|t| t.groups.iter().any(|group| self.merge.ahead(group.id).is_some()))
     }

@@ -1,4 +1,5 @@
-//! Follows the stream to produce the [`History`] that is stored with each checkpoint.
+//! Builds the [`History`] that is stored with each checkpoint: a fingerprint of the binlog read so far, and MariaDB's
+//! GTID states.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,7 +29,7 @@ struct Seen {
 
 #[derive(Default)]
 pub(crate) struct HistoryTracker {
-    /// The history as of the last closed epoch.
+    /// The binlog position and fingerprint as of the last closed epoch.
     closed: History,
     /// The position and fingerprint at the last call of `settle`. `latest` may be newer.
     now: History,
@@ -46,7 +47,7 @@ pub(crate) struct HistoryTracker {
 }
 
 impl HistoryTracker {
-    /// Continues `stored` for a stream that begins at `begin`.
+    /// Creates a tracker that continues from the `stored` binlog fingerprint, for a stream that begins at `begin`.
     pub(crate) fn new(stored: History, begin: &SourceOffset) -> Self {
         let positions: BTreeMap<_, _> = stored.gtids.iter().map(|at| (at.position.clone(), at.clone())).collect();
         let state = begin.place().and_then(|begin| positions.get(&begin.position)?.state.parse().ok());
@@ -106,7 +107,7 @@ impl HistoryTracker {
         }
     }
 
-    /// Records the GTID state after the open transaction. Returns the history that must be stored before a table's
+    /// Records the GTID state after the open transaction. Returns the `History` that must be stored before a table's
     /// state refers to `end`.
     pub(crate) fn note_end(&mut self, end: &TargetOffset) -> Option<History> {
         let (mut state, position) = (self.state.clone()?, end.passed.place()?.position.clone());
@@ -119,7 +120,7 @@ impl HistoryTracker {
         Some(self.closed.clone())
     }
 
-    /// The history of a stream that has read up to `position`, without GTID states.
+    /// The binlog fingerprint for a stream that has read up to `position`, without GTID states.
     pub(crate) fn at(&self, position: Option<&Position>) -> History {
         let (Some((file, created)), Some(position)) = (&self.file, position) else { return self.now.clone() };
         // After a restart, the stream reads part of what it has read before.
@@ -149,7 +150,8 @@ impl HistoryTracker {
         self.closed = History { gtids: core::mem::take(&mut self.closed.gtids), ..self.now.clone() };
     }
 
-    /// What to store with the closed epoch's checkpoint. `others` are the positions of targets that it does not list.
+    /// Returns the binlog fingerprint and GTID states to store with the closed epoch's checkpoint. `others` are the
+    /// positions of targets that the checkpoint does not list.
     pub(crate) fn checkpoint<'a>(
         &mut self,
         record: &'a EpochRecord,

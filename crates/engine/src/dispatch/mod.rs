@@ -140,7 +140,8 @@ enum Mapped {
 struct Transaction {
     /// The source metadata of its rows.
     origin: Origin,
-    /// It started with BEGIN, so it ends with XID, COMMIT, ROLLBACK or XA PREPARE, not with its first statement.
+    /// The transaction started with BEGIN, so it ends with XID, COMMIT, ROLLBACK or XA PREPARE, not with its first
+    /// statement.
     begun: bool,
     /// The transaction was processed before a restart, and is read again only to restore the XA state.
     known: bool,
@@ -187,7 +188,8 @@ pub(crate) struct Dispatcher {
     full_scans: BTreeSet<GroupId>,
     /// Tables whose snapshot has started, emitted rows or finished since the last call of `take_progressed`.
     progressed: BTreeSet<usize>,
-    /// Whether the targets that are ahead of the stream were already marked dirty in the current epoch.
+    /// Whether the targets whose position is ahead of the stream are already marked for inclusion in this epoch's
+    /// checkpoint.
     ahead_are_dirty: bool,
     merge: Merge<BufferedRow>,
     delivery: Delivery,
@@ -336,7 +338,7 @@ impl Dispatcher {
             tap.connection_lost();
         }
         if self.transaction.as_ref().is_some_and(|t| t.known) {
-            // None of its changes has been processed.
+            // No change of the open transaction has been processed, so it can simply be forgotten.
             self.transaction = None;
         }
         if let Some(t) = self.transaction.take() {

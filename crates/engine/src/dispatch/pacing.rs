@@ -92,7 +92,8 @@ impl Dispatcher {
             if goes {
                 let n = open.entry(lane.database).or_default();
                 *n = n.saturating_add(lane.loads).saturating_add(lane.has_rows.into());
-                // Merged tables come last, so the rotation of other tables must not starve them.
+                // Merged tables are considered last. Load them even if another table has already hit the limit on open
+                // transactions, or they would starve.
                 goes = must_go || first_refused.is_some() || *n <= schedule.open_loads();
                 first_refused = first_refused.or_else(|| lane.shards.first().copied().filter(|_| !goes));
             }

@@ -41,8 +41,8 @@ impl Dispatcher {
         matches!(self.maps.get(&table_id), Some(Mapped::Captured { table, .. }) if self.has_passed(*table))
     }
 
-    /// Records that a table's quarantined upsert targets miss the cascade round that is about to run. Cascaded changes
-    /// are not in the binlog, so a replay cannot restore them.
+    /// Records that a table's quarantined upsert targets miss the upcoming repair of foreign key cascades. Cascaded
+    /// changes are not in the binlog, so a replay cannot restore them.
     pub(crate) fn note_cascade_round(&mut self, table: &QualifiedName) {
         let stops = self.topology.find(table).into_iter().flat_map(|table| self.topology.resumable_of(table));
         let is_upsert =

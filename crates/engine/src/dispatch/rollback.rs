@@ -1,11 +1,13 @@
 //! Handles rows that are in the binlog although they were rolled back.
 //!
-//! A server normally removes such rows before it logs a transaction. MariaDB does not if the transaction also changed a MyISAM, Aria or
-//! MEMORY table, or created a temporary table: it logs the rows, followed by ROLLBACK or ROLLBACK TO. Changes that cannot be rolled
-//! back are not among them, because in ROW format they are logged as transactions of their own.
+//! A server normally removes such rows before it logs a transaction. MariaDB does not if the transaction also changed a
+//! MyISAM, Aria or MEMORY table, or created a temporary table: it logs the rows, followed by ROLLBACK or ROLLBACK TO.
+//! Changes that cannot be rolled back are not among them, because in ROW format they are logged as transactions of
+//! their own.
 //!
-//! Nothing announces such a transaction, and buffering all of them would slow down every source. So the first one restarts the
-//! attempt, which discards its uncommitted rows. From then on, the process buffers each transaction like an XA transaction.
+//! Nothing announces such a transaction, and buffering all of them would slow down every source. So the first one
+//! restarts the pipeline, which discards its uncommitted rows. From then on, the process buffers each transaction like
+//! an XA transaction.
 
 use std::collections::HashMap;
 
@@ -15,7 +17,7 @@ use crate::dispatch::Dispatcher;
 use crate::error::{REBUILD_HINT, RunError};
 use crate::metrics::Report;
 
-/// The name of the report counter for rollbacks that undid captured rows. The count survives the restart of an attempt.
+/// The name of the report counter for rollbacks that undid captured rows. The count survives a pipeline restart.
 const RULE: &str = "rolled_back";
 
 #[derive(Default)]

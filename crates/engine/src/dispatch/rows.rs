@@ -51,7 +51,8 @@ fn fail_partial(outputs: &mut Batcher, group: &Group, schema: &TableSchema, is_s
 impl Dispatcher {
     pub(crate) fn table_map(&mut self, map: &TableMap<'_>) -> Result<(), RunError> {
         let id = map.table_id;
-        // Nearly every map repeats a cached one. The cache is cleared whenever a table name changes its meaning.
+        // Fast path: nearly every TABLE_MAP event equals a cached one. The cache is cleared whenever a name starts to
+        // refer to a different table or schema.
         if let Some(Mapped::Captured { definition, .. } | Mapped::Other { definition }) = self.maps.get(&id)
             && **definition == *map.definition()
         {
@@ -91,7 +92,7 @@ impl Dispatcher {
                 }
             };
             let definition = map.definition().into();
-            // Reuse the same `Arc`, since the key's layout is known for that instance.
+            // Reuse the existing `Arc` if the schemas are equal, because the key layout was computed for that instance.
             let schema = if schema == *captured.schema { Arc::clone(&captured.schema) } else { Arc::new(schema) };
             self.maps.insert(id, Mapped::Captured { table: index, schema, definition });
             return Ok(());
@@ -422,7 +423,7 @@ impl Dispatcher {
                         outputs.accept(*target, 1);
                         let was = || before.as_ref().map(RowImage::values);
                         let now = || after.as_ref().map(RowImage::values);
-                        // JSON lines have both images.
+                        // The JSON Lines sink writes the before image as well as the after image.
                         let also = before.as_ref().filter(|_| outputs.keeps_rows(*target)).map_or(0, RowImage::size);
                         let size = image.size().max(also);
                         let is_shaped = outputs.is_shaped(*target);
@@ -434,7 +435,8 @@ impl Dispatcher {
                             }
                         }
                         if whole.is_some() && outputs.has_scan_rows(*target) {
-                            // The load's end position is irrelevant, because no range of the table is Done.
+                            // The load's end position is irrelevant: no key range counts as copied until the full table
+                            // scan is complete.
                             let at = TargetOffset::boundary(merge.judged().clone());
                             history.note(&at);
                             let at = merge.place(group.id, at);
@@ -477,10 +479,11 @@ impl Dispatcher {
 
 /// A row image from the binlog.
 pub(crate) trait RowImage {
-    /// `None` if all columns are known. Otherwise, whether the row already exists under the same key and keeps its other columns.
+    /// `None` for a complete row. For a partial row, whether it updates an existing row with the same key, whose other
+    /// columns stay unchanged.
     fn some(&self) -> Option<bool>;
     fn values(&self) -> impl Iterator<Item = (usize, ColumnValue<'_>)> + Clone;
-    /// Appends its key.
+    /// Appends the row's encoded key to `out`.
     fn encode_key<'v, 'w>(
         &'v self,
         codec: &KeyCodec,

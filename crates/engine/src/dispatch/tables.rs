@@ -20,7 +20,8 @@ impl Dispatcher {
         !self.events.is_empty() || self.outputs.has_failed()
     }
 
-    /// Takes the next table event, with the transaction at which the run stops if it has to.
+    /// Takes the next table event. For a target failure, also returns the transaction before which the run must stop if
+    /// the target cannot be quarantined.
     pub(crate) fn next_event(&mut self) -> Option<(TableEvent, Option<TxnId>)> {
         while let Some((no, failure, txn)) = self.outputs.next_failed() {
             // An earlier event may have quarantined or removed the target.
@@ -98,7 +99,8 @@ impl Dispatcher {
         let key = name.in_database(default_database);
         self.migration_table_gone(&key);
         self.skipped.remove(&QualifiedName::from(&key));
-        // Idle tables need no event here: the statement is held and applied to them as to replicated tables.
+        // Tables whose targets are all quarantined or detached need no event here: the statement is held and applied to
+        // them as to replicated tables.
         let name = QualifiedName::from(&key);
         if self.wanted.wants(&key.0, &key.1)
             && !self.topology.find(&name).is_some_and(|name| self.topology.is_idle(name))

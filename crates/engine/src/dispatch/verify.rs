@@ -128,8 +128,8 @@ pub(crate) struct Tap {
     pub(crate) broken: Option<TapBroken>,
     /// The stream's connection was lost since the last check.
     pub(crate) was_lost: bool,
-    /// A cascade round has started on the table since the last check, so rows read earlier may be older than the
-    /// round's repairs.
+    /// A repair of foreign key cascades has started on the table since the last check, so rows that were read earlier
+    /// may be out of date.
     pub(crate) was_overtaken: bool,
 }
 
@@ -137,11 +137,12 @@ pub(crate) struct Tap {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lane {
     Verify,
-    /// One of the cascade rounds that can run at the same time.
+    /// One of the concurrent repairs of foreign key cascades.
     Round(usize),
 }
 
-/// The number of taps that can be open at once: one for `verify`, and one for each concurrent cascade round.
+/// The number of taps that can be open at once: one for `verify`, and one for each concurrent repair of foreign key
+/// cascades.
 pub(crate) const LANES: usize = crate::sink::batcher::LOAD_COUNTERS;
 
 impl Lane {
@@ -238,7 +239,8 @@ impl Dispatcher {
         self.topology.may_read(target.no) && self.merge.is_plain(target.group)
     }
 
-    /// Taps a target whose table is read by `access`, for as long as `owner` lives. Between transactions.
+    /// Starts to copy a target's binlog changes into a tap, until `owner` is dropped. `access` reads the source table.
+    /// Call this between transactions.
     pub(crate) fn open_tap(
         &mut self,
         (lane, target): (Lane, usize),
@@ -259,7 +261,7 @@ impl Dispatcher {
         lane.of(&mut self.tap.as_mut()?.0).as_mut()
     }
 
-    /// Notifies the tap of `verify` that a cascade round has started on `table`.
+    /// Notifies the tap of `verify` that a repair of foreign key cascades has started on `table`.
     pub(crate) fn overtake_tap(&mut self, table: usize) {
         self.tap(Lane::Verify).into_iter().for_each(|tap| tap.was_overtaken |= tap.table == table);
     }

@@ -25,7 +25,7 @@ const CHECKSUM: usize = 4;
 
 /// The state and buffered rows of XA transactions.
 pub(crate) struct Xa {
-    /// This attempt has read an XA PREPARE.
+    /// Whether an XA PREPARE has been read since the pipeline last started or restarted.
     pub(super) has_prepared: bool,
     pub(crate) book: XaTracker,
     room: XaBuffer,
@@ -100,7 +100,8 @@ struct Open {
     tables: BTreeSet<usize>,
     named: Named,
     changed: HashSet<u64>,
-    /// Table maps of captured tables that no buffered row has needed yet.
+    /// TABLE_MAP events that are not buffered yet. Each is added to the buffer with the first row event that refers to
+    /// it.
     maps: FxHashMap<u64, Bytes>,
 }
 

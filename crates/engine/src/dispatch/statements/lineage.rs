@@ -1,4 +1,4 @@
-//! Adds the renames and copies in the binlog to the [`Lineage`].
+//! Records in the [`Lineage`] which tables the binlog renames or copies, so that they inherit masks and filters.
 
 use crate::checkpoint::PendingChanges;
 use crate::config::Config;
@@ -23,7 +23,7 @@ impl Tracer {
 }
 
 impl Dispatcher {
-    /// Continues the stored lineage, before the first event.
+    /// Restores the stored record of table renames and copies. Call this before the first event.
     pub(crate) fn trace_lineage(&mut self, config: &Config, stored: &PendingChanges) {
         self.statements.lineage =
             Tracer { config: Some(Box::new(config.clone())), lineage: stored.lineage.clone(), is_unsaved: false };
@@ -56,7 +56,7 @@ impl Dispatcher {
         self.statements.lineage.lineage.of((&table.database, &table.table), self.names.case)
     }
 
-    /// The lineage, if it has changed since the last call.
+    /// Returns the record of table renames and copies, if it has changed since the last call.
     pub(crate) fn take_lineage(&mut self) -> Option<&Lineage> {
         let tracer = &mut self.statements.lineage;
         core::mem::take(&mut tracer.is_unsaved).then_some(&tracer.lineage)
