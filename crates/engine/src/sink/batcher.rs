@@ -36,7 +36,8 @@ use crate::sink::throttle::Throttle;
 use crate::sink::verify::LoadCounter;
 use crate::topology::{Cause, Failure, Gate};
 
-/// The number of load counters: one for `verify`, and one for each foreign key cascade check that can run concurrently.
+/// The number of targets whose loads can be counted at once: one for `verify`, and one for each concurrent repair of
+/// foreign key cascades.
 pub(crate) const LOAD_COUNTERS: usize = 9;
 
 /// Above this many loads in an epoch, small batches are spilled instead of loaded.
@@ -81,7 +82,7 @@ pub(crate) struct Batcher {
     flush_bytes: usize,
     /// Messages may quote keys and values.
     log_values: bool,
-    /// Failed targets that are not yet reported to the topology. An entry includes the source transaction of the
+    /// Failed targets whose error the main loop has not handled yet. An entry includes the source transaction of the
     /// failing row, unless that is the current transaction.
     failed: VecDeque<(TargetNo, Failure, Option<TxnId>)>,
     /// The index of the target that the next epoch loads first. Targets take turns if an epoch cannot load them all.
@@ -94,11 +95,11 @@ pub(crate) struct Batcher {
     appended: BTreeSet<usize>,
     /// Holds the rows that do not fit in memory.
     spill_file: SpillFile,
-    /// Bytes of loads that may wait in memory for the driver to take them.
+    /// The memory limit, in bytes, for sealed loads that wait to be uploaded.
     room: usize,
-    /// The number of loads in the epoch that is being filled.
+    /// The number of loads in the current epoch, which is still receiving rows.
     loads: usize,
-    /// Sealed loads that the driver has not taken yet.
+    /// Sealed loads that the main loop has not yet collected for upload.
     uploads: Vec<Upload>,
     /// The memory used by `uploads`.
     uploads_memory: usize,
@@ -108,7 +109,7 @@ pub(crate) struct Batcher {
     pieces: VecDeque<LoadBody>,
     /// jsonl: how many lines were put into `lines` or `pieces`.
     lines_queued: u64,
-    /// Something was emitted since the last closed epoch.
+    /// Whether any row was emitted since the last epoch closed.
     emitted: bool,
     /// The epoch is to be closed at the next transaction boundary.
     close_soon: bool,
@@ -117,7 +118,7 @@ pub(crate) struct Batcher {
     rows_filtered: u64,
     shaper: Shaper,
     wide_loads: WideLoads,
-    /// Set while a target is being verified.
+    /// The load counters of the targets that are being verified or repaired. Unused slots are `None`.
     pub(crate) counters: [Option<LoadCounter>; LOAD_COUNTERS],
 }
 
@@ -169,7 +170,7 @@ impl Batcher {
         }
     }
 
-    /// Limits the memory of sealed loads that wait for the driver. The excess is spilled.
+    /// Limits the memory of sealed loads that wait to be uploaded. The excess is spilled.
     pub(crate) fn set_room(&mut self, bytes: usize) {
         self.room = bytes;
         self.encoding.set_largest_job(bytes / 8);
@@ -193,7 +194,8 @@ impl Batcher {
         self.targets.values()
     }
 
-    /// The targets that may have rows, loads or an explicit position, with their indexes.
+    /// Returns the active targets with their indexes: those that may have pending rows or loads, or a binlog position
+    /// that differs from the stream's.
     pub(crate) fn active(&self) -> impl Iterator<Item = (usize, &OpenLoad)> {
         self.targets.active()
     }
@@ -221,8 +223,8 @@ impl Batcher {
         self.targets.insert(OpenLoad { shared_lane, ..target })
     }
 
-    /// Removes a target with its rows, and with its loads that the driver has not taken. The state must already say that it is
-    /// quarantined or released.
+    /// Removes a target, its pending rows, and its loads that wait to be uploaded. The stored state must already list
+    /// the target as quarantined or no longer replicated.
     pub(crate) fn remove_target(&mut self, index: usize) -> Option<OpenLoad> {
         self.leave(index);
         for upload in self.uploads.extract_if(.., |upload| upload.target == index) {
@@ -487,8 +489,8 @@ impl Batcher {
         self.fail(target, Failure { why, text: self.refusal(e, place), cause: Cause::Source }, txn);
     }
 
-    /// Whether full rows of a target may be encoded in the encoder pool ([`encode`](Self::encode)). Its loads can then exceed their limit
-    /// by what is being encoded.
+    /// Whether full rows of a target may be encoded in the encoder pool ([`encode`](Self::encode)). A load can then
+    /// exceed its size limit by the rows that were still in the pool.
     pub(crate) fn takes_lines(&self, target: usize) -> bool {
         let takes = |t: &OpenLoad| {
             matches!(t.writer, Writer::Doris { .. })
@@ -499,8 +501,10 @@ impl Batcher {
         self.targets.get(target).is_some_and(takes)
     }
 
-    /// Writes the rows that [`read_rows`](Self::read_rows) read last to targets that [can use the encoder
-    /// pool](Self::takes_lines), in the background. Any other use of a batch first waits for these rows.
+    /// Queues the event last parsed by [`read_rows`](Self::read_rows) for background encoding.
+    ///
+    /// The targets must be [able to use the encoder pool](Self::takes_lines). Any other use of a batch first waits for
+    /// these rows.
     pub(crate) fn encode<'g>(&mut self, change: &Change<'_>, targets: impl Iterator<Item = &'g usize>) {
         self.emitted = true;
         let writers = targets.filter_map(|index| match self.targets.get(*index).filter(|t| t.gate.takes_rows()) {
@@ -571,7 +575,8 @@ impl Batcher {
         self.batch_bytes(target) >= self.load_limit(target)
     }
 
-    /// Marks a target as failed. No epoch is closed before the topology has quarantined it, or ended the run.
+    /// Marks a target as failed. No further epoch closes until the target is quarantined or the error has ended the
+    /// run.
     pub(crate) fn fail(&mut self, target: usize, failure: Failure, txn: Option<TxnId>) {
         if let Some(t) = self.targets.get(target).filter(|t| t.gate.takes_rows()) {
             self.failed.push_back((t.no, failure, txn));
@@ -626,7 +631,8 @@ impl Batcher {
         if t.gate.holds_loads() || t.gathered {
             return usize::MAX;
         }
-        // Larger loads are collected in the spill file, which partial updates and scan rows cannot use.
+        // Loads above `flush_bytes` are built in the spill file. Partial updates and full table scan rows cannot be
+        // spilled, so their limit never grows.
         let full = if t.partial_updates || t.has_scan_rows {
             self.flush_bytes
         } else if self.bulk.has(t.lane()) {
@@ -658,14 +664,14 @@ impl Batcher {
 
     /// Records that a target's batch holds full scan rows.
     pub(crate) fn mark_snapshot_rows(&mut self, target: usize) {
-        // A filter may have rejected every row so far.
+        // The batch may be empty, if the target's filter has rejected every row so far.
         let has_rows = self.batch_bytes(target) > 0;
         if let Some(t) = self.targets.get_mut(target) {
             t.has_scan_rows |= has_rows;
         }
     }
 
-    /// The memory used by all batches and by sealed loads that the driver has not taken.
+    /// The memory used by all batches and by sealed loads that wait to be uploaded.
     pub(crate) fn memory(&self) -> usize {
         self.batches.saturating_add(self.lines.len()).saturating_add(self.uploads_memory)
     }

@@ -102,7 +102,10 @@ impl Bulk {
         self.pressure.pauses_stream
     }
 
-    /// Whether the stream waits even inside a transaction. Only uploads count, since they finish without a checkpoint.
+    /// Whether binlog reading must pause even inside a transaction, because bulk loads use too much disk space.
+    ///
+    /// Only loads that are still uploading count. The others may wait for a checkpoint, which needs the transaction to
+    /// end.
     pub(crate) fn pauses_transaction(&self, is_uploading: impl Fn(LoadId) -> bool) -> bool {
         let bytes: usize = self.loads.iter().filter(|(load, _)| is_uploading(**load)).map(|(_, bytes)| bytes).sum();
         bytes >= self.bytes.saturating_mul(STREAM_CAP).max(MIN_STREAM_CAP_BYTES)
@@ -127,7 +130,8 @@ impl Bulk {
         }
         let (now, threshold) = (self.now, self.threshold());
         let table = self.tables.entry(lane).or_insert_with(|| Table { since: now, ..Table::default() });
-        // Old timestamps also come from delayed replicas and `SET timestamp`. A real backlog arrives fast.
+        // An old event timestamp does not prove a backlog: delayed replicas and `SET timestamp` cause them too. So also
+        // require that the rows arrive quickly.
         if !is_in_snapshot && now.saturating_sub(table.since) > MAX_WAIT {
             (table.sealed, table.since) = (0, now);
         }

@@ -67,7 +67,7 @@ impl Lines {
 
 impl Deferred {
     pub(crate) fn is_empty(&self) -> bool {
-        // JSON lines do not count, because this process controls their order in the output.
+        // Ignore deferred JSON lines: unlike loads, they reach the output in the order in which they are written.
         self.batch.is_none() && self.loads.is_empty()
     }
 

@@ -110,7 +110,7 @@ fn index(n: u32) -> usize {
 #[derive(Clone, Copy, Debug)]
 struct Image {
     op: Op,
-    /// A delete that is the first half of a key change.
+    /// Whether this delete comes from an update that changed the key and was split into a delete and an insert.
     moved: bool,
     start: u32,
     bytes: u32,
@@ -172,7 +172,8 @@ struct Transaction {
 pub(super) struct Job {
     tasks: Vec<Task>,
     images: Vec<Image>,
-    /// How many images belong to tasks. The rest are from an event that was read but not kept.
+    /// The number of entries in `images` that are to be encoded. The rest come from an event that was parsed but not
+    /// added to the job.
     kept: usize,
     transactions: Vec<Transaction>,
     gtids: String,
@@ -312,8 +313,8 @@ impl Job {
         self.buffers.last().and_then(|last| offset_within(last, data)).unwrap_or_else(|| {
             let start = offset_within(buffer, data);
             let buffer = if start.is_some() { buffer.clone() } else { Bytes::copy_from_slice(data) };
-            // The slice keeps the stream's whole read buffer alive. Count that buffer, unless the previous slice ends shortly before this
-            // one.
+            // The slice keeps the stream's whole read buffer alive. Count all of its bytes, unless the previous slice
+            // ends nearby and so probably shares that buffer.
             let end = |buffer: &Bytes| buffer.as_ptr_range().end.addr();
             let distance = self.buffers.last().map_or(usize::MAX, |last| end(&buffer).wrapping_sub(end(last)));
             let around = if start.is_some() { distance.min(READ_BUFFER) } else { 0 };

@@ -17,7 +17,7 @@ use crate::sink::mapping::RowMapping;
 
 /// The size of row images at which a job is handed to another thread.
 const JOB_BYTES: usize = 240 * 1024;
-/// A job with many targets may have this many bytes for each. A target costs several cache misses and allocations in each
+/// A job's size limit grows by this many bytes per target. Each target costs several cache misses and allocations per
 /// job, however few rows it has there.
 const BYTES_PER_TARGET: usize = 8 * 1024;
 /// The most buffer bytes that a job may keep alive. If most events are skipped, each buffer holds only a few captured rows.
@@ -526,7 +526,7 @@ mod tests {
         let events: Vec<Bytes> = (1..2000).map(|seq| event(30, &[(seq, -seq)])).collect();
         let first = Bytes::from(events[..100].concat());
         for (seq, (number, own)) in (1..).zip(events.iter().enumerate()) {
-            // The job has many targets before the first buffer ends.
+            // The first 100 events share one buffer, so the job reaches many targets while still in that buffer.
             let in_first = || first.slice(number * own.len()..(number + 1) * own.len());
             let (table, raw) =
                 (rng.usize(..TABLES), if number < 100 { in_first() } else { Bytes::copy_from_slice(own) });
@@ -628,7 +628,7 @@ mod tests {
     fn an_unencodable_row_fails_its_target_and_names_its_transaction() {
         let mut schema = schema();
         let encoder = encoder(&schema, Mode::Upsert);
-        // The values are read as another type than the encoder was made for.
+        // Change the column's type after creating the encoder, so that encoding fails.
         Arc::make_mut(&mut schema).columns[1].ty = ColumnType::Float;
         let raw = event(30, &[(1, 1), (2, 2)]);
         let txn = TxnId::At(Position::new("b", 70));

@@ -10,8 +10,10 @@ use millstream_doris_sink::table::FoundTable;
 
 use crate::schema::shape::{Origin, Shape};
 
-/// Added to the ordinals of a row that a [`Shaper`](super::shaper::Shaper) has produced. A source row that bypasses the
-/// shaper therefore lacks the computed columns, and never exposes a masked column.
+/// An offset added to the column ordinals in a [`Shaper`](super::shaper::Shaper)'s output, to distinguish it from a
+/// source row.
+///
+/// A source row that bypasses the shaper therefore lacks the computed columns, and never exposes a masked column.
 pub(crate) const SHAPED: usize = 1 << 20;
 
 /// One target's view of a source table: without excluded columns, and with the target's shape.

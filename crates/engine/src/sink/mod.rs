@@ -180,7 +180,8 @@ impl Sink {
         }
     }
 
-    /// Starts the column check for these tables. Returns `false` if there is nothing to check.
+    /// Starts to check whether the columns of these tables changed in Doris. Returns `false` if there is nothing to
+    /// check.
     pub(crate) fn look(&mut self, watched: Vec<Watched>) -> bool {
         if let Self::Doris(doris) = self { doris.look(watched) } else { false }
     }
@@ -266,7 +267,7 @@ impl Sink {
         }
     }
 
-    /// jsonl: how many lines this attempt has written.
+    /// jsonl: the number of lines written since the output was opened.
     pub(crate) const fn lines_written(&self) -> u64 {
         if let Self::Jsonl(jsonl) = self { jsonl.lines() } else { 0 }
     }
@@ -284,7 +285,8 @@ impl Sink {
         if let Self::Doris(doris) = self { doris.wait_visible().await } else { Ok(()) }
     }
 
-    /// Writes a new ownership mark to the marker tables. Call it after the intent to empty a target is durable.
+    /// Writes a new process identifier to the marker tables, so that older copies of the state are detected. Call it
+    /// once the decision to empty a target is durable.
     pub(crate) async fn will_empty<B: Backend>(&mut self, store: &mut Store<B>) -> Result<(), RunError> {
         if let Self::Doris(doris) = self { doris.will_empty(store).await } else { Ok(()) }
     }

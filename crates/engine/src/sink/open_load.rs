@@ -25,9 +25,9 @@ pub(crate) struct Upload {
     pub(crate) id: LoadId,
     /// Index of the target.
     pub(crate) target: usize,
-    /// See [`OpenLoad::lane`].
+    /// Identifies the Doris table that receives the load; see [`OpenLoad::lane`].
     pub(crate) lane: TargetNo,
-    /// It was sealed from the same batch as the load before it.
+    /// Whether this load was sealed from the same batch as the previous load.
     pub(crate) follows: bool,
     pub(crate) is_bulk: bool,
     /// Set if this load combines the rows of a merged table's shards.
@@ -58,7 +58,7 @@ impl Upload {
     }
 }
 
-/// The additional data of a shared load.
+/// The metadata of a load that combines the rows of several shards.
 #[derive(Debug)]
 pub(crate) struct Shared {
     /// The load's `columns` header. It is stored because the first shard's columns may change after sealing.
@@ -116,43 +116,44 @@ pub(crate) struct OpenLoad {
     pub(crate) staging: Option<Arc<Staging>>,
     /// Index of the source table.
     pub(crate) source: usize,
-    /// The merge group that it belongs to.
+    /// The ID under which `Merge` tracks this target's snapshot progress and binlog position.
     pub(crate) group: GroupId,
     pub(crate) writer: Writer,
     pub(crate) mapping: RowMapping,
-    /// Its state in the last closed epoch.
+    /// The target's position and snapshot progress as of the last closed epoch.
     pub(crate) last: TargetState,
     /// Whether the target's completed snapshot ranges or its position may differ from `last`.
     pub(crate) dirty: bool,
-    /// The number of its loads in the filling epoch.
+    /// The number of loads sealed for this target in the current epoch.
     pub(crate) loads: usize,
     /// Spilled rows, which precede those in its batch.
     pub(crate) spilled: Spilled,
     /// Long column values in the spill file. The rows in the batch hold only references to them.
     pub(crate) long: Pieces,
-    /// Changes that wait for the end of its full table scan.
+    /// Changes that wait for the end of the target's full table scan.
     pub(crate) deferred: Deferred,
-    /// Controls the frequency and size of its loads.
+    /// Controls the frequency and size of the target's loads.
     pub(crate) throttle: Throttle,
     /// The closing epoch skips this target, so its rows wait for a later one.
     pub(crate) held: bool,
     /// Whether the target accepts rows, and whether its loads are paused for a schema change in Doris.
     pub(crate) gate: Gate,
-    /// The target may receive partial updates. Its epochs then close before a second load is needed, so that each
-    /// update sees the row that it changes.
+    /// Whether the target may receive partial updates. If so, epochs close before it needs a second load, because a
+    /// partial update cannot see rows in an uncommitted load.
     pub(crate) partial_updates: bool,
-    /// Whether a load of the filling epoch may insert new keys, which a partial update in another load would not find.
+    /// Whether a load of the current epoch may insert new keys, which a partial update in another load would not find.
     pub(crate) created: bool,
     /// Its batch holds full scan rows, whose sequence numbers are below those of changes
     /// ([`Sequence::next_snapshot_seq`](crate::sink::sequence::Sequence::next_snapshot_seq)). No load holds both kinds, because recovery
     /// identifies a load by its sequence range.
     pub(crate) has_scan_rows: bool,
-    /// Rows accumulated while the Doris table was altered. They must go into one load, so that partial updates find the
-    /// rows that they change.
+    /// Whether the pending rows accumulated while the Doris table was altered. They must go into one load, so that
+    /// partial updates find the rows that they change.
     pub(crate) gathered: bool,
     /// The target's snapshot has just completed, so its pending rows do not wait for the flush interval.
     pub(crate) filled: bool,
-    /// The epoch that has the last rows of its snapshot; 0 if that was before this attempt.
+    /// The epoch that contains the last rows of the target's snapshot; 0 if the snapshot finished before the last
+    /// restart or retry.
     pub(crate) filled_in: u64,
     pub(crate) account: RowAccount,
 }
@@ -202,8 +203,10 @@ impl OpenLoad {
         ))
     }
 
-    /// Handles a partial update whose row may be in an uncommitted load of the same epoch, where Doris would not find it. Returns why the
-    /// target cannot continue, or the error that makes the next attempt avoid this.
+    /// Handles a partial update whose row may be in an uncommitted load of the same epoch, where Doris would not find
+    /// it.
+    ///
+    /// Returns why the target cannot continue, or an error that makes the run retry and close its epochs earlier.
     #[cold]
     pub(crate) fn unfindable(&self) -> Result<String, RunError> {
         let name = self.name();
@@ -213,7 +216,7 @@ impl OpenLoad {
                  fit in one load. Increase sink.flush.bytes and memory, or set binlog_row_image = FULL for every session"
             ));
         }
-        // The next attempt closes epochs early enough for partial updates.
+        // After the retry, epochs close early enough for partial updates to find their rows.
         Err(RunError::away(format!(
             "{name}: the binlog contains partial rows (binlog_row_image is not FULL); retrying with loads that are \
              split for partial updates"

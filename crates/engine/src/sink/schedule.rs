@@ -36,7 +36,8 @@ impl Recent {
         }
     }
 
-    /// The interval per target that keeps the database at `limit` loads per minute. It applies only near that limit.
+    /// Returns the minimum time between one target's loads that keeps the database within `limit` loads per minute. It
+    /// is 0 below 75 % of that limit.
     fn gap(&self, limit: usize) -> u64 {
         let near = self.loads.len() >= limit.saturating_sub(limit / 4);
         let gap = self.targets.len().saturating_mul(60_000).checked_div(limit).filter(|_| near);
@@ -73,7 +74,7 @@ impl Turns {
 /// Tracks when epochs close and whether Doris is overloaded.
 #[derive(Debug)]
 pub(crate) struct Schedule {
-    /// The time between two regular closes: the shortest interval of any target.
+    /// The time between two scheduled epoch closes: the shortest flush interval of any target.
     tick: u64,
     /// `sink.loads_per_minute`; 0: no limit.
     loads_per_minute: usize,
@@ -84,12 +85,12 @@ pub(crate) struct Schedule {
     pipelines: BTreeMap<String, usize>,
     /// Merged tables that have other owners, each with the time of its last load.
     turns: FxHashMap<TargetNo, (Turns, Option<u64>)>,
-    /// The time of the last observation.
+    /// The time passed to the last call of `observe`.
     now: u64,
     /// Targets with a load that is slow to be published, and for how long.
     unpublished: FxHashMap<TargetNo, u64>,
     open_loads: usize,
-    /// Doris has rejected a load for too many running transactions since the last close.
+    /// Doris has rejected a load for too many running transactions since the last epoch closed.
     crowded: bool,
 }
 
@@ -124,7 +125,7 @@ impl Schedule {
         }
     }
 
-    /// The time until a close is due.
+    /// The time until the current epoch should close.
     pub(crate) fn until_due(&self, now: u64) -> u64 {
         if self.due(now).is_some() { 0 } else { self.last_close.saturating_add(self.tick).saturating_sub(now) }
     }
@@ -154,7 +155,8 @@ impl Schedule {
         self.loads_per_minute.div_ceil(self.pipelines.get(database).map_or(1, |n| (*n).max(1)))
     }
 
-    /// Records a close. `overflow`: some due targets did not fit into the epoch.
+    /// Records that an epoch has closed. `overflow` means that it had no capacity for some targets that were due for a
+    /// load.
     pub(crate) fn closed(&mut self, close: Close, now: u64, overflow: bool) {
         if close != Close::Overflow {
             self.last_close = now;

@@ -75,7 +75,8 @@ pub(crate) fn era_above(seq: i64) -> u32 {
     u32::try_from(seq >> SEQUENCE_BITS).unwrap_or(u32::MAX).saturating_add(1)
 }
 
-/// The sequence range of staged rows that are moved no later than the row `seq`. Full scan rows and changes have separate ranges.
+/// Returns the range of sequence numbers that are published no later than the staged row `seq`. Full table scan rows
+/// and changes use separate ranges.
 pub(crate) const fn staged_range(seq: i64) -> (i64, i64) {
     (seq & !(HALF - 1), seq)
 }

@@ -72,7 +72,8 @@ pub(crate) type Shaped<T> = Result<T, Box<ShapeError>>;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SourceChange {
     pub(crate) op: Op,
-    /// A delete that is the first half of a key change. `keep_deleted` does not apply to it.
+    /// Whether this delete comes from an update that changed the key and was split into a delete and an insert.
+    /// `keep_deleted` does not apply to it.
     pub(crate) moved: bool,
     /// Microseconds since 1970 UTC.
     pub(crate) time: u64,
@@ -232,7 +233,7 @@ fn assemble<'v>(
     Ok(start..out.len())
 }
 
-/// Whether a column may become NULL because of this fault.
+/// Whether this expression error may be replaced by NULL in `column` instead of failing the row.
 #[cold]
 fn is_tolerated(shape: &Shape, column: &Origin, fault: Fault) -> bool {
     let is_key = shape.schema.key.iter().filter_map(|at| shape.origins.get(*at)).any(|key| core::ptr::eq(key, column));

@@ -81,7 +81,7 @@ impl Open {
 #[derive(Default)]
 pub(crate) struct Sharing {
     loads: Vec<Open>,
-    /// The shards that already have rows in a shared load that still accepts parts, as (merged table's lane, shard).
+    /// The shards that already have rows in a shared load that still accepts parts, as (merged table, shard).
     present: FxHashSet<(TargetNo, TargetNo)>,
 }
 

@@ -197,8 +197,8 @@ pub(crate) struct Spilled {
     replaced: u64,
     /// Least and greatest sequence number.
     seq: Option<(i64, i64)>,
-    /// A key may appear in several parts of the load. Doris keeps the row with the highest sequence number; finding it here
-    /// takes quadratic time.
+    /// Whether deduplication is skipped, because it takes quadratic time. Doris then keeps the row with the highest
+    /// sequence number for each key.
     pub(crate) keeps_duplicates: bool,
     /// The converter to JSON, set if any row cannot be represented in CSV.
     to_json: Option<ToJson>,

@@ -8,7 +8,7 @@ use crate::delivery::TargetNo;
 /// Why an epoch is closed. This determines which targets are flushed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Close {
-    /// Flushes targets whose rows would be too old at the next regular close.
+    /// A scheduled close. Flushes the targets whose rows would exceed their flush interval before the next one.
     Regular,
     /// Flushes targets that were due but did not fit into the last epoch.
     Overflow,
@@ -43,7 +43,7 @@ pub(crate) struct Throttle {
     age: u64,
     /// When the pending rows reach `age`.
     deadline: Option<u64>,
-    /// The pending rows were due at the last regular close.
+    /// Whether the pending rows were already due for a load at the last scheduled epoch close.
     overdue: bool,
     /// The number of partial update loads since the target was last flushed.
     partial_loads: u64,
@@ -63,7 +63,8 @@ impl Throttle {
         if close == Close::Regular {
             // The rows may have arrived just after the previous epoch closed, so count their age from then.
             let deadline = *self.deadline.get_or_insert_with(|| now.saturating_add(self.age).saturating_sub(tick));
-            // Each set of columns needs its own load. This wait keeps the average at two loads per interval.
+            // Partial updates need one load per set of columns. Wait longer after several, so that the average stays at
+            // two loads per flush interval.
             let intervals = if self.partial_loads > 1 { self.partial_loads.saturating_add(1).div_ceil(2) } else { 0 };
             let gap = gap.max(self.age.saturating_mul(intervals).min(MAX_PARTIAL_WAIT));
             let rests = self.is_held(now) || self.taken.is_some_and(|taken| now < taken.saturating_add(gap));
@@ -72,14 +73,15 @@ impl Throttle {
         close == Close::Flush || self.overdue
     }
 
-    /// Makes the pending rows due now, unless the target is held or was loaded less than `gap` ago. Returns whether they are due.
+    /// Makes the pending rows due now, unless the target is backing off or was loaded less than `gap` ago. Returns
+    /// whether they are due.
     pub(crate) fn hurry(&mut self, now: u64, gap: u64) -> bool {
         let may = !self.behind && !self.is_held(now) && self.taken.is_none_or(|taken| now >= taken.saturating_add(gap));
         self.overdue |= may;
         may
     }
 
-    /// Whether its rows are due at the next close of any kind.
+    /// Whether the target's rows are loaded when the next epoch closes, whatever the reason for closing.
     pub(crate) const fn is_hurried(&self) -> bool {
         self.overdue
     }
@@ -144,13 +146,13 @@ impl Throttle {
         self.bytes.map_or(full, |bytes| bytes.min(full))
     }
 
-    /// The state to carry into the next attempt, whose clock restarts at 0.
+    /// Returns the state to keep when the run retries after an error. The clock restarts at 0 then.
     pub(crate) fn carried(&self) -> Self {
         Self { held_until: 0, behind: false, deadline: None, taken: None, ..self.clone() }
     }
 }
 
-/// The throttles that outlive an attempt.
+/// The targets' throttles, which are kept when the run retries after an error.
 pub(crate) type Throttles = BTreeMap<TargetNo, Throttle>;
 
 #[cfg(test)]

@@ -22,7 +22,8 @@ impl LoadCounter {
         self.open.push_back(epoch);
     }
 
-    /// The number of the load up to which all are committed, given the epoch of the target's first uncommitted load.
+    /// Returns the highest load number up to which all loads are committed. `first_uncommitted` is the epoch of the
+    /// target's first uncommitted load.
     pub(crate) fn committed(&mut self, first_uncommitted: Option<u64>) -> u64 {
         while self.open.pop_front_if(|epoch| first_uncommitted.is_none_or(|first| *epoch < first)).is_some() {
             self.committed = self.committed.saturating_add(1);

@@ -21,8 +21,8 @@ impl Batcher {
         self.target(target).is_some_and(|t| self.bulk.has(t.lane()) && t.allows_bulk())
     }
 
-    /// Counts a batch that is about to become an ordinary load. If the table reaches the threshold, its later rows use
-    /// bulk loads.
+    /// Counts a batch that is about to become an ordinary load. Once a table has loaded enough bytes this way, it
+    /// switches to bulk loads.
     pub(super) fn count_for_bulk(&mut self, target: usize, is_in_snapshot: bool) {
         let bytes = self.batch_bytes(target);
         let Some(t) = self.targets.get(target) else { return };

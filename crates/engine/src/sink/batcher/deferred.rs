@@ -81,9 +81,11 @@ impl Batcher {
         }
     }
 
-    /// Whether a target's deferred changes may be emitted. The scan rows must be committed first, because with
-    /// `delivery = "at-least-once"` the loads of one epoch become visible in any order. Staged rows are moved by
-    /// sequence range, so in an atomic database no epoch may contain both scan rows and changes.
+    /// Whether the changes that were deferred during a target's full table scan may be emitted now.
+    ///
+    /// The scanned rows must be committed first, for two reasons. With `delivery = "at-least-once"`, the loads of one
+    /// epoch become visible in any order. In an atomic database, an epoch's rows leave the staging table as one range
+    /// of sequence numbers, so no epoch may contain both scanned rows and changes.
     pub(crate) fn may_follow(&self, target: usize, delivery: &Delivery) -> bool {
         self.targets.get(target).is_none_or(|t| {
             let at_once = t.deferred.is_empty() && t.staging.is_none();

@@ -10,15 +10,15 @@ use crate::sink::throttle::Throttle;
 
 #[derive(Default)]
 pub(super) struct Lanes {
-    /// The lane number of each merged table, by table name. It is the target number of the first shard, even after that
-    /// shard is detached.
+    /// The number that identifies each merged table, by table name. It is the target number of the table's first shard,
+    /// even after that shard is removed.
     numbers: BTreeMap<String, TargetNo>,
     throttles: BTreeMap<TargetNo, Throttle>,
 }
 
 impl Lanes {
-    /// Adds a shard to its merged table's lane and returns the lane number. Returns `None` for a target that is not a
-    /// shard, or that loads into its own staging table.
+    /// Registers a shard and returns the number that identifies its merged table. Returns `None` for a target that is
+    /// not a shard, or that loads into its own staging table.
     pub(super) fn join(&mut self, target: &OpenLoad) -> Option<TargetNo> {
         target.shard().filter(|_| target.staging.is_none())?;
         let lane = *self.numbers.entry(target.name()).or_insert(target.no);

@@ -30,8 +30,8 @@ impl From<Body> for Cut {
 }
 
 impl Batcher {
-    /// Whether this table's loads are paused while it buffers partial rows, and all such tables together use too much
-    /// memory. Partial rows cannot be spilled.
+    /// Whether this table buffers partial rows while its loads are paused, and all such tables together exceed half of
+    /// the memory limit. Partial rows cannot be spilled.
     pub(crate) fn fills_memory(&self, lane: TargetNo) -> bool {
         let held = || self.active().filter(|(_, t)| t.gate.holds_loads() && t.partial_updates);
         held().any(|(_, t)| t.lane() == lane)
@@ -128,8 +128,8 @@ impl Batcher {
         let mut is_flexible = false;
         let mut bodies: Vec<Cut> = if t.spilled.is_empty() && !grows_when_sealed(&full) {
             let mut bodies = full.bodies();
-            // Shards can share a load only if their `columns` headers match, so they use a flexible update even for a
-            // single column set.
+            // Shards can share a load only if their `columns` headers match. A shard therefore uses Doris' flexible
+            // partial update even if all its rows update the same columns.
             let sets = bodies.iter().filter(|body| body.columns.is_some()).count();
             is_flexible = sets > usize::from(t.shared_lane.is_none()) && (self.accepts_flexible)(&t.database, &t.table);
             if is_flexible {
@@ -176,7 +176,7 @@ impl Batcher {
                 more: index < last,
                 staged: t.staging.is_some(),
             };
-            // A shard's part gets the label of the shared load (`Delivery::share`).
+            // A shard's load has no label yet: `Delivery::share` later assigns that of the combined load.
             delivery.seal(id, if t.shared_lane.is_some() { String::new() } else { label.to_string() }, sealed);
             t.loads = t.loads.saturating_add(1);
             self.loads = self.loads.saturating_add(t.shared_lane.is_none().into());

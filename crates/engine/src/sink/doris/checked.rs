@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::delivery::TargetNo;
 
-/// With at most this many targets, every target is checked individually at each start.
+/// With at most this many targets, every target is checked individually at every startup.
 pub(crate) const FEW_TARGETS: usize = 100;
 
 /// Hashes each target's actual and planned definitions, using one query per database. Targets missing in Doris are omitted.

@@ -15,7 +15,7 @@ impl DorisSink {
         if !self.publishing.is_unseen(target.no) {
             self.last.remove(&target.no);
         }
-        // Staged rows are invisible until they are moved.
+        // Rows in a staging table stay invisible until they are moved to the target.
         if target.staging.is_none() {
             let ours = self.uploads.iter().filter(|(id, (_, upload))| upload.lane == target.lane() && !is_wanted(**id));
             self.orphans.extend(ours.map(|(id, _)| (*id, target.database.clone())));
@@ -34,7 +34,7 @@ impl DorisSink {
     pub(crate) fn cancel(&mut self, id: LoadId) -> usize {
         self.orphans.remove(&id);
         self.commits.remove(&id).inspect(tokio::task::AbortHandle::abort);
-        // An upload that has just finished releases its memory through its event.
+        // Skip an upload that has just finished: its memory is released when its result is handled.
         let upload = self.uploads.remove(&id).filter(|(task, _)| !task.is_finished());
         upload.map_or(0, |(task, upload)| {
             task.abort();

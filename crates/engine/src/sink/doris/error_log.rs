@@ -129,7 +129,7 @@ impl Recorder for TargetRecorder {
     }
 }
 
-/// The tasks that write to `ms_errors`, one per database, during one attempt of a run.
+/// The tasks that write to `ms_errors`, one per database.
 pub(crate) struct ErrorLog {
     client: Arc<DorisClient>,
     pipeline: String,

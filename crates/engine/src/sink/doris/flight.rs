@@ -21,8 +21,8 @@ pub(super) const OUTAGE: Duration = Duration::from_secs(7);
 /// The extra response time allowed for a load with group commit: Doris' default commit interval plus a margin.
 const GROUP_COMMIT: Duration = Duration::from_secs(15);
 
-/// How long a load must still be rejected after another load has committed for the error to count as specific to its
-/// table. Before that, a general outage may have just ended.
+/// If Doris still rejects a load this long after it committed another one, the error counts as specific to the load's
+/// table. Any sooner, the cause may be a general outage that has just ended.
 const AFTERWARDS: Duration = Duration::from_secs(60);
 
 /// The times of recent commits, thinned out so that they reach further back than [`AFTERWARDS`].
@@ -59,7 +59,7 @@ struct Flight {
     allowed: Duration,
     /// The time of the first rejection, and the latest reason.
     refused: Option<(Instant, String)>,
-    /// Its concurrency permit, which is released at the first rejection.
+    /// The request's slot in the concurrency limit. It is released when Doris first rejects the request.
     turn: Option<OwnedSemaphorePermit>,
     telling: LogThrottle,
 }
@@ -79,7 +79,7 @@ pub(crate) struct Stuck {
     pub(crate) since: Instant,
     /// Doris' error message, if any.
     pub(crate) reason: Option<String>,
-    /// Its age in seconds, if a log message is due.
+    /// How many seconds the request has been stuck, if it is time to log that.
     pub(crate) told: Option<u64>,
 }
 
@@ -210,7 +210,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_refusal_is_attributed_to_its_table_only_if_others_were_committed_meanwhile() {
-        // The seconds at which other loads are committed, during a refusal of 900 s.
+        // Each case lists the seconds at which other loads commit while one load is rejected for 900 s.
         for (commits, is_of_table) in
             [(0..0, false), (0..30, false), (890..900, false), (600..601, true), (0..900, true)]
         {

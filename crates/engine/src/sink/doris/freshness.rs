@@ -27,9 +27,9 @@ pub(crate) const ALL_TABLES: &str = "*";
 /// How complete a table is known to be, ordered from the weakest to the strongest guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Completeness {
-    /// The table lacks rows that an earlier watermark reported as present.
+    /// The table lacks rows that `ms_freshness` previously reported as present.
     Incomplete,
-    /// The watermark that an earlier attempt wrote is still valid.
+    /// The time that was written to `ms_freshness` before the last restart or retry is still valid.
     Unchanged,
     /// The table is complete up to this Unix time in microseconds.
     Until(u64),

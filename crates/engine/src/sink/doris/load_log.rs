@@ -188,7 +188,7 @@ impl LoadLog {
             let size = self.path(label).and_then(std::fs::metadata).map_or(0, |file| file.len());
             object_names(label, size).iter().for_each(|name| lease.forget_load(name));
         }
-        // If this fails, the next start deletes it.
+        // If deleting fails, the file is deleted at the next startup.
         if let Ok(path) = self.path(label) {
             let _gone = std::fs::remove_file(path);
         }
@@ -197,7 +197,7 @@ impl LoadLog {
     /// Deletes all saved loads.
     pub(crate) fn clear(&self) -> io::Result<()> {
         if let Some(lease) = &self.lease {
-            // If listing fails, the next start deletes them.
+            // If listing fails, the saved loads are deleted at the next startup.
             lease.load_labels().unwrap_or_default().iter().for_each(|label| lease.forget_load(label));
         }
         match std::fs::remove_dir_all(&self.folder) {

@@ -52,7 +52,8 @@ use txn::{Labels, all_visible, is_committed, sweep};
 const CONCURRENT_LOADS: usize = 8;
 /// Bulk loads have slots of their own, so that they never keep a small load waiting.
 const CONCURRENT_BULK_LOADS: usize = 4;
-/// A staging table is emptied after this many rows or epochs. Moved rows only waste space, but each cleanup adds a version in Doris.
+/// A staging table is emptied after this many rows or epochs. Rows already copied to the target only waste space,
+/// whereas each cleanup adds a tablet version in Doris.
 const STAGED_ROWS: u64 = 2_000_000;
 const STAGED_EPOCHS: u32 = 64;
 
@@ -111,7 +112,8 @@ pub(crate) struct DorisSink {
     rejected: Option<Upload>,
     /// Commits in flight.
     commits: BTreeMap<LoadId, AbortHandle>,
-    /// Uploads of targets that were detached, each with its database. Their transactions are aborted when they return.
+    /// Uploads still running for targets that no longer receive rows, each with its database. Their transactions are
+    /// aborted when the uploads finish.
     orphans: BTreeMap<LoadId, String>,
     /// The last load of each target, with its database.
     last: BTreeMap<TargetNo, (String, Label)>,
@@ -251,7 +253,8 @@ impl DorisSink {
         });
     }
 
-    /// Starts the column check for these tables. Returns `false` if there is nothing to check.
+    /// Starts to check whether the columns of these tables changed in Doris. Returns `false` if there is nothing to
+    /// check.
     pub(crate) fn look(&mut self, mut watched: Vec<Watched>) -> bool {
         if watched.is_empty() {
             return false;
@@ -302,7 +305,8 @@ impl DorisSink {
         self.rejected.take()
     }
 
-    /// Drops a table's cached checksum, so that the next column check describes it.
+    /// Drops the cached checksum of a table's column names, so that the next check compares them with the planned
+    /// definition again.
     pub(crate) fn forget_names(&mut self, lane: TargetNo) {
         self.names.remove(&TableRole::Target(lane));
     }
@@ -419,7 +423,8 @@ impl DorisSink {
         self.publishing.unseen()
     }
 
-    /// Writes a new ownership mark to the marker tables. Call it after the intent to empty a target is durable.
+    /// Writes a new process identifier to the marker tables, so that older copies of the state are detected. Call it
+    /// once the decision to empty a target is durable.
     pub(crate) async fn will_empty<B: Backend>(&mut self, store: &mut Store<B>) -> Result<(), RunError> {
         self.marks.renew(store).await?;
         self.owned = Arc::new(self.marks.owned());

@@ -20,7 +20,7 @@ use crate::sink::doris::txn::AT_ONCE;
 use crate::sink::schedule::{SLOW_PUBLISH, millis};
 use crate::status::Time;
 
-/// The pause between two rounds of status queries, and the longest time without one.
+/// The polling interval for the status of loads (`ROUND`), and the longest time without any query to Doris (`IDLE`).
 const ROUND: Duration = Duration::from_millis(500);
 const IDLE: Duration = Duration::from_secs(4);
 /// How long an answer may take.
@@ -35,7 +35,7 @@ struct Load {
     at: Instant,
     /// Whether a status query has found the load committed but not yet visible.
     pending: bool,
-    /// The source time up to which its target is current without this load.
+    /// Until this load is visible, readers see its target as of this time in the source.
     shows: Option<Time>,
 }
 
@@ -43,7 +43,7 @@ struct Load {
 struct Unseen {
     database: String,
     first: Load,
-    /// The newest of the later loads. Once it is visible, all are.
+    /// The newest load committed after `first`. Once it is visible, so are all earlier ones.
     rest: Option<Load>,
 }
 

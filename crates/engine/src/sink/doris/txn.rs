@@ -22,7 +22,8 @@ pub(crate) const ALL_TARGETS: u32 = 0;
 pub(super) const AT_ONCE: usize = 8;
 /// How long the end of a run waits for its last transactions to become visible.
 const VISIBLE_TIMEOUT: Duration = Duration::from_secs(120);
-/// The budget of label lookups if transactions cannot be listed. Each target, epoch and earlier run needs one.
+/// The limit on label lookups when searching for leftover transactions that cannot be listed. Each combination of
+/// target, epoch and earlier run needs one lookup.
 const RUNS: usize = 2000;
 
 /// The labels of a pipeline's loads, and those that earlier runs may have left open.

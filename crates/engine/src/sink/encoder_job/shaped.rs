@@ -52,7 +52,8 @@ impl ShapePlan {
         Arc::new(Self { shape, computed, source: Arc::clone(source), picker, copied_key, replaces })
     }
 
-    /// Whether the shape certainly leaves these changes as they are.
+    /// Whether these changes can bypass the shaper: the shape only adds a key column, and no update changes that
+    /// column.
     fn passes(&self, images: &[Image], data: &[u8]) -> bool {
         let Some((picker, step)) = &self.copied_key else { return false };
         let keeps_key = |image: &Image| {

@@ -164,7 +164,7 @@ pub(crate) fn rewritten(columns: &[ExistingColumn], plan: &TargetTable, change: 
 pub(crate) struct ExtraColumns {
     /// Columns that the source has dropped and the target keeps. The source may reuse their names.
     pub(crate) kept: Vec<String>,
-    /// Former source columns that need not be kept.
+    /// Columns left over from an earlier schema of the source, which a rebuild may discard.
     pub(crate) superseded: Vec<String>,
     /// Columns that a user has added.
     pub(crate) own: Vec<String>,

@@ -434,7 +434,7 @@ impl World {
             }
             step => self.send(name.to_owned(), step).map(|()| Outcome::Done)?,
         };
-        // The answer may be lost.
+        // Sometimes lose Doris' response, so that the step is repeated.
         if self.rng.u8(..4) > 0 {
             self.apply(run, TableEvent::StepEnded(NO, outcome));
         }

@@ -21,7 +21,8 @@ pub(crate) struct Change<'a> {
     pub(crate) options: EncodeOptions,
     /// The table now needs a full table scan, which requires an empty target.
     pub(crate) whole: bool,
-    /// Chunks wait for no high watermark (`snapshot.backfill = "skip"`): emitted chunks may have been read after the statement.
+    /// Whether `snapshot.backfill = "skip"` is set. Chunks are then emitted without waiting for the stream, so some may
+    /// have been read after the DDL statement.
     pub(crate) skips_backfill: bool,
     /// The sequence number and the time of the statement.
     pub(crate) marker: Marker,
@@ -30,13 +31,13 @@ pub(crate) struct Change<'a> {
 /// A target's state before the statement.
 pub(crate) struct Standing<'a> {
     pub(crate) mode: TableMode,
-    /// Its planned Doris table before and after the statement. `None` for JSON Lines.
+    /// The target's planned Doris table before and after the statement. `None` for JSON Lines.
     pub(crate) shapes: Option<[Shape<'a>; 2]>,
     /// The snapshot has read only some of the target's key ranges.
     pub(crate) partly_read: bool,
     /// The stream is still dropping changes that snapshot chunks already contain.
     pub(crate) has_watermarks: bool,
-    /// It is being rebuilt already.
+    /// Whether a rebuild of the target is already in progress.
     pub(crate) rebuilding: bool,
 }
 
@@ -79,7 +80,8 @@ impl Plan {
 }
 
 impl Change<'_> {
-    /// Plans the change for a target and updates `notes`. An error says why manual action is needed.
+    /// Plans the change for a target and updates the table's stored metadata in `notes`. An error says why manual
+    /// action is needed.
     pub(crate) fn plan(&self, target: &Standing<'_>, notes: &mut TableNotes) -> Result<Plan, String> {
         let merged = target.shapes.map(|[_, new]| new.table).filter(|table| table.is_merged());
         let drops = if merged.is_some() { Drops::Keep } else { self.policy.drops };
@@ -149,7 +151,8 @@ impl Change<'_> {
         }
     }
 
-    /// An append target is read again only if its missing rows can no longer be determined.
+    /// An append target needs a new snapshot only if the key order changes during its snapshot, since it is then
+    /// unknown which rows are still unread.
     const fn read_of_append(&self, target: &Standing<'_>) -> Read {
         if self.evolution.reordered && target.partly_read { Read::Refill } else { Read::No }
     }

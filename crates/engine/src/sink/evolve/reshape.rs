@@ -99,7 +99,7 @@ pub(crate) struct Situation<'s> {
     pub(crate) kept: &'s [String],
     /// A refill would overwrite every existing row of the target.
     pub(crate) can_refill: bool,
-    /// Steps of an earlier change are unfinished.
+    /// Whether an earlier schema change is still being applied to the target.
     pub(crate) is_altering: bool,
     pub(crate) is_rebuilding: bool,
 }

@@ -58,7 +58,7 @@ pub(crate) struct Work {
     /// If an append target also holds the history of an earlier source table: the sequence ranges of the current source
     /// table's rows.
     pub(crate) present_rows: Option<Vec<(i64, i64)>>,
-    /// If its source is read by a full table scan: the sequence number of the next such row.
+    /// If the source table needs a full table scan: the sequence number that the next scanned row will receive.
     pub(crate) next_scan_row: Option<i64>,
     pub(crate) has_source_key: bool,
     /// The layout for any table that the step creates. It also provides the comments of added columns.

@@ -76,8 +76,10 @@ pub(super) fn recomputes(mappings: [&RowMapping; 2], before: &TableSchema, evolu
         })
 }
 
-/// Whether rows may leave the filter, or get other key values, without a change in the binlog. A refill would leave
-/// their old versions behind. `values_change`: the statement changes values of some column.
+/// Whether the DDL statement can make existing rows fail the filter or change their target key, without row events. A
+/// refill would leave their old versions behind.
+///
+/// `values_change` means that the statement changes the values of some column.
 pub(super) fn moves_rows(
     mappings: [&RowMapping; 2],
     before: &TableSchema,

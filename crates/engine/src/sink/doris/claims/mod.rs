@@ -74,7 +74,7 @@ struct Book {
 
 impl Book {
     /// Returns `claim` with the given state and a new version, ready to be written. The version is higher than all
-    /// earlier ones, including those of earlier starts.
+    /// earlier ones, including those of earlier runs.
     fn stamp(&mut self, database: &str, claim: &Claim, state: ClaimState) -> Claim {
         self.version = self.version.max(i64::from(self.era) << 32).saturating_add(1);
         let mut claim = claim.clone();
@@ -102,7 +102,7 @@ impl Book {
     }
 }
 
-/// Acquires, tracks and releases a pipeline's claims during one attempt of a run.
+/// Acquires, tracks and releases a pipeline's claims. It is recreated when the run retries after an error.
 pub(crate) struct Ledger {
     pub(crate) claimant: Claimant,
     client: Arc<DorisClient>,
@@ -349,8 +349,10 @@ impl Ledger {
         Ok(())
     }
 
-    /// Checks the claims of stored targets, and finds the pipeline's other claims in `databases`. If Doris does not
-    /// answer, the targets continue, and [`refresh`](Self::refresh) tries again.
+    /// At startup, checks the claims of the targets in the stored state, and finds the pipeline's other claims in
+    /// `databases`.
+    ///
+    /// If Doris does not answer, replication continues, and [`refresh`](Self::refresh) tries again.
     pub(crate) async fn resume(&self, wanted: Vec<Wanted>, databases: BTreeSet<String>) -> Result<u32, RunError> {
         let check = async {
             let acquired = self.acquire(&wanted).await?;
@@ -454,7 +456,8 @@ impl Ledger {
             Err(_) => return Err(RunError::away(format!("reading {database}.ms_claims timed out"))),
         };
         self.note_retirement(&summary)?;
-        // Read the full claims, because the summary lacks the version needed to acknowledge a notice.
+        // Read the full claims, because the summary lacks the version needed to acknowledge a "table replaced" notice
+        // from another pipeline.
         if summary.iter().any(|claim| claim.pipeline == self.claimant.pipeline && notices::is_open(claim))
             && let Err(Trouble::Run(e)) = self.read(database, &[]).await
         {
@@ -496,7 +499,7 @@ impl Ledger {
 }
 
 impl Acquired {
-    /// Returns the error that fails the start if any claim was rejected.
+    /// Returns the error that aborts startup if any claim was rejected.
     pub(crate) fn refusal(&self) -> Option<RunError> {
         let (wanted, obstacle) = self.refused.first()?;
         let more = match self.refused.len().saturating_sub(1) {

@@ -36,18 +36,19 @@ enum Phase {
     #[default]
     Down,
     Planning(History),
-    /// The flag says whether the pipeline [held](View::holds) the rows before.
+    /// The pipeline has written a pending claim. The flag says whether it already [held](View::holds) a claim on the
+    /// same rows.
     Contesting(History, Claim, bool),
     Confirming(History, Claim, u32),
     Running,
-    /// The state no longer has the target.
+    /// The target was removed from the pipeline's stored state.
     Forgotten,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Stage {
     Open,
-    /// After opening the load, the pipeline has checked that it still holds its marker table.
+    /// After opening the load's transaction, the pipeline has confirmed in its marker table that it may still write.
     Checked,
     Committed,
 }
@@ -59,7 +60,7 @@ struct Pipeline {
     /// Whether the stored state contains the target now (`has`), and whether it ever did (`had`).
     has: bool,
     had: bool,
-    /// The state is an old copy, and no start has been accepted since.
+    /// The state was restored from an old copy, and the pipeline has not started successfully since.
     behind: bool,
     phase: Phase,
     writes: i64,
@@ -97,7 +98,8 @@ impl World {
         self.versions.last().unwrap().clone()
     }
 
-    /// `SYNC` makes a read current, but the contest does not rely on it.
+    /// Reads the claims, possibly in an outdated version. Doris' `SYNC` prevents stale reads, but the protocol must not
+    /// rely on it.
     fn read(&mut self, p: usize, may_be_stale: bool) -> Vec<Claim> {
         let back = if may_be_stale { self.rng.usize(..self.versions.len().min(3)) } else { 0 };
         let mut claims = self.versions[self.versions.len() - 1 - back].clone();
@@ -312,7 +314,7 @@ fn history(broken: &'static str, seed: u64) -> Result<u32, String> {
     };
     let pipelines = (0..3).map(&mut pipeline).collect();
     let (lag, retires) = (rng.u8(5..40), rng.bool());
-    // Doris may publish nothing for most of a history.
+    // In some simulations, committed loads stay invisible for most of the steps.
     let publishes_from = if rng.u8(..4) == 0 { 250 } else { 0 };
     let mut world =
         World { broken, rng, now: 0, pipelines, versions: vec![Vec::new()], in_flight: Vec::new(), handovers: 0 };

@@ -1,6 +1,7 @@
 //! Notifies the other owners of a merged table that it was recreated or replaced, so that they resync their shards.
 //!
-//! The reserved shard name of a notice. Notices are stored as released claims, so the ownership rules ignore them.
+//! Each *notice* is a row in `ms_claims` with a reserved shard name. It is stored as a released claim, so the ownership
+//! rules ignore it.
 
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::{Claim, ClaimState};
@@ -9,7 +10,7 @@ use super::Ledger;
 use crate::schema::ident::QualifiedName;
 
 const SHARD: &str = "_ms_notice";
-/// The fingerprint of a notice that its pipeline has not acknowledged.
+/// The value of the `fingerprint` column in a notice that its recipient has not acknowledged yet.
 const OPEN: &str = "table replaced";
 
 pub(super) fn is_open(claim: &Claim) -> bool {
@@ -39,7 +40,7 @@ impl Ledger {
         if claims.is_empty() { Ok(()) } else { self.client.claims(&table.database).write(&claims).await }
     }
 
-    /// Remembers the notices among the pipeline's own claims.
+    /// Queues the unacknowledged "table replaced" notices found among this pipeline's claims.
     pub(super) fn receive(&self, database: &str, claims: &[Claim]) {
         for notice in claims.iter().filter(|claim| claim.pipeline == self.claimant.pipeline && is_open(claim)) {
             let mut book = self.book();
@@ -53,7 +54,7 @@ impl Ledger {
         !self.book().notices.is_empty()
     }
 
-    /// Takes the new notices. Returns the database of each, and the row to write to acknowledge it.
+    /// Takes the new "table replaced" notices. Returns the database of each, and the row to write to acknowledge it.
     pub(crate) fn take_notices(&self) -> Vec<(String, Claim)> {
         let mut notices = core::mem::take(&mut self.book().notices);
         for (_, notice) in &mut notices {

@@ -103,8 +103,8 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
                     break;
                 }
                 for claim in &mut claims {
-                    // The claim's era may be outdated. `last_era` comes from the marker table, which every start
-                    // updates.
+                    // The claim's era may be outdated. `last_era` comes from the marker table, which is updated at
+                    // every startup.
                     (claim.state, claim.era, claim.version) = (ClaimState::Retired, claim.era.max(last_era), i64::MAX);
                 }
                 if core::mem::replace(&mut is_written, true) {

@@ -48,7 +48,8 @@ pub(crate) enum Plan {
 #[derive(Default)]
 struct OfTarget<'c> {
     by_shard: BTreeMap<&'c str, Vec<&'c Claim>>,
-    /// One sample of the other pipelines' live claims for each pair of "is owned" and settings fingerprint.
+    /// One example of the other pipelines' pending or owned claims for each key: (whether the claim is owned, its
+    /// settings fingerprint).
     fingerprints: BTreeMap<(bool, &'c str), &'c Claim>,
     /// The names of the pipelines that own the table or one of its shards, by pipeline ID.
     owners: BTreeMap<u64, &'c str>,
@@ -122,7 +123,7 @@ impl<'c> View<'c> {
 
     pub(crate) fn plan(&self, wanted: &Claim, history: History) -> Plan {
         let (own, is_loaded) = (self.own(wanted), matches!(history, History::Loaded | History::OldCopy));
-        // A release may be in flight, which only a newer write overrides.
+        // A write that releases this claim may still be on its way to Doris. Only a newer write can override it.
         let may_be_released = history == History::New || history == History::OldCopy && self.sharer(wanted).is_none();
         match own {
             Some(own) if own.state == ClaimState::Owned && !may_be_released => {
@@ -130,7 +131,8 @@ impl<'c> View<'c> {
                 return if values(own) == values(wanted) { Plan::Keep } else { Plan::Confirm };
             }
             None if is_loaded && wanted.shard.is_empty() => {
-                // If the pipeline has other claims, this one was deleted, and all other pipelines came after that.
+                // The claim is missing. If this pipeline has other claims, the missing one was deleted, so any other
+                // pipeline's claim on the table is newer.
                 let later = self.last_version.and_then(|_| self.others(wanted).pop());
                 let obstacle = |other: &Claim| {
                     self.obstacle(wanted, history).unwrap_or_else(|| Obstacle::LaterOwner(other.clone()))
@@ -150,8 +152,8 @@ impl<'c> View<'c> {
         if let Some(owner) = self.sharer(wanted).or_else(live) {
             return Some(Obstacle::Owner(owner.clone()));
         }
-        // An old copy of the state counts as a newcomer: its claim may have been released, and pipelines with other
-        // settings may have joined since.
+        // Treat a pipeline that runs on an old copy of its state as a new owner: its claim may have been released, and
+        // pipelines with other settings may have joined since.
         let joins = matches!(history, History::New | History::OldCopy);
         let is_first = |target: &&OfTarget<'_>| joins && !target.owners.contains_key(&self.pipeline);
         let target = self.targets.get(&*wanted.target).filter(is_first)?;
@@ -173,9 +175,11 @@ impl<'c> View<'c> {
             && self.others(claim).is_empty()
     }
 
-    /// The lowest era whose sequence numbers are above those of earlier owners, whose delete markers would hide lower
-    /// ones. An earlier owner at `MAX_ERA` is ignored for one-to-one targets, because these are emptied when a pipeline
-    /// runs out of eras.
+    /// Returns the lowest era whose sequence numbers exceed those of all earlier owners. Rows with lower numbers could
+    /// be hidden by an earlier owner's deletes.
+    ///
+    /// An earlier owner at `MAX_ERA` is ignored for one-to-one targets, because these are emptied when a pipeline runs
+    /// out of eras.
     pub(crate) fn least_era(&self, wanted: &Claim) -> u32 {
         let counts = |other: &&Claim| !other.state.is_live() && (other.era < MAX_ERA || !wanted.shard.is_empty());
         self.others(wanted).into_iter().filter(counts).map(|other| other.era.saturating_add(1)).max().unwrap_or(0)

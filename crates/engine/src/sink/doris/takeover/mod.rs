@@ -1,21 +1,23 @@
-//! Takes over a pipeline at startup. A state directory can be copied, restored from an old backup, or used by two
-//! processes on two machines. It describes its targets correctly only if no process has continued from another copy.
+//! Takes over a pipeline at startup.
 //!
-//! Each start identifies itself with an *ownership mark*: its era and a random number, stored as a column name in the
-//! marker table of each target database. Before it commits or loads anything, a start does the following, in this
-//! order:
+//! A state directory can be copied, restored from an old backup, or used by two processes on two machines. It describes
+//! its targets correctly only if no process has continued from another copy.
+//!
+//! Each process identifies itself with an *ownership mark*: its era and a random number, stored as a column name in the
+//! marker table of each target database. Before it commits or loads anything, a starting process does the following, in
+//! this order:
 //!
 //! 1. Check. The ownership marks in the databases show whether a process has since started from another copy. The
 //!    targets show whether they contain rows that this state does not know about. An old copy is rejected here, without
 //!    disturbing any other process.
 //! 2. Durably claim an era higher than any used before, and replace the old mark with the new one. A process that still
 //!    runs on another copy detects this before its next commit.
-//! 3. Abort the open transactions of other starts, and wait until their committed ones are visible.
+//! 3. Abort the open transactions of other processes, and wait until their committed ones are visible.
 //! 4. Check again.
 //!
-//! Unknown rows in an append target would be duplicated, so every such start fails. Upsert targets recover
-//! automatically when the binlog is read again, because all new sequence numbers are higher than theirs. Ranges that
-//! are not read yet are marked as "may hold more".
+//! Unknown rows in an append target would be duplicated, so startup fails. Upsert targets recover automatically when
+//! the binlog is read again, because all new sequence numbers are higher than theirs. Such a target is flagged as
+//! possibly having rows in key ranges that the snapshot has not read yet.
 
 mod owned;
 mod unknown_rows;
@@ -61,8 +63,8 @@ pub(crate) enum Hold {
     Known,
 }
 
-/// Reads and writes a pipeline's marker tables. Each holds the ownership mark (era and random number) of the latest
-/// start.
+/// Reads and writes a pipeline's marker tables. Each holds the ownership mark (era and random number) of the process
+/// that started last.
 #[derive(Debug)]
 pub(crate) struct Marks {
     client: Arc<DorisClient>,
@@ -74,7 +76,7 @@ pub(crate) struct Marks {
     /// The eras of other pipelines in the same databases. They are avoided, because two pipelines that write to one
     /// table need distinct sequence numbers.
     beside: BTreeSet<u32>,
-    /// The ownership mark that this start writes to the marker tables.
+    /// The ownership mark that this process writes to the marker tables.
     own: Option<Mark>,
 }
 
@@ -274,7 +276,7 @@ impl Marks {
         databases: &BTreeSet<String>,
     ) -> Result<&BTreeSet<String>, RunError> {
         for database in databases {
-            // A database that had no target at the start may still have a marker table from an earlier start.
+            // A database that had no target at startup may still have a marker table from an earlier run.
             if !self.seen.contains_key(database)
                 && let Some(mark) = self.read(database).await?
                 && store.claims()?.standing(&mark) == Standing::Behind
@@ -298,7 +300,7 @@ impl Marks {
         self.leave(store, &marked).await
     }
 
-    /// Writes this start's ownership mark to each database's marker table, unless it is already there.
+    /// Writes this process' ownership mark to each database's marker table, unless it is already there.
     async fn leave<B: Backend>(&mut self, store: &Store<B>, databases: &BTreeSet<String>) -> Result<(), RunError> {
         let Some(mark) = self.own else { return Ok(()) };
         let claims = store.claims()?;
@@ -318,7 +320,7 @@ impl Marks {
         &self.client
     }
 
-    /// Returns the ownership marks of earlier starts that could not be overwritten in the marker tables.
+    /// Returns the ownership marks of earlier runs that could not be overwritten in the marker tables.
     pub(crate) fn left(&self) -> Vec<Mark> {
         self.seen.values().copied().flatten().filter(|mark| Some(*mark) != self.own).collect()
     }
@@ -359,7 +361,7 @@ impl Marks {
                 tracing::debug!(database, reason = %error, "could not write the marker table");
                 return Ok(false);
             }
-            // A delayed write from an earlier start of this state is not a takeover.
+            // A delayed write from an earlier run that used this same state is not a takeover.
             if now.is_some_and(|now| claims.standing(&now) != Standing::Current) {
                 return Err(superseded(database, now.as_ref()));
             }
@@ -380,7 +382,7 @@ impl Marks {
         Ok(())
     }
 
-    /// Aborts the open transactions of other starts, and waits until their committed ones are visible.
+    /// Aborts the open transactions of the pipeline's other runs, and waits until their committed ones are visible.
     async fn settle_others(&self, state: &StoredState, era: u32, databases: &BTreeSet<String>) -> Result<(), RunError> {
         let record = state.record.iter().filter(|record| !record.committed).flat_map(|record| &record.loads);
         let record: Vec<Label> = record.filter_map(|load| load.label.parse().ok()).collect();

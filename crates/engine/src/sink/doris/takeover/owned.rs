@@ -38,8 +38,8 @@ impl Owned {
         marked.map(of).collect()
     }
 
-    /// Fails if a changed marker table identifies another process. A dropped marker table is not an error; the next
-    /// start recreates it.
+    /// Fails if a changed marker table identifies another process. A dropped marker table is not an error; it is
+    /// recreated at the next startup.
     pub(crate) fn is_in(&self, mark: Option<&ExistingTable>) -> Result<(), RunError> {
         let Some(column) = mark.and_then(|mark| mark.columns.last()).filter(|column| column.name != self.mark) else {
             return Ok(());

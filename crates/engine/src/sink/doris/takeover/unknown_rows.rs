@@ -30,7 +30,7 @@ pub(crate) struct Search<'t> {
     pub(crate) servers: Vec<String>,
 }
 
-/// The upsert targets that do not match the state. A mismatch in an append target fails the start instead.
+/// The upsert targets that do not match the state. A mismatch in an append target aborts startup instead.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
     /// Targets with rows that the state does not record.

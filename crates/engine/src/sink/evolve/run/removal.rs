@@ -29,7 +29,8 @@ impl Work {
             has_marks,
             mark: self.mark.as_deref().filter(|_| has_marks),
             kept_up_to: self.notes.kept_up_to(),
-            // Old rows would also override those of a full table scan, whose sequence numbers are below all changes.
+            // Before a full table scan, existing rows also count as outdated: their sequence numbers could be higher
+            // than those of the scanned rows.
             is_outdated: self.notes.outdated.contains(&self.destination.name.pair()) || self.next_scan_row.is_some(),
         }
     }
