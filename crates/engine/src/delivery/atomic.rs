@@ -31,7 +31,7 @@ pub enum PublishStep {
     Abort,
     /// Retry from the beginning.
     Again,
-    /// Move the rows.
+    /// Move the rows from the staging tables to the targets.
     Move,
     /// Commit.
     Commit,

@@ -65,7 +65,7 @@ enum Phase {
     Uploading,
     /// All loads are PRECOMMITTED, and the checkpoint is not built yet.
     Gathered,
-    /// Its checkpoint is being written.
+    /// The epoch's checkpoint is being written.
     Writing,
     /// The checkpoint is durable.
     Committing(CommitPermit),
@@ -77,16 +77,18 @@ enum Phase {
 /// and its target are called *late*.
 #[derive(Debug)]
 struct Late {
-    /// The epoch that continued without it.
+    /// The epoch from which this change was postponed.
     epoch: u64,
     /// The states before and after the change, both with explicit binlog positions.
     change: TargetChange,
     loads: Vec<LoadId>,
-    /// The last durable checkpoint lists this change and is the only record of its loads, so the next one must list it too.
+    /// Whether the last durable checkpoint lists this change. If so, the next checkpoint must list it too, because its
+    /// loads are stored nowhere else.
     recorded: bool,
 }
 
-/// The last durable checkpoint, if its epoch has ended but uncommitted late loads keep it from being marked as committed.
+/// The last durable checkpoint, if its epoch has ended but uncommitted postponed loads keep it from being marked as
+/// committed.
 #[derive(Debug)]
 struct Unmarked {
     permit: CommitPermit,
@@ -127,7 +129,7 @@ pub enum PrecommitAge {
     TooOld,
 }
 
-/// What the driver has to do next.
+/// What the caller has to do next.
 #[derive(Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Step {
@@ -145,13 +147,15 @@ pub enum Step {
     Mark(u64),
 }
 
-/// The state of a late target, which an epoch does not wait for.
+/// The state of a slow target whose loads were postponed, so that the epoch can finish without them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PutOff {
-    /// Its position until its loads are committed. Pass it to [`XaPlaces::stands`](crate::merge::XaPlaces::stands).
+    /// The target's binlog position until the postponed loads are committed. Pass it to
+    /// [`XaPlaces::stands`](crate::merge::XaPlaces::stands).
     pub stands: TargetOffset,
-    /// The state on which its next change is based. It has an explicit position, independent of the stream's.
+    /// The target's state after the postponed loads, from which later epochs continue. It stores its own binlog
+    /// position, independent of the stream's.
     pub next: TargetState,
 }
 
@@ -162,7 +166,7 @@ pub struct Delivery {
     filling: u64,
     closed: Option<Closed>,
     loads: BTreeMap<LoadId, Load>,
-    /// Each target's late changes in epoch order. Only the first can be in a checkpoint.
+    /// Each target's postponed state changes in epoch order. Only the first can be in a checkpoint.
     late: BTreeMap<TargetNo, VecDeque<Late>>,
     unmarked: Option<Unmarked>,
     superseded: Vec<String>,
@@ -210,7 +214,7 @@ impl Delivery {
         self.filling
     }
 
-    /// Returns the ID for a target's next load in the filling epoch, or `None` if it already has 65,536 loads.
+    /// Returns the ID for a target's next load in the current epoch, or `None` if it already has 65,536 loads.
     #[must_use]
     pub fn next_load(&self, target: TargetNo) -> Option<LoadId> {
         let of = |part| LoadId { epoch: self.filling, target, part };
@@ -318,7 +322,7 @@ impl Delivery {
         }
     }
 
-    /// Whether the filling epoch may be closed: no other epoch is in progress, apart from late loads.
+    /// Whether the current epoch may be closed: no other epoch is in progress, apart from postponed loads.
     #[must_use]
     pub const fn may_close(&self) -> bool {
         self.closed.is_none()
@@ -349,7 +353,7 @@ impl Delivery {
         epoch < self.filling && self.closed.as_ref().is_none_or(|closed| closed.epoch != epoch)
     }
 
-    /// Whether a target is late, or has a load that is not committed.
+    /// Whether a target has a postponed state change or an uncommitted load.
     pub(crate) fn has_uncommitted(&self, target: TargetNo) -> bool {
         self.is_late(target) || self.loads.iter().any(|(id, load)| id.target == target && !load.committed)
     }
@@ -364,7 +368,7 @@ impl Delivery {
         first
     }
 
-    /// Whether the filling epoch has loads.
+    /// Whether the epoch that is receiving rows has any sealed loads.
     #[must_use]
     pub fn has_loads(&self) -> bool {
         self.loads.last_key_value().is_some_and(|(id, _)| id.epoch == self.filling)
@@ -407,10 +411,11 @@ impl Delivery {
         self.loads.iter().filter(move |(_, load)| load.epoch == Some(epoch))
     }
 
-    /// Returns the targets that have loads in the closed epoch's checkpoint, including late ones. The list is returned
-    /// once, when all loads of the epoch are PRECOMMITTED. Before the next [`step`](Self::step), the caller can check
-    /// that these tables can accept the commits, and remove those that cannot with [`drop_target`](Self::drop_target).
-    /// Without this call, the checkpoint is requested immediately.
+    /// Returns the targets that have loads in the closed epoch's checkpoint, including postponed loads.
+    ///
+    /// The list is returned once, when all loads of the epoch are PRECOMMITTED. Before the next [`step`](Self::step),
+    /// the caller can check that these tables can accept the commits, and remove those that cannot with
+    /// [`drop_target`](Self::drop_target). Without this call, the checkpoint is requested immediately.
     pub fn gather(&mut self) -> Option<Vec<TargetNo>> {
         let closed = self.closed.as_ref().filter(|closed| matches!(closed.phase, Phase::Uploading))?;
         let epoch = closed.epoch;
@@ -508,13 +513,14 @@ impl Delivery {
         }
     }
 
-    /// Whether no epoch is in progress. A target may still be late; see [`is_at_rest`](Self::is_at_rest).
+    /// Whether no epoch is in progress. Slow targets may still have postponed loads; see
+    /// [`is_at_rest`](Self::is_at_rest).
     #[must_use]
     pub const fn is_idle(&self) -> bool {
         self.closed.is_none()
     }
 
-    /// Whether no epoch is in progress and no target is late.
+    /// Whether no epoch is in progress and no target has a postponed state change.
     #[must_use]
     pub fn is_at_rest(&self) -> bool {
         self.is_marked() && self.late.is_empty()
@@ -551,8 +557,9 @@ impl Delivery {
         self.enter(Phase::Committing(permit));
     }
 
-    /// Returns the labels of committed loads that no checkpoint lists since the last one was
-    /// [recorded](Self::recorded). They belong to an epoch that finished without being marked as committed.
+    /// Returns the labels of committed loads that are no longer needed for recovery.
+    ///
+    /// Their checkpoint was never marked as committed, but a newer one was [recorded](Self::recorded) without them.
     pub fn superseded(&self) -> impl Iterator<Item = &str> {
         self.superseded.iter().map(String::as_str)
     }
@@ -571,7 +578,8 @@ impl Delivery {
                 // The next checkpoint must still store the target's explicit position.
                 first.change.previous = first.change.next.clone();
                 first.loads.clear();
-                // Nothing is left to wait for. The changes after it may be from earlier epochs than the one that postponed it.
+                // This change has no loads left. Reset its epoch, so that it does not wait for the changes queued
+                // behind it, which may come from earlier epochs.
                 (first.recorded, first.epoch) = (false, 0);
             }
             self.unmarked.take().map(|last| last.permit.epoch())

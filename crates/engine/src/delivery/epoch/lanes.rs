@@ -7,7 +7,7 @@
 //! | Rule | Without it |
 //! |---|---|
 //! | The loads of a lane are committed one at a time, in the order in which they were sealed | a shard's later part is visible, and an earlier one is lost |
-//! | The targets of a lane are late together, and return to a checkpoint together | a commit shows rows of a shard that the checkpoint lacks |
+//! | A lane's targets are postponed and checkpointed together | a commit shows shard rows that the checkpoint lacks |
 //! | A load is aborted only when none of its parts is left | one shard's quarantine loses the rows of the others |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -119,9 +119,10 @@ impl Delivery {
         open.any(|(id, _)| id.epoch <= epoch && self.lane(id.target) == *lane)
     }
 
-    /// Like [`put_off`](Self::put_off), for all shards of `target`'s merged table. All are postponed if any of them
-    /// blocks the closed epoch or is already late. After each [`close`](Self::close), this must be called for every
-    /// merged table that has a late shard.
+    /// Like [`put_off`](Self::put_off), for all shards of `target`'s merged table.
+    ///
+    /// All are postponed if any of them blocks the closed epoch or is already postponed. After each
+    /// [`close`](Self::close), this must be called for every merged table that has a postponed shard.
     pub(crate) fn put_off_lane(&mut self, target: TargetNo) -> Vec<(TargetNo, PutOff)> {
         let (Some(&lane), Some(closed)) = (self.lanes.of.get(&target), &self.closed) else {
             return Vec::from_iter(self.put_off(target).map(|off| (target, off)));
@@ -132,7 +133,7 @@ impl Delivery {
             loaded.insert(id.target);
             blocks |= if is_recorded { !load.committed } else { load.precommitted.is_none() };
         }
-        // A late target without a load in this epoch was already postponed.
+        // Skip a shard that is already postponed and has no load in this epoch.
         let is_due = |no: &TargetNo| blocks && self.lane(*no) == lane && (loaded.contains(no) || !self.is_late(*no));
         let due: Vec<TargetNo> = closed.targets.iter().map(|change| change.target).filter(is_due).collect();
         let together = self.rules.hold(Broken::LaneIsLateTogether);

@@ -64,18 +64,19 @@ impl Delivery {
         self.late.contains_key(&target)
     }
 
-    /// Whether any target is late.
+    /// Whether any target's state change was postponed because its loads were slow.
     #[must_use]
     pub fn has_late(&self) -> bool {
         !self.late.is_empty()
     }
 
-    /// Returns the positions of late targets. A restart may begin at any of them.
+    /// Returns the positions of targets with postponed loads. A restart may begin at any of them.
     pub fn late_places(&self) -> impl Iterator<Item = &TargetOffset> {
         self.late.values().filter_map(|late| late.front()?.change.previous.ahead.as_ref())
     }
 
-    /// Whether a late change is ready for a checkpoint. If so, an epoch must be closed even if it is otherwise empty.
+    /// Whether a postponed state change is ready for a checkpoint. If so, an epoch must be closed even if it is
+    /// otherwise empty.
     #[must_use]
     pub fn wants_record(&self) -> bool {
         let committing = self.committing_lanes();
@@ -84,9 +85,10 @@ impl Delivery {
         self.late.values().filter_map(VecDeque::front).any(is_ready)
     }
 
-    /// Returns the lanes (Doris tables) that have postponed loads in the last checkpoint. Their next loads wait until
-    /// the checkpoint no longer lists those. Otherwise a table that is always slow would make each checkpoint list more
-    /// committed loads.
+    /// Returns the Doris tables that have postponed loads in the last checkpoint.
+    ///
+    /// Their next loads must wait until a checkpoint no longer lists the postponed ones. Otherwise a table that is
+    /// always slow would make the checkpoints grow without limit.
     fn committing_lanes(&self) -> BTreeSet<TargetNo> {
         self.recorded_parts().map(|late| self.lane(late.change.target)).collect()
     }
@@ -97,7 +99,7 @@ impl Delivery {
             && !self.waits_for_lane(late.change.target, late.epoch)
     }
 
-    /// Adds late changes whose loads are all PRECOMMITTED to the closed epoch.
+    /// Adds each postponed state change to the closed epoch, if all of that change's loads are PRECOMMITTED.
     pub(super) fn join(&mut self, epoch: u64) {
         let committing = self.committing_lanes();
         let mut late = core::mem::take(&mut self.late);

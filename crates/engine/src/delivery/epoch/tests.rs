@@ -116,7 +116,7 @@ fn a_dropped_target_does_not_block_the_epoch() {
     assert_eq!(record.loads.iter().map(|l| l.txn).collect::<Vec<_>>(), [11]);
     d.recorded(CommitPermit::issue(7));
     assert_eq!(d.step(), Step::Commit(vec![(good, 11)]));
-    // The epoch does not wait for a dropped target whose commit was rejected either.
+    // Dropping a target after Doris has rejected its commit also lets the epoch finish.
     assert_eq!(
         d.drop_target(TargetNo(2)),
         (vec![11], Some(TargetState { ahead: Some(TargetOffset::default()), ..TargetState::default() }))
@@ -158,7 +158,7 @@ fn an_epoch_continues_without_a_target_whose_load_is_rejected() {
     assert_eq!(d.put_off(TargetNo(2)), None, "it is through");
     let off = d.put_off(TargetNo(1)).unwrap();
     assert_eq!((off.stands, off.next), (at(0), standing(Some(1))));
-    // The checkpoint stores the late target's position.
+    // The checkpoint stores the postponed target's position.
     assert_eq!(written(&mut d), (vec![change(1, None, Some(0)), change(2, None, None)], vec![20]));
     assert_eq!(d.step(), Step::Commit(vec![(fast, 20)]));
     d.committed(fast);
@@ -166,7 +166,7 @@ fn an_epoch_continues_without_a_target_whose_load_is_rejected() {
     d.marked();
     assert!(d.may_close() && !d.is_at_rest() && !d.is_over(1) && !d.wants_record());
 
-    // A later load waits for the late one, even if it is pre-committed first.
+    // A newer load waits for the postponed one, even if the newer one is pre-committed first.
     let (behind, other) = (add(&mut d, 1), add(&mut d, 2));
     close_at(&mut d, 2, vec![change(1, Some(1), Some(2)), change(2, None, None)]);
     d.precommitted(behind, 11, 0);
@@ -199,7 +199,7 @@ fn a_failing_commit_stays_in_every_checkpoint_until_it_succeeds() {
     written(&mut d);
     d.committed(fast);
     assert_eq!(d.put_off(TargetNo(1)).unwrap().next, standing(Some(1)));
-    // The epoch is over, but its checkpoint stays unmarked because it is the only record of the load.
+    // The epoch is over, but its checkpoint is not marked as committed, because it is the only record of the load.
     assert_eq!(d.step(), Step::Commit(vec![(slow, 10)]));
     assert!(d.may_close() && d.permit().is_some());
     let other = add(&mut d, 2);
