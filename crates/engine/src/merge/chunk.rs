@@ -21,7 +21,7 @@ pub enum ChangeKind {
 #[derive(Clone, Debug)]
 struct Held<R> {
     txn: TxnId,
-    /// Whether LW can show that the SELECT saw this transaction.
+    /// Whether this transaction's presence in the low watermark proves that the chunk's SELECT saw it.
     by_lw: bool,
     /// `None` is a delete.
     row: Option<R>,
@@ -59,17 +59,17 @@ pub(crate) struct Chunk<R> {
     pub(crate) held_bytes: usize,
 }
 
-/// The transaction of a change, and how LW applies to it.
+/// A change's transaction, and the rules for comparing it with a chunk's low watermark.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChangeOrigin<'a> {
     pub(crate) txn: &'a TxnId,
-    /// Whether LW can show that the SELECT saw this transaction.
+    /// Whether this transaction's presence in the low watermark proves that the chunk's SELECT saw it.
     pub(crate) by_lw: bool,
-    /// Whether a change in LW discards the older held changes of its key.
+    /// Whether a change that the low watermark includes discards the older buffered changes to the same key.
     pub(crate) forget_older: bool,
 }
 
-/// What `Chunk::judge` found.
+/// The result of checking a binlog change against a chunk that is being read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Judged {
     InLowWatermark,
@@ -219,10 +219,11 @@ impl<R> Chunk<R> {
         }
     }
 
-    /// The upcoming transactions that the chunk's rows already include. There are none if it waited for HW.
+    /// Returns the transactions ahead of the stream that the chunk's rows already include. There are none if the chunk
+    /// waited for its high watermark.
     ///
-    /// LW qualifies only if no held change was applied to the rows. It must also be a GTID set: an XA decision can
-    /// precede a binlog position without being visible.
+    /// The result is the low watermark, but only if no held change was applied to the rows. It must also be a GTID set:
+    /// an XA COMMIT can precede a file position without being visible yet.
     pub(crate) fn watermark(&self, must_be_unspent: bool) -> Option<Watermark> {
         match &self.stage {
             Stage::Read { lw: lw @ SourceOffset::Gtids(_), hw: None, .. }

@@ -158,7 +158,7 @@ mod tests {
 
     fn judge(m: &mut Merge<u32>, end: u64) -> Option<Verdict> {
         let verdict = m.judge_whole(T, &at(end));
-        // Like the driver, fall back to the normal verdict if no scan is running.
+        // Like the real caller, fall back to the normal verdict if no scan is running.
         verdict.or_else(|| Some(m.change(T, &[], 0, ChangeKind::Put, || (0, 1))))
     }
 

@@ -9,11 +9,12 @@ use crate::merge::{GroupId, Merge};
 #[derive(Debug)]
 pub(super) struct Index {
     pub(super) not_live: BTreeSet<GroupId>,
-    /// Tables that may have watermarks.
+    /// Tables that may still drop binlog changes because a finished chunk already contains them.
     pub(super) marked: BTreeSet<GroupId>,
     /// Tables with a full table scan in progress.
     pub(super) whole: BTreeSet<GroupId>,
-    /// Tables that are ahead of the stream, grouped by position. There are few distinct positions.
+    /// Tables that were delivered beyond the stream's position before a restart, grouped by how far. There are few
+    /// distinct positions.
     pub(super) ahead: Vec<(TargetOffset, BTreeSet<GroupId>)>,
 }
 
@@ -22,7 +23,7 @@ impl Index {
         Self { not_live: BTreeSet::new(), marked: BTreeSet::new(), whole: BTreeSet::new(), ahead: Vec::new() }
     }
 
-    /// Sets or clears the position at which a table is ahead of the stream.
+    /// Sets or clears the position, beyond the stream's, up to which a table was already delivered.
     pub(super) fn set_ahead(&mut self, table: GroupId, place: Option<&TargetOffset>) {
         self.ahead.retain_mut(|(_, tables)| !(tables.remove(&table) && tables.is_empty()));
         let Some(place) = place else { return };

@@ -77,9 +77,9 @@ pub enum DropRule {
     Unread,
     /// The chunk's SELECT saw it: its transaction is in LW.
     InLowWatermark,
-    /// It was held, and then applied to its chunk.
+    /// The change was buffered while its chunk was read, and then applied to the chunk's rows.
     Held,
-    /// It was already delivered before a restart.
+    /// The change was already delivered before a restart.
     AlreadyDelivered,
     /// The snapshot already contains the change: it is at or before the watermark of its key range.
     BelowHighWatermark,
@@ -126,7 +126,7 @@ pub struct Entry<R> {
     pub table: GroupId,
     /// The chunk.
     pub chunk: ChunkId,
-    /// The range that is now Done.
+    /// The key range whose snapshot this chunk completes.
     pub range: KeyRange,
     /// Rows in key order.
     pub rows: Vec<(Key, R)>,
@@ -197,8 +197,11 @@ impl<R> Merge<R> {
         }
     }
 
-    /// Declares that an XA COMMIT or XA ROLLBACK in LW may not be visible yet (`ChunkReadMode::covers_xa`), so none is
-    /// treated as part of LW. Those processed before a chunk was opened are not processed again.
+    /// Declares that an XA COMMIT or XA ROLLBACK may be invisible to a SELECT even if the low watermark includes it
+    /// (`ChunkReadMode::covers_xa`).
+    ///
+    /// Such transactions are then treated as outside the low watermark. Those processed before a chunk was opened are
+    /// not processed again.
     pub const fn lw_lacks_xa(&mut self) {
         self.lw_covers_xa = false;
     }
@@ -270,7 +273,7 @@ impl<R> Merge<R> {
         })
     }
 
-    /// Whether every key of the table is Done.
+    /// Whether the table's snapshot is complete for every key.
     #[must_use]
     pub fn is_live(&self, table: GroupId) -> bool {
         self.tables.get(table).is_some_and(|t| t.ranges.is_live())
@@ -289,7 +292,7 @@ impl<R> Merge<R> {
         self.tables.iter().filter(move |(_, t)| is_started(t)).map(|(id, _)| id)
     }
 
-    /// Whether changes outside of Done ranges are emitted too.
+    /// Whether changes are also emitted for key ranges whose snapshot is not complete.
     #[must_use]
     pub fn keeps_emitting(&self, table: GroupId) -> bool {
         self.tables.get(table).is_some_and(|t| t.keep_emitting)
@@ -307,7 +310,9 @@ impl<R> Merge<R> {
         !self.index.ahead.is_empty()
     }
 
-    /// Returns a table's position when the stream is at `here`, which is the end position of a load that is cut here.
+    /// Returns a table's position when the stream is at `here`, which is the end position of a load that is sealed
+    /// here.
+    ///
     /// If the table was delivered further before a restart, the result is the union of both positions. Check
     /// [`Merge::may_cut`] first.
     #[must_use]
@@ -318,9 +323,10 @@ impl<R> Merge<R> {
         }
     }
 
-    /// Whether a load of the table may be cut here. It may not be cut inside one transaction while another is partly
-    /// delivered, because a position can describe only one partial transaction. This can occur after a failover that
-    /// swapped the two.
+    /// Whether a load of the table may be sealed at the stream's position.
+    ///
+    /// It may not be sealed inside one transaction while another is partly delivered, because a position can describe
+    /// only one partial transaction. This can occur after a failover that reversed the order of the two transactions.
     #[must_use]
     pub fn may_cut(&self, table: GroupId) -> bool {
         let inside = self.ahead(table).and_then(|a| a.partial.as_ref());
@@ -404,9 +410,10 @@ impl<R> Merge<R> {
         self.take(chunk, rows, covered, Some(hw))
     }
 
-    /// Sets the rows of a chunk that has no HW. The chunk enters at the next transaction boundary, and changes after LW
-    /// that its SELECT saw are emitted again when the stream reaches them. Delivery is at least once, and the last
-    /// change of every key wins.
+    /// Sets the rows of a chunk that has no high watermark.
+    ///
+    /// The chunk is emitted at the next transaction boundary, and changes after LW that its SELECT saw are emitted
+    /// again when the stream reaches them. Delivery is at least once, and the last change of every key wins.
     pub fn read_at_once(&mut self, chunk: ChunkId, rows: Vec<(Key, R)>, covered: Covered) -> bool {
         self.take(chunk, rows, covered, None)
     }
@@ -543,7 +550,8 @@ impl<R> Merge<R> {
         };
         match t.ranges.state(key) {
             RangeState::Done(_) if delivered => Verdict::Drop(DropRule::AlreadyDelivered),
-            // Resending an old row would undo a later delete that the table's position already counts as delivered.
+            // Resending this change could restore a deleted row: a later delete may count as delivered, and would not
+            // be sent again.
             RangeState::Unread if delivered && t.keep_emitting => Verdict::Drop(DropRule::AlreadyDelivered),
             _ if delivered && !self.rules.hold(Broken::DeliveredInDoneOnly) => {
                 Verdict::Drop(DropRule::AlreadyDelivered)
@@ -553,7 +561,8 @@ impl<R> Merge<R> {
             }
             RangeState::Done(None) => Verdict::Emit,
             RangeState::Done(Some(_)) => {
-                // This change may overwrite newer ones that the watermark covers, so those must be emitted again.
+                // This change may overwrite newer values from the chunk. Remove the range's watermark, so that the
+                // newer changes are emitted too.
                 if self.rules.hold(Broken::SpentWatermark) {
                     t.ranges.spend(key);
                 }
@@ -579,7 +588,8 @@ impl<R> Merge<R> {
         }
     }
 
-    /// Whether LW can show that a SELECT saw the current transaction.
+    /// Whether the current transaction's presence in a low watermark proves that the chunk's SELECT saw it. On some
+    /// servers, this does not hold for XA COMMIT and XA ROLLBACK.
     fn lw_applies(&self) -> bool {
         self.lw_covers_xa || !self.decides_xa || !self.rules.hold(Broken::XaNotInLw)
     }
@@ -641,7 +651,7 @@ impl<R> Merge<R> {
         }
     }
 
-    /// Whether a Done range of the table still drops changes that its chunk already contained.
+    /// Whether the table still drops some binlog changes because a finished chunk already contains them.
     #[must_use]
     pub fn has_watermarks(&self, table: GroupId) -> bool {
         self.tables.get(table).is_some_and(|t| t.ranges.watermarks() > 0)
@@ -705,7 +715,8 @@ impl<R> Merge<R> {
         };
         let c = self.chunks.remove(&chunk)?;
         if let Some(t) = self.tables.get_mut(c.table) {
-            // If the sink may hold rows outside the Done ranges, it may need even the changes that the SELECT saw.
+            // Keep no watermark with `keep_emitting`: a sink that holds older rows may need even the changes that the
+            // SELECT saw.
             let watermark = c.watermark(self.rules.hold(Broken::SpentWatermark));
             let watermark =
                 watermark.filter(|_| self.lw_covers_xa && !t.keep_emitting && t.ranges.watermarks() < WATERMARKS);

@@ -37,8 +37,7 @@ pub enum RangeState {
     Unread,
     /// A chunk is being read or waits for its high watermark.
     Reading(ChunkId),
-    /// The rows are in the output. If there is a watermark (after a rewind), they already include the changes that it
-    /// covers.
+    /// The range's rows were emitted. If there is a watermark, the rows already include the changes that it covers.
     Done(Option<Watermark>),
 }
 
@@ -68,16 +67,17 @@ fn shared(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
-/// A linear model for interpolation search over the heads, which are almost evenly spaced for sequential keys.
+/// A linear model for interpolation search over the range bounds. It uses their eight-byte prefixes (*heads*), which
+/// are almost evenly spaced for sequential keys.
 #[derive(Clone, Copy, Debug, Default)]
 struct Spread {
     least: u64,
-    /// The number of heads per 2^64 values.
+    /// The model's slope: the number of range bounds per 2^64 prefix values.
     density: u64,
 }
 
 impl Spread {
-    /// Fits the model. The last head is a sentinel and is ignored.
+    /// Fits the model to the bounds' eight-byte prefixes. The last one is a sentinel and is ignored.
     fn of(heads: &[u64]) -> Self {
         let [least, .., most, _] = *heads else { return Self::default() };
         let steps = u128::try_from(heads.len().saturating_sub(2)).unwrap_or(0);
@@ -85,7 +85,7 @@ impl Spread {
         Self { least, density: density.try_into().unwrap_or(u64::MAX) }
     }
 
-    /// Estimates the index of the first head that is at least `head`.
+    /// Estimates the index of the first range bound whose eight-byte prefix is at least `head`.
     #[inline]
     fn guess(self, head: u64) -> usize {
         let Some(above) = head.checked_sub(self.least).and_then(|above| above.checked_sub(1)) else { return 0 };
@@ -103,8 +103,8 @@ pub struct RangeSet {
     /// cache-friendly array.
     heads: Vec<u64>,
     spread: Spread,
-    /// A prefix of all bounds, such as the tenant in a composite key. It need not be the longest, and leaves eight
-    /// bytes for the head.
+    /// A prefix of all bounds, such as the tenant in a composite key. It may be shorter than possible, so that eight
+    /// bytes remain for `heads`.
     prefix: Box<[u8]>,
 }
 
@@ -191,7 +191,8 @@ impl RangeSet {
         }
     }
 
-    /// Finds the range of `key` among those with an equal head, which start at index `at`.
+    /// Finds the range of `key` among those whose bounds have the same eight-byte prefix `head`. They start at index
+    /// `at`.
     fn index_of_same_head(&self, at: usize, head: u64, key: &[u8]) -> usize {
         if self.ranges.get(at).and_then(|r| r.hi.as_deref()).is_none_or(|hi| key <= hi) {
             return at;
@@ -261,7 +262,7 @@ impl RangeSet {
         }
     }
 
-    /// Recomputes the heads of these ranges.
+    /// Recomputes the cached eight-byte prefixes of these ranges' upper bounds.
     fn set_heads(&mut self, which: RangeInclusive<usize>) {
         let passed = self.prefix.len();
         let ranges = self.heads.iter_mut().zip(&self.ranges).take(which.end().saturating_add(1)).skip(*which.start());
@@ -285,7 +286,7 @@ impl RangeSet {
             r.state = state.clone();
         }
         self.join(|a, b| a == b && !matches!(a, RangeState::Unread));
-        // The assigned pieces are joined too. Adjacent Unread ranges stay separate only after an explicit cut.
+        // Adjacent ranges with the same state are now joined, except `Unread` ones, so explicit splits survive.
     }
 
     /// Sets the state of all ranges that `chunk` is reading.

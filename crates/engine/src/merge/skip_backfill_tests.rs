@@ -87,7 +87,7 @@ fn history(seed: u64, rules: Rules) -> (bool, u64) {
     // With `keep_emitting`, the sink starts with the source's initial rows.
     let mut sink = Sink { rows: if keep_emitting { begin.clone() } else { Rows::new() }, again: 0 };
     let mut seen_by: [Vec<bool>; 2] = Default::default();
-    // Per range: when it is opened, when LW and when the rows become known.
+    // For each range, pick the steps at which its chunk opens, reads its low watermark, and returns its rows.
     let mut open: [Option<ChunkId>; 2] = [None; 2];
     let opens: [u64; 2] = core::array::from_fn(|_| rng.u64(0..LAST));
     let fences: [u64; 2] = core::array::from_fn(|i| rng.u64(opens[i]..=LAST));
@@ -204,7 +204,7 @@ fn held_changes_are_applied_and_invalidate_the_watermark() {
     let (mut m, mut sink) = (merge(), Sink::default());
     let chunk = m.open(T, KeyRange::default()).unwrap().chunk;
     judge(&mut m, &mut sink, 1, &[(1, Some(1)), (2, None)], false);
-    // The SELECT saw 2, which inserts key 2 again; LW has 2 and not 1.
+    // The SELECT saw transaction 2, which reinserts key 2. The low watermark includes transaction 2 but not 1.
     assert!(m.fence(chunk, set([2])));
     assert!(m.read_at_once(chunk, vec![(Key::from([1]), 1), (Key::from([2]), 2)], Covered::ToEnd));
     enter(&mut m, &mut sink);

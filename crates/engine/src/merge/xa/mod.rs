@@ -56,11 +56,11 @@ pub enum Decision {
 pub enum XaCommit {
     /// Process the buffered rows as part of this transaction.
     Judge,
-    /// No action: it was already processed, or it changed no captured table.
+    /// No action: the transaction was already processed, or it changed no captured table.
     Nothing,
-    /// No action: its PREPARE was not seen, but the snapshots of its tables will see its rows.
+    /// No action: the stream did not see the XA PREPARE, but the tables' snapshots will include the transaction's rows.
     Seen,
-    /// Its PREPARE was not seen, and it may have changed rows of this table that would be missed.
+    /// The stream did not see the XA PREPARE, so this table may miss rows that the transaction changed.
     Missing(GroupId),
 }
 
@@ -158,7 +158,7 @@ impl XaTracker {
             waits.remove(&xid);
         }
         let before = matches!(judged, SourceOffset::Position(_)).then(|| match &txn {
-            // For a reread transaction, the processed position is already past its start.
+            // When a transaction is read again, `judged` is already past it, so use the transaction's own start.
             TxnId::At(begin) if judged.contains(&txn) => begin.clone().into(),
             _ => judged.clone(),
         });
@@ -211,8 +211,8 @@ impl XaTracker {
             List::None => false,
             // A table that waits for XA RECOVER has not been read yet, even if its target has rows.
             List::Wanted => true,
-            // A table that waits for this transaction has not been read either. An unlisted transaction that committed
-            // at or before `end` was already visible, so the chunks see it.
+            // A table that waits for this transaction has not been read either. A transaction that XA RECOVER did not
+            // list and that committed at or before `end` was already visible, so the chunks see it.
             List::Read { listed, end, waits } => waits.contains_key(xid) || position <= end && !listed.contains(xid),
         };
         started.into_iter().find(|table| !(seen && self.fences.contains_key(table)))
@@ -379,7 +379,8 @@ mod tests {
     fn no_chunk_before_every_listed_transaction_is_decided_or_seen() {
         let mut book = fenced();
         assert!(book.wants_list() && !book.may_open(T));
-        // b was seen earlier, c is seen later, a was prepared before the start, and d is never logged.
+        // The stream sees the PREPARE of `b` before XA RECOVER and that of `c` after it. `a` was prepared before the
+        // stream began, and `d` never appears in the binlog.
         book.prepared(xid("b"), txn(2), &set(1), true, 0);
         book.listed(list(&["a", "b", "c", "d"]), at(200));
         assert!(!book.may_open(T) && book.wants_list());
