@@ -23,7 +23,7 @@ pub(crate) struct Context {
     pub(crate) doris: Session,
     /// Whether rows that the snapshot skipped may be missing in Doris.
     pub(crate) omits_rows: bool,
-    /// The number of keys that a cascade round has looked up in the source.
+    /// The number of keys looked up in the source while repairing foreign key cascades.
     pub(crate) looked_up: u64,
     /// When the rate limit allows the next read.
     next_read_at: Instant,

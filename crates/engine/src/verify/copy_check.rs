@@ -1,5 +1,5 @@
-//! Compares and repairs tables in the background, one at a time. The topology requests this by listing a table as
-//! unchecked, for example after an online migration.
+//! Compares and repairs tables in the background, one at a time. A table is compared when it is flagged as unchecked,
+//! for example after an online migration.
 
 use crate::delivery::TableMode;
 use crate::dispatch::Dispatcher;

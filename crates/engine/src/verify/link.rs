@@ -23,7 +23,7 @@ use crate::snapshot::pool::Failure;
 use crate::snapshot::watermark::WatermarkReader;
 use crate::source::throttle::ReadThrottle;
 
-/// Settings and clients that are constant during one attempt of a run.
+/// Settings and clients that stay the same until the run ends or retries after an error.
 pub(crate) struct Setup {
     pub(crate) throttle: ReadThrottle,
     pub(crate) config: Config,
@@ -38,8 +38,8 @@ pub(crate) struct Setup {
 }
 
 impl Setup {
-    /// The memory limit for the tap, and also for a ledger, in bytes. Together they equal the budget for changes held
-    /// during snapshots.
+    /// The memory limit in bytes for a verification's buffered binlog changes, and separately for its ledger. Together
+    /// they equal the budget for changes held during snapshots.
     pub(crate) fn room(&self) -> usize {
         usize::try_from(self.config.memory / 8).unwrap_or(usize::MAX)
     }
@@ -61,12 +61,13 @@ pub(crate) struct Stream<'s> {
 pub(crate) struct Loads {
     /// The most recently committed loads.
     pub(crate) committed: VecDeque<(TargetNo, Label)>,
-    /// For each lane (`verify`, or one concurrent cascade round), the index of the target whose next load it is waiting
-    /// for.
+    /// For `verify` and for each concurrent repair of foreign key cascades, the index of the target whose next load it
+    /// is waiting for.
     pub(crate) awaited: [Option<usize>; LANES],
-    /// Whether `verify` is waiting for cascade rounds. If so, the pauses between rounds are skipped.
+    /// Whether `verify` is waiting for foreign key cascades to be repaired. If so, the repairs run without pauses.
     pub(crate) awaits_rounds: bool,
-    /// The number of rows that cascade rounds have written or deleted since the main loop last collected this count.
+    /// The number of rows that repairs of foreign key cascades have written or deleted since the main loop last
+    /// collected this count.
     pub(crate) repaired: u64,
 }
 
@@ -81,12 +82,13 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// This task's memory limit: all of [`Setup::room`] for `verify`, and a quarter of it for a cascade round.
+    /// This task's memory limit: all of [`Setup::room`] for `verify`, and a quarter of it for a repair of foreign key
+    /// cascades.
     pub(crate) fn room(&self) -> usize {
         if self.lane == Lane::Verify { self.setup.room() } else { self.setup.room() / 4 }
     }
 
-    /// Runs `call` in the main loop until it returns `Some`. An error ends the run's attempt, including this task.
+    /// Runs `call` in the main loop until it returns `Some`. An error stops the main loop, and this task with it.
     pub(crate) async fn call<T: Send + 'static>(
         &self,
         mut call: impl FnMut(&mut Stream<'_>, &mut Loads) -> Result<Option<T>, RunError> + Send + Sync + 'static,

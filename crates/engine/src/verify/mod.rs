@@ -130,7 +130,7 @@ impl Verifier {
         self.task.is_some() || self.rounds.is_busy()
     }
 
-    /// Waits until the verification task or a cascade round sends a call to the main loop, or exits. Cancel-safe.
+    /// Waits until the verification task or a cascade repair task sends a call to the main loop, or exits. Cancel-safe.
     pub(crate) async fn next(&mut self) {
         let called = async {
             let Some(task) = &mut self.task else { return core::future::pending().await };
@@ -186,7 +186,7 @@ impl Verifier {
         }
     }
 
-    /// The indexes of the targets whose next load `verify` or a cascade round is waiting for.
+    /// The indexes of the targets whose next load `verify` or a cascade repair task is waiting for.
     pub(crate) const fn awaited(&self) -> [Option<usize>; LANES] {
         self.loads.awaited
     }

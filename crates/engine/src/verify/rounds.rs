@@ -29,19 +29,20 @@ use crate::verify::state::{Progress, Shared, Slot, Sweep};
 use crate::verify::upsert::Left;
 use crate::verify::{Verifier, subject, upsert};
 
-/// The pause after a round, as a multiple of its duration. This keeps rounds a small part of the server load.
+/// The pause after a round of cascade repairs, as a multiple of its duration. This keeps rounds a small part of the
+/// server load.
 const REST_FACTOR: u32 = 10;
-/// The maximum time per row that counts towards the pause after a round. Any further time is attributed to an outage, a
-/// paused pipeline or a slow load.
+/// The pause after a repair round grows with the round's duration, counting at most this much per row. Any further time
+/// is attributed to an outage, a paused pipeline or a slow load.
 const MAX_TIME_PER_ROW: Duration = Duration::from_micros(200);
 
 const LEAST_REST: Duration = Duration::from_secs(1);
 const MOST_REST: Duration = Duration::from_secs(10);
-/// From this many rows, a round's full duration counts towards the pause after it, because a throttled or busy source
-/// exceeds `MAX_TIME_PER_ROW`.
+/// For a repair round with at least this many rows, `MAX_TIME_PER_ROW` does not apply, so that a throttled or busy
+/// source gets a longer pause.
 const MANY_ROWS: u64 = 100_000;
-/// A table's upsert targets are quarantined after the source or Doris has rejected the queries of its rounds for this
-/// long.
+/// A table's upsert targets are quarantined after the source or Doris has rejected the queries of its cascade repairs
+/// for this long.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
 /// The shorter timeout for a run that is only waiting for rounds before it exits.
 const SHUTDOWN_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -49,7 +50,8 @@ const SHUTDOWN_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// altered.
 const WARN_AFTER: u32 = 5;
 
-/// A round starts only after the others have run for this long, so that the source normally serves one at a time.
+/// A repair round starts only after the running ones have run for this long, so that the source normally serves one at
+/// a time.
 const HEAD_START: Duration = Duration::from_secs(1);
 /// If no further round can start, a round that has waited this long for a load is aborted to make room.
 const STUCK: Duration = Duration::from_secs(5);
@@ -82,7 +84,7 @@ impl Drop for Round {
     }
 }
 
-/// When a table may have its next round.
+/// The earliest times for a table's next round of cascade repairs.
 #[derive(Clone, Default)]
 struct Pace {
     lookup: Option<Instant>,
@@ -96,7 +98,7 @@ struct Pace {
 
 #[derive(Default)]
 pub(super) struct Rounds {
-    /// The running round of each lane.
+    /// The repair round that runs in each concurrency slot, if any.
     running: [Option<Round>; LANES],
     paces: BTreeMap<QualifiedName, Pace>,
 }
@@ -126,7 +128,8 @@ impl Rounds {
         select_all(self.running.iter_mut().map(|round| Box::pin(Round::next(round)))).await;
     }
 
-    /// Returns a free lane for a new round, aborting a stuck round if necessary. `None` if no round may start yet.
+    /// Returns a free concurrency slot for a new repair round, aborting a stuck round if necessary. `None` if no round
+    /// may start yet.
     fn free_lane(&mut self, dispatcher: &mut Dispatcher, now: Instant) -> Option<Lane> {
         if self.running.iter().flatten().any(|round| now.duration_since(round.began) < HEAD_START) {
             return None;
@@ -265,7 +268,7 @@ fn may_add_rows(subject: &subject::Subject, work: &Work) -> bool {
 }
 
 impl Verifier {
-    /// Why the last cascade rounds of a table have failed.
+    /// Why the latest attempts to repair a table's foreign key cascades have failed.
     pub(crate) fn failing_rounds(&self, table: &QualifiedName) -> Option<&Retrying> {
         self.rounds.paces.get(table)?.retrying.as_ref()
     }

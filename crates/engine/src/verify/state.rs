@@ -266,12 +266,12 @@ pub(crate) struct Shared {
     pub(crate) dir: PathBuf,
     state: Mutex<State>,
     /// The earliest time for the next optional save; locked while the file is written. `None` disables saving, for
-    /// example once the run's next attempt owns the file.
+    /// example once the run has retried and a new verifier owns the file.
     saving: Mutex<Option<Instant>>,
 }
 
 impl Shared {
-    /// Creates a state that is never saved, with one pass in [`Slot::Check`]. Cascade rounds use it.
+    /// Creates a state that is never saved, with one pass in [`Slot::Check`]. Repairs of foreign key cascades use it.
     pub(crate) fn unsaved(dir: &Path, sweep: Sweep) -> Self {
         Self {
             dir: dir.to_owned(),

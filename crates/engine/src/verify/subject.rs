@@ -93,7 +93,7 @@ pub(crate) struct Subject {
     pub(crate) name: String,
     pub(crate) index: usize,
     pub(crate) no: TargetNo,
-    /// See [`OpenLoad::lane`] and [`OpenLoad::rows_name`].
+    /// Identifies the Doris table and the shard; see [`OpenLoad::lane`] and [`OpenLoad::rows_name`].
     pub(crate) lane: TargetNo,
     pub(crate) rows_name: String,
     pub(crate) group: GroupId,

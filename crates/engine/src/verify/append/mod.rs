@@ -112,7 +112,8 @@ impl AppendSweep<'_> {
                 shown.insert(first.fill);
             }
         }
-        // If no row of an earlier snapshot or its changes remains, the target was truncated before the next snapshot.
+        // Ignore an earlier snapshot and its changes if Doris has none of their rows: the target was truncated before
+        // the next snapshot.
         loads.retain(|load| shown.contains(&load.fill));
         Ok(loads)
     }

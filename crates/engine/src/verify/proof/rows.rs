@@ -1,4 +1,5 @@
-//! The ledger for the second and third steps. It holds the hash or the values of each row.
+//! The ledger for comparing individual rows, after checksums have differed. It holds the hash or the values of each
+//! row.
 //!
 //! Every change since before the first read is applied on top of the rows that were read. The read may already include
 //! some of these changes, but the last change to a key determines its value either way. The source's key order is
@@ -92,7 +93,8 @@ impl<V: Value> History<V> {
         if shown.is_some_and(|shown| window.clone().any(|load| self.at(load) == shown)) {
             return Some(Tally { equal: u64::from(!stored.is_empty()), ..none });
         }
-        // Once the stream has written or deleted a row, the row must match: it cannot count as kept or omitted.
+        // Once the stream has written or deleted a row, the row must match: no setting can explain an extra or missing
+        // row any more.
         if self.changes.first().is_some_and(|(load, _)| load <= window.start()) {
             return None;
         }

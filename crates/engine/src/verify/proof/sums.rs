@@ -1,4 +1,5 @@
-//! The ledger for the first step. It holds a checksum of three numbers for each cell (key range).
+//! The ledger for comparing checksums, the first step of a verification. It holds a checksum of three numbers for each
+//! cell (key range).
 
 use std::collections::BTreeMap;
 

@@ -133,7 +133,9 @@ impl<'c> Live<'c> {
     }
 
     /// Inserts the source rows `read` into the stream, and deletes those `keys` that have no source row. The rows must
-    /// have been read after the last `Mark`. Returns `false` if nothing was written because they may be stale.
+    /// have been read after the last transaction boundary that `follow` returned.
+    ///
+    /// Returns `false` if nothing was written because they may be stale.
     async fn enter(
         &mut self,
         (keys, old): (&[SinkKey], &[StoredRow<RowText>]),

@@ -52,8 +52,8 @@ impl Rewrite {
             && self.lane != Lane::Verify
             && self.subject.mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty())
         {
-            // The concurrent change does not overwrite a stale row with other values in the target's extra key columns,
-            // so the round must be retried.
+            // A binlog change raced with the repair. It does not overwrite a stale row that has other values in the
+            // target's extra key columns, so the repair must be retried.
             return Ok(Some(false));
         }
         let Rows { table, layout, defaults, shaped, .. } = &mut self.rows;

@@ -61,7 +61,7 @@ impl ShapedRows {
         &self.compared
     }
 
-    /// Excludes volatile columns, whose values cannot be recomputed.
+    /// Excludes from the comparison the columns that depend on the time of the change, since they cannot be recomputed.
     pub(super) fn restrict(&self, mut layout: Layout) -> Layout {
         for (column, origin) in self.shape.schema.columns.iter().zip(&self.shape.origins) {
             if origin.is_volatile() {

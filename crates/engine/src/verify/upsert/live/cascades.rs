@@ -25,7 +25,8 @@ const MAX_VALUES: usize = 500;
 const MAX_TUPLES: usize = 50;
 /// The number of keys in the first source query. It is small because the row size is not known yet.
 const FIRST_KEYS: usize = 8;
-/// How many times a difference must be found again after waiting for cascade rounds, before `verify` reports it.
+/// How many times a difference must be found again after waiting for repairs of foreign key cascades, before `verify`
+/// reports it.
 const CONFIRMATIONS: usize = 3;
 
 impl Live<'_> {
