@@ -5,7 +5,8 @@ use millstream_binlog::{Column, ColumnType};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lookup {
     Exact,
-    /// Printable ASCII texts are equal only if they differ at most in case. Any other text may equal any value.
+    /// Search without regard to case. This is exact only for printable ASCII: under the source's collation, any other
+    /// text may equal any value.
     IgnoringCase,
     /// The whole table must be compared.
     Impossible,

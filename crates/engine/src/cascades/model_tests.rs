@@ -14,21 +14,21 @@ use crate::schema::ident::QualifiedName;
 enum Mutant {
     /// Doris is queried before the earlier changes are visible.
     NoWaitBeforeLookup,
-    /// Only Doris is asked for the rows with suspect values.
+    /// Rows that reference a changed parent are looked up only in Doris, not in the source.
     NoSourceLookup,
-    /// A delete by a repair is not treated as a parent delete.
+    /// When a repair deletes a parent row, that row's children are not checked.
     RepairsAreNoDeletes,
-    /// An insert into a table that is both a child and a parent adds no suspect values.
+    /// An insert into a table that is both a child and a parent does not schedule a check of the row's children.
     InsertsAreNotSuspect,
-    /// Suspect values are not propagated to a table that references the columns of a foreign key.
+    /// The values to check are not propagated to a table that references the columns of a foreign key.
     NoPropagation,
     /// Cascades are traced through an intermediate table even if its rows are not in Doris.
     NoTraceCheck,
     /// A round ends before the stream has reached the high watermark of the round's reads.
     NoWaitForHighWatermark,
-    /// Suspects are removed before their repairs are visible.
+    /// The values to check are forgotten before their repairs are visible.
     NoWaitAfterRepairs,
-    /// Suspect values are not stored, so a crash loses them.
+    /// The values to check are not stored, so a crash loses them.
     NotStored,
 }
 
@@ -96,7 +96,7 @@ enum Step {
     AskSource,
     AskDoris,
     Read,
-    /// The row that was read, and the high watermark.
+    /// Write the repair. Holds the key, the row read from the source, and that read's high watermark.
     Enter(Key, Option<Row>, usize),
     Finish,
 }

@@ -20,7 +20,7 @@ pub(super) fn may_cascade(rows: &RowsEvent<'_>) -> bool {
     rows.kind != RowsKind::Write && rows.flags & (NO_FOREIGN_KEY_CHECKS | CASCADES_ARE_LOGGED) == 0
 }
 
-/// The text form of a suspect value; `None` for types that are not looked up by value.
+/// Formats a referenced column's value for looking up child rows; `None` for types that are not looked up by value.
 pub(crate) fn value_text(column: &Column, value: ColumnValue<'_>) -> Option<String> {
     use ColumnValue as V;
     match value {
@@ -68,7 +68,7 @@ pub(super) struct ParentEvent<'e> {
 }
 
 impl ParentEvent<'_> {
-    /// Marks each key that the event inserts as suspect, so that a cascade round checks that key in the same table.
+    /// Schedules each key that the event inserts to be checked against the source, in the event's own table.
     pub(super) fn note_new_keys(&self, suspects: &mut Suspects, now: u64) -> Result<(), Error> {
         let Some((schema, row_end)) = self.schema else { return Ok(()) };
         let key = || schema.key.iter().filter_map(|at| schema.columns.get(*at));

@@ -11,16 +11,16 @@ use crate::schema::ident::QualifiedName;
 /// The values of a foreign key's columns, as text ([`value_text`](super::value_text)).
 pub(crate) type Value = Vec<String>;
 
-/// With more suspect values than this, the whole table is compared instead.
+/// If a table has more foreign key values to check than this, the whole table is compared instead.
 const MAX_VALUES: usize = 10_000;
-/// The limit on the total size of all tables' suspects, which are saved in the state.
+/// The limit on the total size of the foreign key values that wait to be checked. They are saved in the state.
 const MAX_BYTES: usize = 1 << 20;
 /// InnoDB rejects a statement that cascades through more levels than this.
 const LEVELS: usize = 16;
 
 /// For each level of a cascade, the time (Unix milliseconds) of the oldest parent change that may have reached it.
 ///
-/// A suspect that follows from another one is a level deeper, and is dropped after the last level. Rounds therefore
+/// A check that is caused by another check is a level deeper, and is dropped after the last level. Repairs therefore
 /// end even if rows are inserted into a self-referencing table all the time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Origins([Option<u64>; LEVELS]);
@@ -30,8 +30,8 @@ impl Origins {
         Self(core::array::from_fn(|level| (level == 0).then_some(now)))
     }
 
-    /// Keeps only the oldest time and moves it to the last cascade level, so that the suspect value propagates no
-    /// further.
+    /// Keeps only the oldest time and moves it to the last cascade level, so that the check does not propagate to
+    /// further child tables.
     pub(super) fn last(self) -> Self {
         Self(core::array::from_fn(|level| self.oldest().filter(|_| level == LEVELS - 1)))
     }
@@ -58,7 +58,7 @@ pub(crate) struct Work {
     origins: Origins,
     /// The whole table must be compared. `values` is then empty.
     pub(crate) whole: bool,
-    /// Column names, each with its suspect values.
+    /// The names of each foreign key's columns, with the values whose rows a cascade may have changed.
     pub(crate) values: Vec<(Vec<String>, BTreeSet<Value>)>,
     bytes: usize,
     /// The columns that cascades update, each with whether they set it to NULL. Filled in when the round starts.
@@ -99,14 +99,14 @@ impl Work {
     }
 }
 
-/// The stored form of the suspect values. A table may appear twice: for its running round, and for the next one.
+/// The stored form of the pending checks. A table may appear twice: for its running repair round, and for the next one.
 pub(crate) type Stored = Vec<((String, String), Work)>;
 
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
-    /// The suspects for each table's next round.
+    /// What each table's next repair round must check.
     pending: BTreeMap<QualifiedName, Work>,
-    /// The suspects of running rounds. They are removed when the repairs are visible.
+    /// What the running repair rounds are checking. An entry is removed when its repairs are visible in Doris.
     running: BTreeMap<QualifiedName, Work>,
     /// Tables whose descendants were already scheduled for a full comparison since the last parent change.
     untraced: BTreeSet<QualifiedName>,
@@ -137,7 +137,7 @@ impl Suspects {
         self.pending.keys().chain(self.running.keys()).collect()
     }
 
-    /// The tables that wait for a round and have none running, oldest first.
+    /// The tables that wait for a repair round and have none running, oldest first.
     pub(super) fn waiting(&self) -> Vec<(&QualifiedName, &Work)> {
         let mut waiting: Vec<_> = self.pending.iter().filter(|(table, _)| !self.running.contains_key(table)).collect();
         waiting.sort_by_key(|(_, work)| work.origins.oldest());
@@ -227,7 +227,8 @@ impl Suspects {
         }
     }
 
-    /// Replaces the table's suspect values by a full comparison, because its column names or types may change.
+    /// Replaces the table's pending lookups by foreign key value by a full comparison, because its column names or
+    /// types may change.
     pub(super) fn forget_values(&mut self, table: &QualifiedName) {
         for work in self.pending.get_mut(table).into_iter().chain(self.running.get_mut(table)) {
             work.make_whole();
@@ -243,12 +244,12 @@ impl Suspects {
         }
     }
 
-    /// Drops the suspects of a table that has no target to repair.
+    /// Drops the pending checks of a table that has no target to repair.
     pub(super) fn discard(&mut self, table: &QualifiedName) {
         self.is_unsaved |= self.pending.remove(table).is_some();
     }
 
-    /// Starts a round. Must be called between transactions.
+    /// Starts a repair round for a table. Must be called between transactions.
     pub(super) fn begin(&mut self, table: &QualifiedName) -> Option<Work> {
         let work = self.pending.remove(table)?;
         self.running.insert(table.clone(), work.clone());
@@ -268,7 +269,7 @@ impl Suspects {
     /// Ends a round whose repairs are visible in Doris.
     ///
     /// A cascade that changes referenced columns continues into the next table, and leaves no deleted row to trace. The
-    /// round's values therefore become suspects there. This must happen after the round: until then, rows may be
+    /// round's values must therefore be checked there too. This must happen after the round: until then, rows may be
     /// inserted below a parent row that Doris has never seen.
     pub(super) fn finish(&mut self, graph: &Graph, table: &QualifiedName) {
         let Some(work) = self.running.remove(table) else { return };

@@ -1,4 +1,4 @@
-//! Tracks the foreign keys and the suspects as the stream advances.
+//! Tracks the source's foreign keys, and the rows that cascades may have changed, as the stream advances.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,12 +46,12 @@ pub(crate) struct Cascades {
     /// Tables whose definitions must be read before the stream continues.
     unread: BTreeSet<QualifiedName>,
     graph: Graph,
-    /// By table id: the bytes of the map, and the parent that it names, if any.
+    /// The cached `TABLE_MAP` events by table ID: the raw definition, and the table if it is a foreign key's parent.
     maps: FxHashMap<u64, (Box<[u8]>, Option<Parent>)>,
     suspects: Suspects,
     moves: Moves,
     unions: Unions,
-    /// Tables in which a cascade round checks every inserted key.
+    /// Tables in which every inserted key is later checked against the source.
     watched: BTreeSet<QualifiedName>,
     /// The number of row events, of any table, that can have caused cascades that are not in the binlog.
     unlogged: u64,
@@ -99,8 +99,8 @@ impl Cascades {
         self.suspects.note_whole(self.graph.descendants(&scope.name(database, table)), Origins::at(self.now));
     }
 
-    /// Makes cascade rounds check every key inserted into the table. `is_read` means that a snapshot is in progress, so
-    /// the whole table is compared.
+    /// Schedules a check against the source for every key inserted into the table. `is_read` means that a snapshot is
+    /// in progress, so the whole table is compared.
     pub(crate) fn watch_keys(&mut self, (database, table): (&str, &str), is_read: bool) {
         let Some(name) = self.scope.as_ref().map(|scope| scope.name(database, table)) else { return };
         self.suspects.note_whole(is_read.then_some(&name), Origins::at(self.now));
@@ -207,7 +207,8 @@ impl Cascades {
         let affected: Vec<_> = self.graph.keys_to(table).iter().map(|key| &key.child).chain([table]).cloned().collect();
         let was_ahead = |reading: &Reading| *reading.end >= *here && reading.unlogged != self.unlogged;
         if affected.iter().filter_map(|name| self.readings.get(name)).any(was_ahead) {
-            // Rows were interpreted with definitions that may not have been valid yet, so cascades may have been missed.
+            // The definitions were read from the source after this statement ran, but were used for earlier rows.
+            // Cascades may therefore have been missed.
             let own = (drops_key || !self.graph.keys_of(table).is_empty()).then_some(table);
             self.suspects.note_whole(self.graph.descendants(table).into_iter().chain(own), Origins::at(self.now));
         }
@@ -240,7 +241,7 @@ impl Cascades {
                 Parent { name, schema }
             });
         if self.maps.len() >= TABLE_MAPS {
-            // The open statement may still need the maps of parents.
+            // Keep the table maps of parent tables: row events of the current statement may still need them.
             self.maps.retain(|_, (_, parent)| parent.is_some());
         }
         self.maps.insert(map.table_id, (map.definition().into(), parent));
@@ -313,7 +314,7 @@ impl Cascades {
         self.graph.children().next().is_some()
     }
 
-    /// The tables with a pending or running cascade round.
+    /// The tables with a pending or running repair of cascaded changes.
     pub(crate) fn suspect_tables(&self) -> BTreeSet<&QualifiedName> {
         self.suspects.tables()
     }
@@ -327,7 +328,7 @@ impl Cascades {
         table.map_or_else(|| self.suspects.oldest(), |table| self.suspects.origins(&self.graph, table).oldest())
     }
 
-    /// The tables that wait for a round, oldest first, each with whether it must be compared as a whole.
+    /// The tables that wait for a repair round, oldest first, each with whether it must be compared as a whole.
     pub(crate) fn waiting(&self) -> Vec<(QualifiedName, bool)> {
         self.suspects.waiting().into_iter().map(|(table, work)| (table.clone(), work.whole)).collect()
     }
@@ -341,8 +342,8 @@ impl Cascades {
         });
     }
 
-    /// Discards the suspect values of columns for which `is_withheld` is true in the child or its parent, so that they
-    /// are not stored. The whole table is compared instead.
+    /// Discards the pending lookup values of columns for which `is_withheld` is true in the child or its parent, so
+    /// that they are not stored. The whole table is compared instead.
     pub(crate) fn withhold(&mut self, is_withheld: impl Fn(&QualifiedName, &str) -> bool) {
         let graph = &self.graph;
         self.suspects.withhold(|table, column| {
@@ -382,7 +383,7 @@ impl Cascades {
         }
     }
 
-    /// The suspects, if they have changed since the last call.
+    /// Returns the pending cascade checks for saving, if they have changed since the last call.
     pub(crate) fn take_unsaved(&mut self) -> Option<Stored> {
         core::mem::take(&mut self.suspects.is_unsaved).then(|| self.suspects.stored())
     }
