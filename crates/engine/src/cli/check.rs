@@ -1,4 +1,4 @@
-//! Implements `millstream check`: prints what a run will do, or what prevents it, and ends with a verdict.
+//! Implements `millstream check`: prints what a run will do, or what prevents it, and whether the check passed.
 
 use std::io::{self, Write as _};
 
@@ -47,7 +47,7 @@ pub(super) fn check(args: &CheckArgs, Options { ddl, json, on_existing }: Option
             print(&[report(&checked.to_string()), script(&checked.ddl), report(&verdict)].concat())
         }
         Err(refused) => {
-            // A user who may not create tables needs the statements most.
+            // Print the DDL even though the check failed: a user who lacks the privilege to create tables needs it.
             print(&script(&refused.ddl))?;
             let problems = above(refused.problems().len(), "problem");
             Err(Failure::refused(format!("{refused}\n{VERDICT}the pipeline cannot run until you fix {problems}.")))

@@ -51,7 +51,7 @@ impl FromStr for Setting {
 const TRIES: u32 = 50;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Who holds the state.
+/// How a command reaches the pipeline's state, which depends on whether a local process has locked it.
 pub(super) enum Holder<R> {
     /// A running process, with its reply.
     Engine(R),
@@ -72,7 +72,7 @@ pub(super) fn engine_dir(pipeline: &Locator) -> PathBuf {
     seats.into_iter().rev().filter(|_| are_several).max_by_key(works).unwrap_or_else(|| pipeline.state_dir.clone())
 }
 
-/// Returns a copy of a state in an object store, and its ownership.
+/// Downloads the state from the object store. Also returns which process holds its lease, if any.
 pub(super) fn copy(head: &Head) -> Result<(Store<MemoryBackend>, Ownership), String> {
     let seen = head.read(None).map_err(|e| e.to_string())?;
     let seen = seen.ok_or_else(|| format!("there is no state in {}: this pipeline has not run yet", head.place))?;
@@ -85,7 +85,7 @@ pub(super) fn copy(head: &Head) -> Result<(Store<MemoryBackend>, Ownership), Str
     Ok((head.copy(Some(&seen)).map_err(|e| e.to_string())?, ownership))
 }
 
-/// Fails with the owner's name, if there is one.
+/// Fails if a process on another host holds the lease on the state. The error names that process.
 fn nobody_owns<R>(holder: &Holder<R>) -> Result<(), String> {
     let Holder::Remote(head) = holder else { return Ok(()) };
     copy(head)?.1.owner.map_or(Ok(()), |owner| {
@@ -162,7 +162,7 @@ fn table_states(pipeline: &Locator) -> Result<Status, String> {
     }
 }
 
-/// Like [`status`], but also has the servers, the lag, and why the last run ended.
+/// Like [`status`], but also reports the availability of the servers, the lag, and why the last run ended.
 pub(super) fn overview(pipeline: &Locator) -> Result<Overview, String> {
     match hold(pipeline, &Command::Overview)? {
         Holder::Engine(Answer::Overview(overview)) => Ok(*overview),

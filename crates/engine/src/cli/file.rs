@@ -13,7 +13,7 @@ pub(super) const DEFAULT: &str = "millstream.toml";
 /// The file that was loaded last, as a shell word.
 static LOADED: Mutex<Option<String>> = Mutex::new(None);
 
-/// What to print instead of the placeholder in `-c FILE`.
+/// The configuration file's path, which replaces the placeholder `-c FILE` in suggested commands.
 pub(super) fn name() -> Option<String> {
     LOADED.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }

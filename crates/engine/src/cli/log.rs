@@ -14,7 +14,7 @@ use crate::cli::{Failure, LogFormat, file};
 use crate::text::advice::with_file;
 use crate::text::one_line;
 
-/// The form of this process' log.
+/// The log format that this process uses.
 static FORMAT: OnceLock<LogFormat> = OnceLock::new();
 
 /// Logs warnings and millstream's own messages. `RUST_LOG` overrides the levels.
@@ -34,7 +34,7 @@ pub(super) fn to_stderr(format: LogFormat) {
         }
         LogFormat::Json => builder.with_writer(|| JsonLines).json().try_init(),
     };
-    // A second subscriber in one process (a test) is no reason to fail.
+    // Tests may set up logging more than once in a process, so this is not an error.
     if installed.is_err() {
         tracing::debug!("a log subscriber is already installed");
     }
@@ -52,7 +52,7 @@ struct JsonLines;
 
 impl io::Write for JsonLines {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        // The name has no control characters, so these are all the escapes that JSON needs.
+        // Escape the path for JSON. It has no control characters, so only backslashes and quotes need escaping.
         let file = file::name().map(|name| name.replace('\\', r"\\").replace('"', "\\\""));
         io::stderr().write_all(with_file(&String::from_utf8_lossy(line), file.as_deref()).as_bytes())?;
         Ok(line.len())

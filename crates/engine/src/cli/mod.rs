@@ -455,7 +455,7 @@ fn binlog(args: &BinlogArgs) -> Result<(), Failure> {
     }
     match result {
         Err(e) if !e.is_broken_pipe() => {
-            // What was printed before the fault stays readable.
+            // Flush the events that were printed before the error.
             ignore_closed(out.flush()).map_err(|e| Failure::new(FAILED, &e))?;
             Err(told(&e))
         }

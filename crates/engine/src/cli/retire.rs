@@ -23,7 +23,7 @@ pub(super) struct RetireArgs {
     pipeline: String,
 }
 
-/// The name and ID of each pipeline that has a live claim.
+/// Returns the name and ID of each pipeline that owns a Doris table or has a pending claim on one.
 async fn owners(client: &DorisClient) -> Result<BTreeSet<(String, u64)>, RunError> {
     let mut owners = BTreeSet::new();
     for database in client.databases().await.map_err(unanswered)? {

@@ -92,7 +92,7 @@ pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRo
     ignore_closed(written).map_err(|e| Failure::new(FAILED, &e))?;
     verified?;
     let quarantined: Vec<&str> = report.quarantined.iter().map(|q| q.target.as_str()).collect();
-    // A run that was stopped by a signal has not promised to be complete.
+    // Skipped tables cause a failure only with `--until`. A run that a signal stops is not expected to be complete.
     let is_counted = |table: &&str| args.until.is_some() && report.quarantined.iter().all(|q| q.source != *table);
     let refused: Vec<&str> =
         ended.not_followed.iter().map(|skipped| skipped.table.as_str()).filter(is_counted).collect();
@@ -143,7 +143,7 @@ async fn force_exit(mut signals: Signals, timeout: Duration) {
     };
     let failure =
         failure(&StopReason::StoppedInside.stopped(format!("{why}; the next start resumes from the last checkpoint")));
-    // Standard error may be what is stuck.
+    // Print with a timeout, because a blocked standard error may be why the shutdown hangs.
     tokio::time::timeout(Duration::from_secs(1), tokio::task::spawn_blocking(move || failure.print())).await.ok();
     std::process::exit(FAILED.into());
 }

@@ -7,11 +7,11 @@ use tokio::runtime::{Builder, Runtime};
 use super::{Failure, REFUSED};
 use crate::config::MAX_THREADS;
 
-/// The most worker threads, and the default of `threads` on a large machine.
+/// The maximum number of Tokio worker threads. It is also the default of the `threads` setting on a large machine.
 ///
 /// Tasks move between workers, and the allocator reuses a freed buffer only for the thread that allocated it. Each
-/// worker can therefore keep as much memory as the readers ever took while they ran on it. Threads beyond these only
-/// encode rows, into buffers that they do not allocate.
+/// worker can therefore retain the peak memory that reader tasks allocated on it. Any further threads only encode rows,
+/// into buffers that they do not allocate.
 const MAX_WORKERS: usize = 4;
 const VARIABLE: &str = "TOKIO_WORKER_THREADS";
 

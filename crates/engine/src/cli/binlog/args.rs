@@ -119,7 +119,7 @@ impl BinlogArgs {
         })
     }
 
-    /// The server, if that is the source.
+    /// Returns the server to read from, or `None` if no source argument is a URL.
     fn live(&self) -> Result<Option<Live>, Error> {
         let usage = |text: &str| Err(Error::Usage(text.to_owned()));
         let Some(url) = self.sources.iter().find_map(|s| s.to_str().filter(|s| SourceUrl::is_one(s))) else {

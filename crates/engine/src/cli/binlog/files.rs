@@ -92,7 +92,8 @@ fn numbered(input: &Input) -> Option<(String, u64)> {
     Some((stem.to_owned(), number.parse().ok()?))
 }
 
-/// The offset, if it applies to this input: it names this file, or it names none and `is_default` is set.
+/// Returns the byte position in `offset` if it applies to `input`. An offset without a file name applies only if
+/// `is_default` is set.
 fn applies(offset: Option<&Offset>, input: &Input, is_default: bool) -> Option<u64> {
     let offset = offset?;
     let meant = match (&offset.file, input) {

@@ -89,7 +89,7 @@ impl Object {
     }
 }
 
-/// What every line begins with.
+/// Starts a JSON object with the fields that all lines share, such as the event type and position.
 fn head(event: &Event<'_>, place: Place<'_>, gtid: Option<&str>) -> Object {
     let mut line = Object::new();
     line.text("event", event.header.event_type.name().as_bytes());
@@ -107,7 +107,7 @@ fn head(event: &Event<'_>, place: Place<'_>, gtid: Option<&str>) -> Object {
     line
 }
 
-/// An event without rows, as a line.
+/// Appends the JSON line for an event that is not a row event.
 pub(crate) fn event(event: &Event<'_>, place: Place<'_>, gtid: Option<&str>, out: &mut Vec<u8>) {
     let mut line = head(event, place, gtid);
     let o = &mut line;
@@ -246,7 +246,7 @@ impl RowLines {
         out.push(b'}');
     }
 
-    /// A value that its type does not allow becomes `{"invalid":reason,"bytes":hex}`.
+    /// Appends a column value as JSON. A value that is invalid for its type becomes `{"invalid":reason,"bytes":hex}`.
     fn value(
         &mut self,
         column: &millstream_binlog::Column,

@@ -72,7 +72,7 @@ pub struct Options {
 /// The location of an event.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Place<'a> {
-    /// The file as the user named it, or as the server does.
+    /// The file's path from the command line, or its name on the server.
     file: &'a str,
     offset: u64,
     end: u64,

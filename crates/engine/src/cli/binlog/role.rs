@@ -9,20 +9,20 @@ use crate::schema::ddl::{self, Classified, SkipRule, Verdict};
 /// The role of an event in its transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// Belongs to the log, not to a transaction.
+    /// An event about the binlog itself, such as ROTATE. It is not part of any transaction.
     Log,
     /// The binlog is missing events, which is always worth showing.
     Incident,
-    /// GTID: ends whatever was open and begins a transaction.
+    /// A GTID event. It ends any open transaction and begins a new one.
     Gtid,
     /// BEGIN, XA START.
     Begin,
     /// The compressed events of the transaction.
     Payload,
-    /// Prepares the rows or the statement that follow.
+    /// An event that provides context for the following rows or statement, such as `TABLE_MAP`.
     Context,
     Rows,
-    /// A statement; whether it concerns a chosen table.
+    /// An SQL statement. The flag says whether it passes the table filter.
     Statement(bool),
     /// XA END, SAVEPOINT.
     Control,
@@ -38,7 +38,7 @@ pub(crate) fn gtid_of(event: &Event<'_>) -> Option<AnyGtid> {
     }
 }
 
-/// When the transaction was committed, as far as its first event says; else when it began.
+/// Returns the transaction's commit time if its first event records one, and otherwise the event header's timestamp.
 pub(crate) fn transaction_time(event: &Event<'_>) -> When {
     match &event.body {
         EventBody::Gtid(gtid) if gtid.immediate_commit_micros > 0 => When(gtid.immediate_commit_micros),
@@ -78,7 +78,7 @@ pub(crate) fn role(event: &Event<'_>, tables: Option<&TableFilter>, open: Option
     }
 }
 
-/// Whether a statement concerns a chosen table, or may.
+/// Whether a statement may affect a table that the filter selects.
 fn concerns(statement: &Classified, database: &[u8], tables: &TableFilter) -> bool {
     match ddl::concerns(statement, &String::from_utf8_lossy(database), tables) {
         Verdict::Stop(_) => true,

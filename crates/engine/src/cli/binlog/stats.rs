@@ -34,7 +34,7 @@ pub struct Summary {
     pub types: BTreeMap<EventType, Amount>,
     /// Shown row changes per table, in the order in which the tables appeared.
     pub tables: Vec<TableCount>,
-    /// Shown events and values that were not decoded, per rule.
+    /// The number of shown events and values that were not decoded, keyed by the reason for skipping them.
     pub skipped: BTreeMap<&'static str, u64>,
     /// Warnings, such as a gap in the sequence of binlog files.
     pub notes: Vec<String>,

@@ -243,7 +243,8 @@ impl RowLines {
         }
     }
 
-    /// A column that only one image carries (`binlog_row_image=MINIMAL`) shows only that side, `?` for an unknown old value.
+    /// Appends an update. With `binlog_row_image=MINIMAL`, a column may be in only one row image. Only that value is
+    /// then shown, with `?` for an unknown old value.
     fn update(&mut self, before: Row<'_, '_>, after: Row<'_, '_>, invalid: &mut u64, out: &mut Vec<u8>) {
         out.extend_from_slice(b"\t~ ");
         let mut between: &[u8] = b"";
@@ -276,7 +277,7 @@ impl RowLines {
         }
     }
 
-    /// As an SQL literal, but on one line; a value that its type does not allow as `invalid(reason, 0x…)`.
+    /// Appends a value as a one-line SQL literal, or as `invalid(reason, 0x…)` if it is invalid for its type.
     fn value(&mut self, column: &Column, value: ColumnValue<'_>, invalid: &mut u64, out: &mut Vec<u8>) {
         self.scratch.clear();
         match value::write(column, value, &mut self.scratch) {

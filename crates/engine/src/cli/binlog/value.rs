@@ -3,7 +3,7 @@
 use millstream_binlog::value::{write_double, write_float, write_inet4, write_inet6, write_uuid};
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, Decimal};
 
-/// Greatest size of a value that was compressed in the log.
+/// The maximum size of a compressed column value after decompression.
 const MAX_INFLATED: usize = 1 << 30;
 
 /// What [`write`] has written.
@@ -11,15 +11,15 @@ const MAX_INFLATED: usize = 1 << 30;
 pub(crate) enum Form {
     /// Nothing: SQL NULL.
     Null,
-    /// A number that every reader of JSON keeps exactly.
+    /// A number that every JSON parser can represent exactly.
     Number,
-    /// Digits that some readers would round.
+    /// A number that some JSON parsers would round, such as a BIGINT.
     WideNumber,
     /// Text.
     Text,
     /// Bytes as lower-case hex.
     Hex,
-    /// The value's bytes as lower-case hex: its type does not allow them, for this reason.
+    /// A value that is invalid for its type, written as lower-case hex. The string says why it is invalid.
     Invalid(String),
 }
 
@@ -89,7 +89,7 @@ pub(crate) fn write(column: &Column, value: ColumnValue<'_>, out: &mut Vec<u8>) 
         ColumnValue::Json(json) => json.write_to(out).err().map(|e| (e.to_string(), json.bytes)),
         ColumnValue::Bytes(bytes) => {
             hex(bytes, out);
-            // The log leaves trailing zero bytes of BINARY(n) out.
+            // The binlog omits the trailing zero bytes of BINARY(n), so restore them.
             if let ColumnType::Binary { bytes: width } = column.ty {
                 let missing = usize::try_from(width).unwrap_or(0).saturating_sub(bytes.len());
                 out.extend(std::iter::repeat_n(b'0', missing.saturating_mul(2)));

@@ -22,7 +22,7 @@ use crate::cli::binlog::when::When;
 use crate::cli::binlog::{Format, Place, json, text};
 use crate::schema::ddl::Captured as _;
 
-/// The server's own limit.
+/// MySQL's maximum event size, in bytes.
 pub(crate) const MAX_EVENT: usize = 1 << 30;
 /// The limit on a decompressed transaction. It is read event by event, so this much is never allocated.
 const MAX_PAYLOAD: u64 = 1 << 40;
@@ -61,7 +61,8 @@ struct Held {
     events: Vec<(EventType, u64, bool)>,
 }
 
-/// Where an event's lines go.
+/// Whether an event's output is written now, or buffered until the table filter selects its transaction (`Head`) or its
+/// statement (`Context`).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum To {
     Out,
@@ -74,7 +75,7 @@ pub(crate) struct Walk<'o, W> {
     format: Format,
     out: &'o mut W,
     pub(crate) summary: Summary,
-    /// The log comes from a server.
+    /// Whether the binlog is read from a server rather than from files.
     live: bool,
     decoder: EventDecoder,
     payloads: PayloadReader,
@@ -231,7 +232,7 @@ impl<'o, W: Write> Walk<'o, W> {
             (Role::Log, _) => !self.filter.chooses_transactions(),
             (Role::Incident, _) => true,
             (_, Some(group)) => group.chosen,
-            // Logs without GTID events: a statement is its own transaction.
+            // In a binlog without GTID events, a statement outside BEGIN is its own transaction.
             (_, None) => self.filter.transaction(None, When::from_seconds(event.header.timestamp)),
         }
     }

@@ -42,7 +42,7 @@ impl fmt::Display for When {
         let fsp = if micros == 0 { 0 } else { 6 };
         let shown = Timestamp { seconds: seconds.max(1), micros: u32::try_from(micros).unwrap_or(0) };
         shown.write_to(fsp, &mut out);
-        // The column formatter treats second 0 as the zero date, so the Unix epoch needs a correction.
+        // `Timestamp` prints second 0 as the zero date, so second 1 was formatted instead. Correct that digit.
         if let (0, Some(second)) = (seconds, out.get_mut(18)) {
             *second = b'0';
         }

@@ -22,7 +22,7 @@ pub(super) fn comment(text: &str) -> String {
     format!("# {}", one_line(text))
 }
 
-/// The lines for the TLS mode, the CA, the client certificate and its key, under these `keys`.
+/// Returns the TOML lines for the TLS mode, CA, client certificate and private key. `keys` names these four settings.
 fn tls_settings(options: &Options, keys: [&str; 4]) -> Vec<String> {
     let values = [options.ssl_mode, options.ssl_ca.as_deref(), options.ssl_cert.as_deref(), options.ssl_key.as_deref()];
     keys.into_iter().zip(values).filter_map(|(key, value)| Some(format!("{key} = {}", string(value?)))).collect()
@@ -38,14 +38,15 @@ fn pipeline_name(databases: &[String]) -> String {
 pub(super) struct Draft {
     pub(super) servers: Servers,
     state_dir: String,
-    /// Random, because the default is derived from the name, which is the same for each `init` of one database.
+    /// A random replica server ID. The default ID is derived from the pipeline's name, so two configurations generated
+    /// for the same database would conflict.
     server_id: u32,
     /// Additional lines of `[source]` and `[sink]`.
     source: Vec<String>,
     pub(super) sink: Vec<String>,
     /// Tables that cannot be replicated, each with the reason.
     excluded: Vec<(String, String)>,
-    /// Suggested routes. They come before the one for all other tables.
+    /// Suggested `[[route]]` sections. They are written before the catch-all route.
     pub(super) routes: Option<String>,
     /// Sections for single tables.
     pub(super) sections: Vec<String>,
@@ -83,7 +84,8 @@ impl Draft {
         }
     }
 
-    /// One pattern for all captured tables. A route for each database pattern could match a table twice.
+    /// Returns one route pattern that covers all captured tables. Separate routes per database pattern could overlap
+    /// and match a table twice.
     pub(super) fn all_tables(&self) -> String {
         format!("{}.*", self.servers.only_database().unwrap_or("*"))
     }

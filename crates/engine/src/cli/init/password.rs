@@ -51,7 +51,7 @@ impl Passwords {
         Ok(Self([read(SOURCE, "MySQL", &servers.source)?, read(DORIS, "Doris", &servers.doris)?]))
     }
 
-    /// The password that the variable `name` stands for, or `None` if it is empty.
+    /// Returns the password to substitute for `${name}` in the configuration, or `None` if it is empty.
     pub(super) fn variable(&self, name: &str) -> Option<String> {
         let entry = self.0.iter().find(|entry| entry.variable == name && !entry.password.is_empty())?;
         Some(entry.password.reveal().to_owned())

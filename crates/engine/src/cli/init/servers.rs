@@ -133,7 +133,7 @@ fn mysql_url(text: &str) -> Result<Url, String> {
     }
 }
 
-/// Both ports of Doris use one account, which either flag may name.
+/// Merges the login from `--sql` into that from `--doris`. Doris uses the same account for HTTP and SQL.
 fn merge_login(doris: &mut Url, sql: Url) -> Result<(), &'static str> {
     if doris.user.as_ref().zip(sql.user.as_ref()).is_some_and(|(a, b)| a != b)
         || doris.password.as_ref().zip(sql.password.as_ref()).is_some_and(|(a, b)| a.reveal() != b.reveal())

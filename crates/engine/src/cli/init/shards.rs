@@ -53,7 +53,7 @@ pub(super) fn suggest(tables: &[CatalogTable], draft: &mut Draft) {
     let key = |CatalogTable { schema, .. }: &CatalogTable| -> Vec<String> {
         schema.key.iter().filter_map(|at| Some(schema.columns.get(*at)?.name.to_lowercase())).collect()
     };
-    // An ALTER reaches shards at different times, so they need to share only most of their columns.
+    // Tables count as shards if they share their key and most columns. An ALTER may not have reached all of them yet.
     let is_like = |a: &CatalogTable, b: &CatalogTable| {
         let common = a.schema.columns.iter().filter(|c| b.schema.columns.iter().any(|d| c.name == d.name)).count();
         key(a) == key(b) && common > a.schema.columns.len().max(b.schema.columns.len()) / 2

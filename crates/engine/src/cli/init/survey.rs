@@ -26,7 +26,7 @@ pub(super) async fn source(config: &Config, cluster: Cluster, draft: &mut Draft)
         vec![format!("{} (--source and MYSQL_PASSWORD set these)", login::source(config, &config.source.address, &e))]
     };
     let mut connection = crate::connect::connect(&config.source.connect_options()).await.map_err(failed)?;
-    // As at a first start, this fails if no table matches. Tables that cannot be captured go to `left_out`.
+    // As for a new pipeline, this fails if no table matches. Tables that cannot be captured are listed in `left_out`.
     let read = catalog::read_known(&mut connection, &config.source.tables, &config.table_rules, |database, _| {
         database.is_empty()
     });
@@ -66,7 +66,7 @@ fn has_match(catalog: &Catalog, pattern: &Pattern) -> bool {
     databases.any(|database| pattern.matches_database(database, catalog.case))
 }
 
-/// The problem for a database name or pattern in which the account sees no table.
+/// Builds the error message for a database name or pattern in which the account sees no table.
 fn no_tables(database: &str, account: &Account) -> String {
     let (problem, scope) = if is_pattern(database) {
         let like = database.replace('_', r"\_").replace('%', r"\%").replace('*', "%").replace('?', "_");
@@ -81,7 +81,8 @@ fn full_name(schema: &TableSchema) -> String {
     format!("{}.{}", schema.database, schema.table)
 }
 
-/// Why the cluster rejects `name` for this table's target. The final check reports database and column names.
+/// Returns why Doris would reject `name` as a table name. Database and column names are left to the preflight check at
+/// the end of `init`.
 fn invalid_name(cluster: Cluster, schema: &TableSchema, name: String) -> Option<String> {
     let mut target = TargetTable::plan(schema, "d", "t", Mode::Append).ok()?;
     target.table = name;

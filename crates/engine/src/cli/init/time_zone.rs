@@ -32,7 +32,7 @@ const WEEK: i64 = 7 * 86_400;
 const RECENT: usize = 53;
 const EXACT: &str = "the source's; TIMESTAMP values are written in this zone";
 
-/// The line for `[sink]`, and a note if the zone may not be the source's.
+/// Returns the `time_zone` line for `[sink]`, and a warning if that zone may differ from the source's.
 ///
 /// `from_url` is used if the server does not name its zone, and only if it has the server's offsets.
 pub(super) async fn setting(
@@ -72,7 +72,8 @@ fn choose(name: &str, samples: &[(i64, i32)], has_timestamp_key: bool) -> (Strin
     let fitting = |name: &str| {
         name.parse::<Zone>().ok().filter(|zone| samples.iter().all(|(time, offset)| zone.offset(*time) == *offset))
     };
-    // When clocks go back, two TIMESTAMP keys can get the same local time.
+    // Avoid zones with daylight saving time if a key has a TIMESTAMP: when clocks go back, two keys can map to the same
+    // local time.
     let named = |name: &str| fitting(name).filter(|zone| !has_timestamp_key || zone.standard_offset().is_none());
     if let Some(zone) = named(name).or_else(|| fitting(&standard)) {
         (zone.to_string(), EXACT)

@@ -24,7 +24,7 @@ use crate::verify::report::{Options, Stage};
 use crate::verify::state::{State, Sweep};
 use progress::Meter;
 
-/// The pace of `--continuous`, unless one is given.
+/// The default rows per second and interval between passes for `--continuous`.
 const CONTINUOUS: (u64, Duration) = (5000, Duration::from_secs(60));
 const POLL: Duration = Duration::from_millis(100);
 /// How long to wait for a pipeline that is restarting.
@@ -165,7 +165,7 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
     }
 }
 
-/// Shows a sweep's progress until it is over. The error says why it cannot be followed to its end.
+/// Shows the progress of a verification pass until it ends. The error says why watching stopped early.
 async fn follow(dir: &Path, id: u64, joined: bool) -> Result<(), String> {
     let listen = |kind| signal(kind).map_err(|e| format!("cannot install a signal handler: {e}"));
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);

@@ -18,7 +18,7 @@ pub(super) struct Meter {
     bar: ProgressBar,
     printed: Instant,
     pause: Duration,
-    /// The current target. The next fields hold the time and row count at its start and at its last progress.
+    /// The target being verified. The next fields hold the time and row count when it began and when it last advanced.
     target: Option<usize>,
     first: (Instant, u64),
     moved: (Instant, u64),

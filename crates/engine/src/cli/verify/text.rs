@@ -13,7 +13,7 @@ use crate::verify::report::OtherRows;
 use crate::verify::report::{self, Finding, Kind, MAX_FINDINGS, Outcome, Stage, TargetReport};
 use crate::verify::state::Sweep;
 
-/// Differences of one target that are printed.
+/// The maximum number of differences printed per target.
 const LISTED: usize = 100;
 
 pub(super) fn lines(sweep: &Sweep, output: &Output<'_>) -> Vec<String> {
@@ -47,7 +47,7 @@ fn other_rows(OtherRows { target, other_owners, unclaimed_shards, unclaimed_rows
     [owners, unclaimed, error].into_iter().flatten().collect()
 }
 
-/// Whether there is nothing to say of a target, apart from columns that are not compared.
+/// Whether a target was verified as equal, with no remarks except about columns that are not compared.
 fn is_plainly_equal(TargetReport { outcome, .. }: &TargetReport) -> bool {
     outcome.stage == Stage::Done
         && outcome.findings.is_empty()
@@ -116,7 +116,7 @@ fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
     }
 }
 
-/// Quoted where it could be mistaken.
+/// Formats a column value. It is quoted if it is empty, is the text `NULL`, or contains special characters.
 fn value(text: Option<&str>) -> String {
     let is_plain =
         |text: &str| !["", "NULL"].contains(&text) && text.chars().all(|c| c.is_alphanumeric() || "-_.:@".contains(c));
