@@ -107,11 +107,11 @@ pub(crate) struct Doris {
     pub(crate) delivery: Option<Delivery>,
     pub(crate) group_commit: Option<GroupCommit>,
     pub(crate) allow_duplicates: Option<bool>,
-    /// `Some(None)` is `replace`.
+    /// `sink.on_existing`. `Some(None)` stands for `"replace"`, which has no `OnExisting` variant.
     pub(crate) on_existing: Option<Option<OnExisting>>,
     pub(crate) on_invalid_date: Option<OnInvalidDate>,
     pub(crate) on_poison: Option<OnPoison>,
-    /// `Some(None)` is `auto`.
+    /// `sink.format`. `Some(None)` stands for `"auto"`.
     pub(crate) format: Option<Option<Format>>,
     pub(crate) binary: Option<Binary>,
     pub(crate) string_limit: Option<u64>,

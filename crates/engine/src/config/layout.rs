@@ -22,7 +22,7 @@ pub(crate) struct Partition {
 pub(super) struct Settings {
     partition: Option<Partition>,
     distribute: Option<Vec<String>>,
-    /// `Some(None)` is `auto`.
+    /// The number of buckets. `Some(None)` stands for `"auto"`.
     buckets: Option<Option<i64>>,
     indexes: Option<Vec<String>>,
     properties: Vec<(String, String)>,
@@ -124,8 +124,10 @@ impl Config {
         sections.filter_map(|(pattern, settings)| Some((settings.partition.clone()?, !pattern.is_exact()))).collect()
     }
 
-    /// The layout that a new table for this target gets, without what depends on its columns. Each setting, and each
-    /// property, comes from the first `[[table]]` section that has it, else from the route, else from `[sink]`.
+    /// Returns the layout for creating this target's table, except for the parts that depend on its columns.
+    ///
+    /// Each setting and each property comes from the first `[[table]]` section that sets it, else from the route, else
+    /// from `[sink]`.
     pub(crate) fn layout(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> TableLayout {
         let (Sink::Doris(doris), all) = (&self.sink, &self.routes.added.layouts) else { return TableLayout::default() };
         let sections: Vec<&Settings> = all.sections(source, sink, case).into_iter().map(|(_, s)| s).collect();

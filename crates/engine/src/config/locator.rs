@@ -79,7 +79,8 @@ impl Locator {
         (self.is_missing_here() && has_state(&state_dir::working_folder(&dir.join(&self.state_dir)))).then_some(dir)
     }
 
-    /// Fails if a start would begin a new pipeline only because it runs in the wrong directory.
+    /// Fails if a relative `state.dir` has a state next to the configuration file but none in the working directory.
+    /// Running from there would create a new pipeline by mistake.
     pub(crate) fn require_own_state(&self) -> Result<(), String> {
         if self.remote.is_none() && self.directory_with_state().is_some() { Err(self.no_state()) } else { Ok(()) }
     }

@@ -14,7 +14,7 @@ pub(crate) const MAX_THREADS: usize = 256;
 pub struct Operation {
     /// The maximum time from a stop signal to the end of the run.
     pub shutdown_timeout: Duration,
-    /// How long a run with a defined end waits at startup for an unreachable server.
+    /// How long a run with `--until`, or a snapshot-only run, waits at startup for an unreachable server.
     pub connect_timeout: Duration,
     /// Whether messages may include row values and keys.
     pub log_values: bool,

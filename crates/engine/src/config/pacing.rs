@@ -8,7 +8,8 @@ use crate::config::{Config, NameCase, Pattern, Route};
 
 /// The longest flush interval: half of the 3600 s after which Doris aborts a precommitted load.
 const MAX_INTERVAL: Duration = Duration::from_secs(1800);
-/// Doris' default of `label_num_threshold`: at this rate a database remembers a label for a minute.
+/// The default of `sink.loads_per_minute`. Doris keeps this many labels per database by default
+/// (`label_num_threshold`), so at this rate each label is kept for a minute.
 const LOADS_PER_MINUTE: usize = 2000;
 const BULK_BYTES: u64 = 256 << 20;
 const RETRY_QUARANTINED: Duration = Duration::from_secs(60);
@@ -42,8 +43,8 @@ impl Config {
         self.own_interval(source, sink, case).unwrap_or_else(|| self.sink.flush().interval)
     }
 
-    /// The interval set for a target's table or route. It also overrides the schedule by which the pipelines of a
-    /// merged table take turns.
+    /// Returns the flush interval set for a target's table or route. If several pipelines take turns loading a merged
+    /// table, this interval also overrides their schedule.
     pub(crate) fn own_interval(
         &self,
         (database, table): (&str, &str),
@@ -67,8 +68,10 @@ impl Config {
             .fold(self.sink.flush().interval, Ord::min)
     }
 
-    /// The size of bulk loads in bytes; 0 disables them. They are disabled with `at-least-once`, where loads become
-    /// visible in any order, so a delete could overtake the row that it deletes.
+    /// The size in bytes of bulk loads, the large loads used for big snapshots and backlogs; 0 disables them.
+    ///
+    /// They are disabled with `at-least-once`, where loads become visible in any order, so a delete could overtake the
+    /// row that it deletes.
     pub(crate) fn bulk_bytes(&self) -> usize {
         let is_ordered =
             matches!(&self.sink, super::Sink::Doris(doris) if doris.delivery != super::Delivery::AtLeastOnce);

@@ -12,7 +12,8 @@ use zeroize::Zeroizing;
 use super::text_file;
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a command's output is reused, unless a login is denied. There is a login every few seconds.
+/// How long the output of `password_command` is cached, since logins occur every few seconds. A denied login
+/// invalidates it.
 const REUSE: Duration = Duration::from_secs(60);
 /// The pause after a denied login or a failed command, since servers lock accounts after many failures.
 const PAUSE: Duration = Duration::from_secs(3);

@@ -42,7 +42,8 @@ impl<'c> Protection<'c> {
         !section.pattern.matches(self.table.0, self.table.1, self.case)
     }
 
-    /// Whether a section matches none of the table's origins. The settings of such a section override inherited ones.
+    /// Whether a section matches none of the tables from which this table inherits settings. Such a section overrides
+    /// the inherited settings.
     pub(crate) fn is_specific(&self, section: &ShapeSection) -> bool {
         !self.origins.iter().any(|(database, table)| section.pattern.matches(database, table, self.case))
     }

@@ -239,7 +239,7 @@ impl Section {
         Self::new(self.key(key), table)
     }
 
-    /// All keys with their values as text. TOML reads a key with dots as nested tables, which are joined again.
+    /// Returns all keys with their values as text. Nested TOML tables are flattened back into dotted keys.
     pub(crate) fn into_texts(self, r: &mut Reading<'_>) -> Vec<(String, String)> {
         let mut texts = Vec::new();
         for (key, value) in self.table {

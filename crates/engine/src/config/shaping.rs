@@ -1,8 +1,8 @@
 //! The part of the configuration that determines what targets contain, in the form that the state keeps.
 //!
-//! The state keeps these settings once for the pipeline, and not a copy for each target. A start resolves the stored
-//! settings and the present ones against the same stored schemas, and compares the results. Schema changes and new
-//! tables therefore need not update anything, and thousands of tables cost one small write.
+//! The state keeps these settings once for the pipeline, and not a copy for each target. At startup, the stored
+//! settings and the current ones are resolved against the same stored schemas, and the results are compared. Schema
+//! changes and new tables therefore need not update anything, and thousands of tables cost one small write.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

@@ -21,9 +21,10 @@ pub struct TableRule {
 }
 
 impl TableRule {
-    /// The key by which this section keeps data out of the sink, if it has one. A typo in the `match` of such a section
-    /// would expose that data, so preflight treats it as an error. `where` is not such a key: it limits only the
-    /// snapshot.
+    /// Returns `"exclude"` if this section uses that setting to keep data out of the sink.
+    ///
+    /// A typo in the `match` of such a section would expose the data, so preflight treats it as an error. `where` does
+    /// not count, because it limits only the snapshot.
     pub(crate) fn hiding_key(&self) -> Option<&'static str> {
         self.exclude.as_ref().map(|_| "exclude")
     }
@@ -43,7 +44,7 @@ impl TableRules {
         self.0.iter().filter(|rule| rule.pattern.matches(database, table, case)).find_map(setting)
     }
 
-    /// The tables that sections with a [hiding key](TableRule::hiding_key) name without wildcards.
+    /// Returns the tables that are named without wildcards in a section that [excludes columns](TableRule::hiding_key).
     pub(crate) fn protected_tables(&self) -> Vec<String> {
         let hiding = self.0.iter().filter(|rule| rule.hiding_key().is_some() && rule.pattern.is_exact());
         hiding.map(|rule| rule.pattern.to_string()).collect()

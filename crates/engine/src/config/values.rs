@@ -13,7 +13,7 @@ const BINARY: [(&str, Conversion); 3] = [
     ("text", Conversion::Text),
 ];
 
-/// A source type that `types` can map, and what it may become. `None` is the default mapping.
+/// A MySQL type name that the `types` setting accepts, with its allowed conversions. `None` is the default conversion.
 type Mapped = (&'static str, &'static [(&'static str, Option<Conversion>)]);
 
 const TYPES: [Mapped; 4] = [
@@ -114,7 +114,7 @@ impl ValueSettings {
     }
 }
 
-/// The settings of one source table. The first entry of a list that fits a column applies.
+/// The value conversion settings of one source table. In each list, the first entry that matches a column applies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TableValues {
     pub(crate) zero_dates: bool,
