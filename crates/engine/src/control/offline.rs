@@ -168,7 +168,7 @@ pub(crate) fn left_out(Quarantined { source, target, reason, .. }: &Quarantined)
     format!("{target} (from {source}): {reason}")
 }
 
-/// Stores a resync request for the next start, and returns a description of what will happen. The caller must hold the
+/// Stores a resync request for the next run, and returns a description of what will happen. The caller must hold the
 /// lock on the state.
 ///
 /// # Errors

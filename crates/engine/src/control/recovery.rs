@@ -1,4 +1,5 @@
-//! Stores the requests with which a user resolves a gap in the source's history: `accept` and `resync --all --rebuild`.
+//! Stores the requests that let a pipeline continue although the source has lost or purged transactions: `accept` and
+//! `resync --all --rebuild`.
 
 use millstream_binlog::{GtidSet, MariaGtidList};
 
@@ -24,7 +25,7 @@ pub(crate) fn accept<B: Backend>(store: &mut Store<B>, gtids: &str) -> Result<St
     ))
 }
 
-/// Asks the next start to continue from the current binlog position, and returns the answer for the user.
+/// Stores a request that the next run continue from the current binlog position. Returns the reply for the user.
 pub(crate) fn request_rebuild<B: Backend>(store: &mut Store<B>) -> Result<String, String> {
     store.clear_metadata(MetadataKey::RebuildIsAutomatic).map_err(|e| e.to_string())?;
     store

@@ -13,17 +13,19 @@ use crate::status::watermark::{Clock, Probe, Watermark};
 pub(crate) struct Wait {
     /// The text of `--until`.
     pub(crate) until: String,
-    /// When the command began, in Unix seconds; `Time` would lose its fraction when serialized. Any end of the binlog
-    /// that is read after this time can serve as the goal for `--until current`, even after a restart or a failover.
+    /// When the command began, in Unix seconds; `Time` would lose its fraction when serialized.
+    ///
+    /// For `--until current`, any binlog end position queried after this time is a valid position to wait for, even
+    /// after a restart or a failover.
     pub(crate) began: f64,
     pub(crate) tables: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct WaitReply {
-    /// Why the goal is not reached; empty once it is.
+    /// Why the targets have not reached the `--until` position yet; empty once they have.
     pub(crate) blockers: Vec<String>,
-    /// Why the goal can never be reached.
+    /// Why the `--until` position can never be reached.
     pub(crate) invalid: Option<String>,
     pub(crate) is_replica: bool,
 }
@@ -49,7 +51,7 @@ impl Goal {
         text.parse().map(Self::Binlog).map_err(|_| format!("{text:?} is not allowed: {form}"))
     }
 
-    /// Why the goal cannot be evaluated on the probed source.
+    /// Why this kind of `--until` value cannot be used with the source that `probe` describes.
     pub(crate) const fn problem(&self, probe: &Probe, has_gtids: bool) -> Option<&'static str> {
         match self {
             Self::Binlog(Until::Gtids(_)) if !has_gtids => Some("a MySQL GTID set needs a source with gtid_mode = ON"),
