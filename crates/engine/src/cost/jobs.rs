@@ -19,7 +19,7 @@ use crate::sink::mapping::RowMapping;
 /// The rows of a binlog file with one table, and their target.
 pub struct Jobs {
     decoder: EventDecoder,
-    /// Each row event, with the part of `images` that takes the place of its own.
+    /// Each row event, with the range of `images` that is used instead of the event's own row images.
     events: Vec<(Bytes, Range<usize>)>,
     images: Bytes,
     kind: RowsKind,
@@ -32,7 +32,8 @@ pub struct Jobs {
     seq: i64,
 }
 
-/// The target's mapping and value rules. Reading them from a configuration would triple the code that is compiled.
+/// Builds the target's row mapping and value rules directly. Using the configuration parser would triple the code that
+/// this benchmark compiles.
 fn target(schema: &TableSchema, settings: &[&str]) -> Result<(RowMapping, ValueRules), Failure> {
     let find =
         |name: &str| schema.columns.iter().position(|c| c.name == name).ok_or_else(|| format!("no column {name}"));
@@ -125,7 +126,7 @@ impl Jobs {
         })
     }
 
-    /// Finds all rows once, and adds them to jobs if `encodes` is set. Returns their number.
+    /// Iterates over all rows once and returns their number. With `encodes`, also adds them to encoder jobs.
     ///
     /// # Errors
     /// An event is malformed.
