@@ -99,7 +99,7 @@ impl RunError {
         self.0.source_lost
     }
 
-    /// Sets the index of the source host that the next attempt should use.
+    /// Sets the index of the source host to connect to when the run retries.
     #[must_use]
     pub(crate) fn with_better_host(mut self, index: usize) -> Self {
         self.0.better_host = Some(index);
