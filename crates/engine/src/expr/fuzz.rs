@@ -82,7 +82,7 @@ pub fn expression(data: &[u8]) {
     let canonical = expr.canonical(&str::to_owned);
     let again = match parse(&canonical) {
         Ok(again) => again,
-        // The canonical text has more parentheses.
+        // The canonical text adds parentheses, so it may exceed the nesting limit that the input met.
         Err(mistake) if mistake.message.contains("nested too deeply") => return,
         Err(mistake) => panic!("{canonical}: {mistake:?}"),
     };

@@ -13,7 +13,8 @@ use super::types::Type;
 pub(crate) struct Declared {
     /// The D of `FLOAT(M,D)` and `DOUBLE(M,D)`.
     pub(crate) decimals: Option<u8>,
-    /// The display width of a ZEROFILL column. That of a DECIMAL follows from its type.
+    /// The display width of a ZEROFILL column. For a DECIMAL, the width is derived from its precision and scale
+    /// instead.
     pub(crate) zerofill: Option<u8>,
 }
 
@@ -50,7 +51,8 @@ pub(super) struct Node {
     pub(super) op: Op,
     pub(super) ty: Type,
     pub(super) nullable: bool,
-    /// The column type of a CAST, a condition or a FLOAT. Other results are stored as their [`Type`] says.
+    /// The column type for storing the result of a CAST, a condition or a FLOAT. For other results, it is derived from
+    /// their [`Type`].
     pub(super) stored: Option<ColumnType>,
     pub(super) declared: Declared,
     pub(super) detail: Detail,

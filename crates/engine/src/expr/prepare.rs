@@ -76,7 +76,7 @@ fn add_century(column: &Node, constant: &mut Node) -> bool {
 }
 
 fn sort(list: &mut [Node]) -> Detail {
-    // Before the table is known, a list can mix types.
+    // Sort by type first: until the table's schema is known, an IN list can mix literals of different types.
     let rank = |item: &Node| match item.op {
         Op::Number(_) => 0,
         Op::Text(_) => 1,

@@ -109,7 +109,8 @@ impl Program {
         let mut inputs: Vec<usize> = root.all().filter_map(ordinal).collect();
         inputs.sort_unstable();
         inputs.dedup();
-        // Date columns of a target allow NULL anyway, unless they are in its key.
+        // An invalid date can make the result NULL. A date result need not be marked as nullable, because a target's
+        // non-key date columns always allow NULL.
         root.nullable |= !root.is_dated() && root.all().any(is_fallible_date);
         let reads_change_time = root.all().any(|node| node.func() == Some(Func::ChangeTime));
         Ok(Self {
@@ -195,7 +196,7 @@ impl Program {
             (Value::InvalidDate(_), _) => return self.store(context.invalid_date()?, context),
             (_, &ColumnType::Decimal { precision, scale }) => {
                 let value = context.rescaled(value, scale)?;
-                // Doris holds a wider decimal as text, which has no limit.
+                // A decimal beyond Doris' maximum precision is stored as text, so it cannot overflow.
                 if precision <= MAX_DIGITS && !context.fits(value, precision) {
                     return Err(Fault::Overflow);
                 }

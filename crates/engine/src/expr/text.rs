@@ -97,7 +97,7 @@ impl Context<'_, '_> {
 
     pub(super) fn digest(&mut self, func: Func, value: Value, of: &Node) -> Evaluated {
         let input = match value {
-            // md5() and sha256() take the bytes themselves, as the source's functions do.
+            // As in MySQL, `md5()` and `sha256()` hash a string's raw bytes, without formatting them first.
             Value::Text(span) if func != Func::Hash => span,
             _ => self.text_of(value, of)?,
         };

@@ -179,7 +179,8 @@ impl Warnings<'_> {
         }
     }
 
-    /// The parser rewrites BETWEEN and `CASE x WHEN` into comparisons. Only their offsets show where they came from.
+    /// The parser rewrites BETWEEN and `CASE x WHEN` into comparisons. Such comparisons can be recognized only by their
+    /// byte offsets in the expression's text.
     fn scaled_float(&mut self, func: Func, args: &[Node]) {
         let is_scaled =
             |arg: &&Node| matches!(arg.detail, Detail::Tolerance(_)) && !arg.args().iter().any(Node::is_small_integer);
