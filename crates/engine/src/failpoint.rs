@@ -24,7 +24,7 @@ pub enum Point {
     /// A chunk's key range is marked as Reading, but its low watermark (LW) is not read yet. This point and all up to
     /// `AfterHighWatermark` block the chunk's reader.
     BeforeLowWatermark,
-    /// LW covers the transactions that were processed before the chunk was opened.
+    /// The chunk's low watermark has been read. It covers all transactions processed before the chunk was opened.
     AfterLowWatermark,
     /// Just before the SELECT.
     BeforeSelect,
@@ -160,8 +160,7 @@ pub trait Hook: Send + Sync {
     /// Called when a point is reached. The calling task waits for the result.
     fn at<'a>(&'a self, place: Place<'a>) -> Pause<'a>;
 
-    /// Whether a range may be opened and read now. Polled repeatedly; the range stays Unread while this returns
-    /// `false`.
+    /// Whether the snapshot may start reading this key range now. Polled repeatedly until it returns `true`.
     fn may_open(&self, database: &str, table: &str, range: &KeyRange) -> bool {
         let _ = (database, table, range);
         true
