@@ -12,7 +12,7 @@ use prometheus_client::registry::Registry;
 use crate::status::{LinkState, Overview, Ownership, Phase, Role, Table, Time};
 use crate::text::one_line;
 
-/// Up to this many tables with a problem get series even beyond the limit.
+/// Up to this many tables with a problem get per-table metrics, even if that exceeds `http.table_metrics`.
 const PROBLEM_TABLES: usize = 100;
 
 pub(super) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -212,10 +212,11 @@ fn tables(of: &Overview, limit: usize, out: &mut Writer<'_>) -> fmt::Result {
     let tables = &of.detail.tables;
     let states = Table::STATES.map(|state| (state, tables.iter().filter(|t| t.state == state).count() as f64));
     out.family(Gauge, "tables", "Number of source tables in each state.", "state", states)?;
-    // Tables with a problem come first, so that their alerts fire. The order of names keeps the choice stable.
+    // Tables with a problem come first, so that their alerts fire. Ordering by name keeps the same tables selected from
+    // one scrape to the next.
     let has_series = |t: &&Table| t.changes.is_some_and(|n| n > 0) || t.verified.is_some() || !t.quarantine.is_empty();
     let merged = of.detail.merged();
-    // A source table that has the name of a merged table would repeat its series.
+    // Skip a source table with the same name as a merged table, because its time series would be duplicates.
     let own = tables.iter().filter(|table| !table.is_only_shard() && merged.iter().all(|m| m.table != table.table));
     let mut tables: Vec<&Table> = merged.iter().chain(own).filter(has_series).collect();
     tables.sort_by_key(|table| !table.needs_action());
