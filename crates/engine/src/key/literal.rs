@@ -20,7 +20,8 @@ pub(crate) fn literal(value: &KeyValue) -> String {
         KeyValue::Inet4(v) => quoted(|out| write_inet4(*v, out)),
         KeyValue::Inet6(v) => quoted(|out| write_inet6(*v, out)),
         KeyValue::Bytes(bytes) => hex(String::new(), bytes),
-        // With an introducer a literal takes the column's collation in a comparison instead of the session's.
+        // With a character set introducer such as `_utf8mb4`, the literal is compared in the column's collation instead
+        // of the session's.
         KeyValue::Text { bytes, charset } => hex(format!("_{charset} "), bytes),
     }
 }
