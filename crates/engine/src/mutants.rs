@@ -20,18 +20,20 @@ pub enum Broken {
     CoverLastRow,
     /// A change that LW covers does not discard the older held changes to the same key.
     ForgetOlder,
-    /// Chunks are opened before the stream has passed the end of the binlog as of the pipeline's first start on this
-    /// server.
+    /// Chunks are read too early: the stream has not yet reached the position at which the binlog ended when the
+    /// pipeline first used this server.
     StartFence,
-    /// A checkpoint stores Reading ranges as Done.
+    /// A checkpoint records key ranges as copied while they are still being read.
     OnlyDoneDurable,
     /// Chunks are opened for a table whose saved position is still ahead of the stream.
     BehindTable,
-    /// Changes in Unread and Reading ranges of a resumed upsert table are not emitted.
+    /// After a restart, changes in key ranges that are not copied yet are dropped, although the upsert target may
+    /// already have rows in them.
     KeepEmitting,
-    /// Changes delivered before a restart are dropped in every range, not only in Done ranges.
+    /// Changes delivered before a restart are dropped in every key range, instead of only in ranges that are fully
+    /// copied.
     DeliveredInDoneOnly,
-    /// A Reading range is cut, and its upper part is given to another worker.
+    /// A key range is split while it is being read, and its upper part is given to another worker.
     CutUnreadOnly,
     /// Chunks are opened and emitted in the middle of a transaction that a lost connection interrupted.
     BetweenTransactions,
@@ -43,22 +45,25 @@ pub enum Broken {
     LwBeforeSelect,
     /// HW is read before the SELECT.
     HwAfterSelect,
-    /// After a chunk was emitted without an HW, its range keeps dropping changes that LW covers, even after a change
-    /// that LW does not cover has arrived.
+    /// For a chunk emitted without a high watermark, changes that its low watermark covers are still dropped after an
+    /// uncovered change was emitted, which may have overwritten them.
     SpentWatermark,
-    /// An XA decision counts as part of LW because of its position, although LW does not cover XA decisions.
+    /// An XA COMMIT or XA ROLLBACK before the low watermark is assumed to be visible to the chunk's SELECT, although
+    /// the server does not guarantee that.
     XaNotInLw,
     /// During a full table scan, deletes are sent to an upsert target before the snapshot rows.
     DeletesWait,
     /// A checkpoint that does not wait for a target's loads omits that target's binlog position.
     LateHasPlace,
-    /// A target's progress is checkpointed without its earlier progress, whose loads a previous epoch did not wait for.
+    /// A target's progress is checkpointed out of order, ahead of earlier progress that was postponed because its loads
+    /// were unfinished.
     LateInOrder,
-    /// A late target's uncommitted progress is stored in one checkpoint, but omitted from the next.
+    /// If epochs have stopped waiting for a target's loads, its uncommitted progress is stored in one checkpoint but
+    /// omitted from the next.
     LateStaysRecorded,
-    /// A checkpoint is marked as committed although it contains an uncommitted load of a late target.
+    /// A checkpoint is marked as committed although it contains an uncommitted load that the epoch did not wait for.
     LateIsUnmarked,
-    /// The shared loads of a merged table are committed in the order of one shard only.
+    /// Loads into a merged table are committed in order only per shard, although several shards share each load.
     LaneCommitsInOrder,
     /// An epoch stops waiting only for the shards whose loads block it, instead of all shards of the merged table.
     LaneIsLateTogether,
