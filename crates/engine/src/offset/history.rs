@@ -23,7 +23,7 @@ pub(crate) struct ReadPosition {
     pub(crate) position: Position,
     /// When the file was created, in Unix seconds.
     pub(crate) created: u32,
-    /// The offset of [`History::last`], if it is in this file.
+    /// The offset of the last fingerprinted transaction ([`History::last`]), if it is in this file.
     pub(crate) last_offset: Option<u64>,
 }
 
@@ -32,8 +32,8 @@ pub(crate) struct ReadPosition {
 pub(crate) struct Fingerprint {
     /// The transaction's GTID, or an empty string if it has none.
     pub(crate) gtid: String,
-    /// In microseconds of Unix time: its commit time at its origin (MySQL 8.0 and later), or else the time of its first
-    /// table map. Replicas keep both.
+    /// The commit time on the originating server (MySQL 8.0 and later), or else the timestamp of the first `TABLE_MAP`
+    /// event, in Unix microseconds. Replication preserves both.
     pub(crate) time: u64,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct GtidsAt {
     pub(crate) position: Position,
     /// The last GTID of each domain and server, in the format of `gtid_binlog_state`.
     pub(crate) state: String,
-    /// The transaction that begins here, if a load was cut inside it.
+    /// The GTID of the transaction that begins at this position, if a load ended in the middle of that transaction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) next: Option<String>,
 }

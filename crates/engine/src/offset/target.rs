@@ -10,7 +10,7 @@ pub struct TargetOffset {
     /// The transactions that are complete at this position.
     #[serde(flatten)]
     pub passed: SourceOffset,
-    /// The open transaction, if a load was cut inside one.
+    /// The partly processed transaction, if a load ended in the middle of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partial: Option<PartialTxn>,
 }
