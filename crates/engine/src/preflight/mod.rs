@@ -71,7 +71,7 @@ pub struct Checked {
     pub(crate) ddl: Vec<String>,
     /// Whether the pipeline is currently running.
     pub(crate) is_running: bool,
-    /// What the next start does with each target.
+    /// What the next run will do with each target at startup.
     pub(crate) predictions: Predictions,
 }
 
@@ -180,12 +180,13 @@ struct Findings {
     has_same_shapes: bool,
     /// The stored metadata of each known table, such as the columns that stay excluded after a rename.
     notes: BTreeMap<(String, String), TableNotes>,
-    /// The stored targets, by source table and visible Doris table. `None` if the state is unavailable.
+    /// The condition of each stored target, keyed by source table and by the Doris table that users query. `None` if
+    /// the state is unavailable.
     targets: Option<BTreeMap<(QualifiedName, QualifiedName), Stored>>,
     /// The stored column names of each source table.
     columns: BTreeMap<(String, String), Vec<String>>,
-    /// Names that are known to be correct, as `db.table`: the tables in the state, including dropped ones, and those that
-    /// `exclude` rules named at the last start.
+    /// Table names (`db.table`) that cannot be typos: those in the state, including dropped tables, and those that
+    /// `exclude` rules named at the last startup.
     seen: Vec<String>,
     /// Whether the caller is `millstream check`, which reports more than the startup of a run does.
     is_check: bool,
@@ -195,7 +196,7 @@ struct Findings {
     ignores_cascades: bool,
     /// The comments and sizes of the checked tables.
     annotations: Annotations,
-    /// What the next start does with each new target.
+    /// What the next run will do with each new target at startup.
     predictions: Predictions,
     /// New source tables that are rejected, each with the first reason.
     rejected: BTreeMap<QualifiedName, String>,
@@ -227,8 +228,9 @@ fn stored_targets(state: &StoredState, pending: &PendingChanges) -> BTreeMap<(Qu
 }
 
 impl Findings {
-    /// The stored condition of a target, or `None` if it must be checked as a new one. When an existing pipeline
-    /// restarts, every target is `Other`, because the run checks new targets itself.
+    /// Returns a target's stored condition, or `None` if it must be checked as a new target.
+    ///
+    /// When an existing pipeline restarts, this is always `Stored::Other`, because the run checks new targets itself.
     fn stored(&self, source: &TableSchema, (database, table): (&str, &str)) -> Option<Stored> {
         match &self.targets {
             _ if self.fresh => None,
@@ -246,7 +248,7 @@ impl Findings {
         }
     }
 
-    /// Initializes the findings from the stored state. An unreadable state is reported later, by the start.
+    /// Initializes the findings from the stored state. An unreadable state is reported later, during startup.
     fn of<B: Backend>(config: &Config, store: &Store<B>) -> Self {
         let state = store.read();
         let fresh = matches!((&state, store.was_emptied()), (Ok(None), Ok(false)));
@@ -415,10 +417,10 @@ struct Plan {
     target: Target,
 }
 
-/// Checks a server that a running pipeline is about to continue from: its settings, privileges and tables.
+/// Checks the settings, privileges and tables of a server that a running pipeline is about to switch to.
 ///
 /// # Errors
-/// The outer one is the connection's; the inner one is every problem that was found.
+/// The outer error is a connection failure. The inner error lists every problem that was found.
 pub(crate) async fn another_server(
     config: &Config,
     address: &Address,

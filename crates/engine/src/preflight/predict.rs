@@ -1,4 +1,4 @@
-//! Predicts what the next start does with new targets, which are not in the stored state yet.
+//! Predicts what the next run will do with new targets, which are not in the stored state yet.
 
 use super::{Findings, Plan};
 use crate::config::{Config, SnapshotMode};

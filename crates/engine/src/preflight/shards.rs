@@ -58,7 +58,7 @@ fn name<'p>(shard: &'p Planned<'_>) -> &'p str {
     shard.spec.shard(shard.sink()).unwrap_or_default()
 }
 
-/// Describes what the next start does with one merged table.
+/// Describes what the next run will do with one merged table.
 async fn fate(
     (config, client): (&Config, &DorisClient),
     (first, shards): (&Planned<'_>, &[&Planned<'_>]),

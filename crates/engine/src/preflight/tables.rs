@@ -68,7 +68,7 @@ pub(super) async fn look(
         }
     }
     if let Some(table) = unlocked {
-        // This happens on MySQL 8.0.1 to 8.0.21.
+        // On MySQL 8.0.1 to 8.0.21, the SELECT privilege is not enough for a locking read.
         let privileges = match facts.kind() {
             SourceKind::Gtid => "XA_RECOVER_ADMIN",
             SourceKind::Position => "BACKUP_ADMIN, XA_RECOVER_ADMIN",

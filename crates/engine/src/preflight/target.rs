@@ -1,4 +1,4 @@
-//! Says what the next start does with the Doris table of a target that is not a shard.
+//! Predicts what the next run will do with a target's Doris table. Merged tables are checked separately.
 
 use millstream_doris_sink::client::Right;
 use millstream_doris_sink::flexible;
