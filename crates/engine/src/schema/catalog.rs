@@ -310,7 +310,7 @@ pub async fn read_known(
     let begins = known("", "");
     let Selection { chosen, mut problems, warnings } = select(patterns, case, &listed, begins);
     if !begins && chosen.is_empty() {
-        // All tables may be missing temporarily.
+        // An existing pipeline tolerates finding no tables at all, since they may be missing only temporarily.
         problems.clear();
     }
     let ids = collation_ids(connection).await?;

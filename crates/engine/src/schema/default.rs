@@ -36,20 +36,24 @@ pub enum ColumnDefault {
         /// Whether the column is implicit, so that the table definition does not show it.
         hidden: bool,
     },
-    /// The user has no privileges on the column, so its type comes from the binlog. As an entry after the last column,
-    /// it means that more such columns may follow.
+    /// The user has no privileges on the column, so its type comes from the binlog. If appended to the list of defaults
+    /// after the last column, this variant means that more such columns may follow.
     Unseen,
-    /// An entry after the last column. It represents the hidden hash columns that MariaDB uses for unique keys on long
-    /// values.
+    /// A marker appended after the per-column defaults. It represents the hidden hash columns that MariaDB uses for
+    /// unique keys on long values.
     Hashes,
-    /// An entry after the last column and before [`Booleans`](Self::Booleans). It lists (ordinal, scale, width) for
-    /// columns declared as `FLOAT(M,D)` or ZEROFILL, which the binlog does not record.
+    /// Table metadata appended after the per-column defaults, before [`Booleans`](Self::Booleans).
+    ///
+    /// It lists (ordinal, scale, width) for columns declared as `FLOAT(M,D)` or ZEROFILL, which the binlog does not
+    /// record.
     Formats(Vec<(usize, Option<u8>, Option<u8>)>),
-    /// An entry after the last column and before [`TableCollation`](Self::TableCollation): the ordinals of the columns
-    /// that are declared as `TINYINT(1)`, if there are any. The binlog does not have the display width.
+    /// Table metadata appended after the per-column defaults, before [`TableCollation`](Self::TableCollation).
+    ///
+    /// It lists the ordinals of the columns declared as `TINYINT(1)`, if any. The binlog does not record the display
+    /// width.
     Booleans(Vec<usize>),
-    /// An entry after the last column: the ID of the table's default collation for new text columns, or 0 if it is
-    /// unknown.
+    /// Table metadata appended after the per-column defaults: the ID of the table's default collation for new text
+    /// columns, or 0 if it is unknown.
     TableCollation(u16),
     /// No target has this column, so any value is acceptable. This variant is never stored.
     #[serde(skip)]

@@ -11,7 +11,8 @@ use crate::snapshot::sql::quoted;
 
 /// The ordinals of the columns that are not replicated to any target, in ascending order.
 ///
-/// `renamed` is the last result of [`renamed_after`]. It applies while the configuration excludes one of its names.
+/// `renamed` is the last result of [`renamed_after`]. The columns that it lists stay excluded as long as the
+/// configuration excludes any name in that list.
 ///
 /// # Errors
 /// As [`TableRules::excluded`].
@@ -113,13 +114,14 @@ pub(crate) fn renamed_after(
     names
 }
 
-/// Like [`renamed_after`], when the statements between the two schemas are unknown.
+/// Like [`renamed_after`], for when the DDL statements between the two schemas are unknown.
 pub(crate) fn renamed_after_gap(excluded: (&[String], &[String]), before: &[String], now: &TableSchema) -> Vec<String> {
     let was = |c: &Column| before.iter().position(|name| name.to_lowercase() == c.name.to_lowercase());
     renamed_after(excluded, before, now, &now.columns.iter().map(was).collect::<Vec<_>>(), false)
 }
 
-/// Columns that the user has no privileges on. They are assigned the names that the configuration excludes.
+/// Columns that the catalog hides because the user has no privileges on them. Their names are assumed to be the entries
+/// of `exclude` that match no visible column.
 pub(crate) struct Denied {
     names: Vec<String>,
     found: usize,

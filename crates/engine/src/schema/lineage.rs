@@ -20,15 +20,16 @@ pub(crate) struct Ancestry {
     pub(crate) origins: Origins,
     /// Column renames as (name in the configuration, later name), in lower case.
     renames: BTreeSet<(String, String)>,
-    /// The columns of a table that may have been renamed or copied to this name during a binlog gap.
+    /// The columns of a table that may have been renamed or copied to this name in a part of the binlog that was never
+    /// read.
     pub(crate) before_gap: Vec<String>,
     /// Whether the table derives from one that was waiting for the user to confirm the removal of a mask.
     pub(crate) needs_consent: bool,
 }
 
 impl Ancestry {
-    /// Adds the column renames from a table's `TableNotes`: those in `history`, and the later names (`excluded`) of the
-    /// columns that the configuration excludes (`configured`).
+    /// Imports a table's stored column renames. `history` has those for shape settings. `configured` lists the names in
+    /// `exclude`, and `excluded` the later names of those columns.
     pub(crate) fn learn(&mut self, history: &ColumnHistory, (configured, excluded): (&[String], &[String])) {
         let moved = configured.iter().filter(|name| is_among(name, excluded));
         let pairs =

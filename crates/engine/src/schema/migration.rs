@@ -14,8 +14,8 @@ const STATEMENTS: usize = 8;
 /// A table's database and name.
 type Name = (String, String);
 
-/// The migrations that the stream has seen. This may be stored ahead of the checkpoint, so every entry records its
-/// transaction.
+/// The online schema migrations seen in the binlog. They may be saved ahead of the checkpoint, so each entry records
+/// its transaction and can be undone at a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Migrations {
     /// The tracked shadow tables, oldest first.

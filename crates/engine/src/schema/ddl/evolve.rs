@@ -63,7 +63,7 @@ pub(crate) struct FromCatalog {
     pub(crate) index: Option<String>,
     /// Whether the table needs a full table scan.
     pub(crate) whole: bool,
-    /// The schema may already reflect statements up to this position.
+    /// The end of the binlog when the catalog was read. The schema may already reflect DDL up to this position.
     pub(crate) log_end: Position,
 }
 

@@ -52,7 +52,8 @@ pub(crate) struct Facts {
     pub(crate) system_is_utc: bool,
     pub(crate) written: BTreeMap<Name, Object>,
     pub(crate) routines: BTreeMap<Name, Routine>,
-    /// `None` for a table that is missing, cannot be captured, or may not match the next row events.
+    /// The current definition of each requested table. `None` if the table is missing or cannot be captured, or if its
+    /// definition may not match the next row events.
     pub(crate) definitions: BTreeMap<Name, Option<Definition>>,
 }
 

@@ -41,7 +41,7 @@ pub(super) fn check_statement(sql: &[u8], session: Session<'_>) -> bool {
     predicted
 }
 
-/// Whether a predicted schema satisfies the invariants that the engine relies on.
+/// Whether a predicted schema satisfies the invariants that millstream relies on.
 fn is_sound(e: &Evolution, shop: &Shop) -> bool {
     let before = shop.find(&e.schema.database, &e.schema.table).unwrap().schema;
     let origins: Vec<&usize> = e.was.iter().flatten().collect();

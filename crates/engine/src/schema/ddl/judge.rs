@@ -264,7 +264,8 @@ impl<'a> Judge<'a> {
         };
         let Some(now) = found else { return Follow::Renew };
         let (clauses, rows) = match rows {
-            // Rows since the last statement may have been decoded by a later schema.
+            // The stored schema was read at a later binlog position, so rows since the last DDL may have been decoded
+            // with the wrong columns.
             _ if self.tables.certainty(known) == Certainty::Ahead => (&[][..], Rows::Other),
             Rows::Same if now.schema != *known.schema => (clauses, Rows::Changed),
             rows => (clauses, rows),
@@ -544,7 +545,8 @@ fn is_named(c: &Context<'_>, case: NameCase, known: Known<'_>) -> bool {
     let mut of = None;
     while let Some(token) = tokens.next() {
         if token == Token::Bad {
-            // Strings and identifiers can no longer be distinguished, so search the raw text.
+            // After an unclosed quote or comment, strings and identifiers cannot be distinguished, so search the raw
+            // text.
             return String::from_utf8_lossy(c.sql).to_lowercase().contains(&table.to_lowercase());
         }
         let name = text(&token);

@@ -97,7 +97,7 @@ impl<'a> Resolver<'a> {
         let default = match d.default {
             _ if d.generated => ColumnDefault::Generated { logged: !self.session.mariadb },
             _ if d.numbered || is_rounded => ColumnDefault::Unknown,
-            // The implicit default may be the current time.
+            // A NOT NULL TIMESTAMP without a DEFAULT clause may implicitly default to the current time.
             Literal::Missing if is_timestamp && !nullable => ColumnDefault::Unknown,
             _ => d.default.stored(&column, &self.session),
         };

@@ -93,7 +93,7 @@ const fn integer(ty: &ColumnType) -> Option<Integer> {
 /// it in the new collation.
 fn keeps_labels((was, old): (&Column, &[String]), (now, new): (&Column, &[String]), how: Conversion) -> bool {
     let is_extended = was.collation == now.collation && new.starts_with(old);
-    // An empty label has the same text as a value without any label.
+    // An empty label is ambiguous: the empty SET and the invalid ENUM value also read as ''.
     let is_unambiguous = (how.strict || are_distinct(new)) && !new.contains(&String::new());
     is_extended && (old.len() == new.len() || is_unambiguous)
         || is_unambiguous && has_characters(was.charset, now.charset) && old.iter().all(|label| new.contains(label))

@@ -105,7 +105,7 @@ fn a_replaced_column_stays_secret_under_any_name() {
     assert_eq!(shown(&now, &renamed), "id=id tel=hash(`tel`) phone=hash(`phone`)");
     assert_eq!(renamed.stale_names(), ["phone (now tel)"]);
 
-    // After a binlog gap, any new column may be the masked one.
+    // If part of the binlog was never read, any new column may be the masked one under a new name.
     let now = table("id a b");
     assert_eq!(
         shown(&now, &renamed.after(&sections, &names("id tel phone"), &now, (&[Some(0), None, None], false))),
