@@ -12,7 +12,7 @@ pub(super) struct Description {
     pub(super) name: &'static str,
     /// What is true if the check passes.
     pub(super) expects: &'static str,
-    /// What happens to a pipeline otherwise.
+    /// What happens to a pipeline if the check fails.
     pub(super) consequence: &'static str,
 }
 

@@ -1,8 +1,8 @@
 //! Removes the tables and open transactions of this run, and of runs that were killed.
 //!
-//! The documented privileges do not include DROP. Without it, each table replaces [`REMAINDER`], which discards the
-//! table that had that name. The heartbeat table comes last and has no rows, so one empty table remains, however many
-//! runs there were.
+//! The documented privileges do not include DROP. Without it, each scratch table in turn replaces the table named
+//! [`REMAINDER`], which makes Doris discard the previous one. The heartbeat table comes last and has no rows, so one
+//! empty table remains, however many runs there were.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

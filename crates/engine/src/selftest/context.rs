@@ -23,7 +23,7 @@ use crate::config::Delivery;
 pub(super) const PUBLISH_LIMIT: Duration = Duration::from_secs(30);
 const PUBLISH_POLL: Duration = Duration::from_millis(50);
 
-/// What all checks of a run share.
+/// The settings and cluster facts that all checks of one self-test share.
 #[derive(Debug)]
 pub(super) struct Setup {
     pub(super) scratch: Scratch,
@@ -59,7 +59,7 @@ pub(super) struct Context<'s> {
     pub(super) setup: &'s Setup,
     pub(super) database: &'s str,
     pub(super) client: Arc<DorisClient>,
-    /// Sees every visible load, also on a follower FE, and bypasses Doris' caches.
+    /// An SQL session that sees every published load, even on a follower FE, and bypasses Doris' caches.
     pub(super) session: Mutex<Session>,
 }
 

@@ -1,7 +1,8 @@
-//! `millstream selftest`: tests what the engine relies on against the user's Doris cluster, in scratch tables.
+//! `millstream selftest`: tests the behavior that millstream relies on against the user's Doris cluster, in scratch
+//! tables.
 //!
-//! Checks write through the encoders and client calls that a pipeline uses, and compare what Doris returns with
-//! literal values. To add a check, list it in a file of `checks`, and give it a fault in
+//! Checks write through the encoders and client calls that a pipeline uses, and compare what Doris returns with literal
+//! values. To add a check, list it in a file of `checks`, and give it a fault in
 //! `tests/tests/offline/selftest/faults.rs`.
 
 mod check;
@@ -130,7 +131,8 @@ impl SelfTest {
         Ok(Self { config: config.clone(), doris: doris.clone(), checks, setup, overview })
     }
 
-    /// What is known before the checks run. Show it first: it says whether a table will stay behind.
+    /// Returns the facts known before the checks run. Show them first: they say whether a scratch table will be left
+    /// over.
     #[must_use]
     pub const fn overview(&self) -> &Overview {
         &self.overview

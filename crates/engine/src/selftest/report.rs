@@ -13,7 +13,7 @@ use crate::text::{one_line, plural};
 /// Doris quotes rejected rows, and some of the test rows are very long.
 const DETAIL_BYTES: usize = 1000;
 
-/// The cluster, and where the self-test works.
+/// Describes the cluster, and the database and table prefix that the self-test uses.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Overview {
@@ -38,7 +38,7 @@ pub struct Overview {
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Status {
-    /// Doris behaves as the engine expects.
+    /// Doris behaves as millstream expects.
     Passed,
     /// This Doris version lacks the feature, and the configured pipeline can do without it.
     Unsupported,

@@ -66,9 +66,9 @@ pub(super) fn numbers() -> Vec<Sample> {
             (V::Float(f32::MIN_POSITIVE), "1.1754944e-38"),
             (V::Float(f32::from_bits(1)), "1e-45"),
             (V::Float(0.0), "0"),
-            // As a DOUBLE, it lies midway between two shortest texts.
+            // Widened to a DOUBLE, this value lies exactly between two equally short decimal representations.
             (V::Float(718.71), "718.71"),
-            // Its shortest text becomes the next FLOAT if it is parsed as a DOUBLE first.
+            // If this value's shortest decimal text is parsed as a DOUBLE first, it rounds to the adjacent FLOAT.
             (V::Float(f32::from_bits(0x15ae_43fd)), "7.0385307e-26"),
         ]),
         sample("double", T::Double, &[

@@ -1,7 +1,7 @@
-//! Names a run's tables and labels, and shows other runs that it is alive.
+//! Names the tables and labels of a self-test run, and signals to concurrent self-tests that the run is alive.
 //!
-//! Each run has a random id, which is part of all its table names and labels. Its first table is the heartbeat: a mark
-//! that changes every few seconds. A run whose mark stops changing was killed, on whatever host it ran.
+//! Each run has a random id, which is part of all its table names and labels. Its first table carries a heartbeat value
+//! that changes every few seconds. A run whose heartbeat stops changing was killed, on whatever host it ran.
 
 use core::convert::Infallible;
 use std::sync::atomic::{AtomicU16, Ordering};

@@ -72,7 +72,7 @@ impl<'c> Table<'c> {
         Ok(Self { cx, schema, plan, rules: ValueRules::default() })
     }
 
-    /// Stores a column of a table that is not created yet in another form.
+    /// Applies `conversion` to a column and adjusts its Doris type. Call this before the table is created.
     pub(super) fn converted(mut self, column: &str, conversion: Conversion) -> Self {
         self.rules.conversions.push((column.to_owned(), conversion));
         self.rules.retype(&self.schema, &mut self.plan);
@@ -102,7 +102,7 @@ impl<'c> Table<'c> {
         Self::with(cx, mode, &[column("v", SHORT_TEXT)]).await
     }
 
-    /// The same Doris table, for a source that has the key `id` and these other columns.
+    /// Returns a handle to the same Doris table with a new source schema: the key `id`, followed by `columns`.
     pub(super) fn reshaped(&self, columns: &[Column]) -> Result<Self, Problem> {
         let schema = TableSchema { columns: [&[column("id", INT)], columns].concat(), ..self.schema.clone() };
         let plan = TargetTable::plan(&schema, &schema.database, &schema.table, self.plan.mode)?;

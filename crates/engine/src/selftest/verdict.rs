@@ -11,7 +11,7 @@ pub(super) type Verdict = Result<(), Problem>;
 pub(super) enum Problem {
     /// A request failed.
     Error(SinkError),
-    /// Doris returned something else than the engine expects.
+    /// Doris returned an unexpected result.
     Wrong(String),
     /// This Doris version lacks the feature, and the configured pipeline can do without it.
     Unsupported(String),

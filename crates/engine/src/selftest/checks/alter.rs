@@ -1,4 +1,4 @@
-//! Checks each kind of schema change: old rows must keep their values, and rows of the new shape must load.
+//! Checks each kind of schema change: old rows must keep their values, and rows with the new schema must load.
 
 use std::time::Duration;
 
@@ -114,7 +114,8 @@ async fn rename(cx: &Context<'_>, mode: Mode) -> Verdict {
     table.expect("the rows after the rename", &["1|a", "2|b"]).await
 }
 
-/// Changes a column from the first type to the second. Each type has a value, with its text after the change.
+/// Checks widening a column from type `from` to `to`. `old` and `new` are the values loaded before and after the
+/// change, each with its expected text.
 async fn widen(cx: &Context<'_>, [from, to]: [T; 2], [old, new]: [(ColumnValue<'_>, &str); 2]) -> Verdict {
     let table = Table::with(cx, Mode::Upsert, &[column("v", from)]).await?;
     table.load(&[Change::new(Op::Create, 1, [Int(1), old.0])]).await?;
@@ -127,7 +128,7 @@ async fn widen(cx: &Context<'_>, [from, to]: [T; 2], [old, new]: [(ColumnValue<'
     table.expect("the rows after the change", &[&format!("1|{}", old.1), &format!("2|{}", new.1)]).await
 }
 
-/// Only tables that users create have such columns.
+/// Checks making a NOT NULL value column nullable. Such columns exist only in tables that users created themselves.
 async fn nullable(cx: &Context<'_>) -> Verdict {
     let table = Table::plan(cx, Mode::Upsert, vec![0], vec![column("id", INT), column("v", INT)])?;
     let (planned, name) =

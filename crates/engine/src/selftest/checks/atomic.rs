@@ -31,7 +31,7 @@ async fn check(cx: &Context<'_>) -> Verdict {
     }
 }
 
-/// Creates a target with the row 1, and stages its deletion and the row 2.
+/// Creates a target that contains row 1, and a staging table with changes that delete row 1 and insert row 2.
 async fn staged<'c>(cx: &'c Context<'c>, mode: Mode) -> Result<(Table<'c>, StagedRows), Problem> {
     let mut table = Table::simple(cx, mode).await?;
     table.load(&[Change::simple(Op::Create, 1, 1, "a")]).await?;

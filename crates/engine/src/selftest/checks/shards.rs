@@ -1,4 +1,4 @@
-//! Checks what several pipelines, and several shards in one table, rely on.
+//! Checks the Doris behavior that is needed to share a cluster between pipelines, and to merge shards into one table.
 
 use std::time::Duration;
 

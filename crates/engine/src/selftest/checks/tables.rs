@@ -71,7 +71,7 @@ async fn swap(cx: &Context<'_>) -> Verdict {
     new.describe().await?;
     new.load(&[Change::new(Op::Read, 2, [Int(2), Int(7)])]).await?;
     cx.client.replace_table(cx.database, old.name(), new.name()).await?;
-    // A swap that kept both tables would be undone if Doris ran the statement twice.
+    // The swap must drop the old table. If both tables remained, running the statement twice would swap them back.
     expect_gone(cx, new.name()).await?;
     let swapped = old.reshaped(&[column("v", INT)])?;
     swapped.load(&[Change::new(Op::Create, 3, [Int(3), Int(8)])]).await?;

@@ -213,7 +213,7 @@ async fn column_names(cx: &Context<'_>) -> Verdict {
 }
 
 async fn dotted_name(cx: &Context<'_>) -> Verdict {
-    // Doris 3.0 and 4.0 need such a name in different forms. Doris 3.1 is not known to accept either.
+    // Doris 3.0 and 4.0 need a column name with a dot in different forms. Doris 3.1 is not known to accept either.
     let is_between = !cx.setup.cluster.is_before(3, 1) && cx.setup.cluster.is_before(4, 0);
     match named_columns(cx, ["a.b", "c"]).await {
         Err(Problem::Error(error)) if is_between => Err(Problem::Unsupported(chain(&error))),
@@ -222,7 +222,7 @@ async fn dotted_name(cx: &Context<'_>) -> Verdict {
 }
 
 async fn documents(cx: &Context<'_>, conversion: Conversion) -> Verdict {
-    // Both types print this as it is written: it has no spaces, and its members are in order.
+    // Both JSON and VARIANT return this document unchanged: it has no spaces, and its keys are sorted.
     const DOCUMENT: &str = r#"{"a":7,"b":"订单"}"#;
     let table = Table::plan(cx, Mode::Upsert, vec![0], vec![column("id", INT), column("doc", ColumnType::Json)])?;
     let table = table.converted("doc", conversion).create().await?;

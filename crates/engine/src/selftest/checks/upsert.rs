@@ -80,7 +80,7 @@ async fn delete(cx: &Context<'_>) -> Verdict {
 }
 
 async fn sequence(cx: &Context<'_>) -> Verdict {
-    // Neighbours that only a 64-bit integer can tell apart.
+    // Consecutive sequence numbers so large that they differ only if compared as full 64-bit integers.
     const OLD: i64 = i64::MAX - 2;
     const NEW: i64 = i64::MAX - 1;
     let table = Table::simple(cx, Mode::Upsert).await?;
