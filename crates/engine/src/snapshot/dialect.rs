@@ -18,7 +18,7 @@ pub enum ChunkReadMode {
     /// LW is `@@gtid_executed`, but does not cover XA decisions (XA COMMIT and XA ROLLBACK). Before 8.0.30, MySQL adds
     /// an XA decision before it is visible if it comes from a session other than the one that prepared the transaction.
     ExecutedSetWithoutXa,
-    /// LW is what was written to the binlog before the SELECT. The SELECT takes shared row locks, so it waits for
+    /// LW covers everything written to the binlog before the SELECT. The SELECT takes shared row locks, so it waits for
     /// transactions that are written but not yet visible.
     LockingRead,
     /// LW is the position of `performance_schema.log_status`, which waits for commits; XA decisions are not covered.

@@ -61,7 +61,7 @@ pub(crate) enum Job {
         rows: u64,
         bytes: usize,
     },
-    /// Find keys that cut a range into about equal pieces.
+    /// Find keys that split a key range into parts of about equal size.
     Cut { id: GroupId, access: Arc<TableReader>, range: KeyRange, pieces: usize },
 }
 

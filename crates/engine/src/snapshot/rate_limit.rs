@@ -28,7 +28,7 @@ pub(crate) struct RowRate {
     /// The available tokens, in millionths of a row. Negative while in debt.
     balance: i128,
     at: Duration,
-    /// The kind of reader that was served last. `refused` has the last denial and its time.
+    /// The kind of reader that was last granted rows. `refused` records which kind was last made to wait, and when.
     last: Option<Reads>,
     refused: Option<(Reads, Duration)>,
 }
@@ -79,7 +79,7 @@ impl RowRate {
             return None;
         }
         if self.balance <= 0 {
-            // The kind that was served last must not overwrite the other kind's denial.
+            // Record only the kind of reader whose turn is next as waiting, so that the other kind cannot displace it.
             if self.last != Some(who) {
                 self.refused = Some((who, now));
             }

@@ -35,7 +35,7 @@ pub struct TableSql {
 /// The maximum stride, which keeps a chunk's query within seconds.
 const MAX_STRIDE: u32 = 6;
 
-/// A statement that looks for a real key near a point between two keys.
+/// An index lookup that finds an existing key near an interpolated split point.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dive {
     /// Selects the key columns of at most one row: the smallest key at or above the point, within the bounds.
@@ -181,10 +181,11 @@ impl TableSql {
         format!("SELECT {selected_key} FROM {table} FORCE INDEX ({index}) ORDER BY {descending} LIMIT 1")
     }
 
-    /// Returns statements that find keys to split (low, high] into about `parts` equal intervals. It interpolates in
-    /// the first key column in which the bounds differ. Only the server knows the order of text, so for text it tries
-    /// each letter and digit after the common prefix, which may give more dives than parts. The results are real keys;
-    /// duplicates and keys at or above `high` split nothing.
+    /// Returns statements that find keys to split (low, high] into about `parts` equal intervals.
+    ///
+    /// It interpolates in the first key column in which the bounds differ. Only the server knows the order of text, so
+    /// for text it tries each letter and digit after the common prefix, which may give more statements than `parts`.
+    /// The results are real keys; duplicates and keys at or above `high` split nothing.
     ///
     /// # Errors
     /// A bound that is not a key of this table.

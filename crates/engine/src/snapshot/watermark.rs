@@ -19,8 +19,8 @@ pub struct WatermarkReader {
     pub dialect: ChunkReadMode,
     /// Whether LW is a GTID set or a binlog position.
     pub kind: SourceKind,
-    /// Skips all waiting and assumes that LW covers the processed transactions. Used to show that a test detects the
-    /// missing wait.
+    /// For mutation tests: assumes that the low watermark covers the processed transactions, instead of waiting until
+    /// it does.
     #[cfg(feature = "mutants")]
     pub broken: bool,
 }
