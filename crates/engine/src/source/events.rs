@@ -53,7 +53,7 @@ struct Span {
     checked: bool,
 }
 
-/// The placeholder for an entry of `errors`.
+/// Marks where a decompression error occurred in the event list. The error itself is in `Events::errors`.
 const BROKEN: Span = Span { buffer: u32::MAX, start: 0, end: 0, inner: true, checked: false };
 
 impl Span {

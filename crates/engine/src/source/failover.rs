@@ -34,7 +34,7 @@ struct Host {
 pub(crate) struct Hosts {
     hosts: Vec<Host>,
     at: usize,
-    /// The identity of the server used in the first attempt.
+    /// The identity of the first server that this run used.
     first_server: Option<String>,
     /// The number of switches away from a stalled host, and the time of the last one.
     switches: Option<(u32, Instant)>,
@@ -55,8 +55,9 @@ impl Hosts {
         self.hosts.len() > 1
     }
 
-    /// Connects to the current host or the next reachable one, skipping rejected hosts. If none is reachable, an
-    /// earlier rejection because of a host's history is returned.
+    /// Connects to the current host or the next reachable one, skipping rejected hosts.
+    ///
+    /// If none is reachable and one was rejected for diverging or purged binlogs, returns that rejection as the error.
     pub(crate) async fn connect(&mut self) -> Result<(Connection, ConnectOptions), RunError> {
         let mut last = None;
         for _ in 0..self.hosts.len() {
@@ -92,12 +93,12 @@ impl Hosts {
         })
     }
 
-    /// Selects the next host for the next attempt.
+    /// Selects the next host in the list for the next connection.
     pub(crate) fn next(&mut self) {
         self.at = self.at.saturating_add(1).checked_rem(self.hosts.len()).unwrap_or(0);
     }
 
-    /// Selects the host at `index` for the next attempt, because the current host no longer receives changes.
+    /// Selects the host at `index` for the next connection, because the current host no longer receives changes.
     pub(crate) fn switch_to(&mut self, index: usize) {
         self.at = index;
         self.switches = Some((self.recent_switches().saturating_add(1), Instant::now()));
@@ -107,8 +108,8 @@ impl Hosts {
         self.switches.filter(|(_, at)| at.elapsed() < LONGEST_STALL.saturating_mul(2)).map_or(0, |(count, _)| count)
     }
 
-    /// Returns the monitor's settings. Switching hosts restarts the run's attempt, so the time before a switch doubles
-    /// with each recent switch.
+    /// Returns the settings for the source monitor. Switching hosts restarts replication from the last checkpoint, so
+    /// the wait before a switch doubles with each recent switch.
     pub(crate) fn watched(&self) -> Watched {
         let patience = FAILOVER_AFTER.saturating_mul(2_u32.saturating_pow(self.recent_switches())).min(LONGEST_STALL);
         Watched { hosts: self.hosts.iter().map(|host| host.connect.clone()).collect(), current: self.at, patience }
@@ -151,8 +152,8 @@ impl Hosts {
         RunError::away(why.to_string())
     }
 
-    /// Whether `server_uuid` is the server of the run's first attempt. Binlog positions that the user supplied are
-    /// valid only on that server.
+    /// Whether `server_uuid` is the first server that this run used. Binlog positions that the user supplied are valid
+    /// only on that server.
     pub(crate) fn is_first_server(&mut self, server_uuid: &str) -> bool {
         self.first_server.get_or_insert_with(|| server_uuid.to_owned()) == server_uuid
     }

@@ -50,7 +50,7 @@ impl SourceFacts {
         servers
     }
 
-    /// The start position of a pipeline that starts now.
+    /// Returns the source's current position, from which a new pipeline would start.
     pub(crate) fn now(&self) -> SourceOffset {
         match self.kind {
             SourceKind::Gtid => self.executed.clone().into(),
@@ -73,8 +73,10 @@ pub(crate) fn unavailable(e: millstream_wire::Error) -> RunError {
     StopReason::SourceRefuses.stopped(format!("a request to the source failed: {e}")).with_source(e)
 }
 
-/// Queries the source. Unless `stored` returns a kind, GTIDs are used if `gtid_mode=ON`, and binlog positions
-/// otherwise.
+/// Queries the source's identity and binlog state.
+///
+/// `stored` returns whether an existing pipeline uses GTIDs or binlog positions. A new one uses GTIDs if
+/// `gtid_mode=ON`.
 pub(crate) async fn source_facts(
     connection: &mut Connection,
     stored: impl FnOnce(NameCase) -> Option<SourceKind>,

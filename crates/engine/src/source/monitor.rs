@@ -34,7 +34,7 @@ pub(crate) enum Finding {
     Settings(Upstream),
 }
 
-/// The hosts of `source.url`, as the monitor needs them.
+/// The monitor's settings: the hosts of `source.url`, and which of them is in use.
 pub(crate) struct Watched {
     pub(crate) hosts: Vec<ConnectOptions>,
     pub(crate) current: usize,

@@ -107,8 +107,11 @@ impl SourceReader {
         Self::open_without(plan, (judged, History::default()), memory, None, None)
     }
 
-    /// Like [`open`](Self::open), but first checks that the server still has `history`. Large `unwanted` events are cut
-    /// to their first bytes. The connection holds the liveness lock of `pipeline`.
+    /// Like [`open`](Self::open), but first checks that the server's binlog still matches the fingerprints in
+    /// `history`.
+    ///
+    /// Large `unwanted` events are truncated to their first bytes. The connection holds the named lock that shows that
+    /// `pipeline` is running.
     pub(crate) fn open_without(
         plan: StreamPlan,
         (judged, history): (SourceOffset, History),

@@ -1,6 +1,6 @@
 //! Pauses table reads while the source is busy. The binlog stream never waits for this.
 //!
-//! The polling interval. The source is polled only while table reads are requested.
+//! The source is polled only while table reads are requested.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
