@@ -45,8 +45,10 @@ pub(crate) struct Member {
     has_seen: bool,
     /// The version of the state's shape settings when this process first saw them.
     first_shaping: Option<u64>,
-    /// This process requests no handover before this time. Set when it has handed over after an outage although its own
-    /// connectivity probes succeeded, because such a problem may affect every machine.
+    /// Until this time, this process does not ask to become active again.
+    ///
+    /// Set when it handed over after an outage although its own connectivity probes succeeded. Such an outage may
+    /// affect every machine.
     cooldown_until: Option<Instant>,
     _services: JoinSet<()>,
 }

@@ -120,7 +120,8 @@ impl Member {
         let is_due = self.is_due(watch);
         if is_due || !watch.answers || watch.shown.is_none_or(|(at, _)| at.elapsed() >= self.head.heartbeat()) {
             let (store, state) = fits(&self.config, &self.head, watch.seen.as_ref())?;
-            // Settings that were stored after this process started are newer than its own, which may lack a mask.
+            // Shape settings stored after this process started are newer than its configuration, which may lack a
+            // column mask.
             let stored = store.shaping(self.config.shaping())?;
             let is_newer = *self.first_shaping.get_or_insert(stored.version) != stored.version;
             watch.is_outdated = is_newer && stored.settings != *self.config.shaping();
