@@ -20,10 +20,10 @@ use crate::status::time::Time;
 use crate::status::watchdog::{Wait, Watchdog};
 use crate::text::rounded;
 
-/// The sampling interval of the history, which covers one hour.
+/// The interval between samples for the status page's plots, which cover one hour.
 const SAMPLE_SECONDS: f64 = 5.0;
 const SAMPLES: usize = 720;
-/// A run whose loop has not run for this long fails the liveness check.
+/// The liveness check fails if the run's task has not called `Board::tick` for this long.
 const STALLED: Duration = Duration::from_secs(60);
 /// After this long without a report, the main loop counts as blocked in a request. Even when idle, it reports every
 /// second or two.
@@ -66,7 +66,7 @@ pub(crate) struct Pulse {
     /// The server ID at which the latest change of a captured table originated.
     pub(crate) writer: Option<u32>,
     pub(crate) counters: Counters,
-    /// What the loop waits for; `None` if it is idle or paused.
+    /// What the main loop waits for; `None` if it is idle or paused.
     pub(crate) wait: Option<Wait>,
 }
 
@@ -109,7 +109,7 @@ struct Notes {
     snapshots: Snapshots,
     history: VecDeque<Sample>,
     turned: Instant,
-    /// When the loop last reported.
+    /// When the main loop last reported its status.
     pulsed: Instant,
     watchdog: Watchdog,
     /// The seconds by which the source is behind its own upstream, and whether it is stalled.
@@ -266,7 +266,8 @@ impl Board {
         }
     }
 
-    /// Stores the loop's report. Returns what is paused, and by how many seconds the source's clock is ahead.
+    /// Stores the main loop's status report. Returns what is paused, and by how many seconds the source's clock is
+    /// ahead.
     pub(crate) fn pulse(&self, pulse: Pulse) -> (Paused, f64) {
         let mut notes = self.notes();
         notes.pulse = Pulse {
@@ -278,7 +279,8 @@ impl Board {
         (notes.overview.paused, notes.log.clock_ahead)
     }
 
-    /// Records the end of a run attempt: keeps its counters and resets the snapshot progress.
+    /// Records that replication was interrupted, for example before a retry. Keeps the counters and resets snapshot
+    /// progress.
     pub(crate) fn interrupted(&self, counters: Counters) {
         let mut notes = self.notes();
         (notes.pulse.caught_up, notes.pulse.blocked, notes.pulse.counters) = (false, false, counters);
@@ -289,7 +291,7 @@ impl Board {
         self.notes().overview.ownership = ownership;
     }
 
-    /// Discards the loop's reports, because this process no longer owns the pipeline.
+    /// Discards the main loop's status reports, because this process no longer owns the pipeline.
     pub(crate) fn stand_by(&self) {
         let mut notes = self.notes();
         (notes.pulse, notes.snapshots, notes.overview.paused, notes.overview.last_commit) = Default::default();

@@ -16,7 +16,7 @@ pub(crate) struct Reached {
     pub(crate) passed: Arc<SourceOffset>,
     /// Its binlog position, once the stream has reported one.
     pub(crate) position: Option<Position>,
-    /// The latest time at which the source is known to have had no later transaction.
+    /// The latest time at which this boundary is known to have been the end of the source's binlog.
     pub(crate) as_of: Option<Time>,
 }
 
@@ -27,9 +27,11 @@ pub(crate) struct Freshness {
     closed: Option<Reached>,
     /// The number of finished epochs, and the end of the last one.
     settled: (u64, Reached),
-    /// Lagging targets, each with the last epoch that included it.
+    /// The targets that lag behind the last finished epoch, each with the last epoch that it committed and that epoch's
+    /// end.
     behind: BTreeMap<TargetNo, (u64, Reached)>,
-    /// By target and epoch: the entry for `behind` once the target's bulk loads of that epoch are committed.
+    /// Pending updates to `behind`, keyed by target and epoch. Each is applied once the target's bulk loads of that
+    /// epoch are committed.
     later: BTreeMap<(TargetNo, u64), (u64, Reached)>,
     /// The earliest entry of `behind`.
     oldest: Option<Reached>,

@@ -7,7 +7,7 @@ use crate::text::count;
 use crate::topology::Topology;
 
 impl Table {
-    /// Whether all of its targets are merged tables.
+    /// Whether this source table is replicated only into merged tables.
     pub(crate) fn is_only_shard(&self) -> bool {
         !self.shards.is_empty() && self.shards.len() == self.targets.len()
     }

@@ -95,7 +95,7 @@ pub(crate) struct Table {
     /// One of [`Table::STATES`].
     pub(crate) state: String,
     pub(crate) targets: Vec<String>,
-    /// Its shard name in each of its merged targets.
+    /// The source table's shard name in each merged table that it is replicated to.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub(crate) shards: std::collections::BTreeMap<String, String>,
     /// The numbers of key ranges that the snapshot has finished, is reading, and has not started.
@@ -104,13 +104,13 @@ pub(crate) struct Table {
     pub(crate) snapshot_rows: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) snapshot_percent: Option<u64>,
-    /// Row changes read from the binlog since the start.
+    /// Row changes read from the binlog since startup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) changes: Option<u64>,
-    /// Zero dates that were written as NULL since the start.
+    /// Zero dates that were written as NULL since startup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) zero_dates: Option<u64>,
-    /// Values that `sink.on_bad_value` has replaced since the start.
+    /// Values that `sink.on_bad_value` has replaced since startup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) bad_values: Option<u64>,
     /// When the source committed the last change.
@@ -150,7 +150,7 @@ impl Table {
         self.verified.map_or(0, |verified| verified.differing)
     }
 
-    /// Whether its targets stay incomplete or wrong until the user acts.
+    /// Whether the table's targets stay incomplete or wrong until the user acts.
     pub(crate) fn needs_action(&self) -> bool {
         !self.quarantine.is_empty() || self.state == "refused" || self.differing() > 0
     }

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-/// After so long without progress the log says what the run waits for, and repeats that at the same interval.
+/// After this long without progress, log what the run is waiting for. The message repeats at the same interval.
 const REPORT: Duration = Duration::from_secs(60);
 /// After this long without progress the liveness check fails, unless a restart would not help.
 const GIVE_UP: Duration = Duration::from_secs(600);
 
-/// What the loop waits for.
+/// What the main loop is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
     /// An operation that should finish quickly. A restart may help.

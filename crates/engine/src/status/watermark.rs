@@ -37,7 +37,8 @@ pub(crate) struct Watermark {
     pub(crate) probe: Probe,
     /// Unix time in microseconds.
     pub(crate) time: Option<u64>,
-    /// The stream's position and the cascade tracker's time at the moment when the probe's position was reached.
+    /// The stream's position when it reached the probed end of the binlog. `cascade_time` is that moment on the clock
+    /// used for foreign key cascades.
     pub(crate) offset: SourceOffset,
     pub(crate) cascade_time: u64,
 }

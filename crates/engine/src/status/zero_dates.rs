@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::delivery::TargetNo;
 
-/// Every encoder has its own counter, and a target gets a new encoder when its table changes.
+/// The zero date counters of one target. Each encoder has its own, and a schema change creates a new encoder.
 #[derive(Default)]
 struct OfTarget {
     /// The total count of the encoders that have been dropped.
@@ -34,7 +34,8 @@ impl ZeroDates {
         of_target.counters.push(Arc::clone(counter));
     }
 
-    /// The count of a table, unless it is 0. Its targets get the same values, so their counts are not added.
+    /// Returns a table's zero date count, or `None` if it is 0. All its targets receive the same values, so this is
+    /// their maximum rather than their sum.
     pub(crate) fn of(&self, table: &str) -> Option<u64> {
         let tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         tables.get(table)?.values().map(OfTarget::total).max().filter(|count| *count > 0)
