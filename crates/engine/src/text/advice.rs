@@ -8,7 +8,7 @@ use std::path::Path;
 
 use crate::text::one_line;
 
-/// How every advised command begins.
+/// The prefix of every command that a message suggests.
 const COMMAND: &str = "`millstream ";
 
 /// The path as one word for a shell. `None` if it cannot be printed unchanged.
@@ -18,7 +18,7 @@ pub(crate) fn shell_word(path: &Path) -> Option<String> {
     Some(if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) })
 }
 
-/// A table name as an argument of an advised command.
+/// Quotes a table name for use as a shell argument in a suggested command.
 pub(crate) fn argument(name: impl core::fmt::Display) -> String {
     // A backtick would end the command in the message.
     let word = shell_word(Path::new(&name.to_string())).filter(|word| !word.contains('`'));
@@ -26,7 +26,7 @@ pub(crate) fn argument(name: impl core::fmt::Display) -> String {
     word.map_or_else(|| "DB.TABLE".to_owned(), |word| format!("{end_of_options}{word}"))
 }
 
-/// Replaces the placeholder with `file` where it follows the name and flags of an advised command. Any other `-c FILE`
+/// Replaces the placeholder with `file` where it follows the name and flags of a suggested command. Any other `-c FILE`
 /// may be part of a name or a quoted statement, and is not changed.
 pub(crate) fn with_file<'t>(text: &'t str, file: Option<&str>) -> Cow<'t, str> {
     let Some(file) = file.filter(|_| text.contains(COMMAND)) else { return Cow::Borrowed(text) };
