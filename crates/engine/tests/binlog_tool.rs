@@ -1,4 +1,4 @@
-//! `millstream binlog` as a user types it, over files and standard input.
+//! Tests the `millstream binlog` command end to end, with files and standard input.
 
 #![allow(clippy::unwrap_used, reason = "what is not there is a failure of the test")]
 
@@ -38,7 +38,7 @@ fn json(file: impl AsRef<Path>, args: &[&str]) -> Vec<Value> {
     ok(file, &args).lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
-/// What follows the file's name, one line per event: offsets and type.
+/// Extracts the start offset and type of each event from the text output.
 fn events(text: &str) -> Vec<String> {
     text.lines()
         .filter(|line| !line.starts_with('#') && !line.starts_with('\t'))
@@ -93,7 +93,7 @@ fn a_table_filter_shows_whole_transactions_of_the_tables_and_nothing_else() {
     let insert = ["3197 GTID", "3276 QUERY", "3348 TABLE_MAP", "3426 WRITE_ROWS", "3478 XID"];
     let delete = ["4091 GTID", "4170 QUERY", "4242 TABLE_MAP", "4320 DELETE_ROWS", "4372 XID"];
     assert_eq!(events(&text), [insert, delete].concat(), "{text}");
-    // The same log inside compressed transactions; the statement that made the table belongs to it.
+    // The filter also works inside compressed transactions, and selects the table's CREATE TABLE statement.
     let lines = json(fixture("compression-zstd.bin"), &["--table", "ms.decs"]);
     assert!(lines.iter().any(|l| l["sql"].as_str().is_some_and(|sql| sql.starts_with("CREATE TABLE decs"))));
     assert!(lines.iter().filter(|l| l.get("op").is_some()).all(|l| l["table"] == "decs" && l["inner"] == true));
@@ -142,7 +142,7 @@ fn times_are_those_of_the_commit() {
     };
     let all = gtids(&[]);
     assert!(all.len() > 6 && all[0] == "621", "{all:?}");
-    // 626 ran with SET TIMESTAMP in 2023 and was committed in its turn.
+    // Transaction 626 used SET TIMESTAMP with a time in 2023. The filters must use its real commit time.
     assert_eq!(gtids(&["--stop-time", "2024-01-01"]), [""; 0]);
     assert_eq!(gtids(&["--start-time", "2024-01-01"]), all);
     let window = ["--start-time", "2026-11-30T12:47:53.607279Z", "--stop-time", "1796042873.619894"];
@@ -153,7 +153,7 @@ fn times_are_those_of_the_commit() {
 fn positions_bound_what_is_read() {
     let file = fixture("xa.bin");
     let text = ok(&file, &["--start-pos", "933", "--stop-pos", "1139"]);
-    // Inside a transaction: its table map and its GTID are known though they lie before the start.
+    // Reading starts inside a transaction. Its GTID and table map are known even if they precede the start position.
     assert_eq!(events(&text), ["933 TABLE_MAP", "991 WRITE_ROWS", "1031 QUERY"]);
     assert!(text.contains(&format!("{XA_UUID}:640")), "{text}");
     let text = ok(&file, &["--start-pos", "xa.bin:991", "--stop-pos", "xa.bin:1031"]);
@@ -203,7 +203,7 @@ fn damage_is_named_after_everything_before_it_was_printed() {
     let sound = std::fs::read(fixture("xa.bin")).unwrap();
     let whole = ok(fixture("xa.bin"), &[]);
 
-    // One bit of the row event at 1606.
+    // Flip one bit in the row event at offset 1606.
     let mut bytes = sound.clone();
     bytes[1630] ^= 1;
     std::fs::write(&file, &bytes).unwrap();
@@ -223,7 +223,7 @@ fn damage_is_named_after_everything_before_it_was_printed() {
     assert_eq!(got, before.collect::<Vec<_>>());
     assert!(printed.contains("# read: 18 events"), "the statistics come all the same: {printed}");
 
-    // Whoever begins behind it reads on.
+    // Starting after the corrupt event succeeds.
     let text = ok(&file, &["--start-pos", "1778", "--stop-pos", "1857"]);
     assert_eq!(events(&text), ["1778 GTID"]);
 
@@ -305,7 +305,7 @@ fn a_reader_that_goes_away_ends_it_quietly() {
 
 #[test]
 fn passwords_in_statements_are_not_shown() {
-    // A QUERY event by hand: the corpus has no account statement that is small.
+    // Build a QUERY event manually, because the fixtures have no small account statement.
     let mut log = std::fs::read(fixture("types-nochecksum.bin")).unwrap();
     let length = u32::from_le_bytes(log[13..17].try_into().unwrap()) as usize;
     log.truncate(4 + length);

@@ -1,4 +1,4 @@
-//! The configuration file as a user meets it.
+//! Tests parsing and validation of the configuration file, including its error messages.
 
 use std::path::Path;
 use std::time::Duration;
