@@ -127,8 +127,9 @@ impl PositionTracker {
     }
 }
 
-/// Returns the next offset from `before` that has these low 32 bits. It may move back by up to 1 GiB, because a logged
-/// position overrides one computed from event lengths.
+/// Extends the 32-bit position `low` to 64 bits, using the previous offset `before` to detect wraparound.
+///
+/// The result may be up to 1 GiB below `before`, because a logged position overrides one computed from event lengths.
 fn widened(before: u64, low: u64) -> u64 {
     let at = (before & !0xffff_ffff) | (low & 0xffff_ffff);
     if before.saturating_sub(at) > 1 << 30 { at.saturating_add(1 << 32) } else { at }

@@ -37,7 +37,7 @@ impl<'a> ImageShape<'a> {
         Self { present, null_bytes: Bitmap::byte_len(count), full }
     }
 
-    /// The shape of a full image.
+    /// Describes a row image in which all columns are present.
     #[inline]
     const fn whole(columns: usize) -> Self {
         Self { present: Bitmap::new(&[]), null_bytes: Bitmap::byte_len(columns), full: true }

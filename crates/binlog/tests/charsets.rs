@@ -27,7 +27,8 @@ fn every_measured_code_decodes_as_the_server_does() {
         };
         sets += 1;
         let table = std::fs::read_to_string(&path).unwrap();
-        // Single high bytes of multi-byte sets are listed as invalid, whether they are or not.
+        // The reference table of a multi-byte character set lists all single non-ASCII bytes as invalid, even valid
+        // ones.
         let is_single_byte = table.lines().count() <= 257;
         for line in table.lines().skip(1) {
             let (code, text) = line.split_once('\t').unwrap();

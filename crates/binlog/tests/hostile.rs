@@ -51,7 +51,8 @@ fn a_flipped_bit_is_found_by_the_checksum() {
             let mut edited = log.clone();
             edited[at] ^= 1 << (at % 8);
             let error = read(&edited, &mut Seen::default()).expect_err(&name);
-            // An edited length is found before the checksum, an edited FORMAT_DESCRIPTION by its own parser.
+            // Not every error is a checksum error: a corrupt length or FORMAT_DESCRIPTION can be rejected before the
+            // checksum is verified.
             assert!(
                 error.is_checksum() || error.is_malformed() || error.is_limit() || error.is_unsupported(),
                 "{error}"

@@ -170,7 +170,7 @@ fn every_difference_from_the_catalog_is_named() {
             });
         }
     }
-    // What MINIMAL does not state cannot be checked and comes from the catalog.
+    // Metadata that `binlog_row_metadata=MINIMAL` omits cannot be checked, so it is taken from the catalog.
     for (table, change, _) in full_only {
         let mut changed = all[*table].clone();
         change(&mut changed);

@@ -194,7 +194,8 @@ fn a_statement_may_have_bytes_of_any_charset() {
 fn gtid_events_of_every_version_decode() {
     let uuid = [7; 16];
     let base = [&[1][..], &uuid, &9u64.to_le_bytes(), &[2], &5u64.to_le_bytes(), &6u64.to_le_bytes()].concat();
-    // 5.6 ends after the number, 5.7 after the clock, 8.0 goes on with times and the length.
+    // The event ends after the transaction number in MySQL 5.6, and after the logical clock in 5.7. MySQL 8.0 adds the
+    // commit times and the transaction length.
     for (body, sequence, length) in [
         (base[..25].to_vec(), 0, 0),
         (base.clone(), 6, 0),

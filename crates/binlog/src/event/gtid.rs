@@ -40,7 +40,7 @@ impl GtidEvent {
             original_commit_micros: 0,
             transaction_length: 0,
         };
-        // 2: logical timestamps follow (5.7). 5.6 ends here.
+        // Code 2 means that logical timestamps follow (MySQL 5.7 and later). In MySQL 5.6 the event ends here.
         if r.is_empty() || r.u8("logical clock code")? != 2 {
             return Ok(event);
         }

@@ -32,7 +32,7 @@ fn varint(r: &mut Reader<'_>, name: &'static str) -> Result<u64, ParseError> {
         return Ok(u64::from(first >> 1));
     }
     let rest = r.uint_le(count, name)?;
-    // The first byte keeps 7 - more bits; with 7 or 8 trailing ones it keeps none.
+    // The first byte holds the lowest `7 - more` bits of the value, or none if 7 or 8 more bytes follow.
     let kept = 7u32.saturating_sub(more);
     let low = u64::from(first).checked_shr(more.saturating_add(1)).unwrap_or(0) & (1u64 << kept).wrapping_sub(1);
     if rest.leading_zeros() < kept {
@@ -163,7 +163,7 @@ mod tests {
             put(*id, &mut rest);
             values.iter().for_each(|v| put(*v, &mut rest));
         }
-        // Version 1; the size counts itself, in one byte.
+        // The format version, 1, as a varint. The message size that follows includes its own single byte.
         let mut out = vec![2];
         put(rest.len() as u64 + 2, &mut out);
         assert_eq!(out.len(), 2);

@@ -24,7 +24,8 @@ impl<'a> Heartbeat<'a> {
         Ok(Self { file: file_name(&mut r, "heartbeat file")?, position, is_whole })
     }
 
-    /// `(u8 type, lenenc length, value)` until type 0; 1 is the file, 2 the position as a lenenc number.
+    /// Parses `(u8 type, lenenc length, value)` fields until type 0. Type 1 is the file name, and type 2 is the
+    /// position as a length-encoded integer.
     pub(crate) fn parse_v2(mut r: Reader<'a>) -> Result<Self, ParseError> {
         let (mut file, mut position) = (None, None);
         while !r.is_empty() {

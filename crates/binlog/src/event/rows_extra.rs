@@ -48,7 +48,7 @@ impl<'a> RowsExtra<'a> {
         let left = r.left();
         match r.u8("extra row info type")? {
             0 => {
-                // The length counts itself and the format.
+                // The length includes the length byte and the format byte.
                 let length = usize::from(r.u8("ndb info length")?);
                 let format = r.u8("ndb info format")?;
                 let Some(length) = length.checked_sub(2) else {

@@ -182,7 +182,8 @@ impl PayloadReader {
             self.start = 0;
         }
         if self.end == self.buffer.len() {
-            // Derive the sizes from the final one, so that the last reallocation copies only a quarter of it.
+            // Grow in fourfold steps that end at the needed size, so that the last reallocation copies only a quarter
+            // of the data.
             let mut size = if self.end < STEP { STEP } else { need.saturating_add(STEP) };
             while size / 4 > self.end.max(STEP) {
                 size /= 4;

@@ -24,7 +24,7 @@ impl GtidSet {
         for (tsid, intervals) in self.tsids() {
             w.bytes(&tsid.uuid.0);
             if tagged {
-                // One byte: lengths up to 63 are the value shifted left by one.
+                // The tag length is a varint. For lengths up to 63, that is one byte: the length shifted left by one.
                 w.u8(tsid.tag.len << 1).bytes(tsid.tag.as_str().as_bytes());
             }
             w.u64_le(intervals.len() as u64);

@@ -164,7 +164,7 @@ mod tests {
             let mut set = Intervals::default();
             let apart = lookups(|| order.iter().for_each(|i| assert!(set.insert(3 * i + 1, 3 * i + 2))));
             assert_eq!((set.len() as u64, set.count()), (N, N));
-            // Each of these joins two neighbours, until one interval is left.
+            // Each insertion below merges two neighbouring intervals, until only one is left.
             let mut joined = set.clone();
             let joins = lookups(|| order.iter().for_each(|i| assert!(joined.insert(3 * i + 2, 3 * i + 4))));
             assert_eq!(joined.iter().collect::<Vec<_>>(), [(1, 3 * N + 1)]);

@@ -13,7 +13,7 @@ pub struct GtidSet {
     sids: Sids,
 }
 
-/// No value is empty. Clones of a set share the intervals that neither has changed.
+/// No TSID maps to an empty `Intervals`. Clones of a set share the intervals that neither has changed.
 type Map = BTreeMap<Tsid, Arc<Intervals>>;
 
 /// A copy-on-write map, so that cloning a set allocates nothing. `None` is an empty map.

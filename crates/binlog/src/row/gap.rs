@@ -77,8 +77,8 @@ impl Step {
 }
 
 impl Gap {
-    /// The gap that skips `columns`, which must be adjacent. Returns `None` if one of them has a rare type whose length
-    /// is harder to determine.
+    /// Precomputes how to skip the values of `columns`, which must be adjacent. Returns `None` if one of them has a
+    /// rare type whose length is harder to determine.
     #[must_use]
     pub fn over(columns: &[Column]) -> Option<Self> {
         let mut steps = Vec::new();
@@ -96,7 +96,8 @@ impl Gap {
         Some(Self { steps })
     }
 
-    /// Skips the gap at the start of `bytes` and returns the rest. Returns `None` if `bytes` ends inside the gap.
+    /// Skips the values of these columns at the start of `bytes`, and returns the rest. Returns `None` if `bytes` is
+    /// too short.
     #[inline]
     #[must_use]
     pub fn pass<'a>(&self, bytes: &'a [u8]) -> Option<&'a [u8]> {

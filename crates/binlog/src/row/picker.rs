@@ -9,15 +9,18 @@ use crate::table::TableSchema;
 #[derive(Clone, Debug)]
 pub struct ColumnPicker {
     null_bytes: usize,
-    /// One step for each column before the last picked one.
+    /// How to skip each column that precedes the last selected column.
     steps: Vec<Step>,
-    /// Each picked ordinal, with the gap from the previous one in a row without NULLs.
+    /// The ordinal of each selected column, and how to skip to it from the previous selected column in a row without
+    /// NULLs.
     picks: Vec<(usize, Gap)>,
 }
 
 impl ColumnPicker {
-    /// Returns `None` unless `ordinals` are ascending columns of the table, or if a column before the last of them has a rare
-    /// type ([`Step::over`]).
+    /// Creates a picker for the columns with these `ordinals`.
+    ///
+    /// Returns `None` if the ordinals are out of range or not ascending, or if a column before the last selected one
+    /// cannot be skipped by its length ([`Step::over`]).
     #[must_use]
     pub fn new(schema: &TableSchema, ordinals: &[usize]) -> Option<Self> {
         let earlier = schema.columns.get(..=ordinals.last().copied().unwrap_or(0))?.split_last()?.1;
@@ -27,8 +30,9 @@ impl ColumnPicker {
         Some(Self { null_bytes: Bitmap::byte_len(schema.columns.len()), steps, picks })
     }
 
-    /// Yields each picked ordinal with the rest of `image` from its value on, for [`Column::read`](crate::Column::read), or with
-    /// `None` for NULL. Ends early if the image does.
+    /// Yields the ordinal of each selected column, and the slice of `image` that starts at its value (`None` for NULL).
+    ///
+    /// Decode the value with [`Column::read`](crate::Column::read). Iteration stops early if the image is truncated.
     #[inline]
     pub fn find<'a>(&self, image: &'a [u8]) -> impl Iterator<Item = (usize, Option<&'a [u8]>)> {
         let (nulls, mut rest) = image.split_at_checked(self.null_bytes).unwrap_or_default();

@@ -283,7 +283,7 @@ impl Charset {
         Ok(())
     }
 
-    /// The upper half of a single-byte set, as a server converts it.
+    /// For a single-byte character set, the Unicode code points to which MySQL converts the bytes 0x80 to 0xff.
     const fn single_byte(self) -> Option<&'static [u16; 128]> {
         use single_byte as t;
         Some(match self {

@@ -7,7 +7,7 @@ use millstream_wire::codec::{Bitmap, ParseError, ParseErrorKind, Reader};
 use super::physical::{Physical, code, is_same_type, known_from_catalog, logical, old_temporal, read_physical};
 use super::{Charset, Column, ColumnType, SchemaMismatch, TableSchema};
 
-/// The server's limit.
+/// MySQL's limit on the number of columns in a table.
 const MAX_COLUMNS: usize = 4096;
 
 const BINARY_COLLATION: u16 = 63;
@@ -32,7 +32,7 @@ pub(crate) struct Definition<'a> {
     enum_labels: Option<Vec<Vec<&'a [u8]>>>,
     /// Column and prefix length (0: the whole column).
     key: Option<Vec<(usize, u64)>>,
-    /// Not decoded: rows do not need them.
+    /// Kept as raw bytes, because decoding rows does not need the geometry types.
     pub(super) geometry_types: Option<&'a [u8]>,
     pub(super) visible: Option<&'a [u8]>,
     pub(super) dimensions: Option<&'a [u8]>,
@@ -307,7 +307,7 @@ fn is_unsigned(ty: &ColumnType) -> bool {
     )
 }
 
-/// The default collation, then `(index, collation)` of the columns that have another.
+/// Parses a default collation, followed by an `(index, collation)` pair for each column that overrides it.
 fn default_charset(mut r: Reader<'_>, columns: usize) -> Result<Vec<u16>, ParseError> {
     let default = collation(&mut r)?;
     let mut out = vec![default; columns];

@@ -1,6 +1,6 @@
-// Code points of the bytes from 0x80 on in the single-byte character sets (0: no character), and of all bytes of swe7's
-// seven bits, from a MySQL 9.7.4 server's own conversion of each byte to utf8mb4. The measured tables are in the test
-// corpus; a test compares every byte.
+// Unicode code points for the bytes 0x80 to 0xff of each single-byte character set; 0 marks an unassigned byte. The
+// table for the 7-bit `swe7` covers 0x00 to 0x7f instead. The values come from converting each byte to utf8mb4 on MySQL
+// 9.7.4. That output is in the test corpus, and a test compares every byte.
 
 #[rustfmt::skip]
 pub(super) static ARMSCII8: [u16; 128] = [

@@ -13,7 +13,7 @@ pub struct JsonBinary<'a> {
     pub bytes: &'a [u8],
 }
 
-/// The server's own limit.
+/// MySQL's limit on the nesting depth of a JSON document.
 pub(super) const MAX_DEPTH: usize = 100;
 
 /// Type bytes.
@@ -308,7 +308,7 @@ fn write_scalar<const NESTED: bool>(ty: u8, data: &[u8], out: &mut Vec<u8>) -> R
         ty::DOUBLE | ty::PLAIN_DOUBLE => {
             let start = out.len();
             write_double(f64::from_le_bytes(r.array("json double")?), out);
-            // It must not look like an integer.
+            // The text of a DOUBLE must not look like an integer.
             if ty == ty::DOUBLE && looks_whole(out.get(start..).unwrap_or_default()) {
                 out.extend_from_slice(b".0");
             }

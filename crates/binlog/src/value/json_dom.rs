@@ -33,7 +33,8 @@ pub(super) struct Members<'a> {
     own: BTreeMap<usize, (Cow<'a, [u8]>, Node<'a>)>,
 }
 
-/// The maximum number of runs that the insertions and removals in one document may shift: about a second of work.
+/// Limits the insertions and removals in one document to about a second of work. The unit is one shifted entry of
+/// `Order`, which is a run of consecutive members.
 const MAX_MOVED: usize = 1 << 26;
 
 /// Resource limits for one document. They prevent exponential growth if many entries point at the same offset.
@@ -56,7 +57,7 @@ fn error(field: &'static str, kind: ParseErrorKind) -> ParseError {
     Reader::new(&[]).error(field, kind)
 }
 
-/// Keys as the server sorts them.
+/// Compares object keys as MySQL sorts them: by length, then by bytes.
 fn order(a: &[u8], b: &[u8]) -> core::cmp::Ordering {
     a.len().cmp(&b.len()).then_with(|| a.cmp(b))
 }

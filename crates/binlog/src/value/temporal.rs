@@ -155,7 +155,8 @@ impl Timestamp {
         if self.is_zero() {
             return zero;
         }
-        // Days to a civil date by eras of 400 years (the era begins on March 1st), 253402300800 = 10000-01-01.
+        // Convert days to a calendar date using 400-year cycles that begin on March 1. 253402300800 is the Unix time of
+        // 10000-01-01.
         let seconds = self.seconds % 253_402_300_800;
         let (days, clock) = (seconds / 86_400 + 719_468, seconds % 86_400);
         let (era, day_of_era) = (days / 146_097, days % 146_097);

@@ -26,7 +26,7 @@ pub(crate) struct Outcome {
     pub(crate) missing: usize,
     /// Rows read.
     pub(crate) rows: usize,
-    /// Values that are equal in the listing.
+    /// The number of decoded values that match the binlog tool's output.
     pub(crate) values: usize,
     /// The partition information of row events.
     pub(crate) partitions: Vec<String>,

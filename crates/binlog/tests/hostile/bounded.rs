@@ -26,7 +26,8 @@ const MAX_UNCOMPRESSED: usize = 2 << 20;
 const DECOMPRESSION: usize = 512 << 10;
 /// The initial size of a file's read buffer.
 const FILE_BUFFER: usize = 256 << 10;
-/// Events, rows, values and intervals per byte: a null bitmap has eight values in a byte.
+/// The maximum number of decoded items (events, rows, values, GTID intervals) per input byte. One byte of a null bitmap
+/// can yield eight values.
 const STEPS_PER_BYTE: usize = 8;
 
 const SMALL: usize = 4 << 10;

@@ -112,7 +112,7 @@ fn edge_case_values_decode() {
     ] {
         assert_eq!(row(&schema(types, meta, optional).unwrap(), image), expected, "bug {bug}");
     }
-    // Numbers that no label has stay numbers.
+    // An ENUM index without a label is decoded as a number.
     let table = schema(&[254], &[247, 1], enum_two).unwrap();
     with_rows(&write(1, &[1], &[0, 200]), |rows| {
         let Some(Ok(RowChange::Insert(row))) = rows.rows(&table).next() else { panic!() };

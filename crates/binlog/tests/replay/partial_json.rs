@@ -94,7 +94,8 @@ fn diffs_match_mysqlbinlog_output() {
     assert_eq!(all, DIFFERENCES);
 }
 
-/// An empty list means that the column did not change, or (the last @2) is NULL before and after.
+/// The expected JSON diffs, each after its column number. An empty list means that the column did not change. In the
+/// last entry for `@2`, the column is NULL before and after the update.
 const DIFFERENCES: &[&str] = &[
     r#"@2 [{"op": "replace", "path": "$.id", "value": 2}]"#,
     "@3 []",

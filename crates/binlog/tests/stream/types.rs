@@ -188,7 +188,7 @@ fn statement_context_events_decode() {
     ] {
         assert!(decode(ty, &body, |_| ()).unwrap_err().is_malformed(), "{ty}: {body:02x?}");
     }
-    // LOAD DATA as a statement: 13 bytes more before the variables.
+    // A LOAD DATA statement has 13 more bytes before its status variables than a QUERY event.
     let load = [&[3, 0, 0, 0, 0, 0, 0, 0, 1, 9, 0, 0, 0][..], &[7; 13], b"d\0LOAD DATA"].concat();
     decode(18, &load, |body| match body {
         EventBody::ExecuteLoadQuery(query) => assert_eq!((query.sql, query.error_code), (&b"LOAD DATA"[..], 9)),
