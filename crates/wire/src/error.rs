@@ -283,11 +283,11 @@ fn contains_any(texts: &'static [&'static str]) -> impl Fn(&str) -> bool {
     |message| texts.iter().any(|text| message.contains(text))
 }
 
-/// `during` of the errors that [`Error::is_connect`] reports.
+/// The operation name (`during`) in the errors that [`Error::is_connect`] matches.
 pub(crate) const CONNECT: &str = "connecting";
-/// `during` of a refused login, which [`Error::is_auth`] reports.
+/// The operation name (`during`) in the error for a rejected login, which [`Error::is_auth`] matches.
 pub(crate) const LOGIN: &str = "logging in";
-/// `during` of a connect timeout, which covers the socket, TLS and the login.
+/// The operation name (`during`) in a connect timeout, which covers the socket, TLS and the login.
 pub(crate) const CONNECT_ALL: &str = "connecting and logging in";
 
 impl fmt::Debug for Error {

@@ -232,7 +232,7 @@ async fn a_cancelled_read_can_be_resumed() {
 
 #[test]
 async fn a_cancelled_send_breaks_the_connection() {
-    // The pipe takes 64 bytes and nobody reads.
+    // The pipe buffers only 64 bytes and the server never reads, so a longer write blocks.
     let (mut c, server) = connected(64, |s| async move {
         std::future::pending::<()>().await;
         s

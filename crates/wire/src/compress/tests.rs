@@ -119,7 +119,7 @@ fn the_declared_length_must_be_the_true_one() {
 #[test]
 fn the_buffer_grows_with_output_and_not_the_declared_size() {
     for compression in [Compression::Zlib, Compression::Zstd { level: 1 }] {
-        // 16 MiB are declared, 5000 bytes come.
+        // The header declares 16 MiB, but the body decompresses to only 5000 bytes.
         let body = frames_of(compression, &[7; 5000]).split_off(7);
         let frame = [&header(body.len(), 0, MAX_FRAME)[..], &body].concat();
         let (mut frames, mut out) = (BytesMut::from(&frame[..]), BytesMut::new());

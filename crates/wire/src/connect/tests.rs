@@ -229,7 +229,7 @@ fn an_unverifiable_server_is_rejected_without_seeing_the_password() {
         let e = unproven(version, password).1.err().unwrap();
         assert!(e.is_tls() && e.to_string().contains(text), "{e}");
     }
-    // Before its proof, a server receives nothing that reveals the password.
+    // Until the server has proved its identity, it must receive nothing that reveals the password.
     let sha2 = b"abcdefghijklmnopqrst";
     for (plugin, data) in
         [("mysql_clear_password", &b""[..]), ("sha256_password", sha2), ("caching_sha2_password", sha2)]

@@ -33,7 +33,7 @@ pub struct HandshakeV10 {
     pub auth_plugin: String,
 }
 
-/// `caps high`, `auth length`, `reserved`.
+/// Parses the upper capability flags, the length of the authentication data, and the reserved bytes.
 fn extension(input: &[u8]) -> nom::IResult<&[u8], (u16, u8), ParseError> {
     let (input, (caps_high, auth_len, _)) = (le_u16, le_u8, take(10usize)).parse(input)?;
     Ok((input, (caps_high, auth_len)))
@@ -44,7 +44,7 @@ fn until_nul(input: &[u8]) -> nom::IResult<&[u8], &[u8], ParseError> {
     Ok((input, text))
 }
 
-/// First part of the nonce, `caps low`.
+/// Parses the first part of the nonce and the lower capability flags.
 fn start_of_nonce(input: &[u8]) -> nom::IResult<&[u8], (&[u8], u16), ParseError> {
     let (input, (nonce, _filler, caps_low)) = (take(8usize), le_u8, le_u16).parse(input)?;
     Ok((input, (nonce, caps_low)))

@@ -149,8 +149,8 @@ impl BinlogStream {
         self.channel.buffered_many(|at, packet| matches!(packet, [0, event @ ..] if take(at.wrapping_add(1), event)))
     }
 
-    /// Whether the bytes that were read so far end with the event that was returned last. While the server sends a
-    /// backlog, reads nearly always end inside an event.
+    /// Whether no data is buffered beyond the last returned event. This suggests that the stream has caught up: while
+    /// the server sends a backlog, socket reads nearly always end inside an event.
     #[must_use]
     pub fn is_drained(&self) -> bool {
         self.channel.is_drained()

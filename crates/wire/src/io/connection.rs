@@ -75,7 +75,8 @@ impl Connection {
         let outage = |source| Error::new(Kind::Transport { during: crate::error::LOGIN, target: None, source });
         let options = options.clone().password(source.password().await.map_err(outage)?);
         let error = match Box::pin(Self::connect_in_time(&options)).await {
-            // A certificate and its key are replaced one after the other.
+            // Treat a TLS error like a denied login: while a client certificate is rotated, it may briefly not match
+            // its key file.
             Err(error) if error.is_auth() || error.is_tls() && options.client_certificate.is_some() => error,
             result => return result,
         };

@@ -16,7 +16,8 @@ pub trait PasswordSource: fmt::Debug + Send + Sync + RefUnwindSafe {
 
     /// Called when a server has denied a login, so that a cached password can be dropped.
     ///
-    /// Return a pause to treat the denial as an outage: the login then fails after that time, with a retryable error.
+    /// Return `Some(delay)` to treat the denial as temporary: the login then fails after that delay, with a retryable
+    /// error.
     fn denied(&self) -> Option<Duration> {
         None
     }

@@ -36,7 +36,7 @@ pub enum Reply {
     Eof,
     /// AuthSwitchRequest.
     AuthSwitch,
-    /// The one-byte request for the password hash of 4.0.
+    /// The one-byte request to switch to MySQL 4.0's password authentication.
     OldAuthSwitch,
     /// AuthMoreData.
     AuthMore,

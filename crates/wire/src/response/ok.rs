@@ -102,7 +102,8 @@ mod tests {
         for cut in 0..9 {
             assert!(OkPacket::parse(&ok.encode()[..cut], CapabilityFlags::empty()).is_err());
         }
-        // Status 0x4000 with an empty block of changes (mysql_common a2d7dac), and none at all.
+        // SESSION_STATE_CHANGED (0x4000) is set, but the block of changes is empty (see `mysql_common` commit a2d7dac)
+        // or missing.
         for bytes in [&[0, 0, 0, 2, 0x40, 0, 0, 1, b'i', 0][..], &[0, 0, 0, 2, 0x40, 0, 0, 1, b'i']] {
             let ok = OkPacket::parse(bytes, CapabilityFlags::SESSION_TRACK).unwrap();
             assert_eq!((&*ok.info, ok.changes.is_empty()), ("i", true));

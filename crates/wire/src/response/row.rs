@@ -183,7 +183,7 @@ mod tests {
         for cut in 0..packet.len() {
             assert!(Values::new(&packet[..cut], &columns, RowFormat::Text).any(|v| v.is_err()), "{cut}");
         }
-        // A byte too many is noticed after the last value.
+        // A trailing byte is reported as an error after the last value.
         let long = [&packet[..], &[0]].concat();
         let mut values = Values::new(&long, &columns, RowFormat::Text).skip(3);
         assert_eq!(values.next().unwrap().unwrap_err().to_string(), "row: unexpected trailing data (1 left)");

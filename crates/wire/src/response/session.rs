@@ -185,7 +185,7 @@ fn change(kind: u8, data: &[u8]) -> SessionChange<'_> {
     let lossy = |skip| String::from_utf8_lossy(text(skip));
     match kind {
         1 => SessionChange::Schema(lossy(0)),
-        // One digit, without a length of its own.
+        // Unlike in the other entries, the data is one ASCII digit without a length prefix.
         2 => SessionChange::StateChanged(data == b"1"),
         3 => SessionChange::Gtids(lossy(1)),
         4 => SessionChange::TransactionCharacteristics(lossy(0)),

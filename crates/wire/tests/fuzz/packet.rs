@@ -51,7 +51,7 @@ fn decode<'a>(pieces: impl Iterator<Item = &'a [u8]>, limit: usize, commanded: b
                 Err(_) => return (packets, true),
             }
         }
-        // The hint must ask for more than there is: a reader that waits for it would otherwise spin.
+        // `needed` must exceed the buffered length, or a caller that waits for that many bytes would spin.
         assert!(codec.needed(&buf) > buf.len());
         assert!(codec.needed(&buf) <= MAX_FRAME + 4);
     }
