@@ -26,7 +26,8 @@ impl PasswordSource for Account {
 
 /// Whether the body of an HTTP reply denies the login, and not just a privilege.
 pub(super) fn denies_login(body: &[u8]) -> bool {
-    // A rejected row may quote anything, in the reply to its load and in the error log.
+    // These phrases identify a privilege error or a report of a rejected row. Such a report (a load's reply or its
+    // error log) quotes row data, which could itself contain "Access denied".
     const OTHER: [&str; 5] = [" to database ", "ErrorURL", "FirstErrorMsg", "DATA_QUALITY_ERROR", "src line ["];
     str::from_utf8(body)
         .is_ok_and(|text| text.contains("Access denied for ") && !OTHER.iter().any(|word| text.contains(word)))

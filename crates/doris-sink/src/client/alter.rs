@@ -122,7 +122,8 @@ impl SchemaStep {
         }
     }
 
-    /// `old` is the column's present definition for MODIFY, and has the comment for ADD.
+    /// Builds the ALTER TABLE statement. For MODIFY, `old` is the column's current definition. For ADD, it supplies the
+    /// new column's comment.
     fn statement(&self, name: &str, old: Column) -> String {
         let column = quote_name(self.name());
         match self {
@@ -133,7 +134,8 @@ impl SchemaStep {
             }
             Self::Drop { .. } => format!("ALTER TABLE {name} DROP COLUMN {column}"),
             Self::Rename { to, .. } => format!("ALTER TABLE {name} RENAME COLUMN {column} {}", quote_name(to)),
-            // Doris removes a comment that is not repeated, and rejects the change if the default is not.
+            // MODIFY COLUMN must restate the comment and the default. Otherwise Doris drops the comment, or rejects the
+            // statement because the default differs.
             Self::Modify { doris_type, nullable, .. } => {
                 let new = Column { ty: doris_type.to_string(), nullable: *nullable || old.nullable, ..old };
                 format!("ALTER TABLE {name} MODIFY COLUMN {new}")
@@ -247,7 +249,8 @@ impl DorisClient {
         let refused = |cause, text: String| SinkError::new(Kind::Refused { what: what.clone(), cause, text });
         let deadline = Instant::now().checked_add(patience);
         let (mut how, mut sent) = (Altered::Before, false);
-        // Describing the table caches its stored name, which the job list uses.
+        // This call caches the table's name in the letter case that Doris stores, which is needed to find its schema
+        // change jobs.
         self.describe_table(database, table).await?;
         loop {
             let before = self.newest_job(database, table).await?;
@@ -295,7 +298,7 @@ impl DorisClient {
                     _ => return Err(error),
                 },
                 (Some(job), answer) => {
-                    // Light changes are listed too, as done.
+                    // Doris also lists a light schema change as a job, which is finished from the start.
                     let at_once = answer.is_ok() && !job.runs();
                     // The job may belong to another client.
                     sent = answer.is_ok();

@@ -157,7 +157,8 @@ impl DorisClient {
         let mut created = self.sql.create(&what, &prepared.create_sql(target, cluster), unicode).await;
         if prepared != *layout {
             created = match created {
-                // The version number does not always tell whether the cluster knows the property.
+                // The version number does not always show whether the cluster supports the table property for flexible
+                // updates.
                 Err(error) if !error.is_retryable() => {
                     self.sql.create(&what, &layout.create_sql(target, cluster), unicode).await
                 }
@@ -192,7 +193,7 @@ impl DorisClient {
         Self::row_count(what, &self.sql.read(what, Rows::Live, sql).await?)
     }
 
-    /// Whether `FROM rows` has a row. Unlike a count, this ends at the first one.
+    /// Whether the SQL table expression `rows` yields any row. Unlike a count, the query stops at the first row.
     pub(super) async fn exists(&self, what: &str, rows: &str) -> Result<bool, SinkError> {
         Ok(!self.sql.read(what, Rows::Live, &format!("SELECT 1 FROM {rows} LIMIT 1")).await?.is_empty())
     }

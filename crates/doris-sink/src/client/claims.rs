@@ -12,13 +12,13 @@ use crate::error::{Kind, SinkError};
 use crate::replication::Replication;
 use crate::table::DELETE_SIGN;
 
-/// The name of that table in each target database.
+/// The name of the table that stores the claims in each target database.
 pub const CLAIMS: &str = "ms_claims";
 
 /// The maximum number of rows per INSERT.
 const ROWS_AT_ONCE: usize = 1000;
 
-/// With more targets than this, the whole table is read.
+/// The maximum number of targets to list in a query's filter. For more targets, all claims are read.
 const NAMED_TARGETS: usize = 200;
 
 /// The timeout for one statement.
@@ -52,7 +52,7 @@ impl ClaimState {
         }
     }
 
-    /// Whether the claim keeps other pipelines out.
+    /// Whether the claim prevents other pipelines from writing to its table or shard.
     #[must_use]
     pub const fn is_live(self) -> bool {
         matches!(self, Self::Pending | Self::Owned)
@@ -69,7 +69,7 @@ pub struct Claim {
     pub shard: String,
     /// The pipeline's ID.
     pub pipeline: u64,
-    /// Its stage.
+    /// Whether the claim is pending, owned, released or retired.
     pub state: ClaimState,
     /// The pipeline's configured name.
     pub name: String,
@@ -81,7 +81,7 @@ pub struct Claim {
     pub fingerprint: String,
     /// The pipeline's era when it wrote the row.
     pub era: u32,
-    /// Of two writes of a row, the higher version wins, whichever arrives last.
+    /// The claim's version. Doris keeps the write with the highest version, regardless of arrival order.
     pub version: i64,
 }
 
@@ -93,7 +93,8 @@ impl Claim {
         format!("{}, {era}, {version}", texts.map(literal).join(", "))
     }
 
-    /// A state that a later version has added counts as owned. Columns that were not selected are empty.
+    /// Parses one result row. An unknown state, written by a newer millstream, is read as `Owned`. Fields whose columns
+    /// were not selected stay empty.
     fn read(result: &ResultSet, row: usize) -> Option<Self> {
         let text = |column| result.text(row, column).unwrap_or_default().to_owned();
         let states = [ClaimState::Pending, ClaimState::Released, ClaimState::Retired];
@@ -167,7 +168,8 @@ impl<'a> ClaimTable<'a> {
         self.client.sql.create(&what, &sql, !self.database.is_ascii()).await.map_err(|error| error.for_new_table(&[]))
     }
 
-    /// All claims on `targets`, and all claims of `pipeline`; possibly more. `None` if there is no such table.
+    /// Reads at least all claims on `targets` and all claims of `pipeline`. Returns `None` if the claims table does not
+    /// exist.
     ///
     /// # Errors
     /// Fails if the SQL statement fails.
@@ -184,8 +186,10 @@ impl<'a> ClaimTable<'a> {
         self.select(COLUMNS, &filter).await
     }
 
-    /// One claim for each pipeline and state of a target, or of every target. They have the least of their shards'
-    /// names, and no server, source, era or version.
+    /// Summarizes the claims on `target`, or on all targets, as one entry per target, pipeline and state.
+    ///
+    /// Each entry's `shard` is the lowest shard name in its group. Its server, source, era and version are not filled
+    /// in.
     ///
     /// # Errors
     /// Fails if the SQL statement fails.
@@ -205,7 +209,7 @@ impl<'a> ClaimTable<'a> {
         claims.map(Some).ok_or_else(|| SinkError::new(Kind::Unexpected { what, text }))
     }
 
-    /// Writes claims. They are committed afterwards, but may become visible later.
+    /// Writes claims. They are committed when this returns, but may become visible only later.
     ///
     /// # Errors
     /// Fails if an SQL statement fails. Any of the claims may be written all the same.
@@ -213,7 +217,7 @@ impl<'a> ClaimTable<'a> {
         self.insert(COLUMNS, claims, "").await
     }
 
-    /// Deletes claims, unless they have a higher version by now.
+    /// Deletes claims. A claim that has since been rewritten with a higher version is kept.
     ///
     /// # Errors
     /// As [`write`](Self::write).

@@ -44,7 +44,7 @@ impl Compression {
         if format == Format::Json && !accepts_json { Self::None } else { self }
     }
 
-    /// Adapts the headers of a request to a BE.
+    /// Sets the headers that declare a compressed, chunked body to the BE. Does nothing without compression.
     pub(super) fn announce(self, headers: &mut HeaderMap) {
         let name = match self {
             Self::None => return,
@@ -108,7 +108,8 @@ impl RequestBody {
     }
 
     fn next_chunk(&mut self) -> io::Result<Option<Bytes>> {
-        // After an error the encoder is gone, so a body that could not be read never gets a valid end.
+        // Take the encoder out, so that an error drops it. A partly read body then never ends as a valid compressed
+        // stream.
         let Some(mut encoder) = self.encoder.take() else { return self.parts.next().transpose() };
         loop {
             if self.rest.is_empty() {

@@ -1,6 +1,6 @@
 //! Copies rows between two tables inside Doris, in bounded ranges of their sequence numbers.
 //!
-//! The rows keep those numbers. In an upsert table they therefore lose against every newer row.
+//! The copies keep their sequence numbers, so in an upsert table they never overwrite a newer row.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::classify::{StatementRefusal, classify_statement};
 use crate::error::SinkError;
 use crate::table::{APPEND_SEQ, Mode, SEQUENCE_COL, quote_name};
 
-/// Some rows of a target table.
+/// Selects rows of a target table by shard, sequence number, key range and SQL condition.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
@@ -21,20 +21,20 @@ pub struct RowSet<'a> {
     pub table: &'a str,
     pub mode: Mode,
     pub shard: Option<&'a str>,
-    /// The exclusive lower limit and the inclusive upper limit of their sequence numbers.
+    /// Only rows with a sequence number above `after` and at most `up_to` are selected.
     pub after: Option<i64>,
     pub up_to: Option<i64>,
     condition: Option<&'a str>,
     range: Option<&'a str>,
 }
 
-/// What a copy stores in a column.
+/// The value to write to a column of the destination table when rows are copied.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Copied<'a> {
     Column(&'a str),
-    /// The same column, or this text where that is NULL.
+    /// The value of the column with the same name in the original table, or this text if that value is NULL.
     OrElse(&'a str),
     Text(&'a str),
 }
@@ -56,13 +56,13 @@ impl<'a> RowSet<'a> {
         Self { up_to: self.up_to.into_iter().chain(up_to).min(), ..self }
     }
 
-    /// Only those that meet an SQL condition.
+    /// Restricts the set to rows that meet an SQL condition.
     #[must_use]
     pub const fn matching(self, condition: &'a str) -> Self {
         Self { condition: Some(condition), ..self }
     }
 
-    /// Only those in a [key range](super::KeyRange).
+    /// Restricts the set to rows in a [key range](super::KeyRange).
     #[must_use]
     pub const fn within(self, range: Option<&'a str>) -> Self {
         Self { range, ..self }
@@ -72,7 +72,7 @@ impl<'a> RowSet<'a> {
         quote_name(if self.mode == Mode::Upsert { SEQUENCE_COL } else { APPEND_SEQ })
     }
 
-    /// All conditions but the upper limit.
+    /// The SQL condition that selects these rows, without the `up_to` bound on sequence numbers.
     pub(super) fn filter(self) -> Option<String> {
         let after = self.after.map(|after| format!("{} > {after}", self.sequence()));
         let terms = [
@@ -84,11 +84,11 @@ impl<'a> RowSet<'a> {
         terms.into_iter().flatten().reduce(|all, term| format!("{all} AND {term}"))
     }
 
-    /// What follows `FROM`.
+    /// The table name and `WHERE` clause that select these rows, for use after `FROM`.
     #[must_use]
     pub fn sql(self) -> String {
         let (table, sequence) = (name(self.database, self.table), self.sequence());
-        // Rows from before the pipeline may have no number.
+        // Rows that were written before the pipeline existed may have a NULL sequence number.
         let up_to = self.up_to.map(|up_to| match (self.after, self.mode) {
             (None, Mode::Upsert) => format!("({sequence} <= {up_to} OR {sequence} IS NULL)"),
             _ => format!("{sequence} <= {up_to}"),
@@ -108,8 +108,10 @@ impl DorisClient {
         self.counted("counting copied rows", &format!("SELECT COUNT(*) FROM {}", rows.sql())).await
     }
 
-    /// Copies the `limit` of `rows` that have the lowest sequence numbers, and others with the same numbers, into the
-    /// table `to`. Returns the highest number copied, or `None` if no row is left. The call is safe to repeat.
+    /// Copies one batch of `rows` into the table `to`: the `limit` rows with the lowest sequence numbers, including
+    /// ties.
+    ///
+    /// Returns the highest sequence number copied, or `None` if this was the last batch. The call is safe to repeat.
     pub async fn copy_rows(
         &self,
         rows: RowSet<'_>,
@@ -152,7 +154,7 @@ impl DorisClient {
         self.insert(what, &insert, copies).await
     }
 
-    /// Adds one row to an append table, unless it has `row` already.
+    /// Inserts `values` as one row into an append table, unless the table already has a row that matches `row`.
     pub async fn append_once(&self, row: RowSet<'_>, values: &[(String, String)]) -> Result<(), SinkError> {
         if self.has_any(row).await? {
             return Ok(());

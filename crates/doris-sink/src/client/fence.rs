@@ -14,12 +14,12 @@ pub type Admission<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send 
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "a fence must decide on each")]
 pub enum Scope {
-    /// Nothing, because the statement depends on a table whose name is never reused.
+    /// A delayed execution has no effect, because the statement needs a table whose name is never reused.
     SingleUse,
-    /// Nothing, as for `SingleUse`. However, it changes the table's columns, and an earlier delayed statement could
-    /// affect those.
+    /// A delayed execution has no effect, as for `SingleUse`. However, the statement replaces the table's columns, so
+    /// an earlier delayed statement could alter the new ones.
     NewColumns,
-    /// The columns that have these names when the statement runs.
+    /// A delayed execution would affect whichever columns have these names at that time.
     Columns(Vec<String>),
 }
 
@@ -55,7 +55,7 @@ impl DorisClient {
         Self { fence: Some(fence), ..self }
     }
 
-    /// Whether the client has a fence.
+    /// Whether the client checks that it still owns its pipeline before it writes to Doris.
     #[must_use]
     pub const fn is_fenced(&self) -> bool {
         self.fence.is_some()

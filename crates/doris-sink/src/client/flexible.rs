@@ -27,7 +27,7 @@ impl FlexibleTables {
         }
     }
 
-    /// `outline` is the table's CREATE TABLE statement without comments.
+    /// Records whether a table accepts flexible updates. `outline` is its CREATE TABLE statement without comments.
     pub(super) fn note(&self, (database, table): (&str, &str), outline: &str, found: &ExistingTable) {
         let has_variant = found.columns.iter().any(|column| column.type_text.to_lowercase().starts_with("variant"));
         self.set(database, table, !has_variant && outline.contains(&format!("\"{PROPERTY}\" = \"true\"")));

@@ -29,7 +29,7 @@ const SETTINGS: [&str; 10] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rows {
     Live,
-    /// Also the delete markers that compaction has not removed yet.
+    /// The live rows, and also the delete markers that compaction has not removed yet.
     WithDeleted,
 }
 

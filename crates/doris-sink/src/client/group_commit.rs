@@ -1,7 +1,8 @@
 //! Loads with group commit, and the wait until their rows are visible.
 //!
-//! The reply to such a load proves little. An asynchronous one is visible up to `group_commit_interval_ms` later, and a
-//! synchronous one succeeds even if the commit of its group fails. Only the state of the group's label is reliable.
+//! A successful reply does not mean that the rows are visible. In async mode, they appear up to
+//! `group_commit_interval_ms` later. In sync mode, the reply reports success even if the group's commit fails. Only the
+//! state of the group's label is reliable.
 
 use core::time::Duration;
 
@@ -34,7 +35,8 @@ impl DorisClient {
         loop {
             let (problem, is_lost) = match self.status_of(load.database, &group).await {
                 Ok(TxnStatus::Visible) => return Ok(loaded),
-                // A BE replays an asynchronous group from its WAL, with the same label.
+                // Only in sync mode are the rows lost. In async mode, the BE replays the group from its WAL with the
+                // same label.
                 Ok(TxnStatus::Aborted | TxnStatus::Unknown) => {
                     (Some(format!("the group commit {group} was aborted")), style.group_commit == GroupCommit::Sync)
                 }

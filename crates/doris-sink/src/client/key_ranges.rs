@@ -14,7 +14,7 @@ use crate::verify::KeyPart;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct KeyRange {
-    /// As SQL; `None` for the whole table.
+    /// The SQL condition that selects the range; `None` for the whole table.
     pub condition: Option<String>,
     /// Its last key, as SQL literals; `None` for the last range.
     pub end: Option<Vec<String>>,
@@ -80,7 +80,8 @@ fn windows(key: &[&ExistingColumn], after: &[String], limit: u64) -> Vec<String>
 }
 
 impl DorisClient {
-    /// The range of the next `limit` keys of the table or shard of `rows`. `after` is the end of the previous range, or empty.
+    /// Finds the range that covers the next `limit` keys in the table or shard that `rows` selects. `after` is the last
+    /// key of the previous range, or empty for the first range.
     #[doc(hidden)]
     pub async fn key_range(
         &self,
@@ -89,7 +90,7 @@ impl DorisClient {
         after: &[String],
         limit: u64,
     ) -> Result<KeyRange, SinkError> {
-        // A NULL would be in no range.
+        // Use only the leading NOT NULL key columns, because a NULL would match no range condition.
         let key = Vec::from_iter(columns.iter().take_while(|column| column.key && !column.nullable));
         if key.is_empty() {
             return Ok(KeyRange::default());

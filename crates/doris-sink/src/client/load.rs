@@ -160,7 +160,7 @@ impl DorisClient {
         Ok(self.run_load(load, style, compression, tell).await?.0)
     }
 
-    /// Also returns the label that Doris chose for a load with group commit.
+    /// Sends a load, with retries. With group commit, it also returns the label that Doris chose for the group.
     pub(super) async fn run_load(
         &self,
         load: &Load<'_>,
@@ -172,7 +172,8 @@ impl DorisClient {
         if load.body.size() == 0 || load.rows == 0 {
             return Err(SinkError::config(format!("{} is empty", what())));
         }
-        // A partial update may come from a write-ahead load of an earlier release.
+        // A partial update that an older millstream saved in the load log may use the legacy name of the sequence
+        // field.
         let renamed = renamed(load.columns).filter(|_| load.partial);
         let load = &Load {
             columns: renamed.as_deref().unwrap_or(load.columns),

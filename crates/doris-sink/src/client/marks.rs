@@ -15,8 +15,8 @@ use crate::error::SinkError;
 use crate::replication::Replication;
 use crate::table::{APPEND_SEQ, Mode, SEQUENCE_COL, quote_name};
 
-/// The first column of a mark table. The mark needs a second column, because Doris requires a column id above 0 for
-/// renames.
+/// The first column of the table that stores an ownership mark as a column name. The mark needs a second column,
+/// because Doris requires a column id above 0 for renames.
 const KEY: &str = "k";
 
 /// The maximum number of tables in one query for sequence numbers.
@@ -58,7 +58,7 @@ impl Numbers<'_> {
     }
 }
 
-/// The column names of a mark table that stores `mark`.
+/// The column names of the table that stores the ownership mark `mark`, which identifies the process that started last.
 #[must_use]
 pub const fn mark_columns(mark: &str) -> [&str; 2] {
     [KEY, mark]
@@ -78,7 +78,8 @@ fn create(database: &str, table: &str, mark: &str, replication: impl Into<Replic
 }
 
 impl DorisClient {
-    /// Reads the mark stored in `table`. Returns `None` if the table does not exist or the account cannot see it.
+    /// Reads the ownership mark in `table`, which identifies the process that started last. Returns `None` if the table
+    /// does not exist or the account cannot see it.
     ///
     /// # Errors
     /// Fails if the SQL port is unreachable.
@@ -95,7 +96,7 @@ impl DorisClient {
         }
     }
 
-    /// Reads the marks of all tables in `database` whose names start with `prefix`, except `table`.
+    /// Reads the ownership marks of all tables in `database` whose names start with `prefix`, except `table`.
     ///
     /// # Errors
     /// Fails if the SQL port is unreachable.
@@ -146,7 +147,7 @@ impl DorisClient {
         }
     }
 
-    /// Creates the table that stores `mark`.
+    /// Creates the empty table that stores the ownership mark `mark` as a column name.
     ///
     /// # Errors
     /// Fails if the SQL statement fails, for example because another process created the table first. Use
@@ -163,7 +164,8 @@ impl DorisClient {
         created.map(drop).map_err(|error| error.for_new_table(&[]))
     }
 
-    /// Replaces the mark `seen` with `mark`. If several processes try to replace the same mark, only one succeeds.
+    /// Replaces the ownership mark `seen` with `mark`, as a compare-and-swap. If several processes try to replace the
+    /// same mark, only one succeeds.
     ///
     /// # Errors
     /// Fails if the SQL statement fails, for example because the mark is no longer `seen`. Use [`DorisClient::mark`] to
@@ -210,7 +212,7 @@ impl DorisClient {
                     }
                     match some {
                         [_] => tracing::debug!(reason = %error, "skipping a table that cannot be read"),
-                        // One table fails the whole query, so query each separately.
+                        // An error for one table fails the whole query, so query each table separately.
                         some => left.extend(some.chunks(1)),
                     }
                     continue;

@@ -90,7 +90,7 @@ pub struct DorisClient {
     whole_names: AtomicBool,
     /// The name of the position table.
     positions: String,
-    /// Errors may quote rows.
+    /// Whether error messages may include data from rejected rows.
     quotes_rows: bool,
     /// Set once the account is known to lack the privilege to list transactions.
     unlisted: AtomicBool,
@@ -264,7 +264,8 @@ impl DorisClient {
         pick(&self.frontends, self.frontend.load(Ordering::Relaxed)).ok_or_else(|| SinkError::config("no FE"))
     }
 
-    /// Continues with the FE after `failed`. Calls that fail concurrently on one FE advance by only one.
+    /// Switches to the FE after `failed`. If several concurrent calls fail on the same FE, the client switches only
+    /// once.
     fn skip_frontend(&self, failed: &Endpoint) {
         let next = |now: usize| (pick(&self.frontends, now) == Some(failed)).then(|| now.wrapping_add(1));
         self.frontend.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok();

@@ -47,7 +47,8 @@ fn checksum_query(tables: &[(&str, &str)]) -> String {
     tables.iter().map(select).collect::<Vec<_>>().join("\nUNION ALL\n")
 }
 
-/// The scan reads a name as a pattern, and fails the whole statement for characters such as `(` and `+`.
+/// Whether `name` is safe in an `information_schema` query. Doris treats the name as a pattern, and fails the whole
+/// statement on characters such as `(` and `+`.
 fn is_valid_pattern(name: &str) -> bool {
     name.chars().all(|c| c.is_alphanumeric() || "_-. ".contains(c))
 }

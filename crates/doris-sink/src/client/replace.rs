@@ -28,8 +28,8 @@ impl DorisClient {
         self.create_shaped((database, like), made, target.map(|target| (target, &carried))).await
     }
 
-    /// Like `create_like`, but creates the table of `target`, and also copies the definitions of the columns `own` from
-    /// `like`.
+    /// Like `create_like`, but creates the table that `target` defines. `own` names columns that exist only in Doris;
+    /// their definitions are copied from the table `like`.
     ///
     /// # Errors
     /// Fails if an SQL statement fails or `like` does not exist.
@@ -38,8 +38,11 @@ impl DorisClient {
         self.create_rebuilt(like, target, &Carried { own, ..Carried::default() }).await
     }
 
-    /// Creates the table of `target` with everything of `like` that fits its columns: comments, defaults, NOT NULL,
-    /// indexes, partitions, distribution and properties. Logs what it cannot keep. Does nothing if the table exists.
+    /// Creates the table that `target` defines, modelled on the existing table `like`. Does nothing if the new table
+    /// exists.
+    ///
+    /// Comments, defaults, NOT NULL, indexes, partitions, distribution and properties are copied where they are
+    /// compatible with the new columns. Anything that cannot be kept is logged.
     ///
     /// # Errors
     /// Fails if an SQL statement fails or `like` does not exist.
@@ -108,7 +111,7 @@ impl DorisClient {
         Ok(())
     }
 
-    /// Whether a copy of the table would get another layout than it has.
+    /// Whether recreating the table with `layout` would change its current layout, such as its buckets or replicas.
     #[doc(hidden)]
     pub async fn has_other_layout(
         &self,
@@ -124,7 +127,8 @@ impl DorisClient {
         Ok(!present.layout_differences(&layout).is_empty())
     }
 
-    /// Describes what a table has besides its CREATE TABLE statement. It is only logged, so errors are ignored.
+    /// Lists a table's rollups and constraints, which its CREATE TABLE statement omits. The list is only logged, so
+    /// errors are ignored.
     async fn attachments(&self, database: &str, table: &str) -> Vec<String> {
         let mut all = Vec::new();
         if self.has_rollups(database, table).await.unwrap_or(false) {
@@ -183,7 +187,8 @@ impl DorisClient {
     /// Replaces `table` with `empty`, so that delayed statements from earlier attempts have no effect afterwards.
     pub(super) async fn swap_in(&self, database: &str, table: &str, mark: &str, empty: &str) -> Result<(), SinkError> {
         for left in self.drop_leftovers(database, mark, empty).await? {
-            // Without the DROP privilege, remove the leftover table by using it as a replacement.
+            // A leftover table cannot be dropped without the DROP privilege. Swap it in instead, so that the next
+            // replacement removes it.
             self.replace(database, table, &left, Scope::SingleUse).await?;
         }
         self.replace(database, table, empty, Scope::SingleUse).await

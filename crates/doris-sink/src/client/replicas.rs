@@ -19,8 +19,10 @@ impl DorisClient {
         Self { replication, ..self }
     }
 
-    /// The replicas for a new table in `database`: the client's setting, else that of the database, else one on each
-    /// host with a BE, up to three. BEs that are down count, because a table keeps its replica count when they return.
+    /// Chooses the replicas for a new table in `database`.
+    ///
+    /// The client's setting takes precedence over the database's. Without either, there is one replica per BE host, up
+    /// to three. BEs that are down count too, because a table keeps its replica count when they return.
     ///
     /// # Errors
     /// Fails if Doris is unreachable or has no BE.

@@ -30,7 +30,7 @@ impl<'a> Shard<'a> {
         Self { database, table, name }
     }
 
-    /// `FROM` and `WHERE` for its rows.
+    /// The `FROM` and `WHERE` clauses that select this shard's rows.
     fn rows(self) -> String {
         format!("FROM {} WHERE {}", name(self.database, self.table), is_shard(self.name))
     }
@@ -55,7 +55,7 @@ impl DorisClient {
         self.counted("counting the rows of a shard", &format!("SELECT COUNT(*) {}", shard.rows())).await
     }
 
-    /// Counts the rows of an append shard in an inclusive range of sequence numbers.
+    /// Counts a shard's rows in an append target, within an inclusive range of sequence numbers.
     ///
     /// # Errors
     /// As for [`count_shard`](Self::count_shard).
@@ -75,12 +75,14 @@ impl DorisClient {
         Self::number(what, &self.sql.read(what, Rows::WithDeleted, &sql).await?)
     }
 
-    /// Deletes the rows of an append shard in an inclusive range of sequence numbers, and returns how many there were.
-    /// Every load with such numbers must be visible, and no later row may get one. The call is then safe to repeat.
+    /// Deletes a shard's rows in an inclusive range of sequence numbers from an append target, and returns their count.
+    ///
+    /// All loads in that range must already be visible, and no later row may use a sequence number in it. The call is
+    /// then safe to repeat.
     ///
     /// # Errors
-    /// Returns an `is_retryable` error if the SQL port is unreachable or the removal is not visible yet, and a permanent
-    /// error if Doris rejects a statement.
+    /// Returns an `is_retryable` error if the SQL port is unreachable or the removal is not visible yet, and a
+    /// permanent error if Doris rejects a statement.
     pub async fn delete_shard_history(&self, shard: Shard<'_>, numbers: (i64, i64)) -> Result<u64, SinkError> {
         let rows = self.count_shard_history(shard, numbers).await?;
         if rows == 0 {
@@ -88,7 +90,8 @@ impl DorisClient {
         }
         let what = format!("removing the rows of a shard from {}.{}", shard.database, shard.table);
         let mut session = self.sql.session(&what, SCAN_TIMEOUT).await?;
-        // Only some versions need this for a partitioned table. A lost connection shows in the next statement.
+        // Ignore errors: only some Doris versions need this setting for a partitioned table, and a lost connection also
+        // fails the next statement.
         session.execute("SET delete_without_partition = true").await.ok();
         self.fence_holds().await?;
         if let Err(error) = session.execute(&format!("DELETE {}", shard.history(numbers))).await {
@@ -101,8 +104,10 @@ impl DorisClient {
         }
     }
 
-    /// Adds and widens columns until the merged table can take the rows of the shard `plan`. Other pipelines may change
-    /// the table meanwhile. Returns the differences that no step can remove; the table is then left as it is.
+    /// Adds and widens columns until the merged table can store the rows of the shard that `plan` describes.
+    ///
+    /// Other pipelines may alter the table concurrently. Returns the differences that no schema change can fix; the
+    /// table is then left as it is.
     ///
     /// # Errors
     /// As for [`alter_table`](Self::alter_table).

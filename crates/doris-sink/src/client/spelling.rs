@@ -1,6 +1,7 @@
-//! Spells the column names of a partial update as the Doris table has them.
+//! Adjusts the column names in a partial update to the letter case that the Doris table uses.
 //!
-//! Doris ignores case in a load of whole rows, but not in a partial update: a column in another case silently keeps its old value.
+//! Doris ignores case in a load of full rows, but not in a partial update: a column whose name differs in case silently
+//! keeps its old value.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -37,7 +38,8 @@ fn member(before: u8, name: &str) -> String {
 }
 
 impl DorisClient {
-    /// The `columns` header and the body of a partial update in the table's spelling, if that is different.
+    /// Rewrites a partial update's `columns` header and body to use the table's letter case for column names, if it
+    /// differs.
     pub(super) async fn respelled(
         &self,
         load: &Load<'_>,
@@ -76,7 +78,8 @@ impl DorisClient {
         self.spellings.lock().remove(&name(database, table));
     }
 
-    /// Whether partial updates were sent with a column name that the table `now` has in another case. Doris ignored those values.
+    /// Whether earlier partial updates used a column name whose letter case differs from the current table definition
+    /// `now`. Doris ignored the values of such a column.
     #[must_use]
     pub fn has_misspelled(&self, database: &str, table: &str, now: &ExistingTable) -> bool {
         let names = || now.columns.iter().map(|column| &column.name);

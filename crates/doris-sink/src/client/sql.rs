@@ -46,7 +46,7 @@ pub(crate) struct SqlPort {
     pub(crate) compute_group: Option<String>,
     /// The cached version string of the session's FE. `Some(None)` if the FE reports none.
     version: Mutex<Option<Option<String>>>,
-    /// The settings for fresh reads that the FE supports, once they are known.
+    /// The cached list of session settings that prevent stale reads and that this FE supports.
     pub(super) read_settings: Mutex<Option<String>>,
 }
 

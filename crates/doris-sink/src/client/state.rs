@@ -30,8 +30,11 @@ const REMEMBERED: usize = 1024;
 /// A label search ends after this many consecutive unknown labels. Shorter gaps can occur, because concurrent loads may
 /// start out of order.
 const GAP: u16 = 8;
-/// With more label sequences than this, only those whose first label Doris knows are searched. An epoch is committed
-/// only after all its loads have started, so a missed transaction is never committed, and expires.
+/// Limits the search for open transactions. Above this many sequences of labels (labels that differ only in their part
+/// number), a sequence is searched only if Doris knows its first label.
+///
+/// This is safe: an epoch is committed only after all its loads have started, so a missed transaction is never
+/// committed, and expires.
 const MANY_RUNS: usize = 256;
 /// The maximum number of concurrent label lookups.
 const AT_ONCE: usize = 32;
@@ -151,7 +154,8 @@ impl DorisClient {
         let what = || format!("looking up the label {label} in {database}");
         let path = label_state_path(database, label);
         let mut failed = SinkError::config("no FE");
-        // Each lookup asks every FE once, whatever concurrent lookups do.
+        // Iterate from a fixed starting FE, so that each FE is tried once even if concurrent lookups switch the current
+        // FE.
         let first = self.frontend()?;
         for frontend in self.frontends.iter().cycle().skip_while(|fe| *fe != first).take(self.frontends.len()) {
             match self.ask_frontend(frontend, &path).await {
@@ -259,7 +263,7 @@ impl DorisClient {
                     }
                 }
             }
-            // Continue only the sequences in which this round found a label.
+            // Keep searching higher part numbers only where this round found a label that Doris knows.
             let of_run = |run: &Label, label: &Label| {
                 label.part() >= run.part() && run.further(label.part().saturating_sub(run.part())) == Some(*label)
             };

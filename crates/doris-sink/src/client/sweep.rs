@@ -1,7 +1,7 @@
 //! The sweep: removes the rows of an upsert table whose sequence numbers show that a new snapshot did not write them.
 //!
-//! It inserts delete markers that carry a sequence number, so a statement that Doris repeats or runs late loses against
-//! every newer row. `DELETE` would not do: Doris runs it without the sequence column, and it wins against any row.
+//! It inserts delete markers that carry a sequence number, so a repeated or delayed statement never removes a newer
+//! row. `DELETE` is not safe here: Doris ignores the sequence column for it, so it would remove newer rows too.
 
 use millstream_wire::Connection;
 
@@ -26,7 +26,7 @@ const RANGE_RETRIES: u8 = 6;
 pub enum StaleRows<'a> {
     /// Deletes it.
     Delete,
-    /// Deletes it if this column is NULL.
+    /// Deletes the row only if the named column is NULL.
     DeleteUnmarked(&'a str),
     /// Keeps it, and sets `column` to `value` if it is NULL.
     Mark {
@@ -103,7 +103,7 @@ impl DorisClient {
         self.sweep_where(table, &self.swept_table(table).await?, (up_to, Some(&layout.is_key(key))), stale).await
     }
 
-    /// Like [`sweep`](Self::sweep), for those of `rows` that are numbered up to `up_to`.
+    /// Like [`sweep`](Self::sweep), for the rows in `rows` whose sequence numbers are at most `up_to`.
     #[doc(hidden)]
     pub async fn sweep_rows(&self, rows: RowSet<'_>, up_to: i64, stale: StaleRows<'_>) -> Result<u64, SinkError> {
         self.sweep_ranges(rows, up_to, stale).await
@@ -133,7 +133,7 @@ impl DorisClient {
             match next.await {
                 Ok((removed, None)) => return Ok(total.saturating_add(removed)),
                 Ok((removed, Some(end))) => (total, after, failures) = (total.saturating_add(removed), end, 0),
-                // The caller's retry would start at the first range again.
+                // Retry this key range here, because a retry by the caller would restart from the first range.
                 Err(error) if error.is_retryable() && !after.is_empty() && failures < RANGE_RETRIES => {
                     failures = failures.saturating_add(1);
                     tokio::time::sleep(self.options.retry_cap).await;
@@ -182,7 +182,8 @@ impl DorisClient {
                 self.fence_holds().await?;
                 let Err(error) = session.execute(&insert).await else { continue };
                 match error.server_error().map(|e| classify_statement(&e.message)) {
-                    // The next statement would select the same rows.
+                    // The changes are committed but not yet visible, so another statement would select the same rows
+                    // again.
                     Some(StatementRefusal::VisibleLater) => break,
                     _ => return Err(self.statement_failed(what, error)),
                 }

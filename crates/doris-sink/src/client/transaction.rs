@@ -141,7 +141,7 @@ fn broken(secrets: &Secrets, what: String, error: Error) -> SinkError {
 }
 
 impl DorisClient {
-    /// The error of a statement that writes rows. Doris may quote one.
+    /// Converts the error of a statement that writes rows. Doris' message may contain row data.
     pub(super) fn statement_failed(&self, what: String, error: Error) -> SinkError {
         let Some(message) = error.server_error().map(|e| e.message.as_str()) else {
             return broken(&self.sql.secrets, what, error);
