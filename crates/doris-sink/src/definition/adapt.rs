@@ -13,7 +13,8 @@ use crate::types::DorisType;
 pub struct Carried {
     /// Columns that the source does not have. They are copied with their definitions.
     pub own: Vec<String>,
-    /// Columns that the source has dropped. They get no default, because it could be mistaken for their old values.
+    /// Columns that were dropped in the source but are kept in Doris. They are created without a default, which could
+    /// be mistaken for their old values.
     pub kept: Vec<String>,
     /// The source's column renames as (old, new), oldest first. The old table may already have any of them.
     pub renames: Vec<(String, String)>,
@@ -23,7 +24,7 @@ pub struct Carried {
     pub layout: Option<crate::layout::TableLayout>,
 }
 
-/// How much is kept where Doris versions differ, or the definition is ambiguous.
+/// How much of the old table's definition to keep where Doris versions differ or the definition is ambiguous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Caution {
     /// Everything that Doris is not known to reject.
@@ -54,7 +55,7 @@ const fn is_orderable(ty: DorisType) -> bool {
     !matches!(ty, DorisType::Float | DorisType::Double | DorisType::String)
 }
 
-/// Whether Doris accepts the default of a column of the type `was` for the type `now`.
+/// Whether a column's default is still valid in Doris after its type changes from `was` to `now`.
 fn default_fits(default: &DefaultValue, was: Option<DorisType>, now: DorisType) -> bool {
     use DorisType as D;
     let text = match (default, was, now) {
@@ -114,7 +115,7 @@ impl Draft {
         self.table.properties.retain(|(key, _)| !is(key));
     }
 
-    /// Whether the columns still exist, and each has its old type or one that `suits`.
+    /// Whether all `columns` still exist, and `suits` accepts the old and new type of each one whose type has changed.
     fn allows(&self, columns: &[String], suits: impl Fn(Option<DorisType>, DorisType) -> bool) -> bool {
         columns.iter().all(|name| {
             let retyped = self.retyped.iter().find(|(other, ..)| same_name(name, other));
@@ -137,15 +138,17 @@ impl Draft {
         }
     }
 
-    /// Applies the renames that the old table has missed.
+    /// Applies the source's column renames that were never applied to the old Doris table.
     fn catch_up(&mut self, target: &TargetTable, carried: &Carried) {
         for (from, to) in &carried.renames {
             let mut stays = target.columns.iter().map(|column| &column.name).chain(&carried.own);
             let is_key = self.keys().iter().any(|key| same_name(key, from));
-            // If the source uses the old name again, only the key shows which column has it in the old table.
+            // The source may have reused the name `from` for another column. A missed rename is then detectable only if
+            // `from` is in the old key but not in the new one.
             let has_moved = is_key && !target.keys().any(|key| same_name(&key.name, from));
             let is_missed = has_moved || !stays.any(|name| same_name(name, from));
-            // Doris forgets to update `row_store_columns`, so a list may have the old name although no column has.
+            // Doris does not update `row_store_columns` on a rename, so that property may still list `from` after the
+            // column itself was renamed.
             if is_missed && (self.table.column(to).is_none() || self.table.column(from).is_none()) {
                 self.rename(from, to);
             }
@@ -174,7 +177,8 @@ impl Draft {
                 }
                 self.retyped.push((name.clone(), was, now));
             }
-            // A key column is NOT NULL whether or not the user wants that.
+            // A former key column becomes nullable: its NOT NULL came from being in the key, not from the user's
+            // choice.
             let was_key = old_keys.iter().any(|key| same_name(key, &name));
             column.nullable = i >= target.key_columns && (planned.nullable || column.nullable || was_key);
             if (column.nullable || now != DorisType::BigInt) && !core::mem::take(&mut column.auto_increment).is_empty()
@@ -185,7 +189,8 @@ impl Draft {
         }
         let is_planned = |name: &&String| target.columns.iter().any(|column| same_name(&column.name, name));
         for own in carried.own.iter().filter(|name| !is_planned(name)).filter_map(|name| self.table.column(name)) {
-            // Loads do not write this column. It may have been part of the old key.
+            // Loads do not write this Doris-only column, so it must be nullable unless Doris fills it in. It may have
+            // been NOT NULL as part of the old key.
             let is_filled = own.default.is_some() || !own.auto_increment.is_empty();
             columns.push(Column { nullable: own.nullable || !is_filled, ..own.clone() });
         }
@@ -216,7 +221,7 @@ impl Draft {
             let kinds = [is_text as fn(DorisType) -> bool, is_integer, is_temporal];
             is_orderable(now) && was.is_some_and(|was| kinds.iter().any(|is| is(was) && is(now)))
         };
-        // Automatic ranges need a value in every row.
+        // Automatic range partitioning needs a NOT NULL partition column.
         let is_optional = |by: &[String]| {
             self.table.partitioning.as_ref().is_some_and(|p| p.by.before.starts_with("AUTO PARTITION BY RANGE"))
                 && !is_upsert
@@ -296,7 +301,8 @@ impl Definition {
         }
     }
 
-    /// The definition of an empty copy, or of the table for a `rebuilt` target. Also returns what it lacks, for the log.
+    /// Derives the definition of an empty copy of this table, or of its replacement for a `rebuilt` target. Also
+    /// returns the parts that could not be kept, for logging.
     pub(crate) fn adapted(&self, rebuilt: Option<(&TargetTable, &Carried)>, caution: Caution) -> (Self, Vec<String>) {
         let mut draft = Draft { table: self.clone(), caution, retyped: Vec::new(), lost: Vec::new() };
         if let Some((target, carried)) = rebuilt {
@@ -309,7 +315,8 @@ impl Definition {
         }
         draft.prune_indexes();
         let Draft { mut table, mut lost, .. } = draft;
-        // Doris creates these again as rows arrive. Empty copies would count towards its limit, and take long to create.
+        // Omit generated partitions, which Doris recreates as rows arrive. Empty ones would count towards its partition
+        // limit, and take long to create.
         if let Some(partitioning) = table.partitioning.as_mut().filter(|p| p.is_automatic()) {
             partitioning.partitions.retain(|partition| !partition.is_generated());
         }

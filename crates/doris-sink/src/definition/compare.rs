@@ -4,7 +4,7 @@ use super::{Definition, same_name};
 use crate::layout::{TableLayout, index_parts};
 
 impl Definition {
-    /// One phrase for each setting of `layout` that the table does not have. What `layout` leaves open is not compared.
+    /// Describes each setting of `layout` that the table does not match. Unset options are not compared.
     pub(crate) fn layout_differences(&self, layout: &TableLayout) -> Vec<String> {
         let same = |a: &[String], b: &[String]| a.len() == b.len() && a.iter().zip(b).all(|(a, b)| same_name(a, b));
         let mut differences = Vec::new();

@@ -75,7 +75,8 @@ impl Definition {
                 self.configured_indexes.push(sql.clone());
             }
         }
-        // The old table's lists of columns have followed renames and drops, which the configuration may not have.
+        // A configured property may list a column that has since been renamed or dropped. In that case keep the old
+        // table's value, which reflects those changes.
         let names_missing_column = |(key, value): &(String, String)| {
             key.ends_with("_columns") && value.split(',').any(|name| self.column(name.trim()).is_none())
         };

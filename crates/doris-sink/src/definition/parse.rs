@@ -41,7 +41,8 @@ impl<'t> Cursor<'t> {
         self.take(self.0.find(|c| !accepts(c)).unwrap_or(self.0.len())).unwrap_or_default()
     }
 
-    /// Takes the text before the first `end` whose following text `continues` accepts, and skips that `end`.
+    /// Consumes the text up to and including the delimiter `end`, and returns it without the delimiter. An occurrence
+    /// of `end` counts only if `continues` accepts the text after it.
     fn until(&mut self, end: &str, continues: impl Fn(&str) -> bool) -> Option<&'t str> {
         let text = self.0;
         let fits = |at: &usize| text.get(*at..).and_then(|rest| rest.strip_prefix(end)).is_some_and(&continues);
@@ -135,7 +136,7 @@ fn clause(line: &str) -> Clause {
     Clause { before: before.to_owned(), columns, after: after.to_owned() }
 }
 
-/// Parses `a" = "1`, `b" = "2` and so on, joined by `separator`.
+/// Parses `"key" = "value"` pairs. The outer quotes of each pair must be stripped already or be part of `separator`.
 fn pairs(text: &str, separator: &str) -> Option<Vec<(String, String)>> {
     let pair = |pair: &str| pair.split_once("\" = \"").map(|(key, value)| (key.to_owned(), value.to_owned()));
     text.split(separator).map(pair).collect()

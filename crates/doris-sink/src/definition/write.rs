@@ -19,7 +19,7 @@ pub(crate) fn verbatim(text: &str) -> Option<String> {
         }
         true
     };
-    // Older planners do read a doubled quote as one, so a quote that is not in the text comes first.
+    // Older Doris SQL planners read a doubled quote as one quote, so prefer a quote character that is not in the text.
     let quotes = if text.contains('\'') { ['"', '\''] } else { ['\'', '"'] };
     quotes.into_iter().find(works).map(|quote| format!("{quote}{text}{quote}"))
 }
@@ -36,7 +36,8 @@ fn properties(pairs: &[(String, String)], separator: &str) -> String {
 impl fmt::Display for DefaultValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            // Only a planner that resolves escapes can have stored a text that cannot be written verbatim.
+            // If the text cannot be quoted verbatim, the Doris version that stored it must interpret escapes, so
+            // escaping is safe.
             Self::Text(text) => f.write_str(&verbatim(text).unwrap_or_else(|| escaped(text))),
             Self::Expression(sql) => f.write_str(sql),
         }
