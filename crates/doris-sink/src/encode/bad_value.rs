@@ -7,12 +7,13 @@ use millstream_binlog::ColumnValue;
 
 use super::RowMeta;
 
-/// A NaN that no server produces.
+/// The bit pattern of `FAILED_EXPRESSION`: a NaN that no MySQL server produces.
 pub(super) const FAILED_BITS: u64 = 0x7ff8_0000_0bad_0bad;
 /// Stands for the result of an expression that failed. No column can store it.
 pub const FAILED_EXPRESSION: ColumnValue<'static> = ColumnValue::Double(f64::from_bits(FAILED_BITS));
 
-/// A value that is about to be replaced. Nothing here is derived from the value itself.
+/// Identifies a value that Doris cannot store and that is about to be replaced with NULL. It contains no part of the
+/// value itself.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct BadValue<'a> {
@@ -20,7 +21,7 @@ pub struct BadValue<'a> {
     pub column: &'a str,
     /// The row's key as `name=value, …`; empty for a table without a key.
     pub key: &'a str,
-    /// A fixed code.
+    /// A constant code for the reason why Doris cannot store the value.
     pub reason: &'static str,
     /// The metadata of the row change.
     pub meta: &'a RowMeta<'a>,
@@ -28,10 +29,11 @@ pub struct BadValue<'a> {
 
 /// Keeps a record of replaced values.
 pub trait Recorder: fmt::Debug + Send + Sync + core::panic::RefUnwindSafe {
-    /// Returns `false` if there are too many. The row then fails.
+    /// Records a value that is replaced with NULL. Returns `false` if too many values were replaced; encoding the row
+    /// then fails.
     fn record(&self, value: BadValue<'_>) -> bool;
 
-    /// Whether a column that is not in the key must keep its value.
+    /// Whether values of this non-key column must never be replaced with NULL.
     fn is_required(&self, column: &str) -> bool;
 }
 

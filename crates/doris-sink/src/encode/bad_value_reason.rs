@@ -6,7 +6,8 @@ use super::bad_value::FAILED_BITS;
 use super::error::Fault;
 use super::value::ValuePlan;
 
-/// Why a value is replaced. `None` for a good value, and for faults that point to a wrong schema or setting.
+/// The reason to replace `value` with NULL. `None` if Doris can store it, or if the failure indicates a wrong schema or
+/// setting instead of bad data.
 pub(super) fn reason(plan: &ValuePlan, value: ColumnValue<'_>) -> Option<&'static str> {
     if matches!(value, ColumnValue::Double(number) if number.to_bits() == FAILED_BITS) {
         return Some("expression");

@@ -15,7 +15,7 @@ pub(crate) enum Fault {
     BadText,
     /// Bytes that are to be stored as text, and are not UTF-8.
     NotUtf8,
-    /// A number that the column's type from `types` cannot hold. It holds 0 to `max`.
+    /// A number outside 0 to `max`, the range of the Doris type that the `types` setting selects for the column.
     OutOfRange { max: u64 },
     /// A document that Doris' JSON and VARIANT cannot hold.
     JsonLimit,

@@ -86,7 +86,8 @@ pub struct RowEncoder {
 struct Scratch {
     /// The buffer for text conversions.
     text: Vec<u8>,
-    /// Whether the row has placeholders. `None` if they are not allowed.
+    /// Whether the row contains placeholder bytes for data that CSV cannot represent. `None` if placeholders are not
+    /// allowed.
     placeholders: Option<bool>,
 }
 
@@ -98,7 +99,8 @@ impl Scratch {
         }
     }
 
-    /// Records that the row needs placeholders. Returns `fault` if they are not allowed.
+    /// Records that the row needs placeholder bytes for data that CSV cannot represent. Returns `fault` if they are not
+    /// allowed.
     fn need_placeholders(&mut self, fault: Fault) -> Result<(), Fault> {
         self.placeholders.as_mut().map(|has| *has = true).ok_or(fault)
     }
@@ -140,9 +142,10 @@ pub(super) struct RowPlan {
     change_labels: Vec<(Meta, Label)>,
     pub(super) origin_labels: Vec<(Meta, Label)>,
     pub(super) csv: bool,
-    /// The shard's field as a row has it, with its separator. Empty unless the target is a merged table.
+    /// The encoded `_ms_shard` field that is added to every row, with its separator. Empty unless the target is a
+    /// merged table.
     shard_field: Box<[u8]>,
-    /// Set if the format is automatic.
+    /// The CSV-to-JSON converter, if the format is chosen automatically for each load.
     pub(super) to_json: Option<ToJson>,
     /// The size of a line without its values, in bytes.
     frame: usize,
@@ -179,7 +182,8 @@ impl RowEncoder {
         Self::of(RowPlan { to_json: Some(ToJson::new(plan.csv_fields(target))), ..plan })
     }
 
-    /// Whether it writes NULL instead of this value of the column with this ordinal.
+    /// Whether the encoder would replace `value` with NULL, because Doris cannot store it in the column with this
+    /// ordinal.
     pub(crate) fn replaces(&self, ordinal: usize, value: ColumnValue<'_>) -> bool {
         self.plan.bad_value(ordinal, value).is_some()
     }
@@ -188,13 +192,13 @@ impl RowEncoder {
         self.plan.names.iter().position(|name| name == column)
     }
 
-    /// The mode of its target.
+    /// Whether the encoder's target is an upsert or an append target.
     #[must_use]
     pub fn mode(&self) -> Mode {
         self.plan.mode
     }
 
-    /// The rules by which it writes values.
+    /// The table's settings for converting values.
     #[must_use]
     pub fn rules(&self) -> &ValueRules {
         &self.plan.rules
@@ -217,7 +221,7 @@ impl RowEncoder {
         rows.saturating_mul(self.plan.frame).saturating_add(bytes)
     }
 
-    /// Runs `encode` for a row that will be buffered in a batch. Sets `to_json` if the row has placeholders.
+    /// Runs `encode` for a row that will be buffered in a batch. Sets `to_json` if CSV cannot represent the row.
     #[inline]
     pub(crate) fn buffered<T>(&mut self, to_json: &mut Option<ToJson>, encode: impl FnOnce(&mut Self) -> T) -> T {
         self.scratch.placeholders = self.plan.to_json.as_ref().map(|_| false);
@@ -438,7 +442,8 @@ impl RowPlan {
         bad_value_reason::reason(&self.columns.get(ordinal).filter(|column| column.replaces_bad_values)?.value, value)
     }
 
-    /// The row with NULL for each bad value, which is recorded. `None` if it has none.
+    /// Returns a copy of the row with NULL in place of each value that Doris cannot store, and reports those values to
+    /// the recorder. Returns `None` if there are none.
     pub(super) fn without_bad_values<'a>(
         &self,
         values: &[(usize, ColumnValue<'a>)],
@@ -460,7 +465,8 @@ impl RowPlan {
         Ok(key.map(|_| row))
     }
 
-    /// The row to encode instead of one that has failed.
+    /// After an encoding failure, returns the row with its unstorable values replaced by NULL. Returns the original
+    /// error if no value can be replaced.
     #[cold]
     fn recover<'a>(
         &self,
@@ -665,8 +671,8 @@ impl RowPlan {
         mut write: impl FnMut(&ColumnPlan, ColumnValue<'a>) -> Result<(), Fault>,
     ) -> Result<(), (usize, Fault)> {
         let (mut plans, mut failed) = (self.columns.iter(), None);
-        // `fold` iterates over a row twice as fast as a loop, and inlining the closures saves a third of the cost of a
-        // number. After a fault, no ordinal matches `next`.
+        // `fold` iterates over a row twice as fast as a `for` loop, and inlining the closures makes encoding a number a
+        // third cheaper. After an error, no ordinal matches `next`, so no further column is written.
         let count = values.clone().fold(
             0_usize,
             #[cfg_attr(not(debug_assertions), inline(always))]
@@ -769,7 +775,7 @@ fn end_csv(meta: &RowMeta<'_>, out: &mut Vec<u8>) {
     out.push(csv::LINE);
 }
 
-/// `name=value, …` of the key columns, as far as they can be written.
+/// Formats the key columns as `name=value, …`. A value that cannot be encoded is shown in its `Debug` form.
 #[cold]
 pub(crate) fn key_text<'a, 'p>(
     key: &[usize],

@@ -53,7 +53,7 @@ impl RowEncoder {
     /// Fails on an I/O error while reading or writing.
     #[doc(hidden)]
     pub fn resolve(&self, load: &LoadBody, values: &dyn Stored, out: &mut dyn Write) -> io::Result<()> {
-        // A part may end within a reference.
+        // A reference to a long value may span two chunks of the load's body.
         let (mut format, mut reference) = (None, None::<Vec<u8>>);
         for part in load.parts() {
             let part = part?;

@@ -9,7 +9,7 @@ use super::{Binary, Zone};
 use crate::table::{Source, TargetTable};
 use crate::types::{DorisType, VARCHAR_MAX};
 
-/// Another way to store the values of a column.
+/// A non-default mapping of a column's values to a Doris type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Conversion {

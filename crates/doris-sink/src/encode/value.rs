@@ -21,7 +21,8 @@ use crate::types::DorisType;
 /// Which integers are written as JSON strings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Quoting {
-    /// Those that do not fit 64 signed bits: Doris reads numbers from their text, other readers of JSON may round.
+    /// Only integers that do not fit in an `i64`. Doris parses numbers from their text, but other JSON parsers may
+    /// round them.
     Wide,
     /// All 64-bit types.
     SixtyFour,
@@ -93,11 +94,11 @@ pub(crate) struct ValuePlan {
     /// Longest text, in bytes of UTF-8.
     pub(super) limit: u32,
     invalid_date: InvalidDate,
-    /// Set if zero dates become NULL. It counts them.
+    /// If set, zero dates are written as NULL and counted here.
     zero_dates: Option<Arc<AtomicU64>>,
     /// Whether binary values are written as base64.
     pub(super) base64: bool,
-    /// Documents go to a JSON or VARIANT column.
+    /// Set if JSON documents are stored in a Doris JSON or VARIANT column instead of as text.
     pub(super) parsed_as: Option<Conversion>,
 }
 
@@ -660,7 +661,7 @@ fn push_float(out: &mut Vec<u8>, text: &str) {
 }
 
 fn write_enum<const CSV: bool>(out: &mut Vec<u8>, labels: &[Member], n: u16) -> Result<(), Fault> {
-    // MySQL: number 0 is the empty string an invalid value was replaced with.
+    // ENUM index 0 is the empty string, which MySQL stores in place of an invalid value.
     let Some(i) = n.checked_sub(1) else { return push_text::<CSV>(out, b"") };
     let label = labels.get(usize::from(i)).ok_or_else(|| Fault::UnknownLabel(u64::from(n)))?;
     quote::<CSV>(out);

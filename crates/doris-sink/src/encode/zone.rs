@@ -119,7 +119,7 @@ impl Zone {
         Some(offset_text(self.offset(1_893_456_000).min(self.offset(1_909_094_400))))
     }
 
-    /// A hash of the zone's offsets and transitions. Equal zones have the same one in every version.
+    /// A hash of the zone's offsets and transitions. Equal zones have the same hash in every millstream version.
     #[must_use]
     pub fn fingerprint(&self) -> String {
         let mut hash = Md5::new();

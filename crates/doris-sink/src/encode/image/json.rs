@@ -136,7 +136,7 @@ fn string<S: Simd>(
         _ => None,
     };
     let at = out.put(at, *b"\"");
-    // The escaped string must not wrap around the window.
+    // The escaped string must fit in the output buffer, whose offsets wrap around at `SIZE`.
     if text.end > end || at > SIZE / 3 {
         None
     } else {

@@ -75,7 +75,7 @@ pub(super) struct LinePlan {
     schema: Arc<TableSchema>,
     rows: Arc<RowPlan>,
     steps: Vec<Step>,
-    /// The target's columns in the order of a line: ordinal and part.
+    /// The target's columns in output order, each as (ordinal, index into `Buffers::starts`).
     columns: Vec<(usize, usize)>,
     /// Ranges of consecutive parts: those to send, in output order, and those to hash.
     sent: Vec<Range<usize>>,
@@ -204,7 +204,8 @@ impl LinePlan {
         *end = number::signed(out, at, meta.seq);
         // Separators and quotes are ASCII, so the line is UTF-8 if and only if each of its texts is.
         let is_text = unchecked == usize::MAX || simdutf8::basic::from_utf8(out.slice(unchecked..at)?).is_ok();
-        // If the line ends in the first half of the window, no abandoned value can have wrapped around.
+        // Buffer offsets wrap around at `SIZE`. If the line ends in the first half, even a partly written and then
+        // discarded value cannot have wrapped around.
         (is_text && from == bytes.len() && *end < SIZE / 2).then_some(())
     }
 
@@ -239,7 +240,7 @@ impl LinePlan {
         Some(image.len() - rest.len())
     }
 
-    /// Replaces `text` by the field of the target's column `shown`.
+    /// Overwrites `text` with `value`, encoded as a CSV field for the target column with the ordinal `shown`.
     fn write_value(
         &self,
         shown: usize,
@@ -249,7 +250,7 @@ impl LinePlan {
     ) -> Option<()> {
         text.clear();
         let written = self.rows.columns.get(shown)?.value.write_csv(text, scratch, value);
-        // A compressed or computed value may have any size.
+        // A compressed or computed value can be arbitrarily large. Free oversized buffers and leave the fast path.
         if text.capacity().max(scratch.capacity()) > SIZE {
             (*text, *scratch) = Default::default();
             return None;
@@ -257,7 +258,7 @@ impl LinePlan {
         written.ok()
     }
 
-    /// Appends the line that was written.
+    /// Appends the encoded line in `buffers` to `out`.
     #[inline(always)]
     pub(super) fn send(&self, buffers: &Buffers, out: &mut Vec<u8>) -> KeySpan {
         let mut span = KeySpan { start: out.len(), end: out.len() };
@@ -277,7 +278,7 @@ impl LinePlan {
         self.columns.iter().map(move |(ordinal, part)| (*ordinal, field(*part).unwrap_or_default()))
     }
 
-    /// Adds the line that was written to the sums of an append target.
+    /// Adds the hash of the line in `buffers` to an append target's checksum, for `verify`.
     #[inline(always)]
     pub(super) fn hash(&self, buffers: &Buffers, sums: &mut LineSums) {
         sums.add(|text| buffers.copy(&self.hashed, text));

@@ -39,7 +39,7 @@ thread_local! {
 pub struct ImageEncoder {
     rows: RowEncoder,
     table: Arc<Table>,
-    /// The address of the table's schema. Comparing it takes no cache miss.
+    /// The address of the table's schema. It is stored here so that `is_of` can compare it without a cache miss.
     schema_at: usize,
 }
 

@@ -32,7 +32,7 @@ pub(super) fn copy<S: Simd>(
     }
 }
 
-/// Copies a text; `replace` writes the bytes that are `special`.
+/// Copies `text` from `image` to `out`. For each byte that `special` matches, `replace` writes the output instead.
 #[inline(always)]
 pub(super) fn copy_replacing<S: Simd>(
     simd: S,
@@ -58,7 +58,7 @@ pub(super) fn copy_replacing<S: Simd>(
     }
 }
 
-/// The upper half of latin1 as UTF-8, the length in the last byte.
+/// The UTF-8 encodings of the latin1 bytes 0x80 to 0xff. The last byte of each entry holds its length.
 static LATIN1: LazyLock<[Option<[u8; 4]>; 128]> = LazyLock::new(|| {
     core::array::from_fn(|n| {
         let mut text = Vec::new();

@@ -4,11 +4,11 @@ use core::ops::Range;
 
 /// Offsets wrap around at this size, which lets the compiler remove bounds checks.
 pub(super) const SIZE: usize = 1 << 16;
-/// The largest block.
+/// The maximum size in bytes of one fixed-size read or write.
 const BLOCK: usize = 64;
 
-/// A block may extend past its value, and the next value overwrites the excess. The caller checks for wraparound once,
-/// at the end.
+/// A buffer for fixed-size writes. A write may extend past its value, and the next value overwrites the excess. The
+/// caller checks for offset wraparound once, at the end.
 pub(super) struct Window([u8; SIZE + BLOCK]);
 
 impl Window {
