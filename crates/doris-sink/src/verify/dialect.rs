@@ -16,7 +16,8 @@ enum Digits {
     Sixteen,
 }
 
-/// The shortest text that reads back. Of two that are equally near, a BE prints the even one, and `{:e}` the greater one.
+/// The shortest text that parses back to `n`. If two candidates are equally close, it picks the one with an even last
+/// digit, as a BE does; Rust's `{:e}` picks the greater one.
 fn shortest(n: f64) -> String {
     let text = format!("{n:e}");
     let decimals = text.split_once('.').and_then(|(_, rest)| rest.find('e')).unwrap_or(0);
@@ -55,7 +56,7 @@ const DOUBLES: [f64; 13] = [
     1.0,
     -0.1,
     0.300_000_000_000_000_04,
-    // Halfway between two shortest texts, like 718.71 below.
+    // Tests tie-breaking: this value is exactly halfway between two shortest decimal forms, like 718.71 below.
     639.440_002_441_406_2,
     1e-4,
     1e-5,
@@ -68,7 +69,7 @@ const DOUBLES: [f64; 13] = [
 const FLOATS: [f32; 8] = [0.0, -0.0, 0.1, 718.71, -16_107_050.0, 1e-5, f32::MAX, f32::MIN_POSITIVE];
 /// These values overflow a DOUBLE when they are rounded to sixteen digits.
 const GREATEST: [f64; 4] = [f64::MAX, f64::MAX.next_down(), f64::MIN, f64::MIN.next_up()];
-/// Values that must be printed as they are written.
+/// Test values for each type, which Doris is expected to print exactly as they are written here.
 const PLAIN: [(DorisType, &[&str]); 8] = [
     (DorisType::Boolean, &["0", "1"]),
     (DorisType::LargeInt, &["-1", "18446744073709551615"]),
@@ -110,7 +111,7 @@ pub struct Dialect {
     float: Option<Digits>,
     /// The texts of [`GREATEST`].
     greatest: Vec<Option<String>>,
-    /// Types whose texts are not the expected ones.
+    /// The types that this cluster prints in an unexpected format.
     other: Vec<Discriminant<DorisType>>,
     hashes_lines: bool,
 }

@@ -15,7 +15,8 @@ impl RowHash {
         u128::from_str_radix(str::from_utf8(text).ok()?, 16).ok().map(|n| Self(n.to_be_bytes()))
     }
 
-    /// Hex digits 1 to 15 and 17 to 31: Doris 2.1 reads no more than 15 into a number.
+    /// Splits the MD5 into two numbers, from hex digits 1 to 15 and 17 to 31. Doris 2.1 can convert at most 15 hex
+    /// digits to a number.
     const fn halves(self) -> [i128; 2] {
         let all = u128::from_be_bytes(self.0);
         [(all >> 68).cast_signed(), ((all << 64) >> 68).cast_signed()]

@@ -32,7 +32,7 @@ struct Compared {
     ordinal: usize,
     nullable: bool,
     printer: Printer,
-    /// An encoder that replaces bad values, and its ordinal for this column.
+    /// The encoder that replaces values that Doris cannot store with NULL, and this column's ordinal in that encoder.
     encoder: Option<(RowEncoder, usize)>,
 }
 
@@ -168,7 +168,8 @@ impl Layout {
         self
     }
 
-    /// The columns of a key as the default type mapping prints them; `None` for one that no source value can give.
+    /// Returns the text of each key column, with any configured type conversion or time zone undone. An entry is `None`
+    /// if no source value maps to the stored one.
     #[must_use]
     pub fn unconverted(&self, key: &SinkKey) -> Vec<Option<String>> {
         self.key.iter().zip(key.parts()).map(|(column, part)| column.printer.unconverted(part.text()?)).collect()
@@ -198,8 +199,8 @@ impl Layout {
         self.shard.iter().fold(condition, |condition, shard| format!("{condition} AND {shard}"))
     }
 
-    /// A column of a stored row as the default type mapping prints it. `None` for NULL, and for a text that no source
-    /// value can give.
+    /// Returns the text of a column in a Doris row, with any configured type conversion or time zone undone. `None` for
+    /// NULL, or if no source value maps to the stored one.
     #[must_use]
     pub fn source_text(&self, row: &RowText, column: &str) -> Option<String> {
         let compared = self.columns.iter().find(|compared| compared.name == column)?;
@@ -213,7 +214,7 @@ impl Layout {
         if let Field::Text(text) = field { str::from_utf8(text).ok() } else { None }
     }
 
-    /// Expects NULL for the bad values that this encoder replaces.
+    /// Makes the comparison expect NULL wherever `encoder` replaces a value that Doris cannot store.
     #[doc(hidden)]
     pub fn expect_nulls(&mut self, encoder: &RowEncoder) {
         for column in self.columns.iter_mut().filter(|_| encoder.rules().bad_values.is_some()) {
@@ -221,7 +222,7 @@ impl Layout {
         }
     }
 
-    /// The number of such values that were written since the last call.
+    /// Returns and resets the count of source values that were compared as NULL because Doris cannot store them.
     #[doc(hidden)]
     pub fn take_bad_values(&mut self) -> u64 {
         core::mem::take(&mut self.bad_values)

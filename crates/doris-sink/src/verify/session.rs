@@ -229,8 +229,8 @@ impl Session {
         self.loaded_in((target, None), columns, numbers).await
     }
 
-    /// Like [`loaded`](Self::loaded). With a shard's name, it covers only that shard of a merged table.
-    /// Truncation markers are in no load, and are skipped.
+    /// Like [`loaded`](Self::loaded), optionally restricted to one shard of a merged table. Rows that record a TRUNCATE
+    /// are skipped, because they are not written by a load.
     pub async fn loaded_in(
         &mut self,
         (target, shard): (&TargetTable, Option<&str>),
@@ -240,7 +240,7 @@ impl Session {
         let shard = shard.map_or_else(String::new, |shard| format!(" AND {}", is_shard(shard)));
         let field = |(name, ty): &(String, DorisType)| {
             let name = quote_name(name);
-            // The column may be wider than that type.
+            // Cast to the type that was sent, because the Doris column may be wider.
             let is_text = matches!(ty, DorisType::Char(_) | DorisType::VarChar(_) | DorisType::String);
             format!("IFNULL({},'\\\\N')", printed(&if is_text { name } else { format!("CAST({name} AS {ty})") }, *ty))
         };

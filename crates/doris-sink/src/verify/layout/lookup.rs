@@ -24,22 +24,27 @@ fn is_among(column: &Compared, values: &[String], ignores_case: bool) -> Option<
     if !is_text {
         return Some(format!("{name} IN ({list})"));
     }
-    // The range lets Doris skip data by its indexes. "!" is the character after the space.
+    // The redundant range condition lets Doris use its indexes. "!" sorts just after the space, so the upper bound
+    // includes values with trailing spaces.
     let (from, to) = (literal(values.clone().min()?)?, literal(values.map(|text| format!("{text}!")).max()?)?);
     Some(format!("{name} >= {from} AND {name} < {to} AND RTRIM({name}) IN ({list})"))
 }
 
 impl Layout {
-    /// A condition for the rows that have one of `rows` in the source columns with these ordinals. Text matches with any
-    /// trailing spaces. The planner takes seconds for a hundred ORed terms, so the last column has an IN list.
+    /// Builds an SQL condition that matches rows whose source columns `ordinals` equal one of the tuples in `rows`.
+    ///
+    /// Text comparisons ignore trailing spaces. Doris needs seconds to plan a hundred ORed terms, so the last column
+    /// uses an IN list.
     ///
     /// Returns `None` if Doris does not have one of the columns, or cannot store one of the values.
     pub fn has_values(&mut self, ordinals: &[usize], rows: &[Vec<ColumnValue<'_>>]) -> Option<String> {
         self.may_have_values(ordinals, rows, &[])
     }
 
-    /// Like [`has_values`](Self::has_values). The `folded` columns match in any case, and also if they have anything but
-    /// printable ASCII. Returns `None` if a value for them has such characters.
+    /// Like [`has_values`](Self::has_values), but compares the `folded` columns case-insensitively.
+    ///
+    /// In those columns, a stored value with characters other than printable ASCII always matches. Returns `None` if a
+    /// value to search for in them has such characters.
     #[doc(hidden)]
     pub fn may_have_values(
         &mut self,
