@@ -22,9 +22,11 @@ use list::LineList;
 
 /// The capacity to reserve for a typical row, in bytes.
 const ROOM: usize = 4096;
-/// Pages grow by doubling up to this size. With thousands of tables, most batches have only a few rows.
+/// A page (a buffer of encoded rows) grows by doubling up to this size. With thousands of tables, most batches have
+/// only a few rows.
 const SMALL: usize = 16 << 10;
-/// Appended rows of this size become a page of their own. Smaller pages would make a load's writes too small.
+/// A buffer of encoded rows with at least this many bytes is moved into the batch instead of being copied. Keeping
+/// smaller buffers would split a load into too many small writes.
 const MIN_MOVED: usize = 1024;
 /// The maximum preallocated size of a page.
 const PAGE: usize = 256 << 10;
@@ -55,7 +57,8 @@ impl Line {
     }
 }
 
-/// Points to the live line of a key. It stores the key's hash, so resizing the hash table does not read the lines.
+/// A hash table entry that points to the newest row of a key. It stores the key's hash, so resizing the table does not
+/// read the rows.
 #[derive(Clone, Copy, Debug)]
 struct Slot {
     hash: u32,
@@ -117,13 +120,13 @@ pub struct Batch {
     lines: LineList,
     /// The lowest and highest sequence number of all lines, including replaced ones.
     seqs: (i64, i64),
-    /// Upsert: the live line of each key.
+    /// In upsert mode, an index from each key to its newest row, which is the one to send.
     by_key: HashTable<Slot>,
     /// Upsert: the column sets of partial rows.
     shapes: Vec<Box<[usize]>>,
-    /// Whether the batch may create new rows.
+    /// Whether loading the batch may insert new rows into the target.
     creates: bool,
-    /// Set once the batch has a row with placeholders.
+    /// The CSV-to-JSON converter. It is set once the batch has a row that CSV cannot represent.
     to_json: Option<ToJson>,
     /// Append: the checksums of the lines that were hashed during encoding.
     sums: LoadSums,
@@ -401,7 +404,7 @@ impl Batch {
         shape.checked_sub(1).and_then(|i| self.shapes.get(index(i))).map(|columns| &**columns)
     }
 
-    /// The live line with the same key as `line`.
+    /// The batch's newest row with the same key as `line`.
     fn live_line(&self, line: &Line) -> Option<Line> {
         let line_of = |slot: &Slot| self.lines.get(index(slot.line));
         let key = self.key(line);
@@ -564,7 +567,7 @@ impl Batch {
         first.into_iter().chain(bodies).collect()
     }
 
-    /// The count and sequence number range of the live rows with this column set.
+    /// The count and sequence number range of the rows to send that have the column set `shape`.
     fn extent(&self, shape: u32) -> Option<(u64, (i64, i64))> {
         let extent = if self.dead == 0 && self.shapes.is_empty() {
             // Avoid scanning the lines, which are no longer in the CPU cache.

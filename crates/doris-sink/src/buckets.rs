@@ -1,6 +1,7 @@
-//! Chooses the number of buckets. Doris' `BUCKETS AUTO` gives most tables one, and a partition can never get more.
+//! Chooses the number of buckets. Doris' `BUCKETS AUTO` gives most tables a single bucket, and a partition's bucket
+//! count cannot be increased later.
 
-/// The fewest buckets. More make every small load more expensive.
+/// The minimum number of buckets. It is low because each additional bucket makes small loads more expensive.
 pub(crate) const MINIMUM: u32 = 3;
 const MAXIMUM: u32 = 768;
 /// Doris advises at most this size, compressed, for a tablet of a unique key table.
@@ -8,7 +9,8 @@ pub const MAX_TABLET_BYTES: u64 = 10 << 30;
 
 /// The number of buckets for a partition that may grow to this many uncompressed bytes.
 ///
-/// It follows the square root of the size, which leaves smaller tables more room to grow, until a bucket has 16 GiB.
+/// The count grows with the square root of the size, which leaves smaller tables more room to grow. Once a bucket would
+/// exceed 16 GiB, the count grows linearly.
 pub(crate) fn for_size(bytes: u64) -> u32 {
     let count = (bytes >> 28).isqrt().max(bytes.div_ceil(16 << 30));
     u32::try_from(count).unwrap_or(MAXIMUM).clamp(MINIMUM, MAXIMUM)
@@ -45,7 +47,7 @@ impl PartitionSize {
         self.bytes.checked_div(self.buckets).unwrap_or(0)
     }
 
-    /// The size to plan for: twice the present one, at Doris' own assumption of 5:1 compression.
+    /// The uncompressed size to plan for: twice the current data, assuming 5:1 compression as Doris does.
     pub(crate) const fn planned_bytes(self) -> u64 {
         self.bytes.saturating_mul(10)
     }

@@ -1,7 +1,7 @@
 //! Pure functions that classify Doris' reply to a load, commit or abort.
 //!
-//! Only the status code and whole words of Doris' own text count, never a quoted row or name. An error that is not
-//! recognized is retried.
+//! Classification uses only the status code and whole words that Doris itself wrote. It ignores row data and names that
+//! the message quotes. An unrecognized error is retried.
 
 use core::fmt;
 
@@ -333,7 +333,8 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("no available backend", Verdict::Retry(RetryCause::Busy)),
     ("blocked on schema change", Verdict::Retry(RetryCause::Busy)),
     ("mem_limit_exceeded", Verdict::Retry(RetryCause::Busy)),
-    // A full disk, memory, a BE that restarts, a tablet that moves, overload, and a heavy ALTER.
+    // Temporary failures: a full disk, low memory, a BE restart, a tablet migration, overload, or a running schema
+    // change job.
     ("exceed limit usage", Verdict::Retry(RetryCause::Busy)),
     ("[e-232]", Verdict::Retry(RetryCause::Busy)),
     ("exceed capacity limit", Verdict::Retry(RetryCause::Busy)),
@@ -359,12 +360,13 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("network_error", Verdict::Ambiguous),
 ];
 
-/// Other words that the meaning of a reply depends on, and words that are in many replies.
+/// Words besides those in `LOAD_TEXTS` that are used to classify replies, or that are common in them. Redaction must
+/// not remove these words, even if one equals the password.
 const KEYWORDS: &str = "success fail failed error publish label exists running finished prepare precommitted aborted abort \
                         commit successfully transaction txn_id convert operation should selected dropped tableid schema \
                         compatibility relate encountered true false tstatus doris root admin";
 
-/// Whether replies are classified by this word.
+/// Whether `word` is used to classify Doris' replies, or is common in them.
 pub(crate) fn is_keyword(word: &str) -> bool {
     let phrases = LOAD_TEXTS.iter().map(|(phrase, _)| *phrase).chain([KEYWORDS]);
     phrases.flat_map(str::split_whitespace).any(|known| known.eq_ignore_ascii_case(word))
@@ -375,7 +377,8 @@ fn load_verdict(message: &Message) -> &'static Verdict {
     LOAD_TEXTS.iter().find(|(phrase, _)| words.has(phrase)).map_or(&Verdict::Unknown, |(_, verdict)| verdict)
 }
 
-/// `first_error` quotes a row, so it is only added to the text.
+/// Classifies a failed load by its `message`. `first_error` contains row data, so it is appended to the message only
+/// after classification.
 fn load_failure(mut message: Message, error_url: Option<String>, first_error: Option<String>) -> LoadOutcome {
     let verdict = load_verdict(&message);
     if let Some(first) = first_error {
@@ -539,7 +542,7 @@ pub fn classify_no_redirect(reply: Result<LoadReply, NoReply>) -> LoadOutcome {
         Err(NoReply::Unreadable { text }) => {
             retry(Message { code: None, text: format!("the reply is not a valid FE reply: {text}") })
         }
-        // The address is a BE. Each retry would start a load without a body.
+        // The configured FE address is really a BE. Do not retry: each request would start a load without a body.
         Ok(reply) => LoadOutcome::Fatal {
             cause: FatalCause::BadRequest,
             message: Message {

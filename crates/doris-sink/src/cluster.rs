@@ -144,7 +144,7 @@ impl Cluster {
 
     fn bad_column(self, name: &str, non_ascii: bool) -> Option<&'static str> {
         let lower = name.to_ascii_lowercase();
-        // The engine adds `_ms_deleted_at` to the source's columns for `keep_deleted`.
+        // `_ms_deleted_at` is allowed, because millstream itself adds it to the source's columns for `keep_deleted`.
         if lower.starts_with("_ms_") && name != "_ms_deleted_at" || lower.starts_with("__doris_") {
             return Some("names that start with _ms_ or __DORIS_ are reserved for millstream and Doris");
         }
@@ -168,7 +168,7 @@ impl Cluster {
         if name.starts_with("mv_") || name.starts_with("mva_") {
             return Some("before Doris 4.0, names that start with mv_ or mva_ are reserved for materialized views");
         }
-        // Since 3.0.6, the setting only extends the set of valid names.
+        // Before Doris 3.0.6, `enable_unicode_name_support` also makes some otherwise valid names invalid.
         let strict = non_ascii && self.release.is_some_and(|release| release < (3, 0, 6));
         let letter = |c: char| c.is_ascii_alphanumeric() || "_@".contains(c) || !c.is_ascii() && c.is_alphabetic();
         let angle = |c: char| self.is_before(3, 0) && "<>".contains(c);

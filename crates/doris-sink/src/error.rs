@@ -61,14 +61,16 @@ impl SinkError {
         if let Kind::Sql { failure, .. } = &*self.0 { Some(*failure) } else { None }
     }
 
-    /// Whether the error is known to be temporary. For a statement that is expected to fail, an unrecognized error is an
-    /// answer, and must not be retried without end.
+    /// Whether the error is known to be temporary.
+    ///
+    /// Unlike `is_retryable`, this excludes unrecognized SQL errors. Use it for statements that are expected to fail,
+    /// which would otherwise be retried forever.
     pub(crate) fn is_outage(&self) -> bool {
         self.is_retryable() && self.sql_failure() != Some(SqlFailure::Unknown)
     }
 
-    /// For the CREATE TABLE of a new table with these configured `properties`. An error that names one of them, and
-    /// replicas that the cluster can never hold, are mistakes in the configuration.
+    /// Marks a CREATE TABLE error as permanent if the configuration caused it: the message names one of the configured
+    /// `properties`, or the cluster can never hold the requested replicas.
     pub(crate) fn for_new_table(mut self, properties: &[(String, String)]) -> Self {
         if let Kind::Sql { failure, source, .. } = &mut *self.0 {
             let text = source.to_string();

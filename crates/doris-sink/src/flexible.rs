@@ -1,6 +1,7 @@
 //! Flexible partial updates: one load whose rows each have their own set of columns. Does no I/O.
 //!
-//! Such a load is a partial one whose [`columns_header`] names the table's skip bitmap. That header is not sent.
+//! Internally, such a load is marked by a [`columns_header`] that ends with Doris' hidden skip bitmap column. That
+//! header is not sent to Doris.
 
 use bytes::Bytes;
 
@@ -13,13 +14,13 @@ use crate::types::DorisType;
 /// The table property that flexible updates need.
 pub(crate) const PROPERTY: &str = "enable_unique_key_skip_bitmap_column";
 
-/// Whether the cluster can apply flexible updates to such a table, once it has the property.
+/// Whether the cluster supports flexible partial updates for `table`, provided that they are enabled on the table.
 pub fn is_supported(table: &TargetTable, cluster: Cluster) -> bool {
     let has_variant = table.columns.iter().any(|column| column.doris_type == DorisType::Variant);
     table.mode == Mode::Upsert && !table.staged && !has_variant && !cluster.is_before(3, 1)
 }
 
-/// The statement that gives an existing table the property.
+/// The ALTER TABLE statement that enables flexible partial updates on an existing table.
 pub fn enable_sql(table: &TargetTable) -> String {
     format!(
         "ALTER TABLE {}.{} ENABLE FEATURE \"UPDATE_FLEXIBLE_COLUMNS\"",
@@ -28,17 +29,17 @@ pub fn enable_sql(table: &TargetTable) -> String {
     )
 }
 
-/// The `columns` of a flexible load.
+/// The `columns` header that marks a load as a flexible partial update.
 pub fn columns_header(table: &TargetTable) -> String {
     table.columns_header() + FLEXIBLE_MARKER
 }
 
-/// Whether these are the `columns` of a flexible load.
+/// Whether this `columns` header marks a load as a flexible partial update.
 pub fn is_flexible(columns: &str) -> bool {
     columns.ends_with(FLEXIBLE_MARKER)
 }
 
-/// Joins the partial bodies of one batch into one flexible body.
+/// Merges a batch's partial update bodies, one per column set, into a single body for a flexible partial update.
 pub fn join(bodies: &mut Vec<Body>) {
     let mut joined =
         Body { parts: Vec::new(), rows: 0, seq_range: (i64::MAX, i64::MIN), columns: Some(Box::default()) };
@@ -50,14 +51,15 @@ pub fn join(bodies: &mut Vec<Body>) {
     bodies.extend((joined.rows > 0).then_some(joined));
 }
 
-/// Renames the sequence member of each line. Doris silently ignores it under any other name.
+/// Renames the `_ms_seq` field of each JSON line to `__DORIS_SEQUENCE_COL__`. In a flexible update, Doris silently
+/// ignores a sequence number under any other name.
 fn with_hidden_sequence(lines: &[u8]) -> Bytes {
     let [from, to] = [APPEND_SEQ, SEQUENCE_COL].map(|name| format!(",\"{name}\":"));
     let mut out = Vec::with_capacity(lines.len());
     for line in lines.split_inclusive(|byte| *byte == b'\n') {
         let start = out.len();
         out.extend_from_slice(line);
-        // The hidden members follow all values.
+        // Search from the end: the sequence field follows all column values, which may contain the same text.
         if let Some(at) = line.windows(from.len()).rposition(|window| window == from.as_bytes()) {
             let at = start.saturating_add(at);
             out.splice(at..at.saturating_add(from.len()), to.bytes());

@@ -36,7 +36,7 @@ impl EventEncoder {
         Self::with_rules(schema, options, ValueRules::default())
     }
 
-    /// The rules by which it writes values.
+    /// The table's settings for converting values.
     #[must_use]
     pub const fn rules(&self) -> &ValueRules {
         &self.rules

@@ -71,7 +71,8 @@ impl Comments {
     }
 }
 
-/// What CREATE TABLE says besides the columns and the key. All names are those of the Doris table.
+/// The parts of a CREATE TABLE statement other than the columns and the key. Column names refer to the Doris table, not
+/// the source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TableLayout {
@@ -248,7 +249,8 @@ impl TableLayout {
             format!("\n{before}{}{after} ()", quote_name(column))
         });
         let distribution = if self.distribute.is_empty() {
-            // A lookup by the rest of the key then reads one bucket of each partition.
+            // Distribute by the key without the shard and partition columns. A lookup by the remaining key columns then
+            // reads one bucket per partition.
             let keys = || keys().filter(|name| *name != SHARD);
             quoted(keys().filter(|name| keys().count() == 1 || !self.is_partitioned_by(name)))
         } else {

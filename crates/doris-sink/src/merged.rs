@@ -1,7 +1,7 @@
 //! Merged tables: one Doris table with the rows of many source tables, its shards. Does no I/O.
 //!
-//! A merged table only grows: it gets columns and wider types. Statements of different pipelines therefore commute, and
-//! one that Doris runs late or twice does no harm.
+//! Schema changes on a merged table only add columns or widen types. Statements from different pipelines can therefore
+//! run in any order, and a delayed or repeated statement does no harm.
 
 use crate::schema_step::SchemaStep;
 use crate::table::{
@@ -38,7 +38,7 @@ const fn is_integer(ty: DorisType) -> bool {
     matches!(ty, D::TinyInt | D::SmallInt | D::Int | D::BigInt | D::LargeInt)
 }
 
-/// Doris cannot change a distribution column, so keys are wide from the start.
+/// Widens a key column's type in advance, because Doris cannot alter a distribution column later.
 const fn as_key(ty: DorisType) -> DorisType {
     use DorisType as D;
     match ty {
@@ -50,10 +50,12 @@ const fn as_key(ty: DorisType) -> DorisType {
     }
 }
 
-/// The type that a column described as `there` must get to hold values of `ours` too. `None` if there is none.
+/// The type to which a Doris column of type `there` must be widened to also hold values of type `ours`. `None` if there
+/// is no such type.
 ///
-/// The FE rejects a shorter VARCHAR or a smaller integer, but it accepts a narrower DATETIME or DECIMAL. Those go to the
-/// top of their family at once, so that a late statement of another pipeline cannot cut values.
+/// The FE rejects a change to a shorter VARCHAR or a smaller integer, but accepts a narrower DATETIME or DECIMAL. Those
+/// two are therefore widened straight to their maximum precision, so that another pipeline's delayed ALTER cannot
+/// truncate values.
 fn widened(there: &str, ours: DorisType) -> Option<DorisType> {
     use DorisType as D;
     match (D::parse(there).filter(|_| !D::Boolean.matches_described(there))?, ours) {
@@ -69,7 +71,7 @@ fn widened(there: &str, ours: DorisType) -> Option<DorisType> {
 }
 
 impl TargetTable {
-    /// This table as one shard of a merged table needs it: [`SHARD`] is the first key column.
+    /// Converts this definition to that of a merged table, with [`SHARD`] as the first key column.
     #[must_use]
     pub fn merged(mut self) -> Self {
         if self.mode == Mode::Upsert {
@@ -87,7 +89,7 @@ impl TargetTable {
         self.columns.first().is_some_and(|column| column.name == SHARD)
     }
 
-    /// The columns and keys that Doris describes for a table that was created like this.
+    /// The description that Doris would return for a table created from this definition.
     #[doc(hidden)]
     #[must_use]
     pub fn as_created(&self) -> FoundTable {
@@ -109,7 +111,7 @@ impl TargetTable {
         FoundTable { table, filled: Vec::new(), clustered: false, partitions: Partitions::None }
     }
 
-    /// The steps after which the merged table `found` can take this shard's rows.
+    /// The schema changes that the existing merged table `found` needs in order to store this shard's rows.
     ///
     /// # Errors
     /// No steps can make it fit. The error has one sentence for each difference.
@@ -117,7 +119,7 @@ impl TargetTable {
         let (mut steps, mut grown) = (Vec::new(), found.clone());
         let is_key = |key: &TargetColumn| found.table.keys.iter().any(|name| name.eq_ignore_ascii_case(&key.name));
         if found.table.keys.len() == self.key_columns && self.keys().all(is_key) {
-            // The order of the key is the user's choice.
+            // Accept the key columns in any order, which the user may have chosen.
             grown.table.keys = self.keys().map(|key| key.name.clone()).collect();
         }
         for TargetColumn { name, doris_type, .. } in self.columns.iter().skip(self.key_columns) {

@@ -17,7 +17,7 @@ use crate::columns::sequence_field;
 use crate::encode::Format;
 use crate::label::Label;
 
-/// Ends the `columns` of a flexible update.
+/// The suffix of a `columns` header that marks the load as a flexible partial update.
 pub(crate) const FLEXIBLE_MARKER: &str = ",`__DORIS_SKIP_BITMAP_COL__`";
 
 /// Everything but unreserved characters.

@@ -39,13 +39,15 @@ impl Secrets {
         secrets
     }
 
-    /// Adds a password. The last few stay hidden, because requests with them may still be answered.
+    /// Adds a password to redact. The last few passwords are still redacted, because replies to requests that used them
+    /// may yet arrive.
     pub(crate) fn learn(&self, user: &str, password: &str) {
         const KEPT: usize = 12;
         let pair = format!("{user}:{password}");
         let basic = base64::engine::general_purpose::STANDARD_NO_PAD.encode(&pair);
         let mut texts = if password.is_empty() { Vec::new() } else { vec![(basic, false), (pair, false)] };
-        // Hiding a word that Doris uses anyway would change what its replies mean, and would give the password away.
+        // Do not redact a password that is also an ordinary word in Doris' replies. That would break their
+        // classification, and the context would reveal the password.
         if password.len() > 3 && password != user && !is_keyword(password) {
             texts.push((password.to_owned(), password.len() < DISTINCT));
         }
@@ -55,7 +57,7 @@ impl Secrets {
         known.truncate(KEPT);
     }
 
-    /// `text` without the password in any spelling, and without the credentials of any URL.
+    /// Redacts the password from `text`, whether plain or escaped, and also the credentials in any URL.
     pub(crate) fn hide(&self, text: &str) -> String {
         let (mut out, mut rest) = (String::with_capacity(text.len()), text);
         let texts = self.texts.read().unwrap_or_else(PoisonError::into_inner);
@@ -109,7 +111,7 @@ impl Secrets {
 
 /// The rest of `text` if it begins with `secret`. Each character may be plain, or escaped as in a URL, JSON or HTML.
 fn strip_spelled<'t>(text: &'t str, secret: &str) -> Option<&'t str> {
-    // A `%` or `\` may be itself or the beginning of an escape, so all readings are followed.
+    // A `%` or `\` may be a literal character or start an escape sequence, so try both interpretations.
     let mut rests = spellings(text, secret.chars().next()?);
     for c in secret.chars().skip(1) {
         if rests.is_empty() {

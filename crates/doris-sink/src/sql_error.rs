@@ -1,7 +1,8 @@
 //! Decides whether a statement that failed on the SQL port is sent again.
 //!
-//! Nearly all of Doris' errors have the code 1105, so the text decides. Only a recognized rejection is permanent. Taking
-//! a rejection for a temporary error delays a table, which `status` shows. The opposite mistake costs a full re-read.
+//! Nearly all of Doris' errors have the code 1105, so they are classified by their text. Only a recognized rejection is
+//! permanent. Wrongly retrying a permanent error only delays a table, which `status` shows. Wrongly treating a
+//! temporary error as permanent costs a new snapshot of the table.
 
 use crate::response::Message;
 use crate::words::OwnWords;
@@ -42,32 +43,33 @@ const BUSY: &[&str] = &[
 
 #[rustfmt::skip]
 const REJECTED: &[&str] = &[
-    // Syntax and names.
+    // Syntax errors and invalid names.
     "syntax error", "parseexception", "mismatched input", "no viable alternative", "extraneous input", "incorrect … name",
     "name length exceeds", "unknown column", "unknown system variable", "can not found function", "no matching function",
     "can not cast", "cannot cast", "table not found", "already exists", "is already used", "name conflicts",
     "same column name", "duplicate … column", "duplicated … column", "reduplicated",
-    // Features.
+    // Unsupported features.
     "not support", "not supported", "doesn't support", "unsupported", "only support", "only supports", "only supported",
     "just support", "not implemented", "forbidden in", "disable to create", "has been deprecated",
-    // Schema changes.
+    // Rejected schema changes.
     "can not add", "cannot add", "can't add", "can not alter", "can not change", "can not drop", "can not modify",
     "can't modify", "can not set", "column … cannot be dropped", "shorten", "nothing is changed", "user cancelled",
-    // Definitions.
+    // Invalid table definitions.
     "key column", "key columns", "as a key", "first column", "distribution column", "distribution desc",
     "distribution info", "partition column", "sequence column", "sequence type", "cluster keys", "auto increment",
     "default value", "must be not nullable", "invalid column", "size must be", "precision", "literal", "out of range",
     "invalid … format", "invalid … index", "index name", "index can only", "bloom filter", "colocate tables", "colocate table",
     "dynamic partition", "must assign", "range partition", "partition expr", "is intersected with",
-    // Properties.
+    // Invalid table properties.
     "property", "properties", "unknown compression", "unknown … storage format", "compaction policy", "compaction_policy",
     "must be … or", "store_row_columnmust", "invalid storage medium", "format error", "retention_count",
     "should between", "min_load_replica_num", "can not be less than",
-    // Rows.
+    // Rejected rows.
     "data_quality_error", "filtered data", "too many filtered rows",
 ];
 
-/// `millstream_wire` escapes line breaks, which would join the `n` to the next word.
+/// Extracts the words to classify. `millstream_wire` escapes line breaks as `\n`, and that `n` must not become part of
+/// the next word.
 fn words_of(message: &str) -> OwnWords {
     OwnWords::of(&Message::parse(&message.replace("\\n", " ")))
 }
@@ -94,7 +96,8 @@ pub(crate) fn lacks_backends(message: &str) -> bool {
     words_of(message).has_any(TOO_FEW_BACKENDS)
 }
 
-/// Whether the replicas would not fit even if all BEs were alive. The message lists the registered BEs of the tag.
+/// Whether the cluster has too few BEs for the requested replicas, even if all were alive. Doris' message lists the BEs
+/// that are registered with the resource tag.
 pub(crate) fn can_never_place(message: &str) -> bool {
     let Some((_, details)) = message.split_once("Backends details:") else { return false };
     let Some((listed, wanted)) = details.split_once("replication num: ") else { return false };

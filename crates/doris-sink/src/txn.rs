@@ -150,7 +150,8 @@ pub struct Limits {
     pub running_wait: Duration,
 }
 
-/// The cloud meta service refuses a label with 100 aborted transactions.
+/// The maximum number of aborts for one label. In compute-storage decoupled mode, Doris rejects a label that has 100
+/// aborted transactions.
 const MAX_ABORTS: u32 = 90;
 
 /// The state machine for loading one batch into Doris.
@@ -161,8 +162,8 @@ pub struct LoadMachine {
     backoff: Backoff,
     /// A separate backoff for `-235` (too many versions), which needs longer delays.
     versions_backoff: Backoff,
-    /// Whether an earlier attempt has an unknown outcome. A PRECOMMITTED transaction with this label then belongs to
-    /// it.
+    /// Whether an earlier request for this load has an unknown outcome. If so, a PRECOMMITTED transaction with this
+    /// label is assumed to come from that request.
     outcome_unknown: bool,
     aborts: u32,
     running_waited: Duration,

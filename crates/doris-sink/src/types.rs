@@ -188,7 +188,7 @@ fn parse_described(described: &str) -> Option<DorisType> {
         "varchar" => arg().map_or(DorisType::String, DorisType::VarChar),
         "string" | "text" => DorisType::String,
         "json" | "jsonb" => DorisType::Json,
-        // Doris 4 may print its properties.
+        // Doris 4 may print a VARIANT with its properties, as `variant<…>`.
         _ if name.split('<').next() == Some("variant") => DorisType::Variant,
         _ => return None,
     })

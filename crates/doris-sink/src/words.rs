@@ -1,4 +1,5 @@
-//! Finds Doris' own words in a message. Quoted rows and the names of tables and columns are the user's, and may contain anything.
+//! Extracts the words that Doris itself wrote from an error message. Row data and the names of tables and columns are
+//! removed, because they can contain any text.
 
 use crate::redact::before_rows;
 use crate::response::Message;
@@ -21,7 +22,7 @@ fn name_length(before: &str, rest: &str) -> Option<usize> {
         '`' => enclosed('`'),
         '\'' if !before.ends_with(is_word_char) => enclosed('\''),
         '(' if before.ends_with('=') => enclosed(')'),
-        // Status codes, such as `[E-235]` and `[CANCELLED]`, stay.
+        // Keep status codes such as `[E-235]` and `[CANCELLED]`, which are not names.
         '[' => enclosed(']').filter(|end| rest.get(..*end).is_some_and(|inside| inside.contains(char::is_lowercase))),
         _ if BEFORE_NAMES.iter().any(|words| before.ends_with(words)) => {
             Some(rest.find([',', ' ']).unwrap_or(rest.len()))

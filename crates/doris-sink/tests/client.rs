@@ -451,7 +451,7 @@ async fn https_is_verified_and_never_downgraded() {
     assert_eq!(plain.requests().len(), 1);
 }
 
-/// Every call gets every form of reply, each with the password in it.
+/// Tests every client method against every kind of reply, each of which contains the password.
 #[tokio::test]
 async fn no_reply_reveals_the_password() {
     let text = format!("{PASSWORD} p%40ss%3A%25%2F%C3%A9%20hunter2 http://root:p%40ss:%25%2F%C3%A9+hunter2@:0/api");

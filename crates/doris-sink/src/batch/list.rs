@@ -4,7 +4,8 @@ use core::ops::Range;
 
 use super::Line;
 
-/// Lines of a block. The first block grows by copying, which is costly for thousands of batches if blocks are large.
+/// The number of lines per block. The first block grows by reallocation, so large blocks would be costly with thousands
+/// of batches.
 const BLOCK: usize = 128;
 /// A list of at least this many lines becomes a block of its own instead of being copied.
 const MIN_MOVED: usize = 16;
