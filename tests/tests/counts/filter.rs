@@ -74,7 +74,7 @@ fn begin(merge: &mut Merge<()>) {
     merge.begin("3e11fa47-71ca-11e1-9e33-c80aa9429562:1".parse::<Gtid>().unwrap().into());
 }
 
-/// Computes each row's verdict from its key. Every other range is Done, the others are Unread.
+/// Decides from each row's key whether to emit it. The key ranges alternate between `Done` and `Unread`.
 fn filter_by_key(schema: &Arc<TableSchema>, passes: u64) -> u64 {
     let raw = event();
     let mut decoder = EventDecoder::new(DecoderOptions::default());
