@@ -1,4 +1,4 @@
-//! Finds the marks: doc-comment lines `Conformance: ID, ID` and `Bug: N, N` above a test.
+//! Finds the doc-comment lines `Conformance: ID, ID` and `Bug: N, N`, which mark what a test covers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -80,7 +80,7 @@ pub(crate) fn of_text(file: &str, text: &str) -> Result<Vec<Mark>, String> {
         } else if let Some(mut mark) = open.take() {
             // A property test is a function inside a macro: `#[test]` is there too.
             let function = line.split_once("fn ").and_then(|(_, rest)| rest.split(['(', '<']).next());
-            // `on_every_server! { name; }` makes a test per server of the function `name`.
+            // `on_every_server! { name; }` generates one test per server from the function `name`.
             let listed = line.strip_suffix(';').filter(|name| name.chars().all(|c| c.is_alphanumeric() || c == '_'));
             match function.filter(|_| is_test).or(listed) {
                 Some(name) => {
