@@ -61,7 +61,7 @@ impl Dial for Exchange {
 
 /// One connection.
 struct Line {
-    /// `None` inside once the connection is broken.
+    /// The in-memory stream, which is replaced with `None` when the connection breaks.
     pipe: Pipe,
     outside: Arc<Outside>,
     /// Bytes that were received but not read yet.

@@ -296,7 +296,7 @@ impl Session {
                 }
                 // COM_STMT_CLOSE has no answer.
                 25 => {}
-                // COM_BINLOG_DUMP, with which the engine looks at the transaction that it has read last.
+                // COM_BINLOG_DUMP, which the engine uses to check the last transaction that it read.
                 18 => {
                     let offset = u32::from_le_bytes(command[1..5].try_into().unwrap());
                     let begins = |event: &Vec<u8>| {
