@@ -341,7 +341,7 @@ fn comments_strings_tests_and_unused_exports_are_not_imports() {
     }
 }
 
-/// New decisions belong in `planner` and `topology`, not in the loop.
+/// Keeps the driver's event loop small: new decision logic belongs in `planner` and `topology`.
 #[test]
 fn driver_method_count_does_not_grow() {
     let (mut paths, mut methods) = (vec![repo_root().join("crates/engine/src/pipeline/driver")], 0);
