@@ -35,7 +35,8 @@ pub(crate) struct Begin {
     /// Set by a mutant: the dump skips everything before this position.
     pub below: Option<Position>,
     pub states: BTreeMap<TargetNo, TargetState>,
-    /// The ownership mark that this start wrote to Doris, and the upsert targets that are ahead of the state.
+    /// The ownership mark that this process wrote to Doris at startup, and the upsert targets that are ahead of the
+    /// state.
     pub mark: Option<Mark>,
     pub more: BTreeSet<TargetNo>,
     /// Whether this state is an old copy, and which upsert targets were truncated since.
@@ -63,7 +64,7 @@ pub(crate) enum Task {
 pub(crate) enum Boot {
     #[default]
     Server,
-    /// S0 has been read; the binlog end is next.
+    /// The start position for a new pipeline has been read. The next step reads the binlog end.
     End(u8, SourceOffset),
     Era(Box<Begin>),
     /// Mutant: the state was read before raising the era.

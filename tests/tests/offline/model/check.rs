@@ -11,8 +11,10 @@ use crate::model::server::{KEYS, Val, What};
 use crate::model::world::World;
 
 impl Run {
-    /// Checks that checkpoints stay bounded: one that repeats a target's loads adds no new loads for that target.
-    /// Otherwise the list of loads could grow with each checkpoint if the target is always postponed.
+    /// Checks that a checkpoint which carries over a target's loads from the previous checkpoint adds no new loads for
+    /// that target.
+    ///
+    /// Otherwise the list of loads could grow with each checkpoint if the target's commits are always postponed.
     pub(crate) fn check_checkpoint(&mut self) -> Result<(), String> {
         let OnWay::Write(record) = &self.on_way else { return Ok(()) };
         let before = std::mem::replace(&mut self.listed, record.loads.iter().map(|load| load.id).collect());

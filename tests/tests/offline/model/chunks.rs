@@ -46,14 +46,14 @@ struct Chunk {
     range: KeyRange,
     covers: SourceOffset,
     early_hw: Option<Position>,
-    /// LW, if it is reported to the merge only together with the rows.
+    /// The low watermark, if the worker reports it together with the chunk's rows instead of before the SELECT.
     late_lw: Option<SourceOffset>,
     /// A consistent snapshot that was taken with LW.
     view: Option<Rows>,
-    /// XA transactions that were committed or rolled back in D (the transactions processed so far) and may not be
-    /// visible yet, if any.
+    /// XA transactions whose commit or rollback the stream has processed, but which the source may not have made
+    /// visible yet.
     decided: Option<Arc<BTreeSet<Xid>>>,
-    /// What XA RECOVER has listed between the SELECT and HW.
+    /// The prepared transactions that XA RECOVER listed after the SELECT and before HW was read.
     unlogged: Option<BTreeSet<Xid>>,
 }
 
@@ -90,7 +90,8 @@ fn low_watermark(world: &mut World, covers: &SourceOffset) -> (SourceOffset, Opt
         | WatermarkReader::ExecutedLocking => {
             let mut lw = world.server.gtid_executed.clone();
             if world.cfg.smaller_lw {
-                // Drop random GTIDs, but keep those in D: without them, LW would simply be read again.
+                // Drop random GTIDs, but keep those that the stream has processed: an LW without them would be rejected
+                // and read again.
                 let gtids = world.server.txns.iter().filter_map(|t| Some((t.gtid?, t.id.as_ref()?)));
                 let spare: Vec<_> = gtids.filter(|(_, id)| !covers.contains(id)).map(|(gtid, _)| gtid).collect();
                 let mut less = GtidSet::default();
@@ -101,7 +102,8 @@ fn low_watermark(world: &mut World, covers: &SourceOffset) -> (SourceOffset, Opt
         }
         WatermarkReader::EndLocking => (world.server.end().into(), None),
         WatermarkReader::LogStatus if world.server.is_quiet() => (world.server.end().into(), None),
-        // log_status waits for in-flight commits. Model that with the earliest position.
+        // A query of `log_status` blocks during commits. To model the wait, return the earliest position, so that LW
+        // has to be read again.
         WatermarkReader::LogStatus => (Server::beginning().into(), None),
         WatermarkReader::Snapshot => {
             let position = match flaw {

@@ -128,7 +128,7 @@ impl Taking {
 }
 
 impl World {
-    /// Compares the targets with the state, ignoring those that are about to be truncated.
+    /// Compares the targets with the saved state, ignoring targets that are about to be truncated.
     fn unknown(&self, behind: bool) -> Unknown {
         let state = self.store.read().unwrap().unwrap();
         let reached = self.store.reached().unwrap();
@@ -197,7 +197,7 @@ impl World {
             return;
         };
         self.copies_left -= 1;
-        // Everything that either copy has processed may be replayed.
+        // Any change that was processed with either copy of the state may be delivered again.
         let places = [self.backend(), shelved.clone()].map(|backend| Store::new(backend).read().unwrap().unwrap());
         let running = if let Engine::Run(run) = &self.engine { Some(run.merge.judged().clone()) } else { None };
         let records = places.iter().flat_map(|state| &state.record).map(|record| record.next.passed.clone());
@@ -240,7 +240,7 @@ impl World {
         }
     }
 
-    /// Whether an engine that wrote `mark` may commit.
+    /// Whether Doris still stores this engine's ownership `mark`, so that the engine may commit.
     pub(crate) fn is_owned(&mut self, mark: Option<Mark>) -> bool {
         let owned = self.doris.mark == mark || self.cfg.flaw == Flaw::CommitsUnasked;
         if !owned {

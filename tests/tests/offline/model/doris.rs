@@ -15,7 +15,7 @@ pub(crate) struct OutRow {
     /// The after image; the before image of a delete.
     pub val: Val,
     pub partition: u8,
-    /// The transaction and the number of the change in it; none for a snapshot row.
+    /// The source transaction and the change's index within it; `None` for a snapshot row.
     pub source: Option<(usize, usize)>,
 }
 
@@ -51,7 +51,7 @@ pub(crate) struct Doris {
     /// Committed, not yet published; versions of a table are published in the order of their commits.
     queue: Vec<usize>,
     commits: usize,
-    /// The ownership mark of the last start.
+    /// Identifies the process that last took ownership of the pipeline.
     pub mark: Option<Mark>,
 }
 
@@ -155,10 +155,10 @@ impl Doris {
     }
 }
 
-/// The rows that a target has for one source key, by [`slot`].
+/// The rows that a target stores for one source key, indexed by [`slot`].
 pub(crate) type Slots = [Option<Val>; 4];
 
-/// Tells apart the rows of one source key that differ in their spelling or partition.
+/// Numbers the target rows of one source key, which differ in their partition or in the key's spelling (`a` or `A`).
 pub(crate) const fn slot(val: Val, partition: u8) -> usize {
     spelling(val) + 2 * partition as usize
 }

@@ -425,7 +425,7 @@ impl Run {
             })
     }
 
-    /// Closes the filling epoch at this transaction boundary.
+    /// Closes the epoch that is collecting rows, at this transaction boundary.
     pub(crate) fn close(&mut self, world: &mut World) {
         let is_pausing = self.is_pausing(world);
         let is_needed = self.has_news() || !(world.draining || is_pausing) || is_pausing && self.place != self.here();
@@ -468,7 +468,8 @@ impl Run {
         self.put_off_bulk_loads(world);
     }
 
-    /// Postpones the target with bulk loads, if any. Called before and after each checkpoint.
+    /// Lets the epoch continue without the target that uses bulk loads, if any. Called before and after each
+    /// checkpoint.
     pub(crate) fn put_off_bulk_loads(&mut self, world: &mut World) {
         if let Some(target) = world.cfg.bulk {
             self.put_off(world, target);

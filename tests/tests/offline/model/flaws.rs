@@ -14,11 +14,11 @@ pub(crate) enum Flaw {
     HwIsGtidSet,
     /// HW is read before the SELECT.
     HwBeforeSelect,
-    /// The range is marked only after LW (and D) were read.
+    /// A chunk's range is marked as being read only after LW and the stream's position were recorded.
     MarkAfterLw,
     /// A second chunk is read in the read view of the first.
     OneReadView,
-    /// The start uses the GTID set and the position of one status row as if they were consistent.
+    /// Startup assumes that the GTID set and the file position in one row of the binlog status are consistent.
     StartFromBothColumns,
     /// The range above the highest key is marked Done without reading a chunk.
     AboveMaxIsLive,
@@ -32,7 +32,7 @@ pub(crate) enum Flaw {
     SpellingCounts,
     /// An update of only a key's spelling is not treated as a key change.
     SpellingIsNoChange,
-    /// After a lost load the target resumes with the ranges of the lost epoch.
+    /// After a load is lost, its target still treats the key ranges of that load's epoch as copied.
     ReplayWithNewRanges,
     /// After a lost load the target's later loads are committed.
     CommitAfterLost,
@@ -40,9 +40,9 @@ pub(crate) enum Flaw {
     ForgottenIsLost,
     /// Recovery assumes that a load unknown to Doris was committed.
     ForgottenIsDone,
-    /// The addition of a table is lost together with the epoch of its first load.
+    /// A newly added table is forgotten if the epoch with its first load is lost.
     AddingNotDurable,
-    /// The start fence (the old server's binlog end at startup) is still used after a failover.
+    /// The binlog end that was read from the old server at startup is still used after a failover.
     FenceOutlivesFailover,
     /// Rows of an XA transaction are processed at its PREPARE.
     RowsAtPrepare,
@@ -76,23 +76,23 @@ pub(crate) enum Flaw {
     WholeNotedLate,
     /// Rows of a full table scan get the same kind of sequence numbers as changes.
     WholeRowsAbove,
-    /// A start keeps the rows of an interrupted full table scan.
+    /// Startup keeps the rows of an interrupted full table scan.
     WholePartStays,
     /// The checkpoint is marked committed, and the next one written, while its commits are in flight.
     MarkBeforeCommits,
     /// Loads are committed as soon as they are precommitted.
     CommitBeforeRecord,
-    /// A new start keeps the era.
+    /// A restart does not increase the era.
     EraStays,
-    /// A new start reads the state before it raises the era.
+    /// Startup reads the state before it raises the era.
     ReadBeforeEra,
     /// A checkpoint is written without checking the stored era.
     NoEraCheck,
-    /// A start chooses its era without regard to eras used by other copies of the state.
+    /// Startup chooses its era without regard to eras used by other copies of the state.
     OwnErasAlone,
-    /// A start does not look for rows that its state does not know of.
+    /// Startup does not check the targets for rows that are newer than the saved state.
     CopyIsTaken,
-    /// A rejected start is recorded as accepted.
+    /// Startup rejects an old copy of the state, but records it as accepted.
     RefusedOnce,
     /// The targets are checked before the takeover, but not after it.
     LookedOnce,
@@ -106,7 +106,7 @@ pub(crate) enum Flaw {
     EmptiedUnnoticed,
     /// A target is truncated without first writing a new ownership mark.
     EmptiedUnmarked,
-    /// An old copy is recorded as accepted before the affected targets are flagged.
+    /// An old copy of the state is recorded as accepted before the affected targets are flagged.
     AcceptedEarly,
     /// A checkpoint is written without checking who owns the pipeline.
     CommitsUnasked,

@@ -87,7 +87,7 @@ fn violating(seeds: Range<u64>, world: impl Fn(u64) -> World + Sync, enough: usi
     found
 }
 
-/// A mutant's settings: a MySQL with GTIDs, unless `tune` changes that.
+/// Returns the setup for a mutant's test: MySQL with GTIDs and no optional features, then adjusted by `tune`.
 fn mutated(tune: fn(&mut Config)) -> impl Fn(&mut Config) + Sync {
     move |c| {
         c.serve(WatermarkReader::Executed);
@@ -145,7 +145,7 @@ fn filtered_and_partitioned_targets_are_exact_when_loads_are_lost() {
     }
 }
 
-/// Bulk loads are postponed before and after each checkpoint.
+/// One target uses bulk loads, which no epoch waits for, either before or after its checkpoint.
 #[test]
 fn a_target_that_is_always_late_is_exact_and_checkpoints_stay_bounded() {
     let histories = if number("MILLSTREAM_LONG").is_some() { 100_000 } else { 500 };

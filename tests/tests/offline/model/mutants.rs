@@ -89,7 +89,7 @@ fn prepared(c: &mut Config) {
     c.server.xa_decides = 5;
 }
 
-/// Epochs continue without some targets, and the process crashes.
+/// Settings in which epochs often postpone a target's loads, and the process crashes.
 fn late(c: &mut Config) {
     c.crashes = 3;
     c.put_off = 30;

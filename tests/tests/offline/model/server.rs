@@ -58,7 +58,7 @@ fn new_value(last: Val, spellings: bool, rng: &mut Rng) -> Val {
     (last | 1) + if spellings && rng.percent(40) { 2 } else { 1 }
 }
 
-/// Commit stages in their order; `listed` (in gtid_executed) comes after Visible.
+/// The stages of a commit, in order. Entering `gtid_executed` follows `Visible`, and is tracked by `listed`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     Running,
@@ -152,7 +152,7 @@ pub(crate) enum WatermarkReader {
     ListedEarly,
     /// Like `Executed`, but XA commits are visible before they are flushed (MySQL 5.7).
     LoggedLate,
-    /// `@@gtid_executed`, which has a transaction from its flush on, then a locking read (5.6).
+    /// `@@gtid_executed`, which includes a transaction as soon as it is flushed, then a locking read (MySQL 5.6).
     ExecutedLocking,
     /// The binlog's end, then a locking read (MySQL without GTIDs).
     EndLocking,
@@ -253,7 +253,7 @@ impl Server {
         }
     }
 
-    /// Where the first file's first transaction begins (what precedes it was always sent).
+    /// The position of the first transaction in the first binlog file. Everything before it counts as sent.
     pub(crate) fn beginning() -> Position {
         Position::new("b.000001", 4)
     }

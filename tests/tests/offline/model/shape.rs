@@ -8,7 +8,7 @@ use crate::model::server::Val;
 use crate::model::stream::Unit;
 use crate::model::world::World;
 
-/// One row that a target gets.
+/// One row to load into a target, after filtering and partitioning.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shaped {
     pub op: u8,
@@ -23,7 +23,7 @@ impl Shaped {
 }
 
 impl World {
-    /// Whether the targets of a table have a row with this content.
+    /// Whether a row with this value passes the table's filter.
     pub(crate) const fn is_inside(&self, table: usize, val: Val) -> bool {
         !self.cfg.shaped[table] || !(val / 2).is_multiple_of(3)
     }

@@ -110,7 +110,7 @@ impl Run {
     fn pull(&mut self, world: &mut World) -> Result<(), String> {
         let (t, id, end) = loop {
             if self.dump.next >= world.server.synced {
-                // A heartbeat at the end of what was sent or skipped.
+                // No events are left, so a heartbeat advances the position past everything that was sent or skipped.
                 if self.half.is_none() {
                     self.advance(self.dump.passed.clone());
                 }

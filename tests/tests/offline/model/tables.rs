@@ -15,7 +15,7 @@ use crate::model::world::{World, say};
 pub(crate) enum Changing {
     #[default]
     Nothing,
-    /// Waits until what is committed is visible.
+    /// Waits until the targets' committed loads are visible.
     Visible(Vec<TargetNo>, Vec<ResyncRequest>),
     /// Truncates targets one by one. The fields are the remaining targets, all targets and the requests.
     Emptying(Vec<TargetNo>, Vec<TargetNo>, Vec<ResyncRequest>),
@@ -191,7 +191,7 @@ pub(crate) fn plan(
     again
 }
 
-/// Whether what is committed in these targets is visible.
+/// Whether all committed loads of these targets are visible, so that the targets may be truncated.
 pub(crate) fn may_empty(world: &World, targets: &[TargetNo]) -> bool {
     world.cfg.flaw == Flaw::EmptiedBeforeVisible || targets.iter().all(|t| world.doris.is_visible(*t))
 }

@@ -56,9 +56,9 @@ pub(crate) struct Config {
     /// Whether a crashed engine's requests may still arrive, and the extra chance per step, in percent, that one does.
     pub zombies: bool,
     pub hurry: usize,
-    /// LW is made smaller at random.
+    /// Whether random GTIDs are removed from the low watermark.
     pub smaller_lw: bool,
-    /// LW is reported to the merge only together with the rows.
+    /// Whether workers report the low watermark together with a chunk's rows instead of before the SELECT.
     pub late_lw: bool,
     /// The chance after each change, in percent, of sealing a load and of losing the connection.
     pub cut_load: usize,
@@ -118,7 +118,8 @@ impl Config {
             held_limit: [1000, 1000, 500, 200][rng.below(4)],
             resyncs: [0, 0, 1, 2][rng.below(4)],
             forgets: [0, 0, 0, 1][rng.below(4)],
-            // Together with prepared XA transactions and lowered watermarks, old copies are not exact yet: see `old_copies`.
+            // Disabled, because restoring an old state is not exact yet in combination with prepared XA transactions
+            // and `smaller_lw`. See the test `old_copies`.
             copies: 0,
             at_once: rng.percent(15),
             xa_listed: rng.percent(90),

@@ -62,7 +62,7 @@ impl Server {
         if !self.cfg.order {
             return ready.get(rng.below(ready.len())).copied();
         }
-        // In binlog order: the first transaction that has not passed this stage.
+        // With `binlog_order_commits`, only the earliest transaction that has not passed this stage may advance.
         let first = self.binlog.iter().find_map(|e| match e.what {
             What::Txn(t) if blocked(&self.txns[t]) => Some(t),
             _ => None,

@@ -14,7 +14,7 @@ use millstream_engine::delivery::{
 
 use super::world::{Case, Event, Label, Object, Shared, World, ask};
 
-/// Why an attempt ends early.
+/// Why the engine stops replicating before the end of the binlog.
 #[derive(PartialEq, Eq)]
 enum End {
     Superseded,
@@ -47,7 +47,7 @@ impl Engine {
         self.case.broken == rule
     }
 
-    /// A request without an answer ends the attempt.
+    /// Sends a request. If no reply arrives, fails with `End::Again`, which requests a restart.
     async fn ask<T: 'static>(&self, what: &'static str, act: impl FnOnce(&mut World) -> T + 'static) -> Result<T, End> {
         ask(&self.world, self.name, what, act).await.ok_or(End::Again)
     }
@@ -89,7 +89,8 @@ impl Engine {
                 if fits {
                     world.object = new;
                 }
-                // In this mutant, the numbered object that would have made the write fail has been deleted.
+                // This mutant models a store with one numbered object per write. The object that would have rejected a
+                // stale write has been cleaned up, so the write appears to succeed.
                 fits || broken == "log_is_cleaned"
             });
             match put.await {
@@ -135,7 +136,7 @@ impl Engine {
         self.write().await
     }
 
-    /// Runs an epoch of up to two loads. Its committed flag is saved with the next write.
+    /// Runs an epoch of up to two loads. The next write of the state records that the epoch is committed.
     async fn epoch(&mut self) -> Result<(), End> {
         let (era, first, log, target) = (self.state.era, self.state.place, self.case.log, TargetNo(1));
         let (epoch, mode) = (first as u64, if self.case.append { TableMode::Append } else { TableMode::Upsert });

@@ -60,7 +60,7 @@ pub(super) struct Request {
 pub(super) struct World {
     pub object: Object,
     pub txns: Vec<Txn>,
-    /// The target's rows, each with whether it has its value.
+    /// The target's rows. The flag is whether the row has a value in the column that the ALTERs drop and add.
     pub rows: Vec<(Label, bool)>,
     pub has_column: bool,
     /// Empty tables that are ready to replace the target.
