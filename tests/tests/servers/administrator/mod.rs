@@ -19,7 +19,7 @@ use millstream_tests::server::{self, Server};
 const RUN: &[&str] = &["run", "--until", "current"];
 const CHECK: &[&str] = &["check"];
 
-/// A database with a table `t` of two rows, and a rig for it.
+/// Creates a database with a two-row table `t`, and a test pipeline for it.
 fn shop_on(server: &Server, name: &str) -> Option<Rig> {
     server.sql(&format!(
         "CREATE DATABASE {name}; CREATE TABLE {name}.t (id INT PRIMARY KEY, v INT); INSERT INTO {name}.t VALUES (1, 1), (2, 2)"
@@ -36,7 +36,7 @@ fn in_source(config: &str, lines: &str) -> String {
     config.replace("[source]\n", &format!("[source]\n{lines}\n"))
 }
 
-/// The rig's configuration, with a JSON Lines sink at `path`.
+/// The test pipeline's configuration, with a JSON Lines sink at `path`.
 fn to_file(rig: &Rig, path: &str) -> String {
     let config = rig.config();
     format!(
@@ -63,7 +63,7 @@ fn refused(rig: &Rig, config: &str, words: &[&str]) -> String {
     says(rig, config, CHECK, 2, words) + &says(rig, config, RUN, 2, words)
 }
 
-/// Runs the shell command `line`, then the engine in the same shell, with the last configuration.
+/// Runs the shell command `line`, then the engine in the same shell, with the existing configuration file.
 fn behind(rig: &Rig, line: &str, command: &[&str]) -> (bool, String) {
     let mut shell = Command::new("bash");
     shell.args(["-c", &format!("{line}; exec timeout 120 \"$@\" -c millstream.toml"), "-"]).arg(engine::binary());
