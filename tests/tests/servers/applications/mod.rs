@@ -20,7 +20,7 @@ fn expect(bed: &Bed<'_>, args: &[&str], code: i32, words: &[&str]) -> Output {
     output
 }
 
-/// Lets the rig's user lock the tables of its database.
+/// Grants the replication user LOCK TABLES on the test database.
 fn grant_locks(bed: &Bed<'_>) {
     bed.sql(&format!("GRANT LOCK TABLES ON {}.* TO 'repl'@'%'", bed.database));
 }
