@@ -62,7 +62,7 @@ struct Fixture {
     server: &'static Server,
     rig: Rig,
     database: &'static str,
-    /// The allowed overhead in addition to `memory` and four times the largest event.
+    /// The allowed overhead. Peak memory may reach the sum of this, `memory`, and four times the largest event.
     beside: u64,
     limit: u64,
 }
