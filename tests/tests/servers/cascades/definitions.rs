@@ -42,7 +42,7 @@ fn new_append_targets_share_one_warning() {
     }
 }
 
-/// When the stream reaches the cascade, the catalog shows only the result of the later statements.
+/// By the time the stream reads the cascading DELETE, later DDL has already changed the definitions in the catalog.
 #[test]
 fn cascades_arrive_when_foreign_keys_changed_while_stopped() {
     let cases = [

@@ -1,4 +1,4 @@
-//! Changes that the binlog does not show as rows of their table, in combination with other settings.
+//! Cascades and other changes that have no row events for the affected table, in combination with other settings.
 
 use millstream_tests::doris::{Fault, Knob, Op, Side};
 use millstream_tests::server;

@@ -1,4 +1,4 @@
-//! Each way in which a cascade can hide the rows that it has changed.
+//! Cases in which the child rows that a cascade has changed are hard to find.
 
 use millstream_tests::engine::Home;
 use millstream_tests::rig::PATIENCE;

@@ -5,8 +5,10 @@ use fastrand::Rng;
 /// The table names, parents first.
 pub(crate) const TABLES: [&str; 9] = ["fk_p", "fk_c", "fk_g", "fk_n", "fk_k", "fk_h", "fk_t", "fk_u", "fk_w"];
 
-/// `p` ← `c` ← `g` and `n`; `p` ← `k`, whose key contains the foreign key, ← `h`; the tree `t`; and `p` ← `u` ← `w`, which
-/// references a unique text.
+/// Tables with foreign keys, listed here as parent: children, without the prefix `fk_`.
+///
+/// `p`: `c`, `k` and `u`. `c`: `g` and `n`. `k`: `h`. `u`: `w`. The table `t` references itself. The primary key of `k`
+/// contains its foreign key, and `w` references a unique text column.
 pub(crate) const SCHEMA: &str = "
     CREATE TABLE fk_p (id INT PRIMARY KEY, v INT);
     CREATE TABLE fk_c (id INT PRIMARY KEY, p INT, v INT, FOREIGN KEY (p) REFERENCES fk_p (id) ON DELETE CASCADE ON UPDATE CASCADE);
