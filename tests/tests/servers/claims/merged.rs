@@ -17,8 +17,8 @@ fn is_long() -> bool {
 }
 
 impl Site {
-    /// A pipeline whose tables are the shards `shard` of `ods.merged`, and of the append table `ods.log` if it
-    /// `appends`.
+    /// Creates a pipeline that writes to `ods.merged` under the shard name `shard`. With `appends`, it also writes to
+    /// the append table `ods.log`.
     fn merging(&self, server: &Server, name: &str, shard: &str, appends: bool) -> Pipeline {
         server.sql(&format!("CREATE DATABASE {name}; CREATE TABLE {name}.t (id INT PRIMARY KEY, v VARCHAR(30))"));
         server.sql(&format!("INSERT INTO {name}.t VALUES (1, '{name}'), (2, '{name}')"));
@@ -103,7 +103,8 @@ fn rows_move_between_servers_while_one_pipeline_is_suspended() {
     let sources = [(a, "move_a"), (b, "move_b")];
     engine.wait_until("the snapshot", || site.merged() == union_all(sources));
     slow.signal("STOP").unwrap();
-    // Row 1 moves. Row 2 moves and comes back. The deletes of the old shard arrive after the inserts of the new one.
+    // Row 1 moves to the other shard. Row 2 moves and comes back. The deletes of the old shard arrive after the inserts
+    // of the new one.
     a.sql("DELETE FROM move_a.t");
     b.sql("INSERT INTO move_b.t VALUES (1, 'moved'), (2, 'moved')");
     engine.wait_until("the moved rows", || site.merged().len() == 4);
@@ -160,7 +161,7 @@ fn two_pipelines_get_the_same_alters_at_different_times() {
     engines[0].wait_until("the new rows", || count("c = 6") == tables.len());
     assert_eq!((count("id = 1 AND c = 5"), numbers()), (before.len(), before));
 
-    // The narrower type arrives last.
+    // Suspend the first pipeline, so that its ALTER to the narrower type is applied last.
     engines[0].signal("STOP").unwrap();
     site.server.sql(
         "ALTER TABLE ddl_a.t0 MODIFY at DATETIME(3); UPDATE ddl_a.t0 SET at = '2026-01-01 00:00:00.123' WHERE id = 1; \
@@ -243,7 +244,8 @@ fn pipelines_share_the_loads_of_a_merged_table() {
     let lag = |percent: usize| lags.get(lags.len().saturating_sub(1) * percent / 100).copied().unwrap_or_default();
     let rate = loads as f64 * 60.0 / seconds;
     println!("{count} pipelines: {rate:.0} loads a minute; lag: median {:.1?}, highest {:.1?}", lag(50), lag(100));
-    // The limit is two loads per second. The measurement overlaps up to two more periods of each pipeline.
+    // The shared limit is two loads per second. Allow two more per pipeline for the flush intervals that overlap the
+    // start and end of the measurement.
     assert!(loads as f64 <= 2.0 * seconds + 2.0 * count as f64, "{loads} loads in {seconds} s");
 
     engines[0].wait_until("equal rows", || site.merged() == union_all(names.iter().map(|name| (site.server, &**name))));

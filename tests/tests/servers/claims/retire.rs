@@ -45,7 +45,7 @@ fn a_new_pipeline_retires_its_predecessor_only_if_it_may_start() {
     let (old, new) = (site.pipeline("heir"), site.pipeline_on(site.server, "heir"));
     let mut engine = old.spawn();
     engine.wait_until("its rows", || site.rows("t").len() == 2);
-    // The library's `run` has no preflight, so the start itself must find the rows.
+    // `pipeline::run` skips the preflight checks, so startup itself must detect the old pipeline's rows.
     let text = new.config.replace("\"state\"", &format!("{:?}", new.home.path().join("state")));
     let config = Config::parse("heir.toml".as_ref(), &text, &|_| None).unwrap();
     let error = site.rig.runtime.block_on(Box::pin(pipeline::run(&config, &RunOptions::default()))).unwrap_err();
