@@ -1,4 +1,4 @@
-//! Groups combinations into pipelines, and finds the cells that are the cause if a whole pipeline fails.
+//! Groups test cases into pipelines. If a whole pipeline fails, finds the test cases that caused the failure.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,9 +12,9 @@ use super::cell::Combination;
 use super::kind::PIPELINE_FEATURES;
 use super::run::Run;
 
-/// Starts and waits cost the same for any number of cells, but a failure of the whole pipeline repeats all of them.
+/// A trade-off: test cases in one pipeline share its startup and waiting time, but all are rerun if it fails.
 const CELLS_PER_PIPELINE: usize = 150;
-/// How often the cells of one event are repeated without those that stopped their pipeline.
+/// The maximum number of reruns for one event. Each rerun omits the test cases that stopped the pipeline.
 const REPEATS: u32 = 4;
 
 pub(super) struct Verdict {
@@ -36,7 +36,7 @@ pub(super) fn batches(combinations: &[Combination]) -> Vec<Vec<Combination>> {
     groups.values().flat_map(|group| group.chunks(even(group)).map(<[_]>::to_vec)).collect()
 }
 
-/// Runs a batch. Returns one verdict for each combination, or none if the test is skipped.
+/// Runs a batch. Returns one result for each combination, or none if the test is skipped.
 pub(super) fn judge(server: &Server, batch: &[Combination], patience: Duration) -> Vec<Verdict> {
     judge_within(server, batch, patience, REPEATS)
 }
@@ -79,8 +79,8 @@ fn judge_within(server: &Server, batch: &[Combination], patience: Duration, repe
             }),
         );
 
-    // One event usually causes the failure, so rerun each event separately. Within one event, bisect to find a cell
-    // that the error does not name.
+    // One event usually causes the failure, so rerun each event separately. Within one event, bisect to find a test
+    // case that the error does not name.
     let events = Vec::from_iter(rest.chunk_by(|a, b| a.event.name == b.event.name));
     let (parts, repeats) = match events.as_slice() {
         [] | [_] if is_explained => (events, repeats.saturating_sub(1)),

@@ -1,4 +1,4 @@
-//! One combination of a condition, an event and a kind of target, with the tables and settings that it has during a run.
+//! A `Cell` is one test case: a condition, an event and a kind of target, with its own tables and settings.
 
 use std::fmt;
 
@@ -37,7 +37,7 @@ impl fmt::Display for Combination {
     }
 }
 
-/// What the configuration says about the tables of a cell.
+/// The configuration settings for the tables of one test case.
 #[derive(Clone)]
 pub(super) struct Settings {
     pub(super) kind: Kind,
@@ -82,13 +82,13 @@ impl fmt::Display for Target<'_> {
 
 pub(super) struct Cell {
     pub(super) combination: Combination,
-    /// The text that all table names of this cell contain, such as `c017_`.
+    /// The text that all table names of this test case contain, such as `c017_`.
     pub(super) prefix: String,
-    /// The source tables. The condition and the event apply to the first one. A cell with a merged target has a second
-    /// shard.
+    /// The source tables. The condition and the event apply to the first one. A test case with a merged target has a
+    /// second shard.
     pub(super) tables: Vec<Table>,
     pub(super) settings: Settings,
-    /// The first check that the cell failed. A failed cell is not checked any further.
+    /// The first check that the test case failed. A failed test case is not checked any further.
     pub(super) failure: Option<String>,
     /// Why a person had to act after the event.
     pub(super) interventions: Vec<String>,

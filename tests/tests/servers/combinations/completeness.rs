@@ -21,7 +21,7 @@ impl Run<'_> {
         let mut pending = BTreeSet::new();
         for number in 0..self.cells.len() {
             let cell = &mut self.cells[number];
-            // `resync --all --rebuild` leaves a gap in a history.
+            // After a purge, `resync --all --rebuild` cannot restore the changes that an append target has missed.
             let must_succeed = is_recovered && !(cell.is_append() && cell.combination.condition == Condition::Purged);
             let seconds = if must_succeed { self.patience.min(wait::TIMEOUT / 2).as_secs() } else { 1 };
             let output = self.pipeline.attempt(&format!("wait --timeout {seconds}s {}", cell.tables[0]))?;
@@ -43,7 +43,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Returns whether `ms_freshness` has reached `time` for a cell.
+    /// Returns whether `ms_freshness` has reached `time` for a test case.
     fn check_freshness(&mut self, number: usize, time: &str) -> bool {
         let target = self.cells[number].targets()[0].to_string();
         let query =

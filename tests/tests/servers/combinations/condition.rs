@@ -60,7 +60,7 @@ impl Condition {
         matches!(self, Self::Purged | Self::AutoRebuild)
     }
 
-    /// Starts the pipeline and brings the first table of each cell into the condition.
+    /// Starts the pipeline and brings the first table of each test case into the condition.
     pub(super) fn enter(self, run: &mut Run<'_>) -> Result<(), Stop> {
         match self {
             Self::Snapshot => run.start_with_paused_snapshots()?,

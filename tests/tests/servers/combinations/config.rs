@@ -1,4 +1,4 @@
-//! The configuration file of a pipeline with many cells.
+//! The configuration file of a pipeline with many test cases.
 
 use millstream_tests::doris::DorisTarget;
 
@@ -7,10 +7,10 @@ use super::kind::Feature;
 use super::table::{ASIDE, DATABASE};
 use crate::torture::chaos::passwords::{Passwords, source_url};
 
-/// The table that belongs to no cell, and must keep running.
+/// A control table that belongs to no test case. Its replication must continue whatever happens to the others.
 pub(super) const BYSTANDER: &str = "bystander";
 
-/// The settings that all cells share.
+/// The settings that all test cases share.
 pub(super) struct Shared {
     pub(super) source_port: u16,
     pub(super) passwords: Passwords,

@@ -11,7 +11,7 @@ use super::condition::Condition;
 use super::events::{Action, Restart};
 use super::oracle::{self, Row};
 
-/// The cell's rows that exist only in Doris, including those in an old table that a rebuild has kept under a dated
+/// The test case's rows that exist only in Doris, including those in an old table that a rebuild has kept under a dated
 /// name.
 pub(super) fn rows(doris: &DorisSim, cell: &Cell) -> BTreeSet<String> {
     let tables = doris.tables(DORIS_DATABASE).into_iter().filter(|table| table.starts_with(&cell.prefix));

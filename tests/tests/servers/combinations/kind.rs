@@ -63,7 +63,7 @@ const INVALID: [(Feature, Feature); 20] = [
     // `keep_deleted` cannot be combined with a full table scan.
     (MyIsam, KeepDeleted),
     (MyIsam, Cascade),
-    // `on_existing = "replace"` needs a snapshot and a table of its own.
+    // `on_existing = "replace"` needs a snapshot and a target that is not merged.
     (TakenOver, Shard),
     (TakenOver, Never),
     // Bulk loads need a snapshot in chunks, and full row images.

@@ -1,14 +1,15 @@
 //! Enumerates every [`kind`] of target in every [`condition`] with each of the [`events`], against the real binary.
 //!
-//! Each combination is a [`cell`] with tables of its own, and is named `condition/event/kind`. Many cells share one pipeline
-//! ([`batch`]), which [`run`] takes through the condition, the events, the recovery and a restart. In every cell:
+//! Each combination is a test case, or [`cell`], with its own tables, and is named `condition/event/kind`. Many cells
+//! share one pipeline ([`batch`]), which [`run`] takes through the condition, the events, the recovery and a restart.
+//! In every cell:
 //!
-//! - the target equals its source ([`oracle`]), or `status` names it;
+//! - the target equals its source ([`oracle`]), or `status` reports a problem with it;
 //! - after the advice of `status` is followed, it equals its source, also after more writes and after a restart ([`settle`]);
-//! - marked rows and histories stay, unless a command removes them ([`kept`]);
+//! - rows marked as deleted and rows of append targets stay, unless a command removes them ([`kept`]);
 //! - no masked value is in Doris, the state directory or any output ([`secrets`]);
 //! - a target that can resume from the binlog does so, and its history has no gap ([`recovery`]);
-//! - `wait` and `ms_freshness` call no target complete that differs ([`completeness`]);
+//! - `wait` and `ms_freshness` never report a target as complete while it differs ([`completeness`]);
 //! - other tables keep running;
 //! - `check` predicts whether each start succeeds, and which tables it reads or stops ([`prediction`]).
 //!
@@ -75,7 +76,8 @@ fn commit_count() -> usize {
     output.ok().and_then(|output| String::from_utf8_lossy(&output.stdout).trim().parse().ok()).unwrap_or(0)
 }
 
-/// The patterns of the slices to run. Each gets its own pipelines, so that it runs the same way alone and with the others.
+/// The patterns from `slices.txt` that select the test cases to run. Each pattern uses separate pipelines, so that it
+/// behaves the same alone and with the others.
 fn chosen_slices() -> Vec<&'static str> {
     let slices = Vec::from_iter(lists::slices().iter().map(|entry| entry.pattern));
     let turn = match std::env::var("COMBINATIONS_SLICE").as_deref() {

@@ -14,7 +14,8 @@ use super::{kept, lists, start_server};
 /// The kind of target, the rows to damage, the damage, the allowed differences, and the oracle's expected message.
 type Case = (&'static str, &'static str, Damage, fn(&mut Leeway), Option<&'static str>);
 
-/// Row 7 is from the step before the start, and row 107 from the next one, which has also changed rows 1 to 5.
+/// The damage to inject. Row 7 is written before the pipeline starts. The next step writes row 107 and changes rows 1
+/// to 5.
 fn cases() -> Vec<Case> {
     let (wrong, copy) = (
         || Damage::alter("a", "-1"),

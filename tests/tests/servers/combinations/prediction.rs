@@ -1,4 +1,4 @@
-//! Compares what `check` predicted for each target with what the start then did.
+//! Compares what `check` predicted for each target with what startup then did.
 
 use super::Stop;
 use super::events::Event;
@@ -21,7 +21,7 @@ impl Run<'_> {
                 let own = targets.iter().filter(|target| target["source"] == table);
                 let actions = Vec::from_iter(own.filter_map(|target| target["action"].as_str()));
                 let reads = actions.contains(&"read_again") || actions.contains(&"created");
-                // Without snapshots, a new target is read only for a resync.
+                // With snapshots disabled, existing rows are copied into a new target only by a resync.
                 let may_not_read = cell.has(Feature::Never) && !actions.contains(&"read_again");
                 let was_read = table_in(&status, &table)["snapshot_rows"].as_u64().is_some_and(|rows| rows > 0);
                 let is_stopped = named.iter().any(|advice| advice.table == table);

@@ -1,4 +1,4 @@
-//! Sums up the verdicts, and compares them with the list of known failures.
+//! Summarizes the test results, and compares them with the list of known failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use super::batch::Verdict;
 use super::cell::Combination;
 use super::lists::{self, Entry};
 
-/// The cells that needed manual intervention after their event, by cause. That includes all that were still
+/// The test cases that needed manual intervention after their event, by cause. That includes all that were still
 /// quarantined.
 pub(super) fn interventions(verdicts: &[Verdict]) -> String {
     let mut causes: BTreeMap<&str, (usize, BTreeSet<&str>)> = BTreeMap::new();
@@ -26,7 +26,7 @@ pub(super) fn interventions(verdicts: &[Verdict]) -> String {
     format!("{total} cell(s) needed a person{}", causes.into_iter().map(line).collect::<String>())
 }
 
-/// The failures that are not listed, and the entries whose cells were all run and have all passed.
+/// The failures that are not listed, and the entries whose test cases were all run and have all passed.
 pub(super) fn surprises(verdicts: &[Verdict], known: &[Entry]) -> Vec<String> {
     let failed = verdicts.iter().filter_map(|it| Some((it.combination.to_string(), it.failure.as_ref()?)));
     let unlisted = failed.filter(|(name, _)| !known.iter().any(|entry| lists::matches(entry.pattern, name)));
@@ -62,6 +62,6 @@ fn an_unlisted_failure_and_a_listed_success_are_both_reported() {
     assert_eq!(surprises(&verdicts(Some("wrong")), &listed("live/drop")), ["live/swap/plain: wrong"]);
     assert!(surprises(&verdicts(Some("wrong")), &listed("live/swap/plain")).is_empty());
     assert_eq!(surprises(&verdicts(None), &listed("live/swap/plain")).len(), 1);
-    // The entry is not reported, because it also matches cells that were not run.
+    // The entry is not reported, because it also matches test cases that were not run.
     assert!(surprises(&verdicts(None), &listed("live/swap")).is_empty());
 }

@@ -1,4 +1,4 @@
-//! Takes one pipeline with many cells through their condition and their events.
+//! Takes one pipeline with many test cases through their condition and their events.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -34,15 +34,15 @@ pub(super) struct Run<'s> {
     pub(super) shared: Shared,
     /// How long to wait without progress before a check fails.
     pub(super) patience: Duration,
-    /// The value that was last written to the bystander, the table that belongs to no cell.
+    /// The value that was last written to the bystander, the table that belongs to no test case.
     pub(super) tick: u32,
-    /// The output of `check --json` before the last start, unless something has happened that it could not know.
+    /// The output of `check --json` before the last startup. `None` if later events have invalidated its prediction.
     pub(super) prediction: Option<serde_json::Value>,
     /// A proxy between the pipeline and the source, if the test had to delay a start.
     proxy: Option<Proxy>,
-    /// Whether the next start may ask for a resync of everything.
+    /// Whether the next startup is allowed to fail and advise `resync --all`.
     has_lost_binlog: bool,
-    /// Whether the next start may ask for a resync of single tables.
+    /// Whether the next startup is allowed to fail and advise a resync of single tables.
     has_new_settings: bool,
 }
 
@@ -113,7 +113,7 @@ impl<'s> Run<'s> {
         self.sql(&self.cells.iter().map(|cell| cell.write(step)).collect::<String>());
     }
 
-    /// Runs the scenario. Each cell records its own failure; an error means that the whole pipeline failed.
+    /// Runs the scenario. Each test case records its own failure; an error means that the whole pipeline failed.
     pub(super) fn play(&mut self) -> Result<(), Stop> {
         let condition = self.cells[0].combination.condition;
         condition.enter(self)?;
@@ -218,7 +218,8 @@ impl<'s> Run<'s> {
         Ok(())
     }
 
-    /// The changes around the event are never read. Histories lack them, and so does every target if there are no snapshots.
+    /// Records that the binlog around the event is never read. Append targets may then lack those changes, and so may
+    /// every target if snapshots are disabled.
     pub(super) fn skip_changes(&mut self) {
         self.has_lost_binlog = !self.shared.rebuilds_if_purged;
         for cell in &mut self.cells {
@@ -322,7 +323,7 @@ impl<'s> Run<'s> {
         self.start_first()
     }
 
-    /// Starts the pipeline so that the bystander table is live and no row of a cell has been read.
+    /// Starts the pipeline so that the bystander table is live and no row of a test case has been read.
     pub(super) fn start_with_paused_snapshots(&mut self) -> Result<(), Stop> {
         self.copy_bystander()?;
 
@@ -339,7 +340,7 @@ impl<'s> Run<'s> {
     }
 }
 
-/// Selects a row of the cell's first table that no step changes.
+/// Selects a row of the test case's first table that no step changes.
 pub(super) fn quiet_row(cell: &Cell) -> String {
     let shard = cell.targets()[0].shard.as_ref().map(|shard| format!(" AND _ms_shard = '{shard}'"));
     format!("uid = {QUIET_ROW}{}", shard.unwrap_or_default())

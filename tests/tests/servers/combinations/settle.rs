@@ -1,4 +1,4 @@
-//! Waits until the pipeline has caught up and every cell has reached a goal.
+//! Waits until the pipeline has caught up and every test case has reached a goal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -23,10 +23,10 @@ pub(super) enum Goal {
     Started,
     /// Like `Started`, but used after writes, to show that the pipeline has read them.
     CaughtUp,
-    /// The first table of each cell is quarantined.
+    /// The first table of each test case is quarantined.
     Quarantined,
-    /// The first table of each cell waits for its snapshot. The commands that `status` advises are run to reach this
-    /// state.
+    /// The first table of each test case waits for its snapshot. The commands that `status` advises are run to reach
+    /// this state.
     Reading,
     /// Each target equals its source, or `status` reports a problem with it.
     EqualOrNamed,
@@ -39,15 +39,15 @@ pub(super) enum Goal {
 /// The progress towards a goal.
 struct Settling {
     goal: Goal,
-    /// The cells that have not reached the goal, by number, each with what is wrong.
+    /// The test cases that have not reached the goal, by number, each with what is wrong.
     pending: BTreeMap<usize, String>,
-    /// The expected rows of each target of a cell. The source does not change meanwhile.
+    /// The expected rows of each target of a test case. The source does not change meanwhile.
     expected: BTreeMap<usize, Vec<Vec<Row>>>,
     followed: BTreeSet<String>,
 }
 
 impl Run<'_> {
-    /// A cell fails if it has not reached the goal and nothing has changed for `patience`.
+    /// A test case fails if it has not reached the goal and nothing has changed for `patience`.
     pub(super) fn settle(&mut self, goal: Goal) -> Result<(), Stop> {
         self.pipeline.note(format!("waiting for {goal:?}"));
         self.wait_for_bystander()?;
@@ -84,7 +84,7 @@ impl Run<'_> {
         self.tick += 1;
         self.sql(&format!("UPDATE {DATABASE}.{BYSTANDER} SET tick = {}", self.tick));
         let (row, mut result) = (["1".to_owned(), self.tick.to_string()].map(Some), Ok(()));
-        // The pipeline may first have to apply the events of all cells.
+        // The pipeline may first have to apply the events of all test cases.
         let has_arrived =
             wait::within(self.patience + Duration::from_millis(200) * u32::try_from(self.cells.len()).unwrap(), || {
                 result = self.pipeline.supervise();
@@ -101,7 +101,7 @@ impl Run<'_> {
         ))
     }
 
-    /// Looks at each pending cell once, and returns the status.
+    /// Looks at each pending test case once, and returns the status.
     fn advance(&mut self, settling: &mut Settling) -> Result<Value, Stop> {
         self.pipeline.supervise()?;
         let status = self.pipeline.status()?;
@@ -194,7 +194,7 @@ pub(super) fn table_in<'s>(status: &'s Value, name: &str) -> &'s Value {
     status["tables"].as_array().into_iter().flatten().find(|table| table["table"] == name).unwrap_or(&Value::Null)
 }
 
-/// A table of the cell that millstream is still working on.
+/// Describes the first table of the test case that has not reached its final state in `status`.
 fn busy_table(cell: &Cell, status: &Value) -> Option<String> {
     cell.tables.iter().find_map(|table| {
         let entry = table_in(status, &table.to_string());

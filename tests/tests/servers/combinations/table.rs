@@ -48,7 +48,7 @@ const COLUMNS: [(&str, &str); 15] = [
     ("day", "DATE NOT NULL"),
     ("phone", "VARCHAR(20)"),
     ("parent", "INT"),
-    // Gets the value that quarantines the target.
+    // Tests write an invalid date to this column to quarantine the target.
     ("seen", "DATE"),
     ("a", "INT"),
     ("b", "INT"),
@@ -68,7 +68,7 @@ pub(super) struct Table {
     pub(super) options: &'static str,
     parent: Option<String>,
     kind: Kind,
-    /// Whether the table was dropped, or renamed to another table of the cell.
+    /// Whether the table was dropped, or renamed to another table of the test case.
     pub(super) is_gone: bool,
     /// Whether the column `phone` is masked throughout, and contains [`SECRET`].
     pub(super) has_secrets: bool,

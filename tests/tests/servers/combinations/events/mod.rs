@@ -15,7 +15,7 @@ pub(super) struct Event {
     pub(super) action: Action,
     /// Whether the event applies to a kind of target.
     pub(super) fits: fn(Kind) -> bool,
-    /// Changes the tables or the settings that the cell starts with.
+    /// Changes the tables or the settings that the test case starts with.
     pub(super) prepare: fn(&mut Cell),
     /// How an operator corrects the configuration, if `status` advises a change.
     pub(super) correction: Option<fn(&mut Cell)>,
@@ -29,7 +29,7 @@ pub(super) enum Action {
     Doris(fn(&str) -> String),
     /// A row is damaged in Doris, and `resync` with these options must repair it.
     Resync(&'static str),
-    /// A restart with other settings for the cell.
+    /// A restart with other settings for the test case.
     Settings(fn(&mut Cell)),
     /// A restart that affects every table, so other events cannot share its pipeline.
     Restart(Restart),
@@ -68,7 +68,7 @@ impl Event {
         matches!(self.action, Action::Doris(_))
     }
 
-    /// Events of one group can share a pipeline.
+    /// The name of the event's group. Events in the same group can share a pipeline.
     pub(super) const fn group(&self) -> &'static str {
         match self.action {
             Action::Source(_) | Action::Doris(_) | Action::Resync(_) => "tables",
@@ -90,7 +90,7 @@ fn follow_drops(cell: &mut Cell) {
     cell.settings.follows_drops = true;
 }
 
-/// Allows differences in the cell's first table if it has an append target, whose old rows never change.
+/// Allows differences in the test case's first table if it has an append target, whose old rows never change.
 fn in_history(cell: &mut Cell, grant: impl FnOnce(&mut Leeway)) {
     if cell.is_append() {
         grant(&mut cell.subject().leeway);

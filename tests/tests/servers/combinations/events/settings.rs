@@ -114,7 +114,7 @@ pub(super) fn toggle_mask(cell: &mut Cell) {
     toggle(cell, Mask);
 }
 
-/// Omits the secret values from a cell whose mask will be removed.
+/// Omits the secret values from a test case whose mask will be removed.
 pub(super) fn without_secrets(cell: &mut Cell) {
     cell.tables.iter_mut().for_each(|table| table.has_secrets = false);
 }

@@ -55,7 +55,7 @@ fn drop_table(cell: &mut Cell) -> String {
     format!("DROP TABLE {};\n", cell.subject())
 }
 
-/// Without snapshots, a new table is replicated from the moment at which millstream has added it.
+/// Allows missing rows in a new table if snapshots are disabled: only changes after millstream adds it are replicated.
 fn is_new(cell: &mut Cell) {
     if cell.has(Never) {
         cell.subject().leeway.may_lack(AfterEvent);
