@@ -344,7 +344,7 @@ fn dropped_mark_is_recreated() {
     p.refused(2, "old copy");
 }
 
-/// Two pipelines that wrote to one append table before there were claims may continue.
+/// Two pipelines that already shared an append table in a release without `ms_claims` may keep sharing it.
 #[test]
 fn rows_of_another_pipeline_are_not_mistaken_for_an_old_state() {
     let Some(mut p) = Pipeline::new("copy_one", "append") else { return };
@@ -402,7 +402,7 @@ fn target_truncated_by_another_run_is_resynced() {
     assert!(p.command(&["resync", "--all", "--truncate"]).exit.success());
     p.run();
     p.put_back(&old);
-    // As if that run had been killed before it loaded anything.
+    // Empty the target, as if the resync had been killed after truncating it and before loading any rows.
     let statement = format!("TRUNCATE TABLE `{}`.`t`", p.target_database());
     let Some(sim) = p.rig.cluster.sim_or_skip("an emptied table") else { return };
     sim.sql(&statement).unwrap();
