@@ -7,7 +7,7 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server, ServerOptions};
 use millstream_tests::workload::Workload;
 
-/// A rig whose engine reaches `server` through a proxy.
+/// A test pipeline that reaches `server` through a proxy.
 fn through_proxy(server: &Server, database: &str) -> (Rig, Proxy) {
     let proxy = Proxy::to_port(server.port()).unwrap();
     let mut rig = Rig::new(server, &[&format!("{database}.*")]);
