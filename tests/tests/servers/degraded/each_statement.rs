@@ -6,7 +6,7 @@ use millstream_tests::doris::{Fault, Knob};
 use super::{default_cluster, fixture};
 use crate::schema_changes::bed::{Bed, is_long, report};
 
-/// A change in the source or a command, which the next run carries out. Without `sql`, it is the first start.
+/// Source statements or a command for the next run to apply. If `sql` is empty, the first startup is tested.
 #[derive(Clone, Copy, Default)]
 struct Operation {
     sink: &'static str,

@@ -11,7 +11,7 @@ fn three_bes(be_hosts: BeHosts) -> SimOptions {
     SimOptions { be_ports: vec![0; 3], be_hosts, ..default_cluster() }
 }
 
-/// Asserts the allocation of all targets and `ms_` tables.
+/// Asserts the replica allocation of all targets and `ms_` tables.
 #[track_caller]
 fn assert_allocation(bed: &Bed<'_>, allocation: &str) {
     let tables = bed.rig.sim().tables(&bed.up);
