@@ -28,7 +28,7 @@ fn small_demo_delivers_exactly_once() {
         assert!(line[positive].as_u64().unwrap() > 0, "{positive} in {line}");
     }
     assert_eq!(line["changes"], report.counts.changes());
-    // Only changes of live tables are counted, and their share depends on the machine's speed.
+    // `listed_live` counts only changes after a table's snapshot, so it depends on the machine's speed.
     let listed: u64 = report.tables.iter().map(|table| table.listed_live).sum();
     assert!(listed > 0 && listed <= report.counts.changes(), "{report}");
 }
