@@ -119,7 +119,7 @@ fn quarantine_is_retried_automatically_only_for_upsert_targets() {
     let output = rig.run();
     assert!(output.exit.code == 1 && !output.stderr.contains("this target automatically"), "{}", output.stderr);
 
-    // The first attempt fails too, and the second one comes without a restart.
+    // Make the first automatic rebuild fail too. The second one must follow without a restart.
     rig.sink = "retry_quarantined = \"1s\"".to_owned();
     rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table("up_de_retry.ms_new_"));
     let mut engine = rig.spawn();
