@@ -32,7 +32,8 @@ struct Bank {
 }
 
 impl Bank {
-    /// Two tables of accounts, whose targets lie in `up_DATABASE` and `log_DATABASE`. `atomic` is one of these, or none.
+    /// Creates two tables of accounts, with targets in `up_DATABASE` and `log_DATABASE`. `atomic` selects which of
+    /// these databases is atomic, if any.
     fn open(database: &'static str, atomic: &str) -> Option<Self> {
         let server = server::exclusive()?;
         server.sql(&format!("CREATE DATABASE {database}"));

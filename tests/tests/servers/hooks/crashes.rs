@@ -120,7 +120,7 @@ fn targets_are_exact_after_an_error_at_every_failpoint() {
         life.trickle_until(&run, at);
         life.workload.run(&life.endpoint, 5).unwrap();
         run.script.open(at, Action::Fail);
-        // A state that cannot be written ends the run; everything else is tried again.
+        // A failure to write the state ends the run. All other failures are retried.
         if matches!(point, Point::BeforeRecord | Point::AfterRecord | Point::BeforeMark | Point::AfterMark) {
             let error = run.finish().unwrap_err();
             assert!(error.to_string().contains(&format!("{point:?}")), "{error}");

@@ -1,4 +1,5 @@
-//! A change of each kind at each step of a chunk, in each state that its key's range can have.
+//! Races every kind of row change against every step of reading a chunk, for keys that are already read, being read or
+//! unread.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use crate::hooks::script::{GateId, Run, Script, Seen};
 
 /// The number of rows per chunk.
 const CHUNK: usize = 24;
-/// Keys above this stay Unread until the end: about the middle, where two readers cut the range.
+/// Keys above this stay unread until the test ends. It is near the point where the table is split between two readers.
 const MIDDLE: i32 = 10_000;
 
 /// What the stream does while a chunk is halted.
@@ -21,7 +22,7 @@ const MIDDLE: i32 = 10_000;
 pub(crate) enum Stream {
     /// The changes are processed before the chunk continues.
     Runs,
-    /// The changes are processed after the driver has the chunk's rows.
+    /// The changes are processed only after the reader has handed over the chunk's rows.
     Held,
 }
 

@@ -40,8 +40,8 @@ impl Fixture {
         Some(Self { server, database, rig, proxy })
     }
 
-    /// Changes rows below, in and above a chunk that is halted after its SELECT, until an event waits for weights. The
-    /// chunk continues meanwhile.
+    /// Pauses a chunk after its SELECT, and changes rows below, in and above it until a binlog event waits for
+    /// collation weights. The chunk then continues.
     fn wait_for_weights(&self, run: &Run, round: u32) -> GateId {
         let chunk = run.script.gate(|seen| seen.point == Point::AfterSelect && seen.range.lo.is_some());
         run.script.reached(chunk);
@@ -66,7 +66,7 @@ impl Fixture {
     }
 }
 
-/// A gate at the next request for weights.
+/// Pauses the run at its next request for collation weights.
 fn weights(run: &Run) -> GateId {
     run.script.gate(|seen| seen.point == Point::BeforeWeights)
 }
