@@ -13,7 +13,8 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 use millstream_tests::source::TextRow;
 
-/// A rig whose Doris discards delete markers immediately. For the tables in `append`, both targets are append targets.
+/// A test pipeline whose Doris discards delete markers immediately. For the tables in `append`, both targets are append
+/// targets.
 fn rig(server: &Server, database: &str, append: &[&str]) -> Rig {
     server.sql(&format!("GRANT LOCK TABLES ON `{database}`.* TO repl@'%'"));
     let limits = Limits { forgets_deletes: true, ..Limits::default() };
