@@ -175,8 +175,8 @@ fn changes_arrive_once_despite_kills_and_faults_in_every_phase() {
     assert!(in_phase("precommitted") > 0 && live > 0, "{phases:?}, {live} live");
 }
 
-/// A pipeline with three live tables, whose engine was killed just after requesting an epoch's commits. Only commits
-/// that `knobs` allowed have taken effect.
+/// A pipeline with three live tables, whose engine was killed just after requesting an epoch's commits. The injected
+/// faults (`knobs`) determine which commits took effect.
 struct Stopped {
     rig: Rig,
     endpoint: Endpoint,
