@@ -41,7 +41,8 @@ fn assert_mostly_bulk(p: &Pipeline<'_>, db: &str, percent: u64) {
     assert!(bulk * 100 > sizes.iter().sum::<u64>() * percent, "{db}: {sizes:?}");
 }
 
-/// Starts a snapshot whose bulk loads get a fault. It is slow until the ordinary loads before them are visible.
+/// Starts a snapshot and injects `fault` into its bulk loads. The snapshot is rate-limited until the ordinary loads
+/// that precede them are visible.
 fn spawn_with_fault(p: &mut Pipeline<'_>, fault: Fault) -> Engine {
     p.rig.tables = vec![format!("{}.small", p.db)];
     p.run();
@@ -111,7 +112,8 @@ fn shards_share_bulk_loads() {
     }
 }
 
-/// Later versions log the real commit time, regardless of `SET timestamp`.
+/// Starts MySQL 5.7, where transactions can be backdated. Later versions log the real commit time, regardless of
+/// `SET timestamp`.
 fn backlog_server() -> Option<Server> {
     or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mysql57)))
 }
@@ -139,7 +141,7 @@ fn a_slow_bulk_load_pauses_its_snapshot_but_not_other_tables() {
             change_rows(&p, round);
             p.assert_small_table_flows(&mut engine);
         }
-        // An ordinary load would delay the other tables until this message.
+        // A stuck ordinary load would delay the other tables and then log this message. A bulk load must not.
         assert!(!engine.stderr().contains("closing the epoch without"), "{}", engine.stderr());
         let waiting = p.snapshot_rows() - p.sim().row_count(&p.up, "big");
         assert!(waiting << 10 < 12 * BULK_BYTES, "{delivery}: {waiting} rows wait on disk");
@@ -171,7 +173,7 @@ fn a_kill_with_bulk_loads_in_flight_rereads_no_visible_row() {
         p.assert_small_table_flows(&mut engine);
         engine.kill9().unwrap();
         p.release();
-        // Targets with different progress are read separately.
+        // Targets with different snapshot progress each read their missing rows separately, so add up the counts.
         assert!(p.run() <= visible.iter().map(|rows| ROWS / 2 - rows).sum());
         p.assert_exact();
     }
@@ -257,7 +259,7 @@ fn too_many_segments_make_bulk_loads_smaller() {
     p.assert_exact();
 }
 
-/// A saved load cannot be split, so its target is quarantined first.
+/// A load that is saved in the load log cannot be split, so its target is quarantined before the retry.
 #[test]
 fn a_saved_bulk_load_with_too_many_segments_is_retried_in_smaller_loads() {
     let Some(mut p) = pipeline("label", 600) else { return };

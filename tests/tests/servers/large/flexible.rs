@@ -1,4 +1,5 @@
-//! MINIMAL row images: flexible updates, and one load per set of columns where Doris has none.
+//! MINIMAL row images use Doris' flexible partial updates. If those are unavailable, each set of updated columns needs
+//! its own load.
 
 use std::time::Instant;
 
@@ -121,6 +122,6 @@ fn doris_2_1_gets_at_most_two_loads_per_interval_on_average() {
         p.wait_until_equal(&mut engine, "big");
     }
     assert_eq!(loads(&p) - before, 2 * (COLUMN_SETS + 1));
-    // This is a lower bound, so a slow machine cannot fail it.
+    // The extra loads must be spread over several flush intervals. A slow machine cannot fail this lower bound.
     assert!(start.elapsed().as_millis() / 100 >= COLUMN_SETS as u128 / 2);
 }

@@ -28,7 +28,7 @@ pub(super) struct Pipeline<'s> {
     /// The databases of the upsert targets and of the histories.
     pub up: String,
     pub log: String,
-    /// The end of the configuration, which continues `[state]`.
+    /// Text appended to the configuration, whose last section is `[state]`.
     pub extra: String,
     /// The source tables that are merged into `big`, if any.
     shards: &'static [&'static str],
@@ -39,7 +39,7 @@ impl<'s> Pipeline<'s> {
         Self::on(server::shared()?, SimOptions::profile(Profile::V4_0), rows)
     }
 
-    /// On a source that does not log cascades.
+    /// Creates the fixture on MySQL 8.4, which does not write foreign key cascades to the binlog.
     pub(super) fn on_mysql_8_4(rows: u64) -> Option<Self> {
         Self::on(server::shared_of(Flavor::Mysql84)?, SimOptions::default(), rows)
     }

@@ -17,7 +17,7 @@ use super::pipeline::{Pipeline, insert};
 const ROWS: u64 = 500;
 const OUTAGE: Duration = Duration::from_secs(5);
 
-/// Each resource with its use, and the growth that counts as noise in addition to a tenth.
+/// Maps each resource to its usage and a noise margin. The usage may grow by 10% plus that margin.
 type Sample = BTreeMap<&'static str, (u64, u64)>;
 
 fn bytes_in(path: &Path) -> u64 {
@@ -91,7 +91,7 @@ fn run_round(p: &Pipeline<'_>, proxy: &Proxy, round: u64) {
     p.succeeds(&["verify"]);
     p.sql(&format!("DROP TABLE t{round}; FLUSH BINARY LOGS; PURGE BINARY LOGS BEFORE NOW() - INTERVAL 10 MINUTE"));
     p.succeeds(&["wait", "--until", "current", "--timeout", "2m"]);
-    // Only users drop the target of a dropped table.
+    // millstream keeps the target of a dropped table, so drop it as a user would.
     p.sim().sql(&format!("DROP TABLE {}.t{round}", p.up)).unwrap();
     p.sim().clear_requests();
     p.sim().take_statements();
