@@ -242,7 +242,7 @@ fn failed_keep_deleted_and_a_not_null_column_in_doris_quarantine() {
     assert_eq!(p.query("SELECT COUNT(*) FROM up_$db.required"), ["0"]);
 }
 
-/// Doris has NULL in that column, so the row cannot be found by its parent's value.
+/// The invalid foreign key value is NULL in Doris, so a lookup by the parent's value cannot find the child row.
 #[test]
 fn bad_value_in_a_cascading_foreign_key_leaves_no_orphan_on_mariadb_10_11() {
     let Some(mut p) = long(Pipeline::mariadb) else { return };

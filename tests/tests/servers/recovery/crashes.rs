@@ -1,4 +1,5 @@
-//! A target is quarantined while the outcome of its loads is unknown, and its replay then crashes at each failpoint.
+//! A target is quarantined while the outcome of its loads is unknown. The engine then crashes at each failpoint while
+//! it replays the binlog for that target.
 
 use std::sync::Arc;
 
@@ -28,7 +29,8 @@ fn go_live(p: &mut Pipeline<'_>, settings: &str) {
     p.go_live();
 }
 
-/// Quarantines `table`, crashes its replay at the first `point` from its first load on, and restarts.
+/// Quarantines `table` and resumes it from the binlog. Once it starts loading, crashes the engine at `point` and
+/// restarts.
 fn quarantine_and_crash(p: &mut Pipeline<'_>, table: &str, point: Point) {
     eprintln!("crashing at {point:?}");
     quarantine_for_a_value(p, table);

@@ -1,4 +1,5 @@
-//! Where a replay would not be exact, `status` says why, other tables continue, and the advised resync works.
+//! If a quarantined target cannot resume exactly from the binlog, `status` says why, other tables continue, and the
+//! advised resync works.
 
 use millstream_tests::doris::Fault;
 use millstream_tests::server::{Flavor, REPL_PASSWORD, Server, ServerOptions, or_skip};
@@ -209,7 +210,7 @@ fn quarantine_without_a_stored_resume_point_needs_a_resync() {
     p.go_live();
     p.quarantine(&["a"]);
     p.kill();
-    // Earlier releases write a table's notes without this field.
+    // Remove the field `stops` from the table's saved state, because earlier releases do not write it.
     let state = redb::Database::open(p.rig.home.path().join("state/millstream.redb")).unwrap();
     let write = state.begin_write().unwrap();
     let mut values = write.open_table(TableDefinition::<&str, &str>::new("values")).unwrap();

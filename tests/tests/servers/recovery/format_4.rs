@@ -31,7 +31,7 @@ fn pipeline(server: &Server) -> Option<Pipeline<'_>> {
     Pipeline::named(server, "replay").inspect(|p| p.create(&["c"]))
 }
 
-/// The transactions between the quarantine and the head.
+/// Writes the transactions that the quarantined targets miss and must later replay.
 fn write_the_gap(p: &Pipeline<'_>) {
     p.server.prepare_xa(
         "XA START 'x'; INSERT INTO replay.c (id) VALUES (7); INSERT INTO replay.b (id) VALUES (7); XA END 'x'; XA PREPARE 'x'",
@@ -72,7 +72,7 @@ fn record() {
 fn restore(p: &Pipeline<'_>) {
     p.write(&["a", "c"]);
     write_the_gap(p);
-    // The state recognizes its binlog file by the times in it.
+    // The state identifies its binlog file by the event timestamps, so restore the recorded file.
     fs::copy(fixture("binlog"), close_binlog(p.server)).unwrap();
     let journal = fs::read_to_string(fixture("doris.jsonl")).unwrap();
     let journal: Vec<JournalEntry> = journal.lines().map(|line| serde_json::from_str(line).unwrap()).collect();

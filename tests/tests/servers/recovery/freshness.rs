@@ -22,7 +22,8 @@ fn time_goal(server: &Server) -> String {
     format!("{}Z", now(server).replace(' ', "T"))
 }
 
-/// Empty if there is no row. Times in this format compare correctly as text.
+/// The target's `complete_until` in `ms_freshness`, or an empty string if it has no row. These times compare correctly
+/// as text.
 fn watermark(p: &Pipeline<'_>, target: &str) -> String {
     p.query(&format!("SELECT complete_until FROM up_$db.ms_freshness WHERE target_table = '{target}'")).concat()
 }
@@ -206,7 +207,7 @@ fn emptied_table_never_looks_complete() {
             assert!(!is_empty || ["up_$db.a", "*"].map(|target| watermark(&p, target)) == [UNKNOWN; 2], "{how}");
             is_empty
         };
-        // The first process is killed while it cannot write the watermark.
+        // The first process is killed while it cannot update `ms_freshness`.
         let unavailable = Fault::NotMaster { op: Op::Load, text: None };
         p.fault("$db.a", unavailable.clone());
         p.fault("$db.ms_freshness", unavailable.clone());
@@ -253,7 +254,7 @@ fn watermark_is_never_ahead_during_random_faults() {
     }
 }
 
-/// Runs the pipeline to its end until it has published a time for all tables.
+/// Repeats `run --until current` until the `ms_freshness` row for all tables (`*`) shows a time.
 fn publish_a_watermark(p: &Pipeline<'_>) {
     p.until("a watermark", || {
         p.expect("run --until current", 0, "");
@@ -392,7 +393,7 @@ fn ten_thousand_tables_advance_in_one_load_without_queries_on_mariadb_10_11() {
         .transactions(&database)
         .into_iter()
         .filter(|txn| Some(txn.id) > last_load && txn.state == TxnState::Visible);
-    // Without a new probe, only the summary row is written.
+    // Ignore single-row loads: without a new freshness measurement, only the summary row is written.
     let rows = Vec::from_iter(loads.map(|txn| txn.loaded_rows).filter(|rows| *rows > 1));
     assert!(!rows.is_empty() && rows.iter().all(|rows| *rows == TABLES + 3), "{rows:?}");
     let requests = [questions() - asked, sim.take_statements().len() as u64, sim.requests().len() as u64];
@@ -412,7 +413,7 @@ fn unpublished_load_of_an_earlier_slice_blocks_its_table() {
     p.expect("retry --max-delay 2s $db.a", 0, "resumes");
     p.logs("is paused");
     p.write(&["b"]);
-    // A postponed slice leaves no trace, and is correct too.
+    // The engine may also postpone the rest of the replay. That is correct but logs nothing, so accept a timeout.
     let has_ended = wait::within(Duration::from_secs(20), || p.log().contains("resumed targets has ended"));
     let goal = gtids(p.server);
     p.catch_up(&["b"]);

@@ -14,7 +14,7 @@ const XID_EVENT: u8 = 16;
 pub(super) struct Gate(Arc<Mutex<Vec<String>>>);
 
 impl Gate {
-    /// Puts a gate between the pipeline and its source.
+    /// Routes the pipeline's source connections through this proxy.
     pub(super) fn insert(pipeline: &mut Pipeline<'_>) -> Self {
         let (gate, port) = (Self::default(), pipeline.server.port());
         let listener = pipeline.rig.runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
@@ -28,7 +28,8 @@ impl Gate {
         gate
     }
 
-    /// Writes a transaction to `b`, and waits until it is replicated. The next stream that reads it gets nothing more.
+    /// Writes a transaction to `b`, and waits until it is replicated. The next binlog stream that rereads the
+    /// transaction stalls after it.
     pub(super) fn stall_replay_here(&self, pipeline: &Pipeline<'_>) {
         let marker = format!("marker {:016x}", fastrand::u64(..));
         let id = fastrand::i32(1_000_000..);
@@ -37,7 +38,7 @@ impl Gate {
         self.stall_after(marker);
     }
 
-    /// The next stream that reads a transaction with this text gets nothing more.
+    /// Stalls the next binlog stream that reads a transaction containing `marker`, right after that transaction.
     pub(super) fn stall_after(&self, marker: String) {
         self.0.lock().unwrap().push(marker);
     }

@@ -8,7 +8,7 @@ use super::pipeline::{Pipeline, assert_in_no_file};
 /// A part of every password in these tests.
 const SECRET: &str = "hunter2";
 
-/// Replaces the rig's passwords with these settings. The source gets a user of its own.
+/// Replaces the configured passwords with these settings. The source gets a user of its own.
 fn log_in_with(p: &mut Pipeline<'_>, source: &str, sink: &str) {
     p.sql("CREATE USER IF NOT EXISTS $db; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO $db");
     p.rig.source_url = format!("mysql://$db@127.0.0.1:{}", p.server.port());
@@ -30,7 +30,7 @@ fn set_password(p: &Pipeline<'_>, side: &str, password: &str) {
     }
 }
 
-/// `setting` reads the password from `PATH`.
+/// Tests a password rotation. `setting` is the configuration line, with `PATH` standing for the password file.
 fn survives_rotation(mut p: Pipeline<'_>, setting: &str) {
     let (dir, sides) = (DirGuard::temp().unwrap(), ["source", "sink"]);
     let publish = |side, password: &str| std::fs::write(dir.path().join(side), format!("{password}\n")).unwrap();
@@ -116,7 +116,7 @@ fn last_password_is_used_while_its_file_is_missing() {
     std::fs::write(&file, "first").unwrap();
     sides.iter().for_each(|side| set_password(&p, side, "first"));
     p.go_live();
-    // After a rotation, the password from the start is no valid substitute.
+    // If the file disappears after a rotation, the engine must not fall back to the password that it read at startup.
     for (column, content) in [("rotated", Some(SECRET)), ("missing", None)] {
         content.map_or_else(|| std::fs::remove_file(&file), |text| std::fs::write(&file, text)).unwrap();
         sides.iter().for_each(|side| set_password(&p, side, SECRET));

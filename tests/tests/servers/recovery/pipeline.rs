@@ -69,9 +69,9 @@ pub(super) struct Pipeline<'s> {
     pub(super) server: &'s Server,
     pub(super) database: &'static str,
     pub(super) rig: Rig,
-    /// Replacements in the rig's configuration.
+    /// Text replacements to apply to the generated configuration.
     pub(super) edits: Vec<(String, String)>,
-    /// Text after the rig's configuration, which ends inside `[state]`.
+    /// Text appended to the generated configuration, whose last section is `[state]`.
     pub(super) tail: String,
     engine: RefCell<Option<Engine>>,
     last_id: Cell<u32>,
@@ -253,7 +253,7 @@ impl<'s> Pipeline<'s> {
         self.rig.sim().clear_knobs();
     }
 
-    /// Waits until so many targets of a table are quarantined, and returns the first.
+    /// Waits until the number of quarantined targets of `table` is `targets`. Returns the first one's status entry.
     #[track_caller]
     pub(super) fn quarantined(&self, table: &str, targets: usize) -> Value {
         let mut found = Value::Null;

@@ -1,4 +1,5 @@
-//! A replay waits until Doris has settled earlier loads, and other tables continue meanwhile.
+//! A quarantined target resumes from the binlog only after Doris has finished earlier loads. Other tables continue
+//! meanwhile.
 
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ fn quarantine_and_hold_a_publish(p: &Pipeline<'_>) {
 }
 
 fn assert_b_continues(p: &Pipeline<'_>) {
-    // The first change may still be in the last epoch before a restart.
+    // Write several times, because the first change may arrive before the pipeline restarts internally.
     for _ in 0..3 {
         p.write(&["a", "b"]);
         p.assert_exact(&["b"]);
@@ -61,7 +62,8 @@ fn retry_right_after_the_publish_of_a_merged_table_got_stuck_stops_no_other_tabl
     p.rig.sink = "[[route]]\nmatch = \"*.stuck\"\nto = \"up_$db.stuck\"\nshard = \"{table}\"\nlast = true".to_owned();
     quarantine_and_hold_a_publish(&p);
     p.retry();
-    // A start looks at the loads of the last epoch, so nothing is written until the retry has begun or is postponed.
+    // Startup checks the loads of the last epoch. To avoid a new epoch, write nothing until the retry has begun or is
+    // postponed.
     p.until("the replay or the reported delay", || {
         p.log().contains("resuming a quarantined target")
             || p.table_status("stuck").to_string().contains("has not made it visible")

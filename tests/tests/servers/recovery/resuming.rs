@@ -12,7 +12,8 @@ pub(super) const SMALL_BATCHES: &str = "{ interval = \"50ms\", bytes = \"64KiB\"
 
 /// Inserts a value that exceeds a `string_limit` of 2 KiB, and waits for the quarantine.
 pub(super) fn quarantine_for_a_value(p: &Pipeline<'_>, table: &str) {
-    // Encoders report a bad row when they are drained. Filling a batch forces that, even while an epoch cannot close.
+    // Encoder threads report a bad row only when their output is collected. Filling a batch of `b` forces that, even
+    // while the epoch cannot close.
     p.sql(&format!("INSERT INTO {table} VALUES (3, 0, REPEAT('x', 3000))"));
     p.sql("INSERT INTO b WITH RECURSIVE s(i) AS (SELECT 3 UNION SELECT i + 1 FROM s WHERE i < 900) SELECT i, 0, REPEAT('x', 2000) FROM s");
     p.quarantined(table, 2);
@@ -78,7 +79,7 @@ fn oversized_value_resumes_after_the_limit_is_raised() {
     assert!(p.quarantined("a", 2)["reason"].as_str().unwrap().contains("string_limit"));
     p.write(&["a", "b"]);
 
-    // With the same settings, a start tries once.
+    // After a restart with unchanged settings, the engine tries once to resume each target.
     p.start();
     p.logs("resuming a quarantined target");
     p.assert_exact(&["b"]);
@@ -139,7 +140,7 @@ fn quarantine_between_two_loads_of_one_transaction_repeats_no_row() {
     p.rig.sink = "delivery = \"label\"".to_owned();
     p.rig.flush = SMALL_BATCHES.to_owned();
     p.go_live();
-    // The first matching knob applies, so only the first load passes.
+    // The simulator applies the first matching fault. This harmless one lets the first load pass; later loads fail.
     p.rig.sim().set(Knob::once(Fault::FilterRows { rows: 0 }).table(&p.expand("log_$db.a")));
     p.fault("log_$db.a", REJECTED);
     p.sql("INSERT INTO a WITH RECURSIVE s(i) AS (SELECT 3 UNION SELECT i + 1 FROM s WHERE i < 900) SELECT i, 0, REPEAT('x', 5000) FROM s");
@@ -221,7 +222,7 @@ fn replays_only_its_own_statements(p: &Pipeline<'_>) {
     p.sql("CREATE TABLE brief LIKE b; INSERT INTO brief (id) VALUES (1); DROP TABLE brief");
     p.write(&["recreated"]);
     p.catch_up(&["b", "recreated"]);
-    // The replay of its old DROP must not release this quarantine.
+    // Replaying the binlog for other tables rereads this table's DROP, which must not end its quarantine.
     p.quarantine(&["recreated"]);
     let before = p.query("SELECT * FROM log_$db.recreated");
     p.start();
@@ -262,7 +263,7 @@ fn half_finished_snapshot_reads_no_finished_range_again() {
     p.start();
     p.retry();
     p.assert_exact(&["a", "b"]);
-    // Targets with different progress read separately.
+    // If the two targets differ in snapshot progress, each reads its missing rows separately.
     let read = p.status()["counters"]["snapshot_rows"].as_u64().unwrap();
     assert!([unread as u64, unread as u64 / 2].contains(&read), "{read} rows read, {unread} missing in both targets");
 }

@@ -1,4 +1,5 @@
-//! A replay that is interrupted: by the end of a slice, a kill, a takeover or a failover.
+//! Interrupts the binlog replay of a quarantined target: by its time limit (`retry_max_delay`), a kill, a takeover or a
+//! failover.
 
 use millstream_tests::doris::Fault;
 use millstream_tests::engine::Home;
@@ -26,7 +27,7 @@ pub(super) fn stored_format(p: &Pipeline<'_>) -> String {
     values.get("format").unwrap().unwrap().value().to_owned()
 }
 
-/// Leaves the pipeline in the middle of a replay for `a`.
+/// Quarantines and resumes `a`, and stalls the pipeline midway through replaying the changes that `a` missed.
 pub(super) fn stall_in_a_replay(p: &mut Pipeline<'_>) {
     let gate = Gate::insert(p);
     p.go_live();
@@ -71,7 +72,10 @@ fn settings_that_change_during_a_replay_are_applied_on_mariadb_10_11() {
     assert_eq!(p.query("SELECT id, n FROM up_$db.copy"), p.query("SELECT id, n FROM up_$db.a"));
 }
 
-/// There is one XA transaction for each pair of stages: before the resume point, in each of two slices, and after the head.
+/// Tests XA transactions that are prepared in one part of the binlog and committed in a later one, for each pair of
+/// parts.
+///
+/// The four parts are: before the replayed range, the two time slices of the replay, and after the replayed range.
 fn xa_transactions_arrive_once(mut p: Pipeline<'_>) {
     p.rig.sink = SHORT_SLICES.to_owned();
     let gate = Gate::insert(&mut p);
@@ -154,7 +158,7 @@ fn advised_longer_delay_is_accepted_during_a_slice() {
     p.go_live();
     p.quarantine(&["a"]);
     (0..3).for_each(|_| gate.stall_replay_here(&p));
-    // The pause between slices is as long as a slice, rounded down.
+    // The replay runs for `--max-delay` at a time, and then pauses for as long, rounded down.
     p.expect("retry --max-delay 2s $db.a", 0, "resumes");
     let advice = p.advice("a", "--max-delay");
     p.until("the next slice", || gate.remaining() < 2 && p.table_status("a")["state"] == "live");
@@ -179,7 +183,7 @@ fn cascade_in_the_gap_is_repaired_after_the_last_slice_on_mariadb_10_11() {
         (1..slices).for_each(|_| gate.stall_replay_here(&p));
         p.sql("DELETE FROM b WHERE id = 1");
         p.catch_up(&["b"]);
-        // A run with a goal uses up its cascade suspects.
+        // A run with `--until` processes all pending cascades before it exits, so none is left for the retry.
         p.kill();
         p.spawn("run --until current").finish(PATIENCE);
         p.retry();
@@ -245,7 +249,10 @@ fn state_keeps_format_4_through_other_writes_until_the_replay_ends() {
     p.rig.assert_exact(&p.server.endpoint(), p.database, &["a", "b"]);
 }
 
-/// There are several stalls, because the pipeline reconnects and passes one after a long silence.
+/// Checks that a replay pauses after `max_delay` despite `fault`.
+///
+/// The stream is stalled at several positions, because the pipeline reconnects after a long silence and so gets past
+/// one stall.
 fn slice_ends_despite(mut p: Pipeline<'_>, fault: Fault, max_delay: &str) {
     let gate = Gate::insert(&mut p);
     p.go_live();
