@@ -28,7 +28,7 @@ const BEFORE: &[&str] = &[
     "INSERT INTO rel.shaped (id, v, phone) VALUES (1, 1, '1234'), (2, -2, '2345'), (3, 3, '3456')",
 ];
 
-/// The binlog has neither the delete in `swept` nor the one in `child`.
+/// Includes two deletes that are not in the binlog: an unlogged one in `swept`, and a cascaded one in `child`.
 const MEANWHILE: &[&str] = &[
     "SET sql_log_bin = 0; DELETE FROM rel.swept WHERE id = 1",
     "DELETE FROM rel.shaped WHERE id = 3",
