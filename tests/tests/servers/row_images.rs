@@ -15,7 +15,7 @@ fn server() -> Option<&'static Server> {
     server::or_skip(SERVER.get_or_init(|| Server::start(options)).as_ref())
 }
 
-/// The rig's configuration with only upsert targets.
+/// The test pipeline's configuration with only upsert targets.
 fn upsert(rig: &Rig) -> String {
     let config = rig.config();
     let mut parts = config.split("[[route]]");
