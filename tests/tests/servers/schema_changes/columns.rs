@@ -58,13 +58,14 @@ fn keys_change() {
             [bed.history("wide"), bed.history("lost"), bed.history("other")],
             ["r1 r2 c5000000000", "r1 r2 c1", "r1 r2 c1"]
         );
-        // The old-type column that the append target keeps does not block a rebuild.
+        // After a type change, the append target keeps a column of the old type. It must not block a rebuild.
         bed.sql("ALTER TABLE text MODIFY v DECIMAL(9,1); DELETE FROM named WHERE no = 1");
         bed.ends_equal(&["text", "named"]);
     }
 }
 
-/// The catalog shows only the result of each table's second ALTER, even if the first one's result cannot be predicted.
+/// Each table is altered twice, so the engine cannot look up the intermediate schema in the catalog, even if it cannot
+/// derive that schema from the first ALTER.
 #[test]
 fn ten_alters_on_five_tables_while_no_engine_runs() {
     const SWAP: &str = "RENAME COLUMN v TO w, RENAME COLUMN w TO v";

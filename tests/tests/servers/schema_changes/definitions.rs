@@ -166,7 +166,8 @@ fn a_widened_column_keeps_its_comment_and_default_without_a_rebuild() {
     }
 }
 
-/// No statement creates this partition: its value has both kinds of quotes. (2.1 resolves escapes in such values.)
+/// The target's partition cannot be recreated, because its value contains both kinds of quotes and Doris 2.1 resolves
+/// escapes in such values.
 #[test]
 fn a_target_that_cannot_be_copied_stops_no_other_and_the_advice_works() {
     let Some(bed) = bed_like(Profile::V2_1, "df_stuck", &sources(&["t", "other"])) else { return };

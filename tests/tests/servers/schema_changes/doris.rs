@@ -30,7 +30,7 @@ fn a_target_with_somebody_elses_job_waits_alone() {
     }
 }
 
-/// The stream restarts before statements that were already applied to the other table.
+/// While `a` waits for a schema change job, a restart rereads statements that were already applied to `b`.
 #[test]
 fn a_restart_behind_a_waiting_target_repeats_nothing() {
     for mut bed in beds("sc_again", &plain(&["a", "b"])) {

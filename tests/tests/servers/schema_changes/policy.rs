@@ -115,8 +115,8 @@ fn an_excluded_column_stays_excluded_under_any_name() {
         bed.rig.run_well();
         let rounds = [
             ("ALTER TABLE t RENAME COLUMN card TO c2", "c2 = 'secret'"),
-            // Rename the column in a statement that needs the catalog, while the table has another name, and before a
-            // full resync.
+            // Rename the excluded column in three more ways: in an ALTER whose result must be read from the catalog,
+            // while the table has another name, and before a full resync.
             ("ALTER TABLE t CHANGE c2 c3 VARCHAR(30) BINARY FIRST, ADD w INT", "c3 = 'secret'"),
             ("RENAME TABLE t TO u; ALTER TABLE u RENAME COLUMN c3 TO c4, RENAME TO t", "c4 = 'secret'"),
             ("ALTER TABLE t RENAME COLUMN c4 TO c5", "c5 = 'secret'"),

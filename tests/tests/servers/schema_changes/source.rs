@@ -77,8 +77,8 @@ fn an_alter_in_two_phases_counts_at_its_commit() {
     assert!(bed.history("t") == "r1 r2 c3 c4" && bed.history_ends_true("t"));
 }
 
-/// Later deletes cannot be decoded, so only a rebuild is exact. The append target is reported as stopped at that
-/// position.
+/// Deletes after the unlogged ALTER cannot be decoded, so only a rebuild is exact. The append target is reported as
+/// stopped at that position.
 #[test]
 fn an_alter_that_is_not_logged_is_a_rebuild() {
     for bed in beds("sc_gap", &plain(&["t"])) {

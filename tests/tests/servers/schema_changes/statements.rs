@@ -89,7 +89,7 @@ const FORTY: [Case; 40] = [
     Case { on: Flavor::is_mariadb, history: "r1 r12 c13 r14", ..case("CREATE OR REPLACE TABLE $ (id INT PRIMARY KEY, x CHAR(36) DEFAULT uuid())", "x = 'x'", SILENT) },
     Case { on: Flavor::is_mariadb, ..case("ALTER TABLE IF EXISTS $ WAIT 5 ADD COLUMN IF NOT EXISTS b INT, ADD IF NOT EXISTS z INT, DROP COLUMN IF EXISTS c", "z = 1", STEPS) },
     case("/* app=billing */ ALTER /*M!100100 IGNORE */ TABLE $ ADD z INT /*!80023 INVISIBLE */ -- trailing\n", "z = 1", STEPS),
-    // Servers refuse NOT NULL, and with it the index, for a table that has rows.
+    // No spatial index: it needs a NOT NULL column, which servers refuse to add to a table that has rows.
     case("ADD loc POINT /*!80003 SRID 0 */", "loc = POINT(1, 2)", STEPS),
 ];
 

@@ -6,7 +6,7 @@ use fastrand::Rng;
 pub(super) struct Family {
     types: &'static str,
     pub(super) values: &'static str,
-    /// Defaults that millstream is expected to know, so that an insert may omit the column from the binlog.
+    /// Defaults whose values millstream can compute, so that a partial row image of an insert may omit the column.
     plain_defaults: &'static str,
     odd_defaults: &'static str,
     has_charset: bool,

@@ -40,8 +40,8 @@ fn difference(bed: &Bed<'_>, table: &Table, source: &Contents) -> Option<String>
     Some(format!("columns {list:?}\nsource {:?}\nDoris  {:?}", source.rows.get(at), rows.get(at)))
 }
 
-/// Finds an inserted row whose values the append target lacks. Columns may have other names by now, so any column
-/// counts.
+/// Finds an inserted row whose values the append target lacks. Columns may have other names by now, so a value may
+/// match in any column.
 fn history_fault(bed: &Bed<'_>, table: &Table) -> Option<String> {
     let (names, rows) = bed.rig.table(&bed.log, &table.name).unwrap();
     let (id, first) =
