@@ -193,7 +193,7 @@ fn mysql_9_without_gtids() {
     let Some(server) = own(ServerOptions::new().gtid_mode(false)) else { return };
     replicate(&server, "e2e", 2);
     generated_columns(&server, "e2e_generated");
-    // Readers that have locks must not wait for each other for long.
+    // Snapshot readers hold row locks on this server, so they must not wait long for each other to free memory.
     large_rows(&server, server::database());
 }
 
