@@ -81,7 +81,8 @@ fn a_partitioned_target_keeps_marked_rows_and_one_live_row_per_key() {
         assert_says(&run_and_verify(&bed), &["1 row kept"]);
         assert_eq!(keys(&bed), "1 2* 2 3");
 
-        // A repair marks a row as deleted if the source lacks it, and deletes a second live row of a key.
+        // A repair marks a row as deleted if the source lacks it, and removes a duplicate of a key in another
+        // partition.
         let mut engine = bed.start();
         for damage in [Damage::add("id", "4"), Damage::add("created", "2019-01-01")] {
             bed.rig.sim().damage(&bed.up, "t", "id = 1", &damage).unwrap();
