@@ -203,7 +203,7 @@ impl Shards {
         self.rig.sql(&sql).unwrap().1
     }
 
-    /// Makes Doris reject every statement that would take something away from a merged table.
+    /// Makes Doris reject statements that truncate or replace a merged table, or that drop or rename any part of it.
     pub(super) fn forbid_shrinking(&self) {
         let [up, log] = [&self.up, &self.log].map(|database| format!("TRUNCATE TABLE `{database}`.`t`"));
         for text in ["`t` DROP", "`t` RENAME", "`t` REPLACE", &up, &log] {

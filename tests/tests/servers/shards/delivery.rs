@@ -14,7 +14,8 @@ use crate::schema_changes::bed::{assert_says, is_long};
 fn under_writes(bed: &Shards, shards: usize, work: impl FnOnce()) {
     let (done, mut session) = (AtomicBool::new(false), bed.server.session().unwrap());
     session.sql(&format!("USE {}", bed.database)).unwrap();
-    // At each start, the simulator scans the whole history once for every shard. It must not grow faster than that.
+    // At each engine startup, the simulator scans the append table once per shard. With many shards, write more slowly
+    // so that these scans keep up.
     let pause = if shards > 100 { 0.04 } else { 0.004 };
 
     std::thread::scope(|scope| {

@@ -119,7 +119,8 @@ fn a_new_shard_does_not_leak_a_hidden_column_under_another_name() {
         let columns = columns.map(|name| format!("ADD {name} VARCHAR(9) NOT NULL DEFAULT ''"));
         format!("ALTER TABLE {table} {}", columns.join(", "))
     };
-    // One shard differs from the start. Another is copied from a shard whose columns were renamed, and a third has unknown names.
+    // One shard has different column names from the beginning. Another is copied from a shard whose columns were
+    // renamed, and a third has unknown names.
     bed.each(3, |n| add(&format!("t_{n}"), if n == 2 { ["card_a", "mail_a"] } else { ["card", "mail"] }));
     bed.sql("UPDATE t_0 SET card = 'secret', mail = 'secret'; UPDATE t_2 SET card_a = 'secret', mail_a = 'secret'");
     bed.run();
