@@ -470,7 +470,7 @@ async fn concurrent_loads_do_not_interfere() {
         let loaded = t.load(client, &bodies[usize::from(part)], label(part), TwoPhase::Yes).await.unwrap();
         client.commit("ods", loaded.txn_id.unwrap()).await.unwrap();
     };
-    // Four at a time.
+    // Run four loads concurrently.
     for group in 0..4 {
         tokio::join!(one(group * 4), one(group * 4 + 1), one(group * 4 + 2), one(group * 4 + 3));
     }

@@ -98,7 +98,7 @@ fn commit_replies_lost(table: &str) -> Knob {
 #[test]
 fn t12_recovery_commits_only_checkpointed_loads() {
     let Some(mut life) = Fixture::new("conf12") else { return };
-    // One table's loads never get through, so the epoch never has all of its loads.
+    // All loads of one table fail, so the epoch never reaches its checkpoint.
     life.sim().set(Knob::always(Fault::NotMaster { op: Op::Load, text: None }).table("events"));
     life.killed_at("loads precommitted", |l| l.ids(TxnState::PreCommitted).len() >= 2);
     let unrecorded = life.ids(TxnState::PreCommitted);
