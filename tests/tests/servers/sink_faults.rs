@@ -230,7 +230,7 @@ fn too_many_versions_is_retried_and_too_many_segments_halves_the_load() {
     let output = rig.run_well();
     assert!(output.stderr.contains("retrying with loads of at most"), "{}", output.stderr);
     rig.assert_exact(&endpoint, "sf_v", &["wide", "other"]);
-    // The same for the stream, with a transaction that is too large for one such load.
+    // Loads of binlog changes are halved too: this transaction exceeds the size that Doris accepts.
     server.sql("UPDATE sf_v.wide SET v = REPEAT('w', 900)");
     rig.run_well();
     rig.assert_exact(&endpoint, "sf_v", &["wide", "other"]);
