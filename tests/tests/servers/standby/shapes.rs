@@ -33,7 +33,7 @@ fn a_replaced_value_does_not_reach_the_object_store() {
     site.sql("ALTER TABLE t ADD phone VARCHAR(20); UPDATE t SET phone = 'S3CRET'");
     site.rig.top =
         "log_values = true\n[[table]]\nmatch = \"sb_secret.t\"\ncolumns.phone = \"mask(phone, 1, 0)\"".to_owned();
-    // This delivery keeps each load in the store until Doris has it.
+    // Label delivery saves each load in the object store until Doris has committed it.
     site.rig.sink = "delivery = \"label\"".to_owned();
     let mut machine = site.machine();
     machine.says(&["run", "--until", "current"], 0, "");

@@ -12,7 +12,8 @@ use serde_json::Value;
 
 use crate::standby::{Machine, Site, is_long};
 
-/// Writes until the channel is closed. Each writer has every other key; the second one leaves XA transactions prepared for a while.
+/// Writes until the channel is closed. `lane` 0 writes the even keys. `lane` 1 writes the odd keys, and leaves XA
+/// transactions prepared for a while.
 fn write(site: &Site<'_>, lane: u32, rows: u32, end: &mpsc::Receiver<()>) {
     let (mut session, mut rng) = (site.server.session().unwrap(), Rng::with_seed(lane.into()));
     session.sql(&format!("USE {}; SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED", site.database)).unwrap();
