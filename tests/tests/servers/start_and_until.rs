@@ -93,7 +93,7 @@ fn snapshot_mode_never_begins_at_source_start() {
     let from = |start: &str| {
         let mut rig = Rig::simulated(server, &["su_never.t"])?;
         rig.snapshot = "mode = \"never\"".to_owned();
-        // `start` belongs to [source], whose last line in the rig is `tables`.
+        // Insert `start` at the end of `[source]`, which precedes `[snapshot]` in the generated configuration.
         let config = rig.config().replace("[snapshot]", &format!("start = \"{start}\"\n[snapshot]"));
         Some((rig, config))
     };
