@@ -1,4 +1,4 @@
-//! Rows that only Doris has survive a takeover, a DROP, a RENAME and a recovery.
+//! Rows that exist only in Doris survive a takeover, a DROP, a RENAME and a recovery.
 
 use super::{command, fixture};
 use crate::schema_changes::bed::{Bed, assert_says, plain};

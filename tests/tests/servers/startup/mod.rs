@@ -1,4 +1,5 @@
-//! What a start does with its state, its configuration and the tables in Doris, and whether `check` predicts it.
+//! How startup reconciles the saved state, the configuration and the tables in Doris, and whether `check` predicts the
+//! result.
 
 mod archive;
 mod existing;

@@ -1,4 +1,4 @@
-//! A second start does not destroy a pipeline by accident.
+//! Starting a second process by accident does not destroy an existing pipeline.
 
 use millstream_tests::engine::Home;
 use millstream_tests::rig::PATIENCE;

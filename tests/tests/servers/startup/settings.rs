@@ -81,7 +81,7 @@ fn settings_may_name_a_column_whose_alter_is_not_processed_yet() {
     assert_eq!(phones, ["1**4", "1**4", "5**8", "5**8", "9**2"]);
     assert_eq!(bed.columns("u"), "id v w");
 
-    // Unlike a mask, a filter cannot name a column that the stream has not reached yet.
+    // Unlike a mask, a filter cannot name a column whose ADD COLUMN the stream has not read yet.
     bed.sql("ALTER TABLE t ADD region INT");
     let config = bed.rig.config().replace("columns.phone", "filter = 'region = 1'\ncolumns.phone");
     assert_says(&command(&bed, &config, &["check"]).stderr, &["with the earlier settings"]);
