@@ -110,7 +110,7 @@ echo "done $2"
 #[test]
 fn failover_from_a_galera_node_that_leaves_its_cluster_is_exact() {
     let Some(library) = is_wanted().then(|| server::or_skip(server::galera_library())).flatten() else { return };
-    // The second pair only holds the ports for Galera's own traffic.
+    // The last two servers only reserve ports for Galera's replication traffic.
     let [Some(one), Some(two), Some(port_one), Some(port_two)] = [(); 4].map(|()| start(Flavor::Mariadb1011)) else {
         return;
     };
@@ -131,7 +131,8 @@ fn failover_from_a_galera_node_that_leaves_its_cluster_is_exact() {
             node.try_sql("SHOW STATUS LIKE 'wsrep_ready'").is_ok_and(|rows| rows[0][1] == "ON")
         });
     };
-    // The second node begins as a copy of the first, whose data has the cluster's state after one start.
+    // Start the first node once, so that its data directory contains the cluster state. Then copy it to the second
+    // node.
     join(&one, &port_one, "");
     one.stop().unwrap();
     std::fs::remove_dir_all(two.data_dir()).unwrap();

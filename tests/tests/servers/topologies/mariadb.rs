@@ -19,7 +19,7 @@ fn failovers_during_a_snapshot_and_under_writes_are_exact() {
         let Some(mut rig) = Rig::simulated(&first, &["d.*"]) else { return };
         rig.source_url = url(&[&first, &second]);
         rig.snapshot = "chunk_rows = 20\nworkers = 2".to_owned();
-        // A table that is loaded less often has a position of its own.
+        // With a longer flush interval, this table's saved position lags behind those of the others.
         rig.sink = "[[table]]\nmatch = \"d.orders\"\ninterval = \"3s\"".to_owned();
         let writers = workload.start(&first.endpoint(), Some(100.0));
         let mut engine = rig.spawn();

@@ -87,7 +87,7 @@ fn a_name_that_moves_to_another_server_is_followed() {
     rig.source_url = old.url("repl").replace(&format!(":{}", old.port()), &format!(":{}", name.port()));
     let mut engine = rig.spawn();
     wait_until_equal(&rig, &mut engine, &old);
-    // The channel stays configured, but the new primary writes the captured table.
+    // Promote the replica without removing its replication channel, and write to the captured table there.
     replication(&new, "STOP REPLICA");
     name.retarget(([127, 0, 0, 1], new.port()).into());
     new.sql("INSERT INTO d.t VALUES (2, 2)");
