@@ -73,7 +73,8 @@ impl<'r> Engines<'r> {
                 self.trace.log(&format!("{}-{number}.log", self.name), &log);
                 self.trace.note(format!("{} {number} exited with {}", self.name, exit.code));
                 let error = log.rsplit_once("\nerror").map_or(&*log, |(_, error)| error);
-                // During a password rotation, only a process that has been running waits for the new password.
+                // During a password rotation, a running process waits for the new password, but a starting one may
+                // exit.
                 let is_denied_start = error.contains("Access denied for") && !log.contains(RUNNING);
                 if !(RESTARTED.contains(&exit.code) || is_denied_start)
                     || ["panicked", "internal error"].iter().any(|text| log.contains(text))

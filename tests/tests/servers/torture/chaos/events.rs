@@ -64,7 +64,7 @@ fn verify(run: &mut Run<'_>, rng: &mut Rng) {
     run.start(&format!("verify --json --show-values {}", options.join(" ")));
 }
 
-/// Restarts all processes with other shape settings for the tables without a history. The values that the oracle
+/// Restarts all processes with other shape settings for the tables without an append target. The values that the oracle
 /// compares do not change.
 fn reshape(run: &mut Run<'_>, rng: &mut Rng) {
     let section = |table: &str| {
@@ -221,8 +221,8 @@ fn purge(run: &mut Run<'_>, rng: &mut Rng) {
     if run.settings.get("on_purged") != "rebuild" {
         return;
     }
-    // `keep_deleted` cannot mark rows whose deletes were purged. A history must still be complete, unless `status`
-    // reports it.
+    // Treat tables without an append target as resynced, because `keep_deleted` cannot mark rows whose deletes were
+    // purged. An append target must still be complete, unless `status` reports it.
     run.resynced.extend(run.victims.iter().filter(|(_, has_history)| !has_history).map(|(table, _)| table.clone()));
     run.proxy.refuse();
     run.proxy.cut_now();

@@ -82,7 +82,8 @@ const fn kind<F>(name: &'static str, weight: u32, run: F) -> Kind<F> {
     Kind { name, weight, run }
 }
 
-/// The kinds that one round draws from. It omits some at random, which makes rare combinations of the others likely.
+/// The kinds of action that one round chooses from. Some are omitted at random, which makes rare combinations of the
+/// others likely.
 struct Mix<F: 'static>(Vec<&'static Kind<F>>);
 
 impl<F> Mix<F> {

@@ -145,7 +145,7 @@ fn marks(doris: &DorisSim, table: &Table, target: &Target) -> Vec<String> {
     table.expected.iter().filter(is_last).filter_map(wrong).collect()
 }
 
-/// `counts`: whether a column of a source row is compared.
+/// Lists the differences between source and target rows. `counts` selects the columns to compare in each source row.
 fn compare(source: &[Row], target: Vec<Row>, counts: impl Fn(&str, &Row) -> bool) -> Vec<String> {
     let mut by_uid: BTreeMap<u64, Vec<Row>> = BTreeMap::new();
     for row in target {

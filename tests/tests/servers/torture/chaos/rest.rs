@@ -30,7 +30,8 @@ pub(super) fn eventually(
     }
 }
 
-/// The first start may reject a source that is being changed, so the first round waits for it. It does not wait for the snapshot.
+/// Waits until the pipeline is running, but not for its snapshot. The first startup may fail if the workload is already
+/// changing the source.
 pub(super) fn wait_for_start(run: &mut Run<'_>) -> Result<(), Failure> {
     run.engines.supervise()?;
     eventually(run, |run| {

@@ -1,4 +1,4 @@
-//! One seed: its servers, its rounds, and the commands and timers that are under way.
+//! The chaos run for one seed: its servers, its rounds, and its pending commands and timers.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -83,7 +83,8 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
                 run.start("verify --json --show-values --rows-per-second 150");
             }
             if round % 3 == 0 {
-                // Random rejections often end before the engine gives up. This one lasts long enough for a replay.
+                // Random load rejections often end while the engine still retries. This one lasts long enough to
+                // quarantine the target, which then resumes from the binlog.
                 let rejection = Knob::always(Fault::FilterRows { rows: 1 }).table(heartbeat::TABLE);
                 run.rig.sim().set(rejection.lasting(Duration::from_secs(8)));
             }

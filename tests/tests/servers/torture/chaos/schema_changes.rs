@@ -195,7 +195,7 @@ fn recreate(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     create(table, source, rng);
 }
 
-/// Changes the rows of the table's next generation while it is in the uncaptured database.
+/// Changes rows in the table's future replacement, while that replacement is in the uncaptured database.
 fn edit_aside(table: &mut Table, source: &mut Source<'_>) {
     let huge = table.huge.take().unwrap_or(0);
     source.run(&format!("DELETE FROM {ASIDE}.next WHERE uid % 5 = 0 OR uid = {huge}"));

@@ -35,13 +35,13 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     ("threads", &["1", "2", "8"]),
     // Bulk loads start after a quarter of this size.
     ("bulk", &["0", "64KiB", "64KiB"]),
-    // `null` sets `sink.on_bad_value` from the start. Otherwise an operator ends each quarantine with a `resync`, or by
-    // changing that `setting`.
+    // `null`: `sink.on_bad_value` is set from the beginning. `resync`: each quarantine is ended by a resync. `setting`:
+    // each quarantine is ended by setting `sink.on_bad_value`.
     ("bad_values", &["resync", "null", "setting"]),
     ("retry", &["1s", "1s", "1s", "0s"]),
     ("max_delay", &["1s", "60s"]),
     ("password", &["file", "command"]),
-    // Binlogs are purged only with `rebuild`.
+    // The test purges binlogs only if this setting is `rebuild`.
     ("on_purged", &["stop", "stop", "rebuild"]),
     // `CHAOS_SET` can choose `init` instead.
     ("config", &["random"]),
@@ -89,7 +89,7 @@ impl Settings {
         let image = if self.get("image") == "MINIMAL" { "MINIMAL" } else { "FULL" };
         let options = ServerOptions::new().flavor(flavor).full_row_metadata(false);
         let options = options.flag(format!("--binlog-row-image={image}")).flag("--max-allowed-packet=64M");
-        // MySQL 9.7 then does not write cascades to the binlog, like the other servers.
+        // With this flag, MySQL 9.6 and later omit cascades from the binlog, as the other servers do.
         let options =
             if flavor.is_mysql_since((9, 6)) { options.flag("--innodb-native-foreign-keys=ON") } else { options };
         let options = options.flag(format!("--default-time-zone={}", self.get("zone")));

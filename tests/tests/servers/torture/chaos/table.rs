@@ -67,8 +67,8 @@ impl Target {
 pub(super) struct Column {
     pub(super) name: String,
     pub(super) ty: &'static str,
-    /// The table's clock at the column's last schema change. A history has the column's current values only in rows
-    /// written later.
+    /// The table's logical clock at the column's last schema change. In an append target, only rows written later have
+    /// the column's current values.
     pub(super) since: u64,
 }
 
@@ -111,12 +111,12 @@ pub(super) struct Table {
     pub(super) rows: BTreeMap<u64, Row>,
     /// The `uid` of the row that has huge values, until its next write.
     pub(super) huge: Option<u64>,
-    /// The slots that no row has taken since a delete, each with the `uid` and the generation of the deleted row. A rollback
-    /// is not undone here.
+    /// Key numbers (`slot`) that were deleted and not reused, each with the deleted row's `uid` and generation. A
+    /// rollback does not restore this map.
     pub(super) vacated: BTreeMap<u16, (u64, u64)>,
     /// The `uid` and `ver` of each row that was written with a date that Doris cannot store.
     pub(super) bad_dates: Vec<(u64, u64)>,
-    /// How many old tables with dated names the `keep_deleted` targets had at the last check.
+    /// How many old tables (`NAME_until_…`) rebuilds had left behind for `keep_deleted` targets at the last check.
     pub(super) dated_tables: usize,
     pub(super) generation: u64,
     clock: u64,

@@ -57,7 +57,8 @@ fn no_alarm_during_workload(run: &mut Run<'_>, tables: &[Table]) -> Result<(), F
     }
 }
 
-/// Repeats `verify` until it says equal or different, as a takeover may interrupt it. Also returns whether the first try did.
+/// Repeats `verify` until it reports equal or different, because a takeover may interrupt it. Also returns whether one
+/// try was enough.
 fn verdict(run: &mut Run<'_>, arguments: &str) -> Result<(Output, bool), Failure> {
     let (mut last, mut tries) = (None, 0);
     eventually(run, |run| {

@@ -79,7 +79,7 @@ impl<'t> Transaction<'t> {
         match dice {
             ..42 => self.delete(uid),
             42..55 if self.table.key != Key::None && !is_minimal => {
-                // In the same slot, only the case of a text key can change.
+                // The key is derived from `slot`. Keeping the slot changes at most the letter case of a text key.
                 let slot = if dice < 46 { self.table.rows[&uid].slot } else { self.table.free_slot(rng) };
                 self.table.rows.get_mut(&uid).unwrap().slot = slot;
                 self.table.vacated.remove(&slot);
