@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::verify::bed::{Bed, Results, assert_has, fill};
 
-/// A rig with a table `t (id, v)` of `rows` rows.
+/// A test pipeline with a table `t (id, v)` of `rows` rows.
 pub(crate) fn rig(database: &str, rows: u32) -> Option<(&'static Server, Rig)> {
     let server = server::shared()?;
     let table = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(40) NOT NULL)";

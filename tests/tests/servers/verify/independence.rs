@@ -18,7 +18,7 @@ fn wrong_metadata_is_a_difference() {
     type Corruption = fn(&mut StoredTable);
     let cases: [(&str, Corruption, &str); 5] = [
         ("labels", |t| set_labels(t, "e", &["?", "a"]), "ENUM('?','a') in millstream's stored schema"),
-        // The schema check cannot detect this wrong label, so only the server's own text of the rows reveals it.
+        // The schema check cannot detect this wrong ENUM label, so only the server's own text of the rows reveals it.
         ("hidden", |t| set_labels(t, "e", &["a", "🌱"]), "e differs"),
         ("swapped", |t| t.schema.columns.swap(2, 3), "at position"),
         (

@@ -28,8 +28,8 @@ pub(crate) enum Flaw {
 
 pub(crate) struct Killed;
 
-/// The rows that Doris returned for a key, the last visible load at that time, and the last load known to be visible
-/// before.
+/// The rows that a Doris query returned for a key. `load` is the last load visible to the query, and `known` the last
+/// one known to be visible before the query.
 struct Answer {
     rows: Vec<Row>,
     load: usize,
@@ -56,7 +56,7 @@ pub(crate) struct Model {
     pub(crate) reported: BTreeSet<u8>,
     pub(crate) wrong: Option<String>,
     pub(crate) reports: usize,
-    /// Cells that were counted again although their checksums should have been enough.
+    /// The number of key ranges that were queried again, although their checksums should have been enough.
     pub(crate) needless_recounts: u64,
 }
 
@@ -122,7 +122,7 @@ impl Model {
         }
     }
 
-    /// Opens the tap, as after a start.
+    /// Starts passing binlog changes to the verifier, as after engine startup.
     pub(crate) fn attach(&mut self) {
         self.world.until(|world| world.has_passed(0));
         self.world.tap.clear();
@@ -164,7 +164,7 @@ impl Model {
     }
 
     fn check(&mut self, is_right: bool, what: &str, key: u8) {
-        // A change that the engine loses only has to be found by the next pass.
+        // If the modeled engine drops changes, this result may be wrong: only the next pass must detect the loss.
         if !is_right && !self.world.loses {
             self.wrong.get_or_insert_with(|| format!("{what}: key {key}"));
         }

@@ -9,7 +9,7 @@ pub(crate) const KEYS: u8 = 8;
 /// Two columns, so that an update can leave one out.
 pub(crate) type Row = [u32; 2];
 pub(crate) type Table = BTreeMap<u8, Row>;
-/// Every copy of each key.
+/// The rows in Doris by key. Damage can leave several rows with one key.
 pub(crate) type Stored = BTreeMap<u8, Vec<Row>>;
 
 #[derive(Clone, Copy, Debug)]
@@ -98,7 +98,7 @@ impl World {
         self.judged >= place && self.ends.binary_search(&self.judged).is_ok()
     }
 
-    /// What Doris must show of a key while this load is the last visible one.
+    /// The rows that Doris must return for `key` while `load` is the last visible load.
     pub(crate) fn truth(&self, load: usize, key: u8) -> Vec<Row> {
         self.states[self.loads[load].0].get(&key).copied().into_iter().collect()
     }
