@@ -42,7 +42,7 @@ enum Way {
     Required,
     VerifyCa,
     VerifyIdentity,
-    /// TLS verified through the password, without a CA.
+    /// TLS without a CA: the server authenticates its certificate with the password hash, as MariaDB can.
     Proof,
 }
 
@@ -103,7 +103,8 @@ impl Way {
             // The certificates that MySQL makes for itself name no host.
             Self::VerifyIdentity if flavor.is_mysql() => return Err("verify-ca to skip the host name check"),
             Self::VerifyCa | Self::VerifyIdentity => return Ok((true, Identity::Certificate)),
-            // The server authenticates its certificate even if the client does not require it.
+            // The server authenticates its certificate with the password hash, even if the client does not require
+            // that.
             _ if tls && flavor.proves_certificate() => return Ok((true, Identity::Password)),
             _ => {}
         }

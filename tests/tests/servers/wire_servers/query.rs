@@ -168,7 +168,8 @@ async fn cursors_give_the_rows_in_batches() {
         }
         assert!(cursor.next().await.unwrap().is_none());
         drop(c.open_cursor(&select, &[Value::Int(0)], 10).await.unwrap());
-        // Without a cursor, MySQL 9.7 would send a response that no client can parse.
+        // The client refuses to execute this statement without a cursor after using it with one, because MySQL 9.7
+        // would send a response that no client can parse.
         let e = c.execute_statement(&select, &[Value::Int(0)]).await.unwrap_err();
         assert!(e.to_string().contains("was used with a cursor") && e.is_connection_usable(), "{e}");
         c.close_statement(select).await.unwrap();

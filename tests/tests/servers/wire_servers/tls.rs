@@ -69,7 +69,8 @@ async fn man_in_the_middle_is_rejected() {
             let connection = login(&at(server.port()).ssl_mode(mode)).await.unwrap();
             assert_eq!(connection.identity(), Identity::Password);
         }
-        // Even modes without verification fail, because the server's proof does not match the certificate.
+        // Even modes without verification fail, because the server's password-based hash of its certificate does not
+        // match the proxy's certificate.
         for mode in [SslMode::VerifyCa, SslMode::VerifyIdentity, SslMode::Required, SslMode::Preferred] {
             let error = refused(&at(port).ssl_mode(mode)).await;
             assert!(error.is_tls() && error.to_string().contains("may be intercepted"), "{plugin}, {mode:?}: {error}");

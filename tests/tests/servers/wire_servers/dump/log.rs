@@ -119,7 +119,7 @@ impl Seen {
 pub(super) struct Log {
     pub(super) stream: BinlogStream,
     decoder: EventDecoder,
-    /// The current position: the end of the last event that has one.
+    /// The current binlog position, taken from the last event that carried an end offset.
     pub(super) file: String,
     pub(super) position: u64,
 }

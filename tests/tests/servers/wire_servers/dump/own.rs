@@ -75,8 +75,8 @@ async fn binlog_state(server: &Server) {
     assert_eq!(sorted(&list.to_string()), sorted(state), "{}", server.flavor());
     assert_eq!(sorted(&list.pos().to_string()), sorted(pos), "{}", server.flavor());
 
-    // Start at a skipped sequence number, and at one of another server. Later events are sent unless the replica is
-    // strict.
+    // Start at GTIDs that are not in the binlog: a skipped sequence number, and one that another server ID used. The
+    // server sends the later events, unless GTID strict mode is on.
     for gtid in ["0-5-50", "7-5-1"] {
         for gtid_strict in [false, true] {
             let hole = BinlogDump { gtid_strict, ..dump(DumpStart::MariaGtid(gtid.into()), 6000) };

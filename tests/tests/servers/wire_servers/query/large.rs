@@ -32,13 +32,13 @@ async fn frames_are_split_at_sixteen_mebibytes_both_ways() {
         let sql = format!("SELECT LENGTH('{}')", "x".repeat(FRAME - 1 - "SELECT LENGTH('')".len()));
         let answer = c.query_all(&sql).await.unwrap();
         assert_eq!(answer.scalar(), Some(&*(sql.len() - "SELECT LENGTH('')".len()).to_string()), "{flavor}");
-        // The same from the server, with one and two full frames. The value's length prefix has 4 bytes, or 9 from 16
-        // MiB on. The longer prefix starts with the same byte as the EOF or OK packet that ends a result.
+        // Responses that fill one and two frames. The value's length prefix has 4 bytes, or 9 from 16 MiB on. The
+        // longer prefix starts with the same byte as the EOF or OK packet that ends a result.
         for len in [FRAME - 4, FRAME + 1, 2 * FRAME - 9] {
             let answer = c.query_all(&format!("SELECT REPEAT('x', {len})")).await.unwrap();
             assert!(answer.len() == 1 && answer.scalar().unwrap().len() == len, "{flavor} {len}");
         }
-        // The same in a binary row, and two such rows.
+        // Two rows in the binary protocol, each larger than a frame.
         let repeat = c.prepare("SELECT REPEAT('y', ?) FROM (SELECT 1 UNION SELECT 2) two").await.unwrap();
         let len = i64::try_from(FRAME + 1).unwrap();
         let mut rows = c.execute_statement(&repeat, &[Value::Int(len)]).await.unwrap();
