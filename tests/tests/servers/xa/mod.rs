@@ -178,7 +178,8 @@ fn snapshot_waits_for_transactions_prepared_before_the_start() {
         .wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("were prepared before this pipeline started"));
     server.sql("XA COMMIT 'xa3-commit'");
     prepare(server, "'xa3-later'", "UPDATE xa3.t SET v = 300 WHERE id = 3");
-    // Only the XID is known, and the engine keeps waiting for it after a restart.
+    // The engine knows only the XIDs of transactions prepared before its first run, and still waits for them after a
+    // restart.
     engine.kill9().unwrap();
     assert_eq!(rig.row_count("up_xa3", "t"), 0);
     let mut engine = rig.spawn();
