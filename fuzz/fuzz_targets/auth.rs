@@ -1,4 +1,4 @@
-//! Logins against a server that may send anything.
+//! Fuzzes MySQL authentication with arbitrary server replies.
 #![no_main]
 
 #[path = "../../crates/wire/tests/fuzz/mod.rs"]

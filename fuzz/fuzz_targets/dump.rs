@@ -1,4 +1,4 @@
-//! Packets of a dump.
+//! Fuzzes the packets that a server sends during a binlog dump.
 #![no_main]
 
 #[path = "../../crates/wire/tests/fuzz/mod.rs"]

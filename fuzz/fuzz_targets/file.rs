@@ -1,4 +1,4 @@
-//! Whole files.
+//! Fuzzes the reading of whole binlog files.
 #![no_main]
 
 #[path = "../../crates/binlog/tests/fuzz/mod.rs"]

@@ -1,4 +1,4 @@
-//! Greetings and login packets.
+//! Fuzzes the MySQL handshake: server greetings and login packets.
 #![no_main]
 
 #[path = "../../crates/wire/tests/fuzz/mod.rs"]

@@ -1,4 +1,4 @@
-//! Framing.
+//! Fuzzes the packet framing of the MySQL protocol.
 #![no_main]
 
 #[path = "../../crates/wire/tests/fuzz/mod.rs"]

@@ -1,4 +1,4 @@
-//! Table maps of both flavors.
+//! Fuzzes the `TABLE_MAP` events of MySQL and MariaDB.
 #![no_main]
 
 #[path = "../../crates/binlog/tests/fuzz/mod.rs"]

@@ -1,4 +1,4 @@
-//! Single values and their texts.
+//! Fuzzes the decoding of single binlog column values, and their formatting as text.
 #![no_main]
 
 #[path = "../../crates/binlog/tests/fuzz/mod.rs"]
