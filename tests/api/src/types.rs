@@ -122,7 +122,7 @@ impl Types<'_> {
     /// A path to a type or a trait, with its arguments.
     pub(crate) fn path(&mut self, path: &Value, place: &Place) -> String {
         let name = match text(&path["path"]) {
-            // rustdoc omits the hidden module that has these.
+            // These two types are exported by a hidden module, which rustdoc's JSON omits.
             name @ ("Layout" | "SinkKey") if self.from.name == "millstream_doris_sink" => {
                 format!("millstream_doris_sink::verify::{name}")
             }
