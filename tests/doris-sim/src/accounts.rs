@@ -200,7 +200,7 @@ impl Password {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Proof<'a> {
     Plain(&'a str),
-    /// `mysql_native_password` over a salt.
+    /// A `mysql_native_password` response, and the salt that it was computed from.
     Scrambled(&'a [u8], &'a [u8; 20]),
 }
 
@@ -223,7 +223,7 @@ pub(crate) struct Account {
     pub(crate) who: Identity,
     pub(crate) password: Option<Password>,
     pub(crate) comment: String,
-    /// The roles of `root` and `admin`.
+    /// The account's role. Only the built-in accounts `root` and `admin` have one.
     pub(crate) role: &'static str,
     pub(crate) rights: BTreeMap<Place, Privileges>,
 }

@@ -42,7 +42,7 @@ pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>, index: usize) {
     }
 }
 
-/// The table and label of a request, for matching knobs.
+/// The `db.table` and label of a request, which decide whether an injected fault applies to it.
 pub(crate) fn scope(head: &Head) -> (String, String) {
     let segments = head.segments();
     let table = match segments.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
@@ -111,7 +111,7 @@ async fn request(conn: &mut Conn, head: &Head, shared: &Arc<Shared>, index: usiz
             return stream_load::serve(conn, head, shared, index, db, &shared.stored_name(db, table)).await;
         }
         ("PUT", ["api", _, "_stream_load_2pc"] | ["api", _, _, "_stream_load_2pc"]) => {
-            // Unlike the path of a load, this one is not percent-decoded.
+            // The database name is not percent-decoded here, although it is in the URL of a load.
             let db = head.path.split('/').nth(2).unwrap_or_default();
             return second_phase::serve(conn, head, shared, index, db).await;
         }

@@ -1,4 +1,4 @@
-//! The header `columns`: which source fields there are, and what columns are computed from them.
+//! Parses the Stream Load header `columns`, which lists the input fields and the columns computed from them.
 
 use super::expr::{Expr, Op, Parser, Token};
 use super::options::Release;
@@ -8,12 +8,12 @@ use super::reserved::is_reserved;
 /// An entry of the `columns` header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ColumnMapping {
-    /// A source field, or the column that the expression is for.
+    /// The name of an input field or, if `expr` is set, of the column that it computes.
     pub(crate) name: String,
     pub(crate) expr: Option<Expr>,
 }
 
-/// Whether loads are planned by the new planner.
+/// Whether this Doris release plans loads with its new planner (Nereids).
 pub(crate) fn new_planner(release: Release) -> bool {
     release >= Release::V4_0
 }
@@ -24,7 +24,7 @@ pub(crate) fn columns(release: Release, header: &str) -> Result<Vec<ColumnMappin
         return of_new_planner(header);
     }
     let read = of_old_planner(header)?;
-    // 3.1 may use either planner. In the new one, a quoted name with a dot matches no column.
+    // Doris 3.1 may use either planner. In the new one, a quoted name with a dot matches no column.
     match read.iter().find(|d| release == Release::V3_1 && d.name.contains('.')) {
         Some(described) => Err(Refusal::open(format!("know what 3.1 makes of `{}` in columns", described.name))),
         None => Ok(read),

@@ -17,7 +17,7 @@ pub(crate) enum Codec {
 /// The compression of a load's body. It is read before the transaction begins.
 pub(crate) fn codec(head: &Head, format: Format, release: Release) -> Result<Option<Codec>, Refusal> {
     let Some(name) = given(head, "compress_type").filter(|_| format != Format::Arrow) else { return Ok(None) };
-    // Support was added in March 2025. Only 4.0 is known to have it.
+    // Doris added compressed JSON loads in March 2025. Only 4.0 is known to support them.
     if format == Format::Json && release < Release::V4_0 {
         return Err(Refusal::not_supported("compress data of JSON format is not supported."));
     }

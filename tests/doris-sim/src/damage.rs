@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 type Keyed = BTreeMap<Box<[u8]>, Entry>;
 
-/// What happens to a stored row. In JSON, `knob` is the name in lower case.
+/// A way to corrupt a stored row. In JSON, the field `knob` holds the variant's name in lower case.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(tag = "knob", rename_all = "lowercase")]
 pub enum Damage {
     /// The row is gone, and so is its sequence number.
     Lose,
-    /// The row is duplicated. In a UNIQUE table, each copy takes one load of the key to remove.
+    /// The row is duplicated. In a UNIQUE table, each later load of the key replaces only one of the copies.
     Double,
     /// A row of a UNIQUE table reverts to its previous version, which may be a deleted one.
     Age,

@@ -67,9 +67,9 @@ impl Op {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Token {
-    /// Without quotes.
+    /// An unquoted word.
     Word(String),
-    /// In back quotes.
+    /// An identifier in backticks.
     Quoted(String),
     Text(String),
     Number(String),
@@ -305,7 +305,8 @@ impl Parser {
         Ok(expr)
     }
 
-    /// A name of several parts. The new planner joins them with dots, and quotes a part that has one itself.
+    /// Parses a possibly qualified name. The new planner joins its parts with dots, and quotes any part that contains a
+    /// dot.
     fn slot(&mut self) -> Option<String> {
         let part = |name: String| if name.contains('.') { format!("`{name}`") } else { name };
         let first = self.name()?;

@@ -17,7 +17,7 @@ impl Schema {
     }
 }
 
-/// Checks that a table accepts such a load.
+/// Checks that a table accepts flexible partial updates.
 pub(crate) fn check_table(schema: &Schema) -> Result<(), Refusal> {
     let name = &schema.name;
     let requirement = if !schema.has_skip_bitmap() {

@@ -129,7 +129,8 @@ impl Db {
                 .map_err(|_| "the replay could not begin")?;
         }
         if self.txns.txn(id).is_none_or(|txn| txn.state != TxnState::Prepare) {
-            // The BE tells synchronous members only whether the rows were written, not whether the FE committed them.
+            // For `sync_mode` loads, the BE reports only whether the rows were written, not whether the FE committed
+            // them.
             group.receipt.outcome.get_or_init(|| Ok(()));
             return Err(format!("transaction [{id}] not found."));
         }

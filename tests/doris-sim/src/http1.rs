@@ -19,7 +19,7 @@ pub(crate) struct Head {
     /// Path without the query.
     pub(crate) path: String,
     pub(crate) query: String,
-    /// In order, names as sent.
+    /// The headers in request order, with their names spelled as they were sent.
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) http10: bool,
 }

@@ -45,7 +45,7 @@ pub(crate) struct Exchange {
     pub(crate) reply: Vec<u8>,
 }
 
-/// The reply, if it reports success. Loads and the second phase spell the field differently.
+/// The parsed reply, if it reports success. The field is `Status` for a load, and `status` for a commit or abort.
 fn success(reply: &[u8]) -> Option<Value> {
     let reply: Value = serde_json::from_slice(reply).ok()?;
     (reply["Status"] == "Success" || reply["status"] == "Success").then_some(reply)

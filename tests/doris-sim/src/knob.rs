@@ -5,8 +5,9 @@ use super::options::Dialect;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// Where millstream records the owners of tables. Tests aim their faults at loads of rows, so a fault hits a write to this
-/// table only if its knob names it.
+/// The table in which millstream records which pipeline owns each target.
+///
+/// Injected faults are meant for data loads, so they affect this table only if `Knob::table` names it.
 pub(crate) const CLAIMS: &str = "ms_claims";
 
 /// The operation that a fault applies to.
@@ -15,9 +16,9 @@ pub(crate) const CLAIMS: &str = "ms_claims";
 pub enum Op {
     /// A Stream Load.
     Load,
-    /// The second phase: commit.
+    /// The commit request of a two-phase load.
     Commit,
-    /// The second phase: abort.
+    /// The abort request of a two-phase load.
     Abort,
 }
 
@@ -33,7 +34,7 @@ pub enum LostAt {
     Aborted,
 }
 
-/// Which server.
+/// The server at which a fault occurs: the FE or a BE.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[allow(missing_docs)]
@@ -47,7 +48,7 @@ pub enum Side {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Garbage {
-    /// A page of a proxy.
+    /// An HTML page, as a proxy would send.
     Html,
     /// An empty body.
     Empty,
@@ -73,7 +74,7 @@ const fn load() -> Op {
     Op::Load
 }
 
-/// A fault. Numbers such as `F8` are the `knob` tags of the JSON form.
+/// A fault that a test can inject. In JSON, the field `knob` selects the variant by its serde name, such as `F8`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "knob")]
 pub enum Fault {
@@ -100,7 +101,7 @@ pub enum Fault {
         #[serde(default)]
         mib_ms: u64,
     },
-    /// The rows of Stream Loads are counted but not stored, so keys are not deduplicated. Ignores `times`.
+    /// The rows of Stream Loads are counted but not stored, so keys are not deduplicated. Ignores `Knob::times`.
     #[serde(rename = "discard_rows")]
     DiscardRows,
     /// A flexible partial update succeeds, but resets absent columns to their defaults or NULL.
@@ -109,16 +110,16 @@ pub enum Fault {
     /// A statement is answered with OK and has no effect.
     #[serde(rename = "ignore_statement")]
     IgnoreStatement {
-        /// A part of its text.
+        /// Only statements that contain this text are ignored.
         containing: String,
     },
-    /// F1: the FE waits before its 307.
+    /// The FE delays its 307 redirect.
     #[serde(rename = "F1")]
     SlowRedirect {
         /// Milliseconds of the simulator's clock.
         ms: u64,
     },
-    /// F2: the form of `Location`.
+    /// Changes the URL in the `Location` header of the FE's redirect.
     #[serde(rename = "F2")]
     RedirectForm {
         /// Replaces `user:password`; must be URL-encoded. If empty, the URL has no userinfo.
@@ -131,40 +132,41 @@ pub enum Fault {
         #[serde(default)]
         host: Option<String>,
     },
-    /// F3: the server redirects a load to itself. Without `times`, this is a redirect loop.
+    /// The server redirects a load to itself. Without `Knob::times`, this is a redirect loop.
     #[serde(rename = "F3")]
     RedirectAgain {
-        /// Which server.
+        /// The server that redirects.
         at: Side,
     },
-    /// F4: the 307 names a BE that refuses connections; while the knob is set, it is listed as alive too.
+    /// The FE redirects to a BE that refuses connections. While the fault is active, the FE also lists that BE as
+    /// alive.
     #[serde(rename = "F4")]
     DeadBackend,
-    /// F5: the FE rejects a load in a `RestBaseResult`, with status 200.
+    /// The FE rejects a load with HTTP status 200 and a JSON error (Doris' `RestBaseResult`).
     #[serde(rename = "F5")]
     FrontendRefuses {
-        /// Its text.
+        /// The error message.
         text: String,
     },
-    /// F6: the FE answers a load `Unauthorized`, code 401, with status 200.
+    /// The FE rejects a load with HTTP status 200 and a JSON body that says `Unauthorized`, code 401.
     #[serde(rename = "F6")]
     FrontendUnauthorized,
-    /// F7: the BE drops the connection once this many bytes of a load's body have arrived.
+    /// The BE drops the connection once this many bytes of a load's body have arrived.
     #[serde(rename = "F7")]
     Cut {
-        /// Bytes; 0 is after the header phase, before any body.
+        /// The number of body bytes. With 0, the connection drops right after the headers are processed.
         at: u64,
     },
-    /// F8: the reply is lost after the transaction reaches a state. At PREPARE, a load's body is not read. At
-    /// PRECOMMITTED, a commit is not executed.
+    /// The reply is lost after the transaction reaches a state. At PREPARE, a load's body is not read. At PRECOMMITTED,
+    /// a commit is not executed.
     #[serde(rename = "F8")]
     ReplyLost {
         /// The operation.
         op: Op,
-        /// The state.
+        /// The transaction state after which the reply is lost.
         state: LostAt,
     },
-    /// F9: the operation is done, its reply comes late.
+    /// The operation is executed, but its reply is delayed.
     #[serde(rename = "F9")]
     SlowReply {
         /// The operation.
@@ -172,7 +174,7 @@ pub enum Fault {
         /// Milliseconds of the simulator's clock.
         ms: u64,
     },
-    /// F10: the load fails while its body is on its way: the reply comes early, then the connection is reset.
+    /// The load fails while the client is still sending the body: the BE replies early, then resets the connection.
     #[serde(rename = "F10")]
     EarlyReply {
         /// Bytes of the body that were read.
@@ -181,7 +183,7 @@ pub enum Fault {
         #[serde(default)]
         ms: u64,
     },
-    /// F11: a load whose body has arrived stays PREPARE, whatever its client does meanwhile.
+    /// A load whose body has arrived stays PREPARE, whatever its client does meanwhile.
     #[serde(rename = "F11")]
     HoldRunning {
         /// Milliseconds of the simulator's clock.
@@ -190,13 +192,13 @@ pub enum Fault {
         #[serde(default)]
         cut: bool,
     },
-    /// F12: committed loads become visible only after this time; None: only when released.
+    /// Delays the moment at which committed loads become visible.
     #[serde(rename = "F12")]
     PublishDelay {
-        /// Milliseconds.
+        /// The delay in milliseconds. With `None`, loads stay invisible until `DorisSim::release_publish` is called.
         ms: Option<u64>,
     },
-    /// F13: the tablet writer gives up: -235 is too many versions, -238 too many segments.
+    /// The BE fails to write a tablet, with a Doris error such as -235 (too many versions) or -238 (too many segments).
     #[serde(rename = "F13")]
     TabletError {
         /// The error code.
@@ -205,54 +207,54 @@ pub enum Fault {
         #[serde(default)]
         above_rows: u64,
     },
-    /// F14: the quota of running transactions or of data is exhausted.
+    /// The quota of running transactions or of data is exhausted.
     #[serde(rename = "F14")]
     Quota {
         /// Whether it is the data quota.
         #[serde(default)]
         data: bool,
     },
-    /// F15: the FE that was asked is not the master.
+    /// The FE that was asked is not the master.
     #[serde(rename = "F15")]
     NotMaster {
-        /// What the operation was.
+        /// The operation that fails.
         #[serde(default = "load")]
         op: Op,
         /// A different transient error to report, such as a lock timeout or a missing quorum.
         #[serde(default)]
         text: Option<String>,
     },
-    /// F16: the FE restarts when a transaction reached a state, before the reply.
+    /// The FE restarts once a transaction reaches the given state, before the reply is sent.
     #[serde(rename = "F16")]
     RestartFrontend {
-        /// The state.
+        /// The transaction state that triggers the restart.
         after: LostAt,
     },
-    /// F17: the BE restarts when a transaction reached a state, before the reply.
+    /// The BE restarts once a transaction reaches the given state, before the reply is sent.
     #[serde(rename = "F17")]
     RestartBackend {
-        /// The state.
+        /// The transaction state that triggers the restart.
         after: LostAt,
     },
-    /// F18: finished transactions and their labels are purged when a transaction reaches a state, before the reply.
+    /// Finished transactions and their labels are purged when a transaction reaches a state, before the reply.
     #[serde(rename = "F18")]
     Purge {
-        /// The state.
+        /// The transaction state that triggers the purge.
         after: LostAt,
     },
-    /// F19: the reply has the format of a stream load record: one line, extra fields, and `Comment` twice.
+    /// The reply has the format of a stream load record: one line, extra fields, and `Comment` twice.
     #[serde(rename = "F19")]
     RecordReply,
-    /// F20: changes the prefix of FE error messages.
+    /// Changes the prefix of FE error messages.
     #[serde(rename = "F20")]
     Dialect {
         /// The prefix style.
         dialect: Dialect,
     },
-    /// F21: the reply has status 200 and a malformed body. A BE executes the operation first; an FE does not.
+    /// The reply has status 200 and a malformed body. A BE executes the operation first; an FE does not.
     #[serde(rename = "F21")]
     Garbage {
-        /// What comes back.
+        /// The kind of malformed body.
         body: Garbage,
         /// The server that replies.
         #[serde(default)]
@@ -261,7 +263,7 @@ pub enum Fault {
         #[serde(default = "load")]
         op: Op,
     },
-    /// F22: a proxy in front of the server answers.
+    /// A proxy in front of the server answers.
     #[serde(rename = "F22")]
     Proxy {
         /// 500, 503, 429, 401 or 403.
@@ -276,32 +278,32 @@ pub enum Fault {
         #[serde(default = "load")]
         op: Op,
     },
-    /// F23: how replies are framed.
+    /// Changes the HTTP framing of replies.
     #[serde(rename = "F23")]
     Framing {
-        /// In chunks, without a length.
+        /// Whether replies use chunked encoding instead of `Content-Length`.
         #[serde(default)]
         chunked: bool,
         /// The connection closes after the reply, without a `Connection: close` header.
         #[serde(default)]
         close: bool,
     },
-    /// F24: this many leading rows of a load count as filtered.
+    /// This many leading rows of a load count as filtered.
     #[serde(rename = "F24")]
     FilterRows {
-        /// Rows.
+        /// The number of rows to filter.
         rows: u64,
     },
-    /// F25: decoupled mode, in which merge-on-write tables reject two-phase commit. Ignores `times`.
+    /// Decoupled mode, in which merge-on-write tables reject two-phase commit. Ignores `Knob::times`.
     #[serde(rename = "F25")]
     Cloud,
-    /// F26: a heavy schema change takes this long once it no longer waits for transactions. Ignores `times`.
+    /// A heavy schema change takes this long once it no longer waits for transactions. Ignores `Knob::times`.
     #[serde(rename = "F26")]
     HeavyJob {
         /// Milliseconds.
         ms: u64,
     },
-    /// F28: the BE reads a load's body slowly.
+    /// The BE reads a load's body slowly.
     #[serde(rename = "F28")]
     SlowReader {
         /// Bytes read between pauses.
@@ -309,31 +311,31 @@ pub enum Fault {
         /// The length of each pause.
         ms: u64,
     },
-    /// F29: `get_load_state` is redirected to the master FE.
+    /// `get_load_state` is redirected to the master FE.
     #[serde(rename = "F29")]
     StateRedirect,
-    /// F30: the BE buffers the whole request, and begins its transaction late.
+    /// The BE buffers the whole request, and begins its transaction late.
     #[serde(rename = "F30")]
     LateBegin {
         /// Milliseconds of the simulator's clock.
         ms: u64,
     },
-    /// F31: the FE does the operation, the BE answers `Fail`.
+    /// The FE executes the operation, but the BE replies with the status `Fail`.
     #[serde(rename = "F31")]
     FalseFail {
         /// The operation.
         op: Op,
     },
-    /// F32: a TRUNCATE runs after a delay, even if its connection has closed.
+    /// A TRUNCATE runs after a delay, even if its connection has closed.
     #[serde(rename = "F32")]
     TruncateLate {
         /// Milliseconds of the simulator's clock.
         ms: u64,
     },
-    /// F33: the SQL port acts as a lagging follower: a table stays as it was first read, until SYNC. Ignores `times`.
+    /// The SQL port acts as a lagging follower: a table stays as it was first read, until SYNC. Ignores `Knob::times`.
     #[serde(rename = "F33")]
     FollowerBehind,
-    /// F34: a SELECT is slow. The knob's `table` and `label` are both looked for in the statement's text.
+    /// Delays a SELECT whose text contains `Knob::table` and `Knob::label`.
     #[serde(rename = "F34")]
     SlowSelect {
         /// Milliseconds before the query takes its snapshot.
@@ -343,8 +345,8 @@ pub enum Fault {
         #[serde(default)]
         after_ms: u64,
     },
-    /// Delays a DELETE between reading its rows and publishing. The knob's `table` is matched with the statement's
-    /// text.
+    /// Delays a DELETE between reading its rows and publishing. Applies to statements whose text contains
+    /// `Knob::table`.
     #[serde(rename = "slow_delete")]
     SlowDelete {
         /// Milliseconds of the simulator's clock.
@@ -359,16 +361,18 @@ pub enum Fault {
         /// `Message` of the reply.
         message: String,
     },
-    /// The workload group has no free slot and no queue: statements that scan a table fail. Scans of `information_schema`
-    /// do not queue. The knob's `table` is matched with the scanned `db.table`, which may be `ms_claims`.
+    /// The workload group has no free slot and no queue, so statements that scan a table fail.
+    ///
+    /// Scans of `information_schema` are exempt. `Knob::table` is matched against the scanned `db.table`, which may be
+    /// `ms_claims`.
     #[serde(rename = "query_queue_full")]
     QueryQueueFull,
     /// The FE caches versions: a table stays as it was first read, even after SYNC. Only sessions that have set
-    /// `cloud_partition_version_cache_ttl_ms = 0` read fresh rows. Ignores `times`.
+    /// `cloud_partition_version_cache_ttl_ms = 0` read fresh rows. Ignores `Knob::times`.
     #[serde(rename = "stale_version_cache")]
     StaleVersionCache,
-    /// A statement on the SQL port fails with error 1105. All statements whose text contains the knob's `table` count.
-    /// The knob's `times` is the number of failures.
+    /// After `skip` statements on the SQL port, the next `Knob::times` statements fail with error 1105. Only statements
+    /// whose text contains `Knob::table` count.
     #[serde(rename = "nth_statement_fails")]
     NthStatementFails {
         /// How many statements pass first.
@@ -378,7 +382,7 @@ pub enum Fault {
         /// Whether the statement takes effect before it fails.
         applied: bool,
     },
-    /// A statement fails with this message. The knob's `table` is looked for in the statement's text.
+    /// A statement whose text contains `Knob::table` fails with the given message.
     #[serde(rename = "statement_fails")]
     StatementFails {
         /// The text of the error.
@@ -386,10 +390,10 @@ pub enum Fault {
     },
 }
 
-/// A fault with its scope.
+/// A fault injection rule: the fault, the tables and labels that it affects, and how long it stays active.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Knob {
-    /// What happens.
+    /// The fault to inject.
     #[serde(flatten)]
     pub fault: Fault,
     /// Only for tables whose `db.table` contains this.
@@ -446,10 +450,10 @@ impl Knob {
     }
 }
 
-/// The knobs that are set.
+/// The active fault injection rules.
 #[derive(Debug, Default)]
 pub(crate) struct Knobs {
-    /// Each knob with its expiry time.
+    /// Each rule with its expiry time.
     set: Vec<(Knob, Option<i64>)>,
     /// How many times any fault has fired.
     pub(crate) fired: u64,
@@ -505,7 +509,7 @@ impl Knobs {
         })
     }
 
-    /// Finds the first matching knob and consumes one use.
+    /// Finds the first matching fault and fires it, which counts against its `times` limit.
     pub(crate) fn take<T>(
         &mut self,
         table: &str,
@@ -540,7 +544,7 @@ impl Knobs {
         failure
     }
 
-    /// Finds the first matching knob without consuming a use.
+    /// Finds the first matching fault, without counting against its `times` limit.
     pub(crate) fn standing<T>(&mut self, table: &str, now: i64, pick: impl Fn(&Fault) -> Option<T>) -> Option<T> {
         self.find(table, "", now, pick).map(|(_, found)| found)
     }

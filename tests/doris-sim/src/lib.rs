@@ -176,7 +176,7 @@ impl Shared {
         lock(&self.knobs).take(table, label, self.clock.now_ms(), pick)
     }
 
-    /// Finds a matching knob without consuming a use.
+    /// Finds a matching injected fault, without counting against its `times` limit.
     fn standing<T>(&self, table: &str, pick: impl Fn(&Fault) -> Option<T>) -> Option<T> {
         lock(&self.knobs).standing(table, self.clock.now_ms(), pick)
     }
@@ -441,8 +441,8 @@ impl DorisSim {
         let front = shared.clone();
         tasks.push(tokio::spawn(async move {
             loop {
-                // A restart drops the futures that own the FE's connections. It is polled first, so that newer
-                // connections survive.
+                // A restart drops the futures that own the FE's connections. The restart signal is polled first, so
+                // that connections opened after it survive.
                 tokio::select! {
                     biased;
                     () = front.fe_restart.notified() => {}
@@ -499,7 +499,7 @@ impl DorisSim {
         &self.shared.opts.user
     }
 
-    /// Its password.
+    /// The password of the test account.
     pub fn password(&self) -> &str {
         &self.shared.opts.password
     }
@@ -541,24 +541,24 @@ impl DorisSim {
         drop(self.shared.world());
     }
 
-    /// Moves the cluster's clock forwards and lets the cleaner run.
+    /// Advances the cluster's clock and runs the periodic tasks: timeouts, retention and tablet reports.
     pub fn advance(&self, by: Duration) {
         self.shared.clock.advance(by);
         let now = self.shared.clock.now_ms();
         lock(&self.shared.world).clean(now);
     }
 
-    /// F16: restarts the FE, which resets its connections and loses the transactions in PREPARE.
+    /// Restarts the FE, which resets its connections and loses the transactions in PREPARE.
     pub fn restart_fe(&self) {
         self.shared.restart_fe();
     }
 
-    /// F17: a BE restarts. The PREPARE transactions it coordinates are aborted; connections to it are reset.
+    /// A BE restarts. The PREPARE transactions it coordinates are aborted; connections to it are reset.
     pub fn restart_be(&self, index: usize) {
         self.shared.restart_be(index);
     }
 
-    /// F18: finished transactions and their labels are forgotten now.
+    /// Finished transactions and their labels are forgotten now.
     pub fn purge(&self) {
         self.shared.purge();
     }
@@ -660,7 +660,8 @@ impl DorisSim {
 }
 
 impl Data {
-    /// Each live row (deleted ones too if asked) with its version: by key, or in the order they became visible.
+    /// Iterates over the rows and their versions, in key order (UNIQUE) or publish order (DUPLICATE). Deleted rows are
+    /// included only with `deleted_too`.
     pub(crate) fn iter(&self, deleted_too: bool) -> Box<dyn Iterator<Item = (&[u8], u32)> + Send + '_> {
         match self {
             Self::Unique(map) => {

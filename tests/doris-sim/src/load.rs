@@ -45,7 +45,7 @@ impl LineCount {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Keep {
     Rows,
-    /// Rows with [`sum`]s for long texts.
+    /// The rows, with each long text replaced by its length and checksum ([`sum`]).
     Sums,
     /// Only the row count.
     Nothing,
@@ -87,7 +87,7 @@ pub(crate) struct Loader {
     pub(crate) tablet_error: Option<String>,
     /// `FirstErrorMsg` of the reply.
     pub(crate) first_error: Option<String>,
-    /// Set for a partial update.
+    /// For a partial update, its settings and the rows that were visible when the load arrived.
     found: Option<Found>,
     pub(crate) subcolumns: Subcolumns,
 }
@@ -343,7 +343,7 @@ impl Loader {
         }
     }
 
-    /// Writes a row; `field` gives a source field: None if it is not there, Some(None) for NULL.
+    /// Writes a row. `field` returns an input field by index: `None` if it is absent, `Some(None)` if it is NULL.
     fn row<'a>(&mut self, field: impl Fn(usize) -> Option<Option<&'a [u8]>>) -> Result<(), String> {
         if self.filtered < self.force_filter {
             return Err("filtered by knob F24".into());

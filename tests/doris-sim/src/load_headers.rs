@@ -77,12 +77,13 @@ pub(crate) fn flag(head: &Head, name: &str) -> bool {
     head.header(name).is_some_and(|v| v.eq_ignore_ascii_case("true"))
 }
 
-/// `two_phase_commit` is the literal `true`.
+/// Whether the `two_phase_commit` header is exactly `true`, in lower case.
 pub(crate) fn two_phase(head: &Head) -> bool {
     head.header("two_phase_commit") == Some("true")
 }
 
-/// By-line JSON is the default when neither header is sent.
+/// Whether the body has one JSON object per line. That is the default if neither `read_json_by_line` nor
+/// `strip_outer_array` is sent.
 pub(crate) fn by_line(head: &Head) -> bool {
     match (given(head, "read_json_by_line"), given(head, "strip_outer_array")) {
         (None, None) => true,

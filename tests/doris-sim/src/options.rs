@@ -115,7 +115,7 @@ impl Profile {
 pub struct SimOptions {
     /// The test account. If it is not `root`, it is an ordinary user, and `root` has no password.
     pub user: String,
-    /// Its password.
+    /// The password of the test account.
     pub password: String,
     /// The databases in which the account may read, load, create, alter and drop. Empty means all.
     pub databases: Vec<String>,
@@ -161,7 +161,7 @@ pub struct SimOptions {
 }
 
 impl Default for SimOptions {
-    /// Like the version that `MILLSTREAM_DORIS_LIKE` names, or 4.0.
+    /// The defaults of the Doris release in `MILLSTREAM_DORIS_LIKE`, or of 4.0.
     fn default() -> Self {
         Self::profile(Profile::from_env())
     }

@@ -29,7 +29,7 @@ pub(crate) enum Source {
 pub(crate) struct Plan {
     /// Names of the source fields, in order.
     pub(crate) fields: Vec<String>,
-    /// Per column of the schema.
+    /// Where each column's value comes from, in schema order.
     pub(crate) sources: Vec<Source>,
     /// None: the body is JSON.
     pub(crate) csv: Option<Arc<Csv>>,
@@ -133,9 +133,10 @@ pub(crate) fn plan(headers: &LoadHeaders<'_>, schema: &Schema, release: Release)
         });
     }
     if headers.format == Format::Arrow {
-        // Types are looked up by the names of visible columns.
+        // Doris looks up each Arrow field's type among the visible columns, and throws if the name is not found.
         if names.fields.iter().any(|field| schema.visible().all(|c| c.name != *field)) {
-            // The JVM omits the message of a frequently thrown exception, as the recorded 4.0.1 did.
+            // The JVM omits the message of a frequently thrown exception. The real Doris 4.0.1 that was recorded sent
+            // none.
             let words = "Cannot invoke \"org.apache.doris.catalog.Type.isAggStateType()\" because \"type\" is null";
             let words = if new_planner(release) { "" } else { words };
             return Err(Refusal::thrown(format!("NullPointerException: {words}")));

@@ -15,7 +15,7 @@ enum By {
 /// The error of a rejected request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
-    /// The status' name.
+    /// The name of the Doris status code, such as `ANALYSIS_ERROR`.
     pub(crate) code: &'static str,
     by: By,
     /// The message without prefixes.
@@ -48,7 +48,7 @@ impl Refusal {
         Self { code: "NOT_IMPLEMENTED_ERROR", by: By::BackEnd, text: text.into() }
     }
 
-    /// Something that Doris does and the simulator does not: `the simulator does not …`.
+    /// The error for a Doris feature that is not simulated. Its message begins with "the simulator does not".
     pub(crate) fn open(text: impl Into<String>) -> Self {
         Self { code: "NOT_IMPLEMENTED_ERROR", by: By::BackEnd, text: format!("the simulator does not {}", text.into()) }
     }

@@ -125,7 +125,7 @@ pub(crate) fn envelope(msg: &str, code: i32, data: String) -> String {
     object([("msg", quoted(msg)), ("code", code.to_string()), ("data", data), ("count", "0".to_owned())])
 }
 
-/// The FE's refusal of a load: HTTP 200.
+/// The JSON body with which the FE rejects a load. It is sent with HTTP status 200.
 pub(crate) fn rest_base_failure(msg: &str) -> String {
     two_phase_json("FAILED", msg)
 }

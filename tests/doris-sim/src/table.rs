@@ -138,7 +138,7 @@ pub struct Schema {
     pub properties: Vec<(String, String)>,
     /// The table's comment.
     pub comment: String,
-    /// The index of the column that orders versions: the hidden one, or the one `sequence_col` maps.
+    /// The index of the sequence column: either the hidden one, or the user column that `sequence_col` names.
     pub sequence: Option<usize>,
     /// The cluster key, if rows are not sorted by the table's key.
     pub(crate) cluster: Vec<String>,
@@ -188,7 +188,8 @@ impl Schema {
         }
     }
 
-    /// The buckets of a new partition. `AUTO` follows the size estimate as in 4.0, where the disks are large enough.
+    /// The number of buckets of a new partition. `AUTO` derives it from `estimate_partition_size`, as Doris 4.0 does
+    /// when disk space is not the limit.
     pub fn bucket_count(&self) -> u32 {
         let megabytes = self.property("estimate_partition_size").and_then(|size| {
             let (number, unit) = size.split_at(size.find(|c: char| !c.is_ascii_digit())?);
@@ -254,7 +255,8 @@ pub(crate) struct Table {
     pub(crate) usage: Usage,
     /// Whether retention has ever dropped a partition.
     pub(crate) has_expired_partitions: bool,
-    /// Rows that had the same sequence number as the stored row, but different values (conformance check T22).
+    /// The number of loaded rows that had the same sequence number as the stored row, but different values. Check T22
+    /// in `tests/doris-conformance.md` forbids them.
     pub(crate) sequence_conflicts: u64,
     pub(crate) history: History,
     pub(crate) tablets: Tablets,

@@ -43,7 +43,8 @@ impl StoredNames {
         Self { case, tables, db: db.map(str::to_owned) }
     }
 
-    /// Later names without a database, as in `ALTER TABLE db.a RENAME b`, are in the one given last.
+    /// Returns the stored name of a table. An unqualified name, such as `b` in `ALTER TABLE db.a RENAME b`, is looked
+    /// up in the database that was named last.
     pub(crate) fn resolve(&mut self, db: Option<&str>, table: &str) -> String {
         self.db = db.map(str::to_owned).or_else(|| self.db.take());
         if self.case == TableCase::Lower {

@@ -27,7 +27,7 @@ pub struct LoadStats {
 /// The writes to a table since its creation. They survive TRUNCATE and move with a renamed table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableStats {
-    /// In publish order.
+    /// The table's loads, in the order in which they were published.
     pub loads: Vec<LoadStats>,
     /// The versions added to all tablets together. Replicas are not counted.
     pub tablet_versions: u64,
@@ -54,7 +54,7 @@ impl PartitionUsage {
             (self.uncompacted, self.compacted_ms) = (0, now);
         } else if merged > 0 {
             self.uncompacted -= merged;
-            // The remaining time counts towards the next version.
+            // Advance only by the time that these merges took, so that the remainder counts towards the next merge.
             self.compacted_ms += (merged * 1000).div_ceil(per_second).cast_signed();
         }
     }

@@ -94,7 +94,8 @@ pub struct Limits {
     pub keep_ms: i64,
     /// How many finished transactions are remembered.
     pub keep_count: usize,
-    /// Aborted transactions a label may have (the cloud's meta-service counts them).
+    /// The maximum number of aborted transactions per label. In decoupled mode, Doris' meta-service enforces this
+    /// limit.
     pub aborts_per_label: usize,
     /// Uncompacted versions that a tablet may have before loads into its partition fail with -235.
     pub max_versions: u64,
@@ -361,7 +362,7 @@ impl TxnManager {
         found.ok_or_else(|| TxnError::NotRunning(label.clone()))
     }
 
-    /// The second phase.
+    /// Commits a pre-committed load, as the second phase of two-phase commit.
     pub fn commit(&mut self, selector: &Selector, now: i64) -> Result<i64, TxnError> {
         let id = self.select(selector, Step::SecondPhase)?.id;
         self.in_state(id, Step::SecondPhase, &[TxnState::PreCommitted])?;

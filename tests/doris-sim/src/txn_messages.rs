@@ -21,7 +21,7 @@ pub(crate) enum LoadRefused {
     Timeout(i64),
     DataQuota(String),
     LabelFormat(String),
-    /// With the label and the database's id.
+    /// The transaction manager's error, with the load's label and the database ID.
     Begin(BeginError, String, i64),
 }
 

@@ -13,7 +13,7 @@ const BE: &str = "127.0.0.1:8040";
 const SPEAKER: Wording = Wording { release: Release::V4_0, cloud: false };
 const STATES: [&str; 6] = ["none", "PREPARE", "PRECOMMITTED", "COMMITTED", "VISIBLE", "ABORTED"];
 
-/// Event, then per state: `answer | state of the label afterwards`.
+/// Each event with its expected result in every initial transaction state, as `reply | label state afterwards`.
 #[rustfmt::skip]
 const CELLS: &[(&str, [&str; 6])] = &[
     ("begin", [

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// `variant_max_merged_tablet_schema_size` of 2.1 and 3.0.
 const MAX_COLUMNS: usize = 2048;
-/// In bytes; one less than the error message says.
+/// The maximum length of a JSON key in bytes. Doris' error message says 255, which is one too many.
 const MAX_NAME: usize = 254;
 
 /// The subcolumns of one load. All its rows are treated as if they went to one tablet.

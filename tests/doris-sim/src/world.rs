@@ -129,7 +129,7 @@ impl World {
         Some((self.dbs.get_mut(db)?, &mut self.next_id))
     }
 
-    /// False if it exists.
+    /// Creates a database. Returns false if it already exists.
     pub(crate) fn create_db(&mut self, name: &str) -> bool {
         if self.dbs.contains_key(name) {
             return false;

@@ -1,5 +1,5 @@
-//! Applies the column clauses of ALTER TABLE to a draft schema, and decides whether the change is light, heavy or a
-//! no-op.
+//! Applies the column clauses of ALTER TABLE to a draft schema, and decides whether the change is light (metadata
+//! only), heavy (a background job rewrites the data) or a no-op.
 
 use super::{Origin, types};
 use crate::Release;
@@ -11,7 +11,8 @@ use crate::types::ColType;
 /// A column clause of ALTER TABLE.
 #[derive(Clone, Debug)]
 pub(crate) enum Clause {
-    /// Adds the hidden column of flexible partial updates. Only its property is stored.
+    /// Enables flexible partial updates. Doris adds a hidden column for them; the simulator stores only the table
+    /// property.
     AddSkipBitmap,
     Add(Column, Position),
     Drop(String),
@@ -41,7 +42,8 @@ struct Draft<'a> {
     release: Release,
     old: &'a Schema,
     new: Schema,
-    /// Columns that a heavy clause has changed: the FE hides them under another name until the job is done.
+    /// The IDs of columns whose change needs a data rewrite. The FE hides these columns under another name until the
+    /// schema change job is done.
     hidden: Vec<u32>,
     light: bool,
     next_column: u32,
@@ -96,7 +98,7 @@ fn same(a: &Column, b: &Column) -> bool {
 }
 
 impl Draft<'_> {
-    /// The index of a column, unless a heavy clause has hidden it.
+    /// The index of the named column, unless an earlier clause that needs a data rewrite has hidden it.
     fn at(&self, name: &str) -> Option<usize> {
         let hidden = |c: &Column| self.hidden.contains(&c.origin.id);
         self.new.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name) && !hidden(c))
@@ -213,7 +215,7 @@ impl Draft<'_> {
         let at = self.at(&name).ok_or_else(|| format!("Column[{name}] does not exists"))?;
         let old = self.new.columns[at].clone();
         new.name.clone_from(&old.name);
-        // 3.0 sees no change when MODIFY repeats the definition from CREATE TABLE.
+        // Doris 3.0 sees no change when MODIFY repeats the definition from CREATE TABLE.
         if release == Release::V3_0 {
             new.origin.altered = old.origin.altered;
         }
@@ -233,7 +235,7 @@ impl Draft<'_> {
                 return Err(format!("Can not modify cluster key column: {}", old.name));
             }
         }
-        // AFTER also finds columns that a heavy clause has hidden, by their original names.
+        // AFTER also finds the columns in `self.hidden`, by their original names.
         let last = match position {
             Position::After(last) => {
                 let found = self.new.columns.iter().position(|c| c.name.eq_ignore_ascii_case(last));

@@ -55,7 +55,7 @@ pub(crate) struct Job {
     pub(crate) watershed: Option<i64>,
     pub(crate) state: JobState,
     pub(crate) reason: String,
-    /// In seconds.
+    /// The job's timeout in seconds.
     pub(crate) timeout: u32,
     release: Release,
     /// The new schema.
@@ -92,7 +92,7 @@ impl Db {
         Ok(found.id)
     }
 
-    /// Changes columns: at once, or as a job.
+    /// Applies column changes: immediately for a light schema change, otherwise as a background job.
     pub(crate) fn alter(
         &mut self,
         clauses: Vec<Clause>,
@@ -147,7 +147,8 @@ impl Db {
         Ok(())
     }
 
-    /// Advances the jobs. Each consumes a transaction ID when it begins to wait.
+    /// Advances the schema change jobs. A job consumes one transaction ID when it starts to wait for older
+    /// transactions.
     pub(crate) fn tick_jobs(&mut self, now: i64, last_txn: &mut i64) {
         let mut jobs = std::mem::take(&mut self.jobs);
         for job in &mut jobs {

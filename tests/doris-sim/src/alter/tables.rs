@@ -105,7 +105,8 @@ impl Db {
         Ok(())
     }
 
-    /// TRUNCATE TABLE replaces the partitions. If none has data, older releases and FORCE keep them.
+    /// TRUNCATE TABLE replaces the partitions. A table without data keeps its partitions before Doris 4.0, or with
+    /// FORCE.
     pub(crate) fn truncate(&mut self, release: Release, name: &str, force: bool) -> Result<(), Refused> {
         self.check_normal(name)?;
         let table = self.tables.get_mut(name).ok_or_else(|| unknown(name))?;
@@ -133,7 +134,7 @@ impl Db {
         Ok(())
     }
 
-    /// ALTER TABLE … MODIFY COLUMN … COMMENT, for some columns. No job is listed.
+    /// Runs ALTER TABLE … MODIFY COLUMN … COMMENT for one or more columns. It creates no schema change job.
     pub(crate) fn comment_columns(&mut self, table: &str, comments: Vec<(String, String)>) -> Result<(), Refused> {
         self.check_normal(table)?;
         let table = self.tables.get_mut(table).ok_or_else(|| unknown(table))?;
@@ -154,7 +155,7 @@ impl Db {
         Ok(())
     }
 
-    /// ALTER TABLE … RENAME COLUMN: done at once, and no job is listed.
+    /// Runs ALTER TABLE … RENAME COLUMN, which takes effect immediately and creates no schema change job.
     pub(crate) fn rename_column(
         &mut self,
         release: Release,

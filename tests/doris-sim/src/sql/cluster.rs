@@ -9,7 +9,7 @@ use crate::clock::format_ms;
 use crate::txn::Limits;
 use crate::{Release, Shared};
 
-/// A column, its value, and the first version that has it.
+/// A result column's name, its value, and the first Doris release that shows it.
 type Cell<'a> = (&'a str, Option<String>, Release);
 
 fn rows(release: Release, rows: Vec<Vec<Cell<'_>>>, names: &[&str]) -> Outcome {

@@ -13,7 +13,7 @@ pub(crate) enum Statement {
     Show(String),
 }
 
-/// Parses the statement if it is one of these.
+/// Parses ALTER DATABASE or SHOW CREATE DATABASE. Returns `None` for any other statement.
 pub(super) fn statement(p: &mut Parser) -> Result<Option<Statement>, String> {
     if p.words("SHOW CREATE DATABASE") || p.words("SHOW CREATE SCHEMA") {
         return Ok(Some(Statement::Show(p.name()?)));

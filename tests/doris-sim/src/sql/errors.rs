@@ -5,7 +5,8 @@ use super::schemata::is_system;
 use super::{Fail, Session, fail};
 use crate::{Release, Shared};
 
-/// Groups statements by the release in which the new planner took them over. It reports every error with code 1105.
+/// Groups statements by the Doris release that moved them to the new planner (Nereids). That planner reports every
+/// error with code 1105.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Planner {
     /// CREATE TABLE, SELECT, SET and ADMIN SHOW FRONTEND CONFIG: since 3.0.

@@ -9,7 +9,7 @@ pub(crate) enum Expr {
     Null,
     Bool(bool),
     Text(String),
-    /// Without a sign.
+    /// A numeric literal without a sign.
     Number(String),
     /// `@@name`
     Variable(String),

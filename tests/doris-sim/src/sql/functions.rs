@@ -12,7 +12,7 @@ pub(super) enum Function {
     /// Joins with a separator, skipping NULLs.
     ConcatWs,
     Repeat,
-    /// In bytes.
+    /// The length of a string in bytes.
     Length,
     CharLength,
     /// The first that is not NULL.

@@ -102,7 +102,7 @@ enum Outcome {
     Ok(u64),
     /// OK with affected rows and a transaction's info string.
     Remark(u64, String),
-    /// A transaction is committed: the answer comes when it is visible.
+    /// A committed transaction. The reply is sent once its rows are visible.
     Committed(u64, transaction::Committed),
     /// The answer is lost with the connection.
     Lost,

@@ -7,7 +7,7 @@ use super::variables::is_on;
 use super::{Fail, Session};
 use crate::{Fault, Shared};
 
-/// A busy FE took 39 s to plan this many ORed ranges.
+/// The number of ORed conditions at which planning times out. A busy real FE took 39 s to plan this many ranges.
 const TOO_MANY_TERMS: usize = 500;
 
 /// Checks that a scan of a table with these conditions can be planned and started.

@@ -15,7 +15,7 @@ impl Shared {
     }
 }
 
-/// Requires one of the privileges. The error uses the given name for them.
+/// Fails unless the account has at least one of the privileges. The error message calls them `name`.
 pub(super) fn needs(
     shared: &Shared,
     session: &Session,
@@ -53,7 +53,7 @@ pub(super) fn needs_table(
     }
     let release = shared.release();
     let text = match command {
-        // 2.1 has no check here.
+        // Doris 2.1 has no check here.
         "SHOW COLUMNS" if release < Release::V3_0 => return Ok(()),
         "SHOW COLUMNS" => {
             let rights = names(Privileges::SHOW);

@@ -55,7 +55,7 @@ impl Select {
         Self { items, from: From::Table { name, at: 0, version: false }, filter, ..Self::default() }
     }
 
-    /// The columns it names, each once; `*` alone names all.
+    /// The distinct columns that the query references. For `SELECT *`, the list contains only `*` entries.
     pub(super) fn columns(&self) -> Vec<&str> {
         let mut columns = Vec::new();
         let items = self.items.iter().map(|item| &item.expr);

@@ -238,7 +238,7 @@ fn key(schema: &Schema, c: &Column) -> &'static str {
 struct TypeAttributes {
     data: String,
     column: String,
-    /// In characters.
+    /// The maximum length in characters.
     length: Option<u64>,
     precision: Option<u64>,
     /// For time types, the number of fractional digits.

@@ -76,7 +76,7 @@ pub(super) fn run(shared: &Shared, session: &Session, db: Option<&str>, which: &
         let text = format!("Access denied; you need (at least one of) the ({privileges}) privilege(s) {of}operation");
         sql_error(release, Planner::Commands, code, text)
     };
-    // 2.1.0 to 2.1.2 require no privilege.
+    // Doris 2.1.0 to 2.1.2 require no privilege.
     if release == Release::V3_0 && !shared.may(&session.who, Privileges::ADMIN, On::Cluster) {
         return Err(denied(1227, "Admin_priv", "for this "));
     }
@@ -139,7 +139,8 @@ fn wanted(release: Release, which: &Which) -> Result<Wanted, Fail> {
         Which::LabelLike(pattern) => Wanted::LabelLike(Pattern::new(pattern).ok_or_else(|| {
             detail(format!("the simulator does not know what LABEL LIKE '{pattern}' finds: it is a regular expression"))
         })?),
-        // The parser of 4.0 produces a literal type that the command does not accept as a string.
+        // Doris 4.0 rejects every STATUS filter: its parser produces a literal type that the command does not accept as
+        // a string.
         Which::Status(_) if release >= Release::V4_0 => return Err(wrong()),
         Which::Status(_) if release == Release::V3_1 => {
             return Err(detail("the simulator does not know whether 3.1 takes STATUS"));
@@ -179,7 +180,7 @@ impl Pattern {
                 '%' => Piece::Many(None),
                 '.' => Piece::Any,
                 '\\' => match chars.next()? {
-                    // A dot, any number of times.
+                    // Doris turns `\%` into `\.*`, which matches any number of literal dots.
                     '%' => Piece::Many(Some('.')),
                     c if !c.is_alphanumeric() => Piece::One(c),
                     _ => return None,

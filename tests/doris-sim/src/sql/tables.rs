@@ -36,7 +36,7 @@ pub(crate) enum Tables {
     },
 }
 
-/// The statement, if it is one of these.
+/// Parses DROP, TRUNCATE or RECOVER of a table, or CREATE TABLE … LIKE. Returns `None` for any other statement.
 pub(super) fn statement(p: &mut Parser) -> Result<Option<Tables>, String> {
     Ok(Some(if p.words("DROP TABLE") {
         let if_exists = p.words("IF EXISTS");
@@ -128,7 +128,7 @@ fn drop(shared: &Shared, session: &Session, table: &Name, if_exists: bool, force
         }
     });
     dropped.map_err(|e| match shared.world().dbs.contains_key(&db) {
-        // 2.1 adds the prefix twice.
+        // Doris 2.1 adds the `errCode` prefix to this message twice.
         true if release < Release::V3_0 => Fail { text: format!("errCode = 2, detailMessage = {}", e.text), ..e },
         _ => e,
     })

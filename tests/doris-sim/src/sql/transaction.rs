@@ -164,7 +164,7 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
     Ok(Outcome::Committed(affected, Committed { db, names: name, label, id }))
 }
 
-/// Where each column of the target comes from, by the rules of INSERT.
+/// Creates the `Loader` for an INSERT, which maps the inserted values to the table's columns.
 fn loader(
     shared: &Shared,
     session: &Session,

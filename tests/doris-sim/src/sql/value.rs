@@ -401,7 +401,7 @@ fn cast(from: ColType, to: ColType, value: Cow<'_, [u8]>) -> Value<'_> {
         (ColType::Float, ColType::Double) => {
             format!("{:e}", f64::from(std::str::from_utf8(&value).ok()?.parse::<f32>().ok()?)).into_bytes()
         }
-        // The fraction is cut.
+        // A cast to an integer truncates the fraction.
         (
             ColType::Double | ColType::Float | ColType::Decimal { .. },
             ColType::BigInt | ColType::Int | ColType::LargeInt,

@@ -153,7 +153,7 @@ pub(super) fn variable(shared: &Shared, session: &Session, name: &str) -> Result
     let v = find(shared.release(), bare).ok_or_else(|| unknown(shared.release(), bare))?;
     let text = if global { value(shared, &shared.world().globals, v) } else { value(shared, &session.variables, v) };
     let ty = match v.ty {
-        // Clients want a number here.
+        // Clients expect `@@autocommit` to be a number, not a boolean.
         "boolean" if v.name == "autocommit" => ColType::BigInt,
         "boolean" => ColType::Boolean,
         "byte" => ColType::TinyInt,
@@ -261,7 +261,7 @@ fn taken(release: Release, v: &Setting, value: &str) -> Result<String, Fail> {
     }
 }
 
-/// `+8:00` as `+08:00`.
+/// Normalizes a time zone offset such as `+8:00` to `+08:00`. Returns `None` if it is invalid.
 fn offset(text: &str) -> Option<String> {
     let sign = text.chars().next().filter(|c| matches!(c, '+' | '-'))?;
     let (hours, minutes) = text.get(1..)?.split_once(':')?;

@@ -280,7 +280,7 @@ fn parse_decimal(text: &[u8], precision: u8, scale: u8) -> Option<i128> {
         return None;
     }
     let all = int.iter().chain(frac);
-    // Digits kept: those of the integer part, moved by the exponent, and `scale` more.
+    // The number of digits to keep: the integer digits after applying the exponent, plus `scale` fractional digits.
     let keep = i64::try_from(int.len()).ok()? + i64::from(exp) + i64::from(scale);
     let mut v: i128 = 0;
     let mut round = false;

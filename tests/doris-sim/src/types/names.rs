@@ -26,7 +26,7 @@ impl ColType {
         name.split(['(', '<']).next().unwrap_or(&name).to_owned()
     }
 
-    /// The name as a version prints it: 2.1 in capitals.
+    /// The type name as the given Doris release prints it. 2.1 uses upper case.
     pub(crate) fn named(&self, release: Release, form: Form) -> String {
         let old = release < Release::V3_0;
         let inner = form == Form::Inner;

@@ -243,7 +243,7 @@ async fn table_changes_require_privileges() {
         ] {
             sim.sql(&format!("REVOKE {right} ON internal.d.* FROM 'ms'@'%'")).ok();
             let refused = refusal(&mut c, statement).await;
-            // 2.1 prints the privilege without parentheses.
+            // Doris 2.1 prints the privilege without parentheses.
             let text = if release == Profile::V2_1 {
                 let right = right.trim_end_matches("_PRIV");
                 text.replace(&format!("({right})"), right)

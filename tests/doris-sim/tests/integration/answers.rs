@@ -155,7 +155,8 @@ async fn f13_too_many_versions_and_too_many_segments() {
     sim.set(Knob::once(Fault::TabletError { err: -238, above_rows: 2 }));
     assert_eq!(load(&sim, "d.a", &[("label", "few")], &ROW.repeat(2)).await.field("Status"), "Success");
     refused(&load(&sim, "d.a", &[("label", "many")], &ROW.repeat(3)).await, -238);
-    // Without a knob: each visible load is a version, and compaction merges one in a second.
+    // The version limit also applies without an injected fault: each visible load adds a tablet version, and compaction
+    // merges one per second.
     assert_eq!(load(&sim, "d.a", &[("label", "second")], ROW).await.field("Status"), "Success");
     refused(&load(&sim, "d.a", &[("label", "third")], ROW).await, -235);
     assert_eq!(load(&sim, "d.u", &[("columns", U)], &line(1, "a", 1, false)).await.field("Status"), "Success");
@@ -290,7 +291,7 @@ async fn f23_replies_in_chunks_and_connections_that_end_unannounced() {
     assert!(r.header("content-length").is_empty() && r.header("connection").is_empty());
     assert_eq!(r.field("Status"), "Success");
     assert!(!matches!(stream.read(&mut [0; 1]).await, Ok(1..)), "the connection must be gone");
-    // Without the knob a second request goes over the same connection.
+    // Without the injected fault, the connection can be reused for a second request.
     let mut stream = open(&sim, "one", ROW.len(), ROW.as_bytes()).await;
     assert_eq!(read_response(&mut stream).await.unwrap().field("Status"), "Success");
     stream.write_all(b"GET /api/health HTTP/1.1\r\n\r\n").await.unwrap();
@@ -305,7 +306,7 @@ async fn f25_decoupled_mode_rejects_2pc_on_merge_on_write() {
     let r = load(&sim, "d.u", &[("label", "u"), ("columns", U), TWO], &body).await;
     let want = "[NOT_IMPLEMENTED_ERROR]stream load 2pc is unsupported for mow table";
     assert_eq!(r.field("Message"), want);
-    // The refusal comes after the begin: the transaction is rolled back, and the label free.
+    // The load is rejected after its transaction began, so the transaction is aborted and the label can be reused.
     assert_eq!(label_state(&sim, "d", "u").await, "ABORTED");
     assert_eq!(load(&sim, "d.u", &[("label", "u"), ("columns", U)], &body).await.field("Status"), "Success");
     assert_eq!(load(&sim, "d.a", &[("label", "a"), TWO], ROW).await.field("Status"), "Success");

@@ -1,4 +1,4 @@
-//! Stored rows that are lost, doubled, aged, altered and added.
+//! Tests the deliberate corruption of stored rows: removing, duplicating, reverting, changing and adding them.
 
 use crate::client::*;
 use millstream_doris_sim::{Damage, DorisSim, SEQUENCE_COL};

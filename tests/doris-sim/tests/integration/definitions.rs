@@ -118,7 +118,8 @@ async fn table_and_database_names_are_validated_per_release() {
 #[test]
 async fn type_names_are_printed_per_release() {
     let sims = all().await;
-    // As written; DESC of 2.1, and of later versions; SHOW COLUMNS of 4.0.
+    // Each case has the declared type, then its name in DESC of 2.1, in DESC of later releases, and in SHOW COLUMNS of
+    // 4.0.
     for (written, old, new, inner) in [
         ("BOOLEAN", "BOOLEAN", "boolean", "boolean"),
         ("INT", "INT", "int", "int"),
@@ -234,7 +235,7 @@ PROPERTIES (
 "enable_mow_light_delete" = "false"
 );"#
     );
-    // 2.1 writes in capitals, has a comment for every table, and fewer properties.
+    // Doris 2.1 writes in capitals, has a comment for every table, and fewer properties.
     let old = shown(&sims[0]);
     for part in ["`id` BIGINT NOT NULL", "COMMENT 'when'", "\nCOMMENT 'OLAP'\n", "sequence_type\" = \"BIGINT\""] {
         assert!(old.contains(part), "{part}: {old}");

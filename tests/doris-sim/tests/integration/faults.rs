@@ -88,12 +88,12 @@ async fn a_client_that_goes_away_is_rolled_back_or_left_to_the_timeout() {
         );
         stream.write_all(head.as_bytes()).await.unwrap();
         until(&sim, "gone", "PREPARE").await;
-        // While it runs, the label is taken.
+        // The label cannot be reused while its load is running.
         let r = load(&sim, "d.a", &[("label", "gone")], ROW).await;
         assert_eq!(r.field("ExistingJobStatus"), "RUNNING");
         drop(stream);
         if !rollback {
-            // The BE has noticed once the request is in the log.
+            // The request appears in the request log once the BE has noticed the disconnect.
             let end = Instant::now() + Duration::from_secs(10);
             while sim.requests().iter().filter(|r| r.header("label") == Some("gone")).count() < 2 {
                 assert!(Instant::now() < end);
@@ -150,12 +150,12 @@ async fn f8_replies_lost_after_each_state() {
 async fn f12_committed_is_not_visible_yet() {
     let sim = start_with(SimOptions { publish_wait: Duration::from_millis(30), ..options() }).await;
     tables(&sim);
-    // Two phases: the commit answers at once, readers see nothing.
+    // The commit of a two-phase load returns immediately, although its rows are not visible yet.
     sim.set(Knob::once(Fault::PublishDelay { ms: Some(60_000) }).label("slow"));
     let id = load(&sim, "d.a", &[("label", "slow"), ("two_phase_commit", "true")], ROW).await.field("TxnId");
     assert_eq!(finish(&sim, "d", &id, "commit").await.0, "Success");
     assert_eq!((label_state(&sim, "d", "slow").await.as_str(), sim.row_count("d", "a")), ("COMMITTED", 0));
-    // A later load of the table queues behind it, and reports a publish timeout.
+    // A later load into the same table waits for the unpublished one, and reports a publish timeout.
     let r = load(&sim, "d.a", &[("label", "next")], ROW).await;
     assert_eq!(r.field("Status"), "Publish Timeout");
     assert_eq!(
@@ -168,7 +168,7 @@ async fn f12_committed_is_not_visible_yet() {
     assert_eq!(r.field("Status"), "Success");
     sim.advance(Duration::from_secs(61));
     assert_eq!((label_state(&sim, "d", "next").await.as_str(), sim.row_count("d", "a")), ("VISIBLE", 2));
-    // Publishing waits until it is released.
+    // Without a duration, the load stays invisible until the test releases it.
     sim.set(Knob::always(Fault::PublishDelay { ms: None }));
     assert_eq!(load(&sim, "d.a", &[("label", "held")], ROW).await.field("Status"), "Publish Timeout");
     sim.advance(Duration::from_secs(1_000_000));
@@ -211,7 +211,7 @@ async fn f16_a_front_end_restart_forgets_prepare_only() {
     assert_eq!(r.field("NumberLoadedRows"), "0");
     assert_eq!(finish(&sim, "d", &id, "commit").await.0, "Success");
     assert_eq!(sim.row_count("d", "a"), 2);
-    // The knob restarts the FE between the two phases.
+    // The injected fault restarts the FE between pre-commit and commit.
     sim.set(Knob::once(Fault::RestartFrontend { after: LostAt::PreCommitted }));
     let id = load(&sim, "d.a", &[("label", "between"), ("two_phase_commit", "true")], ROW).await.field("TxnId");
     assert_eq!(finish(&sim, "d", &id, "commit").await.0, "Success");
@@ -237,7 +237,7 @@ async fn f17_a_back_end_restart_aborts_its_prepare_and_cuts_its_connections() {
     assert_eq!(label_state(&sim, "d", "flying").await, "ABORTED");
     // The pre-committed transaction survives, and the BE is available again.
     assert_eq!(finish(&sim, "d", &id, "commit").await.0, "Success");
-    // The knob restarts the BE after the pre-commit, so the reply is lost.
+    // The injected fault restarts the BE after the pre-commit, so the reply is lost.
     sim.set(Knob::once(Fault::RestartBackend { after: LostAt::PreCommitted }));
     let two = [("label", "unheard"), ("two_phase_commit", "true")];
     assert!(load_raw(&sim, "d.a", &two, ROW.as_bytes()).await.is_none());
@@ -257,7 +257,7 @@ async fn f18_purged_labels_may_be_used_again() {
     assert_eq!(load(&sim, "d.a", &[("label", "L")], ROW).await.field("Status"), "Success");
     assert_eq!(finish(&sim, "d", &pre, "commit").await.0, "Success");
     assert_eq!(sim.row_count("d", "a"), 3);
-    // The knob purges the transaction once it is visible, before the reply.
+    // The injected fault purges the transaction once it is visible, before the reply is sent.
     sim.set(Knob::once(Fault::Purge { after: LostAt::Visible }));
     assert_eq!(load(&sim, "d.a", &[("label", "quick")], ROW).await.field("Status"), "Success");
     assert_eq!(label_state(&sim, "d", "quick").await, "UNKNOWN");

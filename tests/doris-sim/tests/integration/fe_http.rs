@@ -6,7 +6,8 @@ use millstream_doris_sim::{DorisSim, Fault, Knob, Profile, SimOptions};
 
 const VERSIONS: [Profile; 3] = [Profile::V2_1, Profile::V3_0, Profile::V4_0];
 
-/// A cluster of a version in which `loader` may load `d`, `reader` read it, and `nobody` neither.
+/// Starts a cluster with three accounts: `loader` may load into the database `d`, `reader` may read it, and `nobody`
+/// may do neither.
 async fn fixture(profile: Profile) -> DorisSim {
     let sim = start_with(SimOptions { password: "p".into(), ..SimOptions::profile(profile) }).await;
     tables(&sim);

@@ -5,7 +5,7 @@ use crate::faults::{ROW, redirect};
 use millstream_doris_sim::{Profile, SimOptions};
 use std::time::Duration;
 
-/// Everything a client can see of a version, in one line per version.
+/// Summarizes the client-visible behaviour of each Doris release in one line, and checks these lines.
 #[test]
 async fn visible_behaviour_differs_by_release() {
     let mut seen = Vec::new();

@@ -8,7 +8,8 @@ const TYPES: &str = "CREATE TABLE d.t (k INT NOT NULL, b BOOLEAN, t TINYINT, s S
     nn VARCHAR(5) NOT NULL DEFAULT \"dflt\") DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1 \
     PROPERTIES(\"replication_num\"=\"1\")";
 
-/// (column, JSON value, what strict mode stores; None: the row is filtered, and what lax mode stores).
+/// Each case has a column, a JSON value, and the value stored with and without strict mode. `None` means that the row
+/// is filtered.
 #[rustfmt::skip]
 const VALUES: &[(&str, &str, Option<&str>, Option<&str>)] = &[
     ("b", "true", Some("1"), Some("1")),

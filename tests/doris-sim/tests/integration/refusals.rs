@@ -116,7 +116,7 @@ async fn first_failed_check_determines_the_error() {
             let mut headers = vec![("columns", U)];
             let names = |v: &Violation| v.headers.iter().map(|(n, _)| *n).collect::<Vec<_>>();
             if names(first).iter().any(|n| names(second).contains(n)) {
-                // One header cannot be wrong in two ways.
+                // Skip pairs of violations that need different values for the same header.
                 continue;
             }
             for (n, v) in second.headers.iter().chain(first.headers) {
@@ -215,7 +215,7 @@ async fn duplicate_label_reports_the_existing_state() {
     check("FINISHED").await;
     sim.release_publish();
     check("FINISHED").await;
-    // The scope is the database, not the table.
+    // Labels are unique per database, so a load into another table cannot reuse this one.
     let r = load(&sim, "d.u", &[("label", "L"), ("columns", U)], &line(1, "a", 1, false)).await;
     assert_eq!(r.field("Status"), "Label Already Exists");
     // After an abort the label is free again.
@@ -277,12 +277,12 @@ async fn commit_and_abort_messages_match_doris() {
         assert_eq!(s, status);
         assert!(m.contains(&text), "{m}");
     }
-    // A table dropped between the phases: no commit, but an abort.
+    // If the table is dropped after the pre-commit, the commit fails but an abort succeeds.
     let id = load(&sim, "d.a", &two("N"), ROW).await.field("TxnId");
     sim.sql("DROP TABLE d.a").unwrap();
     assert!(finish(&sim, "d", &id, "commit").await.1.contains("table not found, tableId="));
     assert_eq!(finish(&sim, "d", &id, "abort").await.0, "Success");
-    // The FE redirects the second phase, and checks only that something was named.
+    // The FE redirects commits and aborts to a BE. It checks only that the required headers are present.
     let auth = basic(&sim);
     let ask = async |headers: &[(&str, &str)]| {
         let mut all = vec![("Authorization", auth.as_str()), ("Content-Length", "0")];

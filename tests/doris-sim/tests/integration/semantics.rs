@@ -20,11 +20,11 @@ async fn the_largest_sequence_wins_in_whatever_order_loads_come() {
     tables(&sim);
     for (label, body, want) in [
         ("1", line(1, "b", 20, false) + &line(2, "x", 5, false) + &line(-3, "n", 1, false), "-3=n 1=b 2=x"),
-        // Older than what is stored: nothing changes, not even by a delete.
+        // Rows with a lower sequence number than the stored row are ignored, including deletes.
         ("2", line(1, "a", 10, false) + &line(2, "", 4, true), "-3=n 1=b 2=x"),
-        // A delete needs at least the stored sequence.
+        // A delete applies if its sequence number is at least that of the stored row.
         ("3", line(2, "", 5, true), "-3=n 1=b"),
-        // An insert with a deleted row's sequence stays invisible, an older one too, a newer one shows.
+        // After a delete, an insert becomes visible only if its sequence number is greater than the delete's.
         ("4", line(2, "y", 5, false), "-3=n 1=b"),
         ("5", line(2, "y", 3, false), "-3=n 1=b"),
         ("6", line(2, "z", 6, false), "-3=n 1=b 2=z"),
@@ -154,7 +154,7 @@ async fn partial_updates_keep_omitted_columns() {
     // An older update is ignored entirely.
     send(partial("3", "ERROR", &some), line(1, "\"b\":\"z\",", 2, 0)).await;
     assert_eq!(rows(), ["1,1,y,-"]);
-    // A key without a row.
+    // Partial updates of a key that is not in the table.
     let r = send(partial("4", "ERROR", &some), line(2, "\"b\":\"y\",", 4, 0)).await;
     assert!(r.field("Message").ends_with("Row with key=[2] is not in table., host: 127.0.0.1"), "{}", r.body);
     let r = send(partial("5", "APPEND", &some), line(2, "\"b\":\"y\",", 4, 0)).await;

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 
 const STATES: [&str; 6] = ["UNKNOWN", "PREPARE", "PRECOMMITTED", "COMMITTED", "VISIBLE", "ABORTED"];
 
-/// Event, then per state: `answer | state of the label afterwards`.
+/// Each event with its expected result in every initial transaction state, as `reply | label state afterwards`.
 #[rustfmt::skip]
 const CELLS: &[(&str, [&str; 6])] = &[
     ("load, two phases", [
@@ -234,7 +234,7 @@ impl Fixture {
             "client goes" | "client goes, no rollback" => {
                 self.flying = None;
                 let end = std::time::Instant::now() + Duration::from_secs(10);
-                // The BE has noticed once the request is in the log.
+                // The request appears in the request log once the BE has noticed the disconnect.
                 while !sim.requests().iter().any(|r| r.header("label") == Some("L")) {
                     assert!(std::time::Instant::now() < end);
                     tokio::time::sleep(Duration::from_millis(1)).await;
@@ -264,7 +264,7 @@ impl Fixture {
                 sim.advance(Duration::from_secs(seconds));
             }
         }
-        // Events without a reply leave their reason in the transaction.
+        // These events have no reply, so return the transaction's abort reason instead.
         let id: i64 = self.id.parse().unwrap();
         sim.transactions("d").iter().find(|t| t.id == id).map_or(String::new(), |t| t.reason.clone())
     }

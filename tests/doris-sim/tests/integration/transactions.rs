@@ -5,7 +5,7 @@ use millstream_doris_sim::{DorisSim, Fault, Knob, Limits, LostAt, Op, Profile, S
 use millstream_wire::Connection;
 use std::time::Duration;
 
-/// From 3.0 on a transaction takes INSERT INTO … SELECT.
+/// Starts a simulated Doris 3.0, the first release that accepts INSERT INTO … SELECT in a transaction.
 async fn start_v3() -> DorisSim {
     let sim = start_with(SimOptions::profile(Profile::V3_0)).await;
     tables(&sim);
@@ -168,7 +168,7 @@ async fn transaction_limits_depend_on_the_release() {
         let got = refusal(&mut c, &format!("INSERT INTO {table} FROM d.a")).await;
         assert!(got.contains(want), "{got}");
         said(&mut c, "ROLLBACK").await;
-        // Outside of a transaction it is a load like any other.
+        // The same INSERT succeeds outside a transaction.
         assert_eq!(said(&mut c, &format!("INSERT INTO {table} FROM d.a")).await.0, 0);
     }
 }

@@ -83,7 +83,7 @@ pub(super) fn change(p: &mut Parser) -> Result<Alter, String> {
     }
 }
 
-/// 2.1 parses ALTER TABLE with the old parser, but reports the new parser's syntax error.
+/// Doris 2.1 parses ALTER TABLE with the old parser, but reports the new parser's syntax error.
 fn unread(p: &mut Parser, start: usize, at: usize, e: String) -> String {
     if !e.starts_with('\n') {
         return e;
@@ -175,7 +175,7 @@ fn column(p: &mut Parser) -> Result<WrittenColumn, String> {
         [Token::Word(word), Token::Number(_) | Token::Symbol("-")] => word.eq_ignore_ascii_case("DEFAULT"),
         _ => false,
     };
-    // The old parser wants quotes around defaults.
+    // The parser of Doris 2.1 rejects unquoted numeric defaults.
     if p.release < Release::V3_0 && taken.windows(2).any(bare) { Err("\n".into()) } else { Ok(column) }
 }
 

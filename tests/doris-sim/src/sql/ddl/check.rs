@@ -178,7 +178,7 @@ impl Rules {
         Ok(())
     }
 
-    /// The model and how many columns are the key.
+    /// Returns the table's data model and the number of key columns.
     fn keys(self, d: &Definition, types: &[ColType], properties: &mut Properties) -> Result<(Model, usize), Fail> {
         let without = properties.flag("enable_duplicate_without_keys_by_default", false)? == Some(true);
         let Some((model, names)) = &d.keys else {
@@ -249,7 +249,7 @@ impl Rules {
     /// Builds a column from its definition.
     fn column_of(self, c: &WrittenColumn, ty: ColType, key: bool) -> Result<Column, Fail> {
         let default = match &c.default {
-            // 2.1 defaults to an empty bitmap, and shows that default.
+            // Doris 2.1 defaults to an empty bitmap, and shows that default.
             None if ty == ColType::Bitmap => Some(Some("\0".into())),
             None => None,
             Some(Default::Null) => Some(None),
@@ -264,7 +264,7 @@ impl Rules {
                 None => "CURRENT_TIMESTAMP".into(),
             })),
         };
-        // 2.1 always makes BITMAP, HLL and QUANTILE_STATE columns NOT NULL.
+        // Doris 2.1 always makes BITMAP, HLL and QUANTILE_STATE columns NOT NULL.
         let nullable =
             if ty.is_opaque() { !self.is_old() && c.nullable == Some(true) } else { c.nullable != Some(false) };
         let mut column = Column::plain(&c.name, ty);

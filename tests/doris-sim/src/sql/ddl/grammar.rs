@@ -62,7 +62,7 @@ pub(crate) enum Default {
 pub(crate) struct Distribution {
     /// The columns; none for RANDOM.
     pub(super) hash: Option<Vec<String>>,
-    /// None is AUTO.
+    /// The number of buckets; `None` means `BUCKETS AUTO`.
     pub(super) buckets: Option<u32>,
 }
 
@@ -85,7 +85,7 @@ pub(crate) enum PartitionBy {
     Truncated(String, String),
 }
 
-/// A partition's bounds. None is MAXVALUE, an empty list for LESS THAN MAXVALUE.
+/// A partition's parsed bounds. A `None` value means MAXVALUE, and an empty list means `LESS THAN MAXVALUE`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum WrittenRows {
     LessThan(Vec<Option<String>>),

@@ -1,4 +1,4 @@
-//! PARTITION BY.
+//! Validates the PARTITION BY clause of CREATE TABLE.
 
 use super::check::Rules;
 use super::grammar::{PartitionBy, WrittenPartitioning, WrittenRows};

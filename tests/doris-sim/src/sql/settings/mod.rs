@@ -26,7 +26,7 @@ impl Setting {
         self.flags.contains(flag)
     }
 
-    /// The name that is shown.
+    /// The displayed name, with the prefix `experimental_` or `deprecated_` where it applies.
     pub(super) fn shown(&self) -> String {
         let prefix = match self.flags {
             flags if flags.contains('e') => "experimental_",

@@ -38,7 +38,7 @@ fn password(user: &str) -> &'static str {
 /// Replays requests against one simulated cluster.
 pub(crate) struct Replayer {
     sim: DorisSim,
-    /// By user.
+    /// The open SQL connections, by user name.
     sessions: HashMap<String, Connection>,
     /// Maps recorded transaction IDs to the simulator's.
     ids: HashMap<i64, i64>,
@@ -236,7 +236,7 @@ fn recorded_sql_answer(response: &Value) -> Option<String> {
 /// Status, `Location` and body.
 async fn answer(address: SocketAddr, request: &str) -> Option<(String, String, String)> {
     let mut stream = TcpStream::connect(address).await.ok()?;
-    // It may answer, or hang up, before it has read everything.
+    // The server may reply or disconnect before it has read the whole request.
     stream.write_all(request.as_bytes()).await.ok();
     let (mut seen, mut buffer) = (Vec::new(), [0; 16384]);
     loop {

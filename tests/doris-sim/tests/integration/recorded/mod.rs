@@ -132,7 +132,8 @@ async fn the_simulator_answers_as_real_front_ends_did() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// The FE's refusals of its own SHOW CREATE TABLE output, of defaults, and its answers with lower-case table names.
+/// Replays recordings of a real FE: re-running its own SHOW CREATE TABLE output, column defaults, and
+/// `lower_case_table_names`.
 #[test]
 async fn the_simulator_accepts_and_refuses_the_same_table_definitions() {
     let Some(folder) = millstream_test_runner::recordings("doris-fe/answers-2") else { return };

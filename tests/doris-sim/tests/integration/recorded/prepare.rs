@@ -28,7 +28,7 @@ pub(crate) fn accounts() -> Vec<String> {
     all
 }
 
-/// Statements before the first exchange of a case.
+/// The setup statements to run before the first recorded request of a test case.
 pub(crate) fn before(file: &str, case: &str) -> Vec<String> {
     match file {
         "alters" if case != "CANCEL ALTER TABLE COLUMN" => {

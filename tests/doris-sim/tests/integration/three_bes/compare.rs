@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-/// Texts that are compared only up to a marker, by case.
+/// Pairs of a test case and a marker. The case's reply is compared only up to that marker.
 const COMPARED_UP_TO: [(&str, &str); 2] = [
     // The rest lists each replica's version history.
     ("load with two of three BEs down", "Visible version: "),

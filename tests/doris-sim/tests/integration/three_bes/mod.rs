@@ -7,7 +7,7 @@ use crate::client::{Response, basic, fe, finish, http, options, sql, start_with}
 use millstream_doris_sim::{BeHosts, DorisSim, SimOptions};
 use serde_json::{Value, json};
 
-/// Exchanges that are not replayed, by a part of their JSON text, with the reason.
+/// Recorded requests that are skipped. Each entry has a substring that identifies the request, and the reason.
 const NOT_SIMULATED: [(&str, &str); 4] = [
     ("pre-commit without a quorum of current replicas", "a restarted BE has no replicas that miss versions"),
     ("use_fix_replica = 0", "all replicas are compacted together"),
@@ -81,7 +81,8 @@ async fn replay(sim: &DorisSim, exchange: &Value) -> Value {
 async fn the_simulator_answers_as_a_cluster_of_three_bes_did() {
     let Some(folder) = millstream_test_runner::recordings("real-doris") else { return };
     let recording = std::fs::read_to_string(folder.join("three-bes.jsonl")).unwrap();
-    // Exchanges in the database `sem` build on each other. Every other one gets a new cluster.
+    // Recorded requests to the database `sem` depend on each other, so they share a cluster. All others run on a new
+    // cluster each.
     let semantics = start("").await;
     let (mut replayed, mut differences) = (0, Vec::new());
     for line in recording.lines() {
