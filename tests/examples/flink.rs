@@ -195,7 +195,7 @@ fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, a
     let command = program(args, server, &sim, dir.path())?;
     let process = Guarded::spawn(&command, &dir.path().join("out"), &dir.path().join("err"))?;
     let mut run = Run { server, sim, process, dir };
-    // Flink creates the target when its job runs and has read the first rows.
+    // Exclude Flink's startup time. It creates the target once its job is running and has read the first rows.
     let started = if counts_start { 0.0 } else { run.until("the target", |sim| sim.schema("side", "t").is_some())? };
     let snapshot = run.finish(started, args.rows, args.rows)?;
     // Once this delete arrives, the program is known to be streaming.
@@ -228,9 +228,9 @@ fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, a
 
 fn main() -> Result<()> {
     let args = Args::parse();
-    // This Flink CDC cannot read 8.4 and later.
+    // This version of Flink CDC does not support MySQL 8.4 and later.
     let options = ServerOptions::new().flavor(Flavor::Mysql8033).flag("--default-time-zone=+00:00");
-    // The program reads nothing while the backlog is written.
+    // Raise the write timeout, because the measured program does not read the binlog while the backlog is written.
     let server = Server::start(options.flag("--net-write-timeout=1200"))?;
     let mut programs = [("Flink CDC", flink as Program, Vec::new()), ("millstream", millstream, Vec::new())];
     for round in 1..=args.rounds {
