@@ -70,7 +70,7 @@ pub fn run(threads_per_core: usize, first: &[&str]) -> ExitCode {
     let excluded = tests.iter().filter(|test| !is_selected(test)).map(|test| test.name().to_owned()).collect();
     (arguments.skip, arguments.exact) = (excluded, true);
 
-    // Each trial holds its suite, so the last one that finishes ends the suite's process.
+    // Each test holds an `Arc` of its suite, so the suite's process stops when its last test finishes.
     let mut suites = BTreeMap::new();
     let trial = |test: &&'static Test| {
         let name = test.name();
@@ -83,7 +83,7 @@ pub fn run(threads_per_core: usize, first: &[&str]) -> ExitCode {
     libtest_mimic::run(&arguments, trials).exit_code()
 }
 
-/// The options, and the name filters apart from them: `libtest-mimic` accepts only one filter.
+/// Parses the command line. Test name filters are returned separately, because `libtest-mimic` accepts only one.
 fn parse_arguments() -> (Arguments, Vec<String>) {
     const WITH_VALUE: [&str; 6] = ["--skip", "--test-threads", "--color", "--format", "--logfile", "-Z"];
     let (mut options, mut filters) = (Vec::<String>::new(), Vec::new());
