@@ -25,22 +25,22 @@ const LAST_RUN: Duration = Duration::from_secs(600);
 const KILLED: i32 = 128 + 9;
 /// The polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(3);
-/// Maximum attempts to catch an epoch before its first commit.
+/// How often to try to stop an epoch after its checkpoint but before its first commit.
 const TRIES: u32 = 50;
 
 /// The kills and measurements of the replication phase.
 #[derive(Debug)]
 pub(super) struct Driven {
     pub(super) kills: Vec<Landed>,
-    /// Signs that a kill missed its planned moment.
+    /// Evidence that a kill did not happen in the replication phase that was planned for it.
     pub(super) doubts: Faults,
     pub(super) counts: Counts,
     pub(super) writing: Duration,
-    /// Running time of engines until every table was live.
+    /// millstream's running time, summed over restarts, until every table's snapshot was complete.
     pub(super) until_live: Duration,
-    /// Running time from then until everything was visible.
+    /// millstream's running time from the end of the snapshot until all changes were visible in Doris.
     pub(super) streaming: Duration,
-    /// Per table: the number of a transaction after which it was live.
+    /// For each table, a GTID transaction number after which its snapshot is known to be complete.
     pub(super) live: BTreeMap<&'static str, u64>,
     pub(super) peak_rss: u64,
     pub(super) restarts: u32,
@@ -241,7 +241,7 @@ impl<'d> Drive<'d> {
         Ok(())
     }
 
-    /// Running time of all engines so far.
+    /// millstream's running time so far, summed over restarts.
     fn up_time(&self) -> Duration {
         self.up + self.running.as_ref().map_or(Duration::ZERO, |run| run.since.elapsed())
     }
@@ -340,7 +340,7 @@ impl<'d> Drive<'d> {
                 break;
             }
             // Some of this epoch's commits succeeded before the fault. Let the epoch finish and try the next one.
-            // Setting the knob again immediately would keep hitting retries of the same commit.
+            // Injecting the fault again immediately would keep hitting retries of the same commit.
             self.sim.clear_knobs();
             if let Some(begun) = oldest_waiting(&self.transactions()) {
                 self.look_until(|drive| oldest_waiting(&drive.transactions()).is_none_or(|oldest| oldest > begun))?;
@@ -356,7 +356,8 @@ impl<'d> Drive<'d> {
             self.driven.doubts.add(|| "no epoch had all its loads pre-committed at the time of the kill".to_owned());
         }
         self.restart()?;
-        // A load without a checkpoint is aborted, so these becoming visible proves that there was one.
+        // After a restart, millstream aborts loads that no checkpoint lists. If these loads become visible, their
+        // checkpoint was therefore saved before the kill.
         let states = |drive: &Self| -> Vec<TxnState> {
             drive.transactions().iter().filter(|txn| ids.contains(&txn.id)).map(|txn| txn.state).collect()
         };
@@ -376,7 +377,7 @@ impl<'d> Drive<'d> {
         }
     }
 
-    /// SIGTERM, then a run that ends when everything is visible.
+    /// Stops millstream with SIGTERM, then runs it once more until all changes are visible in Doris.
     fn finish(&mut self) -> Result<(), Stopped> {
         self.show.step("writers stopped; sending SIGTERM, then running once more until all rows are visible");
         // A process that has just started has no SIGTERM handler yet.

@@ -24,10 +24,10 @@ pub(super) struct Entry<'a, 'k, I> {
     pub(super) image: I,
 }
 
-/// Bits of a sequence number below the era, which counts the starts of the engine.
+/// The number of low bits in a sequence number. The bits above them hold the era, which increases at every startup.
 const SEQUENCE_BITS: u32 = 44;
 
-/// The changes of one table by transaction: the row's number and the operation.
+/// One table's changes by GTID. Each change is its row index within the transaction, and its operation.
 pub(super) type Transactions<'a> = HashMap<&'a [u8], Vec<(u32, u8)>>;
 
 /// A table's history so far.
@@ -166,9 +166,10 @@ pub(super) fn era(seq: i64) -> u32 {
     u32::try_from(seq >> SEQUENCE_BITS).unwrap_or(u32::MAX)
 }
 
-/// Compares what an append target holds of one transaction with what `mysqlbinlog` lists of it. `listed` are the
-/// operations in order; `delivered` holds row numbers and operations. A transaction from before the table was live may
-/// miss rows, whose ranges were not read yet.
+/// Compares one transaction's rows in an append target with the output of `mysqlbinlog`.
+///
+/// `listed` has the binlog's operations in order; `delivered` has the target's row indexes and operations. Before the
+/// table is live, changes may be missing if the snapshot had not read their key range yet.
 pub(super) fn check_transaction(listed: &[u8], delivered: &[(u32, u8)], live: bool) -> Option<String> {
     for (row, op) in delivered {
         let logged = listed.get(*row as usize);

@@ -7,7 +7,7 @@ use fastrand::Rng;
 /// What millstream is doing when it is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Moment {
-    /// Some ranges of the tables are done and some are not.
+    /// The snapshot is in progress: only some chunks have been copied.
     Snapshot,
     /// All loads of an epoch are PRECOMMITTED, its checkpoint is saved, and none is committed yet.
     Precommitted,
@@ -69,7 +69,7 @@ pub(super) fn part(n: usize, count: usize, small: bool, rng: &mut Rng) -> f64 {
     0.6 * (n as f64 + within) / count as f64
 }
 
-/// Era and epoch in a label of the engine.
+/// Parses the era and the epoch number from one of millstream's load labels.
 pub(super) fn era_and_epoch(label: &str) -> Option<(u32, u64)> {
     let mut parts = label.strip_prefix("ms1_")?.split('_').skip(2);
     let era = u32::from_str_radix(parts.next()?, 16).ok()?;

@@ -20,7 +20,7 @@ pub struct Report {
     pub options: Options,
     /// Kills, in order.
     pub kills: Vec<Landed>,
-    /// Signs that a kill missed its planned moment.
+    /// Evidence that a kill did not happen in the replication phase that was planned for it.
     pub doubts: Faults,
     /// Transactions that millstream left open in Doris.
     pub left: Faults,
@@ -32,7 +32,7 @@ pub struct Report {
     pub writing: Duration,
     /// millstream's running time from the first start until every table was live.
     pub until_live: Duration,
-    /// millstream's running time from then until everything was visible.
+    /// millstream's running time from the end of the snapshot until all changes were visible in Doris.
     pub streaming: Duration,
     /// millstream's peak resident memory, in bytes.
     pub peak_rss: u64,
@@ -40,7 +40,7 @@ pub struct Report {
     pub tables: Vec<TableResult>,
 }
 
-/// The line of `--json`, in the order of the fields.
+/// The result that `--json` prints, with the fields in this order.
 #[derive(Serialize)]
 struct Line {
     rows: u64,
@@ -104,20 +104,22 @@ impl Report {
         self.tables.iter().map(|table| table.rows).sum()
     }
 
-    /// Snapshot rows delivered (once, to however many targets) per second of millstream's running time until every
-    /// table was live: with the writers running, and including restarts after kills.
+    /// Snapshot throughput: rows per second of millstream's running time until every table was live.
+    ///
+    /// A row counts once, even with several targets. The writers run meanwhile, and restarts after kills are included.
     pub fn snapshot_rows_per_s(&self) -> f64 {
         let rows: u64 = self.tables.iter().flat_map(|table| table.reads.values()).sum();
         per_second(rows, self.until_live)
     }
 
-    /// Changes after a table was live, as `mysqlbinlog` lists them, per second of millstream's running time from then
-    /// until all were visible. The rate of the writers is the upper limit.
+    /// Streaming throughput: binlog changes after each table's snapshot, per second of millstream's streaming time.
+    ///
+    /// `mysqlbinlog` provides the count. The result cannot exceed the rate of the writers.
     pub fn stream_changes_per_s(&self) -> f64 {
         per_second(self.tables.iter().map(|table| table.listed_live).sum(), self.streaming)
     }
 
-    /// The line of `--json`.
+    /// The result as one line of JSON, for `--json`.
     pub fn json(&self) -> String {
         let line = Line {
             rows: self.rows(),

@@ -139,7 +139,8 @@ pub(super) fn log_name(table: &str) -> String {
     format!("{table}_log")
 }
 
-/// The last number of `uuid:1-5:7` or of MariaDB's `0-1-7`, 0 if there is none: one server makes all transactions here.
+/// The highest transaction number in a GTID set such as `uuid:1-5:7` or MariaDB's `0-1-7`, or 0 if there is none. One
+/// number is enough, because the demo has a single source server.
 pub(super) fn transaction_number(gtids: &str) -> u64 {
     let Some((_, intervals)) = gtids.split_once(':').or_else(|| gtids.rsplit_once('-')) else { return 0 };
     intervals.split([':', '-', ',']).filter_map(|number| number.trim().parse().ok()).max().unwrap_or(0)
