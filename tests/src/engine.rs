@@ -287,7 +287,7 @@ impl Engine {
     pub fn wait_within(&mut self, what: &str, limit: Duration, mut reached: impl FnMut() -> bool) {
         let (mut exit, mut is_reached) = (None, false);
         let in_time = wait::within(limit, || {
-            // In this order, the condition sees the last thing that the process did.
+            // Check for an exit first, so that the condition sees everything that the process did before it exited.
             exit = self.try_wait().unwrap_or_default();
             is_reached = reached();
             is_reached || exit.is_some()

@@ -161,7 +161,7 @@ impl DirGuard {
         Ok(Self { path, guardian })
     }
 
-    /// A new directory with a short path, guarded from the start.
+    /// Creates a temporary directory with a short path, which the returned guard removes.
     pub fn temp() -> io::Result<Self> {
         Self::new(crate::paths::short_temp_dir()?)
     }

@@ -56,7 +56,7 @@ fn targets(patterns: &[&str]) -> Option<Vec<String>> {
 }
 
 impl Rig {
-    /// A cluster for `server`; `tables` are patterns of `source.tables`.
+    /// Creates a fixture that replicates from `server`. `tables` are the patterns of `source.tables`.
     pub fn new(server: &Server, tables: &[&str]) -> Self {
         Self::with(server, tables, SimOptions::default())
     }
@@ -101,7 +101,7 @@ impl Rig {
         rig.cluster.sim_or_skip(&tables.join(", ")).is_some().then_some(rig)
     }
 
-    /// The simulator of a rig that [`Rig::simulated`] made.
+    /// The Doris simulator. Panics on a real cluster, so create the fixture with [`Rig::simulated`].
     #[track_caller]
     pub fn sim(&self) -> &DorisSim {
         self.cluster.sim_or_skip("this").expect("a simulated cluster")
@@ -194,7 +194,8 @@ dir = "state"
             snapshot = self.snapshot,
             flush = self.flush,
             sink = self.sink,
-            // Unless a test asks for retries, a quarantine stays however slow the machine is.
+            // Disable retries of quarantined targets unless the test configures them, so that a quarantine cannot end
+            // during a slow test.
             retry = if self.sink.contains("retry_quarantined") { "" } else { "retry_quarantined = \"0s\"" },
             tables = tables.join(", "),
             fe = self.cluster.fe_url,
@@ -204,12 +205,13 @@ dir = "state"
         )
     }
 
-    /// Runs until everything the source has now is visible.
+    /// Runs millstream until everything committed in the source so far is visible in Doris.
     pub fn run(&self) -> Output {
         self.home.finish(Some(&self.config()), &["run", "--until", "current", "--json"], PATIENCE)
     }
 
-    /// Runs until caught up, and asserts success and balanced change counters.
+    /// Runs millstream until it has caught up. Asserts that it succeeds, and that every received change was counted as
+    /// emitted or dropped.
     pub fn run_well(&self) -> Output {
         let output = self.run();
         assert!(output.exit.success(), "{:?}\n{}", output.exit, output.stderr);
@@ -378,7 +380,8 @@ dir = "state"
         faults
     }
 
-    /// Fails unless both targets of every table are exact.
+    /// Asserts that each table's upsert target equals the source, and that its append target is a valid history without
+    /// duplicates.
     #[track_caller]
     pub fn assert_exact(&self, endpoint: &Endpoint, database: &str, tables: &[&str]) {
         self.assert_upsert_equal(endpoint, database, tables);

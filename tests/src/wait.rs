@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 /// How long a test waits for anything.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Cheap conditions and short waits are polled often. The others leave most of the CPU to the process under test.
+/// The pause before the next poll. It grows with the cost of the condition and the time already waited, to leave most
+/// of the CPU to the process under test.
 fn pause(began: Instant, polled: Instant) -> Duration {
     (polled.elapsed() * 10).min(began.elapsed() / 10).clamp(Duration::from_millis(2), Duration::from_millis(250))
 }

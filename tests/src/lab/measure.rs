@@ -108,7 +108,7 @@ pub fn processor_time(pid: u32) -> Option<Duration> {
     (user + system > 0).then(|| Duration::from_millis((user + system) * 10))
 }
 
-/// What the living threads of a process have used so far. Unlike [`processor_time`], it is exact.
+/// The CPU time and context switches of a process's current threads. Unlike [`processor_time`], the time is exact.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {
     /// CPU time.

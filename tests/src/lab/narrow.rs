@@ -8,7 +8,7 @@ use super::{LabError, Size, Workload, connect};
 use crate::server::Server;
 
 const TABLES: u32 = 4;
-/// Rows in each table before the log begins.
+/// The number of rows in each table before the benchmark's binlog file starts.
 const FIRST_ROWS: u32 = 20_000;
 /// Transactions at full size.
 const TRANSACTIONS: u32 = 540_000;
@@ -44,10 +44,10 @@ pub(super) fn tables() -> Vec<String> {
     (1..=TABLES).map(create).collect()
 }
 
-/// Rows of the one table of a snapshot at full size.
+/// The number of rows in the snapshot benchmark's table at scale factor 1.
 const SNAPSHOT_ROWS: u32 = 2_200_000;
 
-/// Makes one table with as many rows as a snapshot of this size has.
+/// Creates and fills the table for the snapshot benchmark, scaled by `size`.
 pub(super) async fn fill(session: &mut Connection, size: Size) -> Result<(), LabError> {
     session.execute(&create(1)).await?;
     let mut rng = fastrand::Rng::with_seed(1);

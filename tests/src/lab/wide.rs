@@ -22,7 +22,7 @@ pub(super) fn tables() -> Vec<String> {
     vec![format!("CREATE TABLE base ({COLUMNS})"), "CREATE TABLE wide LIKE base".to_owned()]
 }
 
-/// Makes the tables, and as many rows in `wide` as a snapshot of this size has.
+/// Creates the tables and fills `wide` for the snapshot benchmark, scaled by `size`.
 pub(super) async fn fill(session: &mut Connection, size: Size) -> Result<(), LabError> {
     make(session).await?;
     for transaction in 0..size.of(TRANSACTIONS) {

@@ -60,7 +60,7 @@ impl Flavor {
         let version = output.split_once(" Ver ")?.1.split_whitespace().next()?;
         let mut numbers = version.split(['.', '-']).map(|number| number.parse::<u8>().ok());
         let (release, patch) = ((numbers.next()??, numbers.next()??), numbers.next()??);
-        // 8.0.30 changed the settings of the redo log.
+        // `Mysql8033` covers 8.0.30 and later, because that release changed the redo log settings.
         let first = |flavor: &Self| (flavor.version(), if *flavor == Self::Mysql8033 { 30 } else { 0 });
         let family = Self::ALL.into_iter().filter(|flavor| flavor.is_mariadb() == version.contains("MariaDB"));
         family.filter(|flavor| first(flavor) <= (release, patch)).max_by_key(first)

@@ -28,14 +28,15 @@ pub struct Installation {
 enum Libraries {
     /// From the system.
     System,
-    /// From the unpacked root, with its own loader, because it needs a different libc.
+    /// From the directory of unpacked packages, with the dynamic loader found there, because the server needs a
+    /// different libc.
     Root(PathBuf),
     /// From the system, with additional libraries in this directory.
     Beside(PathBuf),
 }
 
 impl Installation {
-    /// The best server that this machine can get, with its client programs.
+    /// Finds or fetches the default test server and its client programs. `MILLSTREAM_MYSQLD` overrides the choice.
     pub fn main() -> Result<Self, StartError> {
         static FOUND: OnceLock<Result<Installation, StartError>> = OnceLock::new();
         FOUND.get_or_init(Self::search_main).clone()
@@ -205,7 +206,7 @@ impl Installation {
             command.arg(format!("--plugin-dir={}", plugins.display()));
         }
         if self.flavor.is_mysql_since((5, 7)) {
-            // This option's default folder does not exist in an unpacked root.
+            // The default `secure_file_priv` directory does not exist when the packages are only unpacked.
             command.arg("--secure-file-priv=NULL");
         }
         // mysqld refuses to run as root without being told to.
@@ -218,7 +219,7 @@ impl Installation {
     /// A command for one of the programs that come with the server, such as `mysql` and
     /// `mysqlbinlog` ([`Flavor::has_client_programs`]); searched in PATH when the server's own folders do not have it.
     pub fn client(&self, program: &str) -> Command {
-        // MariaDB 11 has the old names only in a separate package.
+        // MariaDB 11 ships the `mysql*` program names only in a separate package, so try `mariadb*` too.
         let renamed = program.replace("mysqlbinlog", "mariadb-binlog").replace("mysql", "mariadb");
         let places =
             [program, &renamed].map(|name| [self.basedir.join("bin").join(name), self.mysqld.with_file_name(name)]);
@@ -228,11 +229,12 @@ impl Installation {
         }
     }
 
-    /// Programs of an unpacked root are run by the root's own loader, with its own libc.
+    /// A command for `program`. Programs from unpacked Debian packages use the dynamic loader and libc unpacked with
+    /// them.
     fn command_for(&self, program: &Path) -> Command {
         match (&self.libraries, multiarch()) {
             (Libraries::Root(root), Some((triple, loader))) => {
-                // Since Debian 13 all is under usr; before, libc is in lib.
+                // libc is in `usr/lib` since Debian 13, and in `lib` before that.
                 let folders = ["usr/lib", "lib"].map(|lib| root.join(lib).join(triple));
                 let loaders = folders.iter().map(|folder| folder.join(loader));
                 let Some(loader) = loaders.into_iter().find(|path| path.is_file()) else {

@@ -120,7 +120,7 @@ pub fn mysql() -> Flavor {
     Some(any()).filter(|flavor| flavor.is_mysql_since((8, 0))).unwrap_or(Flavor::Mysql9)
 }
 
-/// [`shared_of`] for [`mysql`].
+/// The suite's shared server of MySQL 8.0 or later: [`shared_of`] with the flavor [`mysql`].
 pub fn shared() -> Option<&'static Server> {
     shared_of(mysql())
 }
@@ -274,7 +274,7 @@ impl Server {
         let query = format!("SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = {id}");
         let deadline = Instant::now() + Duration::from_secs(60);
         while self.flavor() == Flavor::Mysql57 {
-            // The server refreshes this view only after 100 ms without a query.
+            // The server refreshes `INNODB_TRX` only after it has not been queried for 100 ms.
             std::thread::sleep(Duration::from_millis(fastrand::u64(110..250)));
             if self.value(&query) == "0" {
                 return;
@@ -476,7 +476,7 @@ impl Server {
                 flag("aria-pagecache-buffer-size", &"8M");
                 flag("key-buffer-size", &"1M");
                 flag("innodb-data-file-path", &"ibdata1:1M:autoextend");
-                // Some authentication plugins count as less mature than the server.
+                // Some authentication plugins are not marked as stable, and MariaDB would not load them by default.
                 flag("plugin-maturity", &"beta");
                 if !flavor.proves_certificate() {
                     flag("ssl-cert", &fixture("server.pem").display());

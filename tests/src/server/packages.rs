@@ -16,7 +16,8 @@ use crate::paths;
 /// The server and the client programs.
 pub(super) const MYSQL: &[&str] = &["mysql-server-core", "mysql-client-core"];
 
-/// What a release may offer, best first: packages with their dependencies, and packages without them.
+/// Server packages that a distribution may offer, in order of preference. The first list is fetched with dependencies,
+/// the second without.
 const SERVERS: [(&[&str], &[&str]); 4] = [
     (&["mysql-server-core-8.0", "mysql-client-core-8.0"], &[]),
     (MYSQL, &[]),
@@ -24,14 +25,14 @@ const SERVERS: [(&[&str], &[&str]); 4] = [
     (&["mariadb-server-core", "mariadb-client-core"], &["mariadb-server", "mariadb-client"]),
 ];
 
-/// The root with the MySQL or MariaDB of the machine's own apt sources.
+/// Unpacks the MySQL or MariaDB that the machine's apt sources offer, and returns its directory.
 pub(super) fn own_release() -> Result<PathBuf, StartError> {
     cache::folder("own-release", |scratch| {
         prepare(scratch, "")?;
         cache::with_progress("fetching the MySQL or MariaDB packages of this release", scratch, || {
             // A broken third-party source does not matter if another one has the packages.
             let updated = apt(scratch, &["update"], scratch);
-            // Unlike `install`, this does not accept a virtual package.
+            // Probe with apt's `download`, because `install` would also accept a virtual package.
             let is_offered =
                 |packages: &[&str]| apt(scratch, &[&["download", "--print-uris"], packages].concat(), scratch).is_ok();
             match SERVERS.into_iter().find(|(packages, _)| is_offered(packages)) {

@@ -170,7 +170,7 @@ fn base_command(installation: &Installation, data: &Path) -> Command {
     if let Some(folder) = data.parent() {
         command.arg(format!("--tmpdir={}", folder.display()));
     }
-    // Small files make small copies; they grow as needed.
+    // Keep the InnoDB files small, because the data directory is copied for each server. They grow as needed.
     command.arg("--innodb-buffer-pool-size=32M");
     command.args(super::redo_flags(installation.flavor(), 8));
     if installation.flavor().is_mariadb() {

@@ -1,8 +1,8 @@
-//! Seeded writers for a real server: three tables, a fast bulk load, and then random transactions
-//! that insert, update, delete, re-insert, change keys, span tables and roll back.
+//! Seeded writers for a real server: three tables, a fast bulk load, and then random transactions that insert, update,
+//! delete, re-insert, change keys, span tables and roll back.
 //!
-//! Each writer owns the rows of its lane (id modulo the number of writers), so writers never wait
-//! for each other's locks, and what a seed does to one lane does not depend on the others.
+//! Rows are divided among the writers by ID modulo the number of writers; the code calls each share a lane. So writers
+//! never wait for each other's locks, and one writer's changes for a given seed do not depend on the other writers.
 
 mod tables;
 mod writer;

@@ -77,7 +77,8 @@ pub(super) const TABLES: [Table; 3] = [
         key: "shop INT UNSIGNED NOT NULL, day DATE NOT NULL, code VARCHAR(24) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL",
         key_columns: &["shop", "day", "code"],
         make_key: |id, out| {
-            // The code alone is unique; its letters differ only in case for neighbours.
+            // The `code` column alone is unique. Pairs of consecutive IDs differ only in letter case, such as `k1` and
+            // `K1`.
             let (letter, month, day) = (if id % 2 == 0 { 'k' } else { 'K' }, id / 97 % 12 + 1, id / 7 % 28 + 1);
             write!(out, "{},'2024-{month:02}-{day:02}','{letter}{}'", id % 97, id / 2).ok();
         },
@@ -100,7 +101,7 @@ pub(super) const TABLES: [Table; 3] = [
         key: "id BINARY(16) NOT NULL",
         key_columns: &["id"],
         make_key: |id, out| {
-            // Bijective, so unique; every eighth ends in zero bytes.
+            // `mix` is bijective, so the keys are unique. Every eighth key ends in a zero byte.
             let head = mix(id);
             let tail = if id % 8 == 0 { head & 0xff00 } else { mix(head) };
             write!(out, "0x{head:016x}{tail:016x}").ok();

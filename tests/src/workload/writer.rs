@@ -63,7 +63,7 @@ pub(super) struct Writer {
     tables: [Rows; TABLES.len()],
 }
 
-/// The ids of one table in one lane.
+/// The row IDs that one writer owns in one table.
 #[derive(Debug, Default)]
 struct Rows {
     live: Vec<u64>,
