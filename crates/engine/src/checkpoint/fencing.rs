@@ -1,6 +1,6 @@
 //! Detects that a state directory is an old copy, or that another copy of it was used since. This module does no I/O.
 //!
-//! Every start writes a fencing token, the [`Mark`], to Doris, where all copies of the state can see it. A start
+//! Every start writes an ownership mark, the [`Mark`], to Doris, where all copies of the state can see it. A start
 //! replaces the mark that it read with one that has a higher era. Only one start can succeed in this, so eras are
 //! unique across copies. Within a known era, sequence numbers reveal the rows written from another copy, because the
 //! state stores each target's highest checkpointed sequence number.
@@ -30,7 +30,7 @@ pub fn era_of(number: i64) -> u32 {
     u32::try_from(number.saturating_add(HALF) >> SEQUENCE_BITS).unwrap_or(0)
 }
 
-/// A fencing token that identifies one start. It is stored in Doris as a column name.
+/// An ownership mark that identifies one start. It is stored in Doris as a column name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(clippy::exhaustive_structs, reason = "made by starts")]
 pub struct Mark {
@@ -75,7 +75,7 @@ impl<'de> Deserialize<'de> for Mark {
     }
 }
 
-/// How a fencing token found in Doris relates to this state.
+/// How an ownership mark found in Doris relates to this state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(clippy::exhaustive_enums, reason = "each has its consequence")]
 pub enum Standing {
@@ -87,10 +87,10 @@ pub enum Standing {
     Behind,
 }
 
-/// The maximum number of fencing tokens that are remembered from startups that failed their checks.
+/// The maximum number of ownership marks that are remembered from startups that failed their checks.
 const TRIES: usize = 32;
 
-/// The eras and fencing tokens that processes using this state have taken. Unrelated to the table claims in
+/// The eras and ownership marks that processes using this state have taken. Unrelated to the table claims in
 /// `ms_claims`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -100,7 +100,7 @@ pub struct Claims {
     pub known: i64,
     /// The era of the last start.
     pub begun: u32,
-    /// The fencing tokens that this state may have written to Doris.
+    /// The ownership marks that this state may have written to Doris.
     pub marks: Vec<Mark>,
     /// Whether the last start found that another copy of the state had been used. `accept` clears this.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
@@ -111,7 +111,7 @@ pub struct Claims {
 }
 
 impl Claims {
-    /// Returns the fencing history for a state whose last start, in `era`, was by a release without fencing tokens. All
+    /// Returns the fencing history for a state whose last start, in `era`, was by a release without ownership marks. All
     /// rows up to that era are assumed to be accounted for.
     #[must_use]
     pub const fn without(era: u32) -> Self {
@@ -131,7 +131,7 @@ impl Claims {
         }
     }
 
-    /// Returns an era higher than every era written so far, given the fencing tokens (`marks`) and the highest sequence
+    /// Returns an era higher than every era written so far, given the ownership marks (`marks`) and the highest sequence
     /// number (`greatest`) found in Doris.
     #[must_use]
     pub fn next_era<'m>(&self, marks: impl IntoIterator<Item = &'m Mark>, greatest: Option<i64>) -> u32 {
@@ -139,7 +139,7 @@ impl Claims {
         seen.fold(self.begun, u32::max).saturating_add(1)
     }
 
-    /// Records a fencing token before it is written to Doris.
+    /// Records an ownership mark before it is written to Doris.
     pub(crate) fn claim(&mut self, mark: Mark, behind: bool) {
         self.behind |= behind;
         self.begun = mark.era;
@@ -150,7 +150,7 @@ impl Claims {
         self.marks.push(mark);
     }
 
-    /// Records that the startup checks have passed. `left` lists the earlier fencing tokens that remain in Doris
+    /// Records that the startup checks have passed. `left` lists the earlier ownership marks that remain in Doris
     /// because they could not be replaced.
     pub(crate) fn accept(&mut self, early: bool, left: &[Mark]) {
         self.known = first_number(self.begun);
@@ -166,7 +166,7 @@ impl Claims {
 pub struct Reach {
     /// The highest sequence number that the state accounts for.
     pub number: i64,
-    /// Whether a checkpoint has recorded rows for the target. Rows loaded by releases without fencing tokens do not
+    /// Whether a checkpoint has recorded rows for the target. Rows loaded by releases without ownership marks do not
     /// count.
     pub rows: bool,
 }

@@ -211,7 +211,7 @@ const EMPTIED: &str = "emptied";
 /// The key that holds the new location of a moved state.
 const MOVED: &str = "moved";
 
-/// A target's highest checkpointed sequence number. Releases that predate fencing tokens neither write nor preserve it.
+/// A target's highest checkpointed sequence number. Releases that predate ownership marks neither write nor preserve it.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Reached {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -356,7 +356,7 @@ impl<B: Backend> Store<B> {
         )
     }
 
-    /// Returns the eras and fencing tokens that processes using this state have taken.
+    /// Returns the eras and ownership marks that processes using this state have taken.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -365,13 +365,13 @@ impl<B: Backend> Store<B> {
         let stored = self.backend.value(CLAIMS)?.map(|text| decode::<Claims>(CLAIMS, &text)).transpose()?;
         Ok(match stored {
             Some(claims) if claims.begun == era => claims,
-            // A release without fencing tokens has run since this history was stored.
+            // A release without ownership marks has run since this history was stored.
             Some(claims) => Claims { marks: claims.marks, ..Claims::without(era) },
             None => Claims::without(era),
         })
     }
 
-    /// Begins the era of the fencing token `mark`.
+    /// Begins the era of the ownership mark `mark`.
     ///
     /// The era is durable before the mark is written to Doris. `behind` means that another copy of the state was used
     /// after this one; this is remembered until [`accept`](Self::accept).
@@ -389,7 +389,7 @@ impl<B: Backend> Store<B> {
 
     /// Records that the start of `era` has passed its checks: all target rows from earlier eras are accounted for.
     ///
-    /// `early` means that this run makes loads visible before their checkpoint. `left` lists the earlier fencing tokens
+    /// `early` means that this run makes loads visible before their checkpoint. `left` lists the earlier ownership marks
     /// that could not be replaced in Doris.
     ///
     /// # Errors

@@ -223,7 +223,7 @@ impl Layout {
         Ok(least_era.max(store.metadata(MetadataKey::LeastEra)?.unwrap_or(0)))
     }
 
-    /// Chooses the era in which this run loads, and writes it to the fencing table (`ms_mark_*`) in each Doris
+    /// Chooses the era in which this run loads, and writes it to the marker table (`ms_mark_*`) in each Doris
     /// database.
     async fn mark<B: Backend>(
         &mut self,

@@ -60,7 +60,7 @@ pub(crate) struct RetryState {
     partial_updates: BTreeSet<TargetNo>,
     /// How far this process has got in taking ownership of the pipeline.
     hold: Hold,
-    /// Whether the warning about an unwritable fencing table (`ms_mark_*`) was already logged.
+    /// Whether the warning about an unwritable marker table (`ms_mark_*`) was already logged.
     told: bool,
 }
 

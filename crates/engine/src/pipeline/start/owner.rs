@@ -51,7 +51,7 @@ pub(crate) async fn own<B: Backend>(
     Ok((era, Some(marks), found))
 }
 
-/// The Doris databases that need a fencing table (`ms_mark_*`): those of `targets`, and of tables that are about to be
+/// The Doris databases that need a marker table (`ms_mark_*`): those of `targets`, and of tables that are about to be
 /// captured again. After `resync --all --rebuild`, every table is one of the latter.
 pub(super) fn databases(
     (config, case): (&Config, NameCase),

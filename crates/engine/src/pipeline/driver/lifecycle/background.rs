@@ -65,7 +65,7 @@ pub(crate) struct Background {
     pub(crate) clear_text: crate::pipeline::clear_text::ClearTextSearch,
     /// Background work may be ready to start.
     pub(crate) is_due: bool,
-    /// A table is about to be emptied, and the fencing tables in Doris (`ms_mark_*`) have not been updated for that
+    /// A table is about to be emptied, and the marker tables in Doris (`ms_mark_*`) have not been updated for that
     /// yet.
     pub(super) will_empty: bool,
 }

@@ -157,7 +157,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             return Err(self.restart_in(acquired.least_era, "a new target had another owner"));
         }
         if let Sink::Doris(sink) = &mut *self.sink {
-            // `millstream retire` stops a pipeline through its fencing tables (`ms_mark_*`), so each database with a
+            // `millstream retire` stops a pipeline through its marker tables (`ms_mark_*`), so each database with a
             // claim needs one.
             let won = wanted.iter().filter(|wanted| ledger.has_won(wanted));
             sink.mark(self.store, self.era, &won.map(|wanted| wanted.sink.database.to_string()).collect()).await?;

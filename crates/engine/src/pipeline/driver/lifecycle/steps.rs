@@ -103,7 +103,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         let now = Instant::now();
         self.background.is_due = false;
         self.begin_descriptions(now)?;
-        // Update the fencing tables (`ms_mark_*`) before a table is emptied. Wait until no epoch is in flight, because
+        // Update the marker tables (`ms_mark_*`) before a table is emptied. Wait until no epoch is in flight, because
         // its commit expects them to be unchanged.
         if self.background.will_empty && self.dispatcher.delivery().is_idle() {
             self.sink.will_empty(self.store).await?;
