@@ -230,6 +230,32 @@ mod tests {
     }
 
     #[test]
+    fn a_detached_shard_keeps_its_sequence_number_however_often_it_is_stored() {
+        use crate::checkpoint::{DetachedTable, DetachedTarget, TableNotes, TableWrite};
+        let (mut store, no) = (store(60), TargetNo(9));
+        for epoch in [1, 2] {
+            store.write_record(0, &record(epoch, 60, 1)).unwrap();
+        }
+        let (last, target) = (store.reached().unwrap()[&no].number, store.target(no).unwrap().0);
+        let mut table = DetachedTable::new(&(&target.source).into(), Vec::new(), TableNotes::default(), "RENAME TABLE");
+        table.add(DetachedTarget {
+            no,
+            sink: target.sink,
+            mode: target.mode,
+            at: at(2),
+            quarantine: None,
+            unfinished: None,
+            last: None,
+        });
+        for _ in 0..2 {
+            store
+                .write_table(0, &TableWrite::Released { renewal: Box::new(table.clone()), leftovers: Vec::new() })
+                .unwrap();
+            assert_eq!(store.renewal(&table.database, &table.table).unwrap().unwrap().detached[0].last, Some(last));
+        }
+    }
+
+    #[test]
     fn a_state_without_shared_loads_keeps_its_format() {
         let mut store = store(50);
         store.write_record(0, &record(1, 50, 50)).unwrap();

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::change::Step;
+use super::record::{SHARDS_LAST, shards_last};
 use crate::checkpoint::change::{
     ALTERING, Altering, BEFORE, BESIDE, LAYOUT_REQUEST, LEFTOVER, NOTES, REBUILD, REBUILD_REQUEST, RECOVER, RENEWAL,
     Rebuild, SWEEP, SWEEP_REQUEST, Sweep, keys_of, keys_of_table, named, numbered, written,
@@ -245,10 +246,16 @@ impl<B: Backend> Store<B> {
     }
 
     fn release_table(&self, mut renewal: DetachedTable, batch: &mut Batch) -> Result<(), StoreError> {
+        // Only the store knows the targets' highest sequence numbers. If they were lost, the next startup would take this
+        // run's rows for those of another copy of the state.
+        let postponed = shards_last(self.backend.value(SHARDS_LAST)?.as_ref())?;
+        let earlier = self.renewal(&renewal.database, &renewal.table)?.map(|table| table.detached).unwrap_or_default();
         for target in &mut renewal.detached {
-            if self.backend.value(&state::target_key(target.no))?.is_some() {
-                target.last = self.target(target.no)?.1;
-            }
+            target.last = if self.backend.value(&state::target_key(target.no))?.is_some() {
+                self.target(target.no)?.1.map(|last| postponed.get(&target.no).map_or(last, |later| last.max(*later)))
+            } else {
+                target.last.max(earlier.iter().find(|earlier| earlier.no == target.no).and_then(|earlier| earlier.last))
+            };
             batch.removed.push(state::target_key(target.no));
             batch.removed.extend(keys_of(target.no));
         }

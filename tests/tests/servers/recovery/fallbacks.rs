@@ -260,6 +260,7 @@ fn rejected_upsert_target_with_new_settings_is_rebuilt_automatically_unless_a_ma
     let Some(mut p) = Pipeline::mysql() else { return };
     let mask = |table| format!("[[table]]\nmatch = \"$db.{table}\"\ncolumns.v = \"mask(v, 0, 0)\"");
     p.tail = mask("b");
+    p.create(&["healthy"]);
     p.go_live();
     p.quarantine(&["a", "b"]);
     (p.tail, p.rig.sink) = (mask("a"), "retry_quarantined = \"1s\"".to_owned());
@@ -268,4 +269,17 @@ fn rejected_upsert_target_with_new_settings_is_rebuilt_automatically_unless_a_ma
     let status = p.table_status("b").to_string();
     assert!(status.contains("settings have changed") && !status.contains("automatically"), "{status}");
     assert_eq!(p.query("SELECT id, v FROM up_$db.b"), ["1 *", "2 *"]);
+}
+
+#[test]
+fn a_history_whose_table_was_replaced_twice_is_not_mistaken_for_an_old_state() {
+    let Some(p) = Pipeline::mysql() else { return };
+    p.go_live();
+    p.sql("CREATE DATABASE aside_$db; CREATE TABLE aside_$db.x LIKE a; CREATE TABLE aside_$db.y LIKE a");
+    p.sql("RENAME TABLE a TO aside_$db.old, aside_$db.x TO a; RENAME TABLE a TO aside_$db.x, aside_$db.y TO a");
+    p.logs("rebuild done");
+    p.go_live();
+    p.write(&["a"]);
+    p.catch_up(&[]);
+    assert_eq!(p.query("SELECT id FROM up_$db.a"), ["1000"]);
 }
