@@ -128,20 +128,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn search_windows_grow_from_the_previous_key() {
-        assert_eq!(windows("id", "bigint", "-5", 10)[..2], ["`id` <= 15", "`id` <= 315"]);
-        assert_eq!(windows("id", "varchar(9)", "'a7\\'b'", 10), ["`id` <= 'a7~'", "`id` <= 'a~'"]);
-        for (ty, after) in [("bigint", "9223372036854775800"), ("date", "'2026-01-01'"), ("varchar(9)", "'订单'")] {
-            assert_eq!(windows("id", ty, after, 10), [""; 0]);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
     fn numbers_dates_and_text_have_growing_bounds() {
         assert_eq!(upper_bounds("BIGINT", "-5", 10).get(..2).unwrap(), ["5", "155"]);
         assert_eq!(upper_bounds("DECIMAL(5, 2)", "100.25", 10), ["110", "260"]);
@@ -151,5 +137,8 @@ mod tests {
             ["'2024-02-03 04:59:59'", "'2024-02-03 23:59:59'"]
         );
         assert_eq!(upper_bounds("VARCHAR(9)", r"'ab\'c'", 1), ["'ab~'", "'a~'"]);
+        for (ty, after) in [("bigint", "9223372036854775800"), ("varchar(9)", "'订单'")] {
+            assert_eq!(upper_bounds(ty, after, 10), [""; 0]);
+        }
     }
 }

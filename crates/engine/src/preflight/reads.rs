@@ -4,7 +4,8 @@ use millstream_wire::{Connection, Flavor};
 
 use super::Findings;
 use super::account::Account;
-use crate::config::{Address, Config, ReadLimits};
+use crate::config::throttle::ReadLimits;
+use crate::config::{Address, Config};
 use crate::source::throttle::poll_once;
 
 pub(super) async fn throttle(address: &Address, config: &Config, found: &mut Findings) {

@@ -174,5 +174,5 @@ fn check_gives_up_on_a_blocked_throttle_query_and_leaves_none_running() {
         "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'repl' AND info LIKE '%{}.busy%'",
         p.db
     );
-    millstream_tests::wait::until("the end of the query", || p.server.value(&running) == "0");
+    wait::until("the end of the query", || p.server.value(&running) == "0");
 }
