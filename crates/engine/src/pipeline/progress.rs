@@ -11,6 +11,8 @@ use crate::status::{Overview, Phase, Time};
 use crate::text::{count, one_line};
 
 const TICK: Duration = Duration::from_millis(500);
+/// The tick while all tables are live and no progress line is shown. Each wake-up costs as much as dozens of changes.
+const QUIET_TICK: Duration = Duration::from_millis(1700);
 /// How often the source is probed for status data while the stream is blocked or table sizes are unknown.
 const PROBE: Duration = Duration::from_secs(4);
 
@@ -36,10 +38,12 @@ pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
     });
     let bar = bar.filter(|bar| !bar.is_hidden());
     let (mut phase, mut told, mut probed) = (Phase::Starting, Instant::now(), Instant::now());
+    let mut is_quiet = false;
     loop {
-        sleep(TICK).await;
+        sleep(if is_quiet { QUIET_TICK } else { TICK }).await;
         board.tick(Time::now());
         let summary = board.summary();
+        is_quiet = bar.is_none() && summary.state == Phase::Running && summary.snapshot.is_none();
         let lacks_sizes = summary.snapshot.as_ref().is_some_and(|progress| progress.percent.is_none());
         if (lacks_sizes || board.is_stream_blocked()) && probed.elapsed() >= PROBE {
             probed = Instant::now();

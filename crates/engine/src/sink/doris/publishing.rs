@@ -50,6 +50,8 @@ struct Unseen {
 #[derive(Default)]
 struct Known {
     unseen: BTreeMap<TargetNo, Unseen>,
+    /// Wakes the idle task when `unseen` gets its first entry.
+    has_work: Arc<Notify>,
     /// The source time up to which everything is committed.
     committed: Option<Time>,
     /// When status queries began to fail, and why.
@@ -78,6 +80,9 @@ impl Publishing {
     pub(super) fn committed(&self, target: TargetNo, database: &str, label: Label) {
         let mut known = lock(&self.known);
         let load = Load { label, epoch: label.epoch(), at: Instant::now(), pending: false, shows: known.committed };
+        if known.unseen.is_empty() {
+            known.has_work.notify_one();
+        }
         let entry = known.unseen.entry(target).and_modify(|unseen| unseen.rest.get_or_insert(load).label = label);
         entry.or_insert_with(|| Unseen { database: database.to_owned(), first: load, rest: None });
     }
@@ -136,9 +141,14 @@ impl Publishing {
 }
 
 async fn watch(client: Arc<DorisClient>, known: Arc<Mutex<Known>>, wake: Arc<Notify>, ping: Option<(String, Label)>) {
-    let mut answered = Instant::now();
+    let (mut answered, has_work) = (Instant::now(), Arc::clone(&lock(&known).has_work));
     loop {
-        timeout(ROUND, wake.notified()).await.ok();
+        let began = Instant::now();
+        if lock(&known).unseen.is_empty() {
+            timeout(IDLE.saturating_sub(answered.elapsed()), has_work.notified()).await.ok();
+        }
+        // Leave Doris some time to publish a load that was just committed.
+        timeout(ROUND.saturating_sub(began.elapsed()).max(ROUND.div_f32(2.0)), wake.notified()).await.ok();
         let mut loads: Vec<_> =
             lock(&known).unseen.iter().map(|(no, of)| (Some(*no), of.database.clone(), of.first.label)).collect();
         if loads.is_empty() && answered.elapsed() >= IDLE {
