@@ -121,6 +121,7 @@ pub struct Batch {
     /// The lowest and highest sequence number of all lines, including replaced ones.
     seqs: (i64, i64),
     /// In upsert mode, an index from each key to its newest row, which is the one to send.
+    /// It stays empty while the keys ascend, as they do in a snapshot, because such keys are distinct.
     by_key: HashTable<Slot>,
     /// Upsert: the column sets of partial rows.
     shapes: Vec<Box<[usize]>>,
@@ -273,6 +274,7 @@ impl Batch {
             Extent::Whole => self.creates |= matches!(meta.op, Op::Create | Op::Read),
             Extent::Some(columns) => {
                 line.shape = self.shape(columns);
+                self.index_keys();
                 pushed = match self.live_line(&line) {
                     Some(old) if old.deleted => {
                         self.discard_last(&line);
@@ -337,10 +339,27 @@ impl Batch {
     }
 
     fn add(&mut self, line: Line) {
+        // Comparing lengths first sorts unsigned numbers by their value.
+        let order = |line| (self.key(line).len(), self.key(line));
+        let is_distinct =
+            self.mode != Mode::Upsert || self.by_key.is_empty() && self.lines.last().map(order) < Some(order(&line));
+        if !is_distinct {
+            self.index_keys();
+        }
         let at = self.lines.push(line);
         self.seqs = widened(self.seqs, line.seq);
-        if self.mode == Mode::Upsert {
+        if !is_distinct {
             self.deduplicate(at, &line);
+        }
+    }
+
+    /// Fills `by_key`, if ascending keys have left it empty.
+    fn index_keys(&mut self) {
+        if self.by_key.is_empty() {
+            self.by_key.reserve(self.lines.len(), Slot::spread);
+            for (at, line) in self.lines.indexed() {
+                self.by_key.insert_unique(spread(line.hash), Slot { hash: line.hash, line: number(at) }, Slot::spread);
+            }
         }
     }
 
@@ -379,6 +398,7 @@ impl Batch {
             self.lines.extend(lines);
             return;
         }
+        self.index_keys();
         // The hash table exceeds the CPU caches. A tight lookup loop lets the cache misses overlap.
         let known = |line: &&Line| self.by_key.find(spread(line.hash), |slot| slot.hash == line.hash).is_some();
         let new = lines.len().saturating_sub(lines.iter().filter(known).count());
@@ -636,6 +656,21 @@ mod tests {
         let text = String::from_utf8(body.parts.concat()).unwrap();
         assert!(text.ends_with('\n'));
         text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    }
+
+    #[test]
+    fn ascending_keys_need_no_index_until_one_repeats() {
+        for repeated in ["0", "150", "299"] {
+            let (mut encoder, mut batch) = (encoder(Mode::Upsert), Batch::new(Mode::Upsert));
+            (0..300).for_each(|n| push(&mut batch, &mut encoder, &n.to_string(), 0, n, Op::Read));
+            assert_eq!(batch.by_key.capacity(), 0);
+            for (key, seq) in [(repeated, 300), ("300", 301), ("300", 302)] {
+                push(&mut batch, &mut encoder, key, 1, seq, Op::Update);
+            }
+            let sent = rows(&batch.seal().unwrap());
+            assert_eq!(sent.len(), 301);
+            assert!(sent.iter().all(|row| (row["v"] == 1) == (row["k"] == repeated || row["k"] == "300")));
+        }
     }
 
     #[test]

@@ -101,6 +101,11 @@ impl LineList {
         self.blocks.iter().flatten()
     }
 
+    /// Each line with its index.
+    pub(super) fn indexed(&self) -> impl Iterator<Item = (usize, &Line)> {
+        (0..).step_by(BLOCK).zip(&self.blocks).flat_map(|(first, block)| (first..).zip(block))
+    }
+
     /// The allocated capacity, in lines.
     pub(super) const fn capacity(&self) -> usize {
         self.capacity
