@@ -57,6 +57,8 @@ impl Dispatcher {
         for _ in &entry.rows {
             numbers.push(self.outputs.next_seq()?);
         }
+        // Rows are decoded into a buffer first: the encoder copies its iterator several times, and a slice's is small.
+        let mut values = Vec::new();
         // One target after the other, so that a large row is in one batch at a time.
         for target in targets {
             self.outputs.accept(*target, rows);
@@ -65,18 +67,13 @@ impl Dispatcher {
                 let (file, pos) = (&*at.file, at.offset);
                 let meta = RowMeta { seq: *seq, op: Op::Read, gtid: None, file, pos, row, ts_micros: None };
                 let size = held.len();
+                values.clear();
                 match held {
-                    BufferedRow::Select(row) => {
-                        self.outputs.emit_sized(*target, &meta, size, || None, || Some(selected(&schema, row)))?;
-                    }
-                    BufferedRow::Stream(row) => {
-                        self.outputs.emit_sized(*target, &meta, size, || None, || Some(row.row().values()))?;
-                    }
-                    row => {
-                        let values = row.values(&schema, &defaults);
-                        self.outputs.emit_sized(*target, &meta, size, || None, || Some(values.iter().copied()))?;
-                    }
+                    BufferedRow::Select(row) => selected(&schema, row).for_each(|value| values.push(value)),
+                    BufferedRow::Stream(row) => values.extend(row.row().values()),
+                    row => values = row.values(&schema, &defaults),
                 }
+                self.outputs.emit_sized(*target, &meta, size, || None, || Some(values.iter().copied()))?;
             }
             if let Some(t) = self.outputs.target_mut(*target) {
                 t.dirty = true;

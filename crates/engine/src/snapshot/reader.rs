@@ -148,7 +148,8 @@ pub async fn read_chunk(
     let full = u64::try_from(rows.len()).unwrap_or(u64::MAX) >= limit_rows;
     let covered = match rows.last() {
         Some((last, row)) if full || cut_by_bytes => {
-            let parts = KeyParts::of(schema, row).ok();
+            let mut parts = KeyParts::new(schema);
+            let parts = parts.read(schema, row).ok().map(|()| parts);
             Covered::UpTo(codec.bound(last, |ordinal| parts.as_ref().and_then(|p| p.get(ordinal))))
         }
         _ => end.map_or(Covered::ToEnd, Covered::UpTo),
@@ -169,7 +170,8 @@ const MAX_KEY_COLUMNS: usize = 16;
 /// error.
 fn encode_key(schema: &TableSchema, codec: &KeyCodec, row: &Row, key: &mut Vec<u8>) -> Result<(), ReadError> {
     let name = || format!("{}.{}", schema.database, schema.table);
-    let parts = KeyParts::of(schema, row).map_err(|Mismatch { ordinal, what }| {
+    let mut parts = KeyParts::new(schema);
+    parts.read(schema, row).map_err(|Mismatch { ordinal, what }| {
         ReadError::value(name(), schema.columns.get(ordinal).map_or("", |c| c.name.as_str()), what)
     })?;
     // Parse collation weights lazily, because most keys have none.
@@ -188,18 +190,22 @@ struct KeyParts<'r> {
 }
 
 impl<'r> KeyParts<'r> {
+    fn new(schema: &'r TableSchema) -> Self {
+        Self { key: &schema.key, values: [None; MAX_KEY_COLUMNS] }
+    }
+
+    /// Checks all values of a row and keeps those of the key. It works in place, because `Self` is large.
     #[inline]
-    fn of(schema: &'r TableSchema, row: &'r Row) -> Result<Self, Mismatch> {
-        let mut parts = Self { key: &schema.key, values: [None; MAX_KEY_COLUMNS] };
+    fn read(&mut self, schema: &'r TableSchema, row: &'r Row) -> Result<(), Mismatch> {
         for (ordinal, value) in select_values(schema, row).enumerate() {
             let value = value?;
-            for (slot, part) in parts.values.iter_mut().zip(parts.key) {
+            for (slot, part) in self.values.iter_mut().zip(self.key) {
                 if *part == ordinal {
                     *slot = Some(value);
                 }
             }
         }
-        Ok(parts)
+        Ok(())
     }
 
     fn get(&self, ordinal: usize) -> Option<ColumnValue<'r>> {

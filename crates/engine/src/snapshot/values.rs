@@ -23,21 +23,34 @@ pub fn select_values<'r>(
     schema: &'r TableSchema,
     row: &'r Row,
 ) -> impl Iterator<Item = Result<ColumnValue<'r>, Mismatch>> + Clone + 'r {
-    let mut values = row.values();
-    let mut columns = schema.columns.iter().enumerate();
-    core::iter::from_fn(move || match (columns.next(), values.next()) {
-        (Some((ordinal, column)), Some(Ok(value))) => {
-            Some(convert(column, value).ok_or(Mismatch { ordinal, what: "the value does not match the column type" }))
-        }
-        (Some((ordinal, _)), Some(Err(_))) => Some(Err(Mismatch { ordinal, what: "the value cannot be parsed" })),
-        (Some((ordinal, _)), None) => Some(Err(Mismatch { ordinal, what: "the column is missing from the row" })),
-        // Any further values are the key's collation weights.
-        (None, _) => None,
-    })
+    SelectValues { columns: schema.columns.iter().enumerate(), values: row.values() }
+}
+
+/// A named iterator, so that it can be inlined. Returning each value through memory costs more than parsing it.
+#[derive(Clone)]
+struct SelectValues<'r, V> {
+    columns: core::iter::Enumerate<core::slice::Iter<'r, Column>>,
+    values: V,
+}
+
+impl<'r, E, V: Iterator<Item = Result<Value<'r>, E>>> Iterator for SelectValues<'r, V> {
+    type Item = Result<ColumnValue<'r>, Mismatch>;
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Self::Item> {
+        // Any values after the last column are the key's collation weights.
+        let (ordinal, column) = self.columns.next()?;
+        let value = match self.values.next() {
+            Some(Ok(value)) => convert(column, value).ok_or("the value does not match the column type"),
+            Some(Err(_)) => Err("the value cannot be parsed"),
+            None => Err("the column is missing from the row"),
+        };
+        Some(value.map_err(|what| Mismatch { ordinal, what }))
+    }
 }
 
 /// Converts one value to its column's type. Returns `None` if it does not match the type.
-#[inline]
+#[inline(always)]
 #[must_use]
 pub fn convert<'r>(column: &Column, value: Value<'r>) -> Option<ColumnValue<'r>> {
     Some(match (&column.ty, value) {

@@ -173,7 +173,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Length-encoded string.
-    #[inline]
+    #[inline(always)]
     pub fn lenenc_bytes(&mut self, field: &'static str) -> Result<&'a [u8], ParseError> {
         let n = self.lenenc_len(field)?;
         self.bytes(n, field)

@@ -3,7 +3,7 @@ use crate::codec::{ParseError, ParseErrorKind, Reader};
 use crate::flags::ColumnFlags;
 
 /// Decodes a non-NULL value of a binary row (`page_protocol_binary_resultset_row_value`).
-#[inline]
+#[inline(always)]
 #[allow(clippy::cast_possible_wrap, reason = "the bytes of a signed column are its two's complement")]
 pub(super) fn next_value<'a>(r: &mut Reader<'a>, column: &ColumnDefinition) -> Result<Value<'a>, ParseError> {
     let unsigned = column.flags.contains(ColumnFlags::UNSIGNED);
