@@ -64,7 +64,7 @@ pub struct Program {
 
 #[derive(Debug, Subcommand)]
 enum Commands {
-    /// Inspect MySQL and Doris, and write a configuration file for one database
+    /// Inspect MySQL and Doris, and write a configuration file
     Init(init::InitArgs),
     /// Copy the existing rows, then replicate changes from the binlog
     #[command(after_help = "Examples:

@@ -36,7 +36,7 @@ use servers::Servers;
 
 Examples:
   millstream init --source mysql://millstream@mysql/shop --doris http://millstream@fe:8030
-  millstream init --source 'jdbc:mysql://mysql/crm,shop_*?user=repl&useSSL=true' --doris root@fe1,fe2"
+  millstream init --source 'jdbc:mysql://db/crm,shop_*?user=repl' --doris fe1,fe2"
 )]
 pub(super) struct InitArgs {
     /// The databases to replicate, as mysql://user@host:3306/crm,shop_* or as a JDBC URL
@@ -87,7 +87,7 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
     let runtime = runtime()?;
     let problems = runtime.block_on(inspect(&parse(&draft.to_string())?, &mut draft));
     if !problems.is_empty() {
-        let hints = draft.servers.notes.into_iter().chain(passwords.hints());
+        let hints = draft.servers.notes.iter().map(|note| format!("note: {note}")).chain(passwords.hints());
         let lines = problems.into_iter().chain(hints).chain([format!("{} was not written", path.display())]);
         return Err(Failure::refused(crate::text::lines(&lines.collect::<Vec<_>>())));
     }
