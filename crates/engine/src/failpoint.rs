@@ -129,7 +129,7 @@ pub enum Subject<'a> {
     },
 }
 
-/// A point that a run has reached, with its subject.
+/// A failpoint that a run has reached, and what the run is working on there.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Place<'a> {

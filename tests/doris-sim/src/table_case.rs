@@ -28,7 +28,7 @@ pub(crate) struct StoredNames {
     case: TableCase,
     /// Every database and table. Only filled for [`TableCase::Insensitive`].
     tables: Vec<(String, String)>,
-    /// The database of a name that has none.
+    /// The default database, for unqualified table names.
     db: Option<String>,
 }
 

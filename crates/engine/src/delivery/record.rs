@@ -76,7 +76,7 @@ pub struct LoadRecord {
     pub mode: TableMode,
     /// The target's progress after this load.
     pub end: LoadEnd,
-    /// The target's next load was sealed from the same batch. The target reaches `end` only when both are committed.
+    /// Whether the target's next load is from the same batch. If so, it reaches `end` only when both are committed.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub more: bool,
     /// The rows are visible in a staging table. One transaction moves the rows of all staged loads of the epoch.

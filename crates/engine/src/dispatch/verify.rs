@@ -234,7 +234,7 @@ impl Tap {
 }
 
 impl Dispatcher {
-    /// Whether a target's snapshot is complete and every change is emitted to it directly.
+    /// Whether a target's snapshot is complete and none of its changes is buffered or skipped.
     pub(crate) fn is_steady(&self, target: &OpenLoad) -> bool {
         self.topology.may_read(target.no) && self.merge.is_plain(target.group)
     }

@@ -20,7 +20,7 @@ pub(crate) fn shell_word(path: &Path) -> Option<String> {
 
 /// Quotes a table name for use as a shell argument in a suggested command.
 pub(crate) fn argument(name: impl core::fmt::Display) -> String {
-    // A backtick would end the command in the message.
+    // Messages enclose commands in backticks, so a name must not contain one.
     let word = shell_word(Path::new(&name.to_string())).filter(|word| !word.contains('`'));
     let end_of_options = if name.to_string().starts_with('-') { "-- " } else { "" };
     word.map_or_else(|| "DB.TABLE".to_owned(), |word| format!("{end_of_options}{word}"))

@@ -9,7 +9,7 @@ use crate::schema::ddl::dml::{self, Target, Writes};
 use crate::schema::ddl::facts::{Facts, Name, Question, Routine, View};
 use crate::schema::ddl::token::Tokens;
 
-/// The maximum number of objects inspected per statement. Servers do not nest deeper either.
+/// The maximum number of views, triggers and routines that are inspected for one statement.
 const MAX_OBJECTS: usize = 1000;
 
 /// The direct and indirect effects of a write.
