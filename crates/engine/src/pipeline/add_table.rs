@@ -101,7 +101,7 @@ impl TablePreparer {
             return Err(PrepareError::Later("the table changed while its schema was being read".to_owned()));
         }
         let (database, name) = (&table.schema.database, &table.schema.table);
-        // A table that had targets is never skipped silently.
+        // `sink.keyless` skips only new tables. A keyless table that was replicated before is never skipped silently.
         if !table.has_identity() && self.config.skips_keyless(database, name, self.case) && renewal.is_none() {
             return Err(PrepareError::Skipped);
         }
@@ -353,7 +353,7 @@ impl TablePreparer {
                 });
             }
         };
-        // A `*` in a name would be treated as a wildcard.
+        // The catalog lookup treats `*` in a name as a wildcard and may return other tables too, so compare the names.
         let same =
             |t: &CatalogTable| self.case.same(&t.schema.database, &key.0) && self.case.same(&t.schema.table, &key.1);
         let found = tables.into_iter().find(same).map(|table| (table, collations));

@@ -110,7 +110,8 @@ impl<'a> Removal<'a> {
         let Some(heir) = self.heir.filter(|_| !self.is_empty()) else { return Ok(None) };
         let new = || DetachedTable::new(heir, Vec::new(), TableNotes::default(), statement);
         let mut renewal = store.renewal(&heir.database, &heir.table)?.unwrap_or_else(new);
-        // Rows or deletes from an earlier shard with that name could have higher sequence numbers than the moved rows.
+        // Do not move the rows if an earlier shard had the new name: its rows or deletes could have higher sequence
+        // numbers than the moved rows.
         if renewal.gone || !renewal.columns.is_empty() || renewal.statement != statement {
             self.heir = None;
             return Ok(None);

@@ -11,7 +11,8 @@ use crate::status::{Overview, Phase, Time};
 use crate::text::{count, one_line};
 
 const TICK: Duration = Duration::from_millis(500);
-/// The tick while all tables are live and no progress line is shown. Each wake-up costs as much as dozens of changes.
+/// The timer interval while all tables are live and no progress line is shown. It is long because each wake-up costs as
+/// much as processing dozens of changes.
 const QUIET_TICK: Duration = Duration::from_millis(1700);
 /// How often the source is probed for status data while the stream is blocked or table sizes are unknown.
 const PROBE: Duration = Duration::from_secs(4);

@@ -31,12 +31,12 @@ pub(crate) struct RunContext {
     pub(crate) barrier: Option<TxnId>,
     pub(crate) board: Board,
     pub(crate) bad_values: error_log::Counts,
-    /// This process has retried its quarantined targets.
+    /// Whether this process has retried its quarantined targets.
     pub(crate) has_retried: bool,
     /// Targets for which bulk loads are disabled, because Doris rejected a load as too large and it could not be made
     /// smaller. A merged table is listed under its first shard.
     pub(crate) without_bulk: BTreeSet<TargetNo>,
-    /// The pipeline is restarting deliberately rather than after a failure, so no backoff applies.
+    /// Whether the pipeline is restarting deliberately rather than after a failure. If so, no backoff applies.
     pub(crate) is_planned_restart: bool,
     /// The counters for repairs of foreign key cascades.
     pub(crate) cascades: CascadeStatus,
@@ -47,7 +47,8 @@ pub(crate) struct RunContext {
 }
 
 impl RunContext {
-    /// The caller holds the state's lock.
+    /// Fetches the passwords, and starts the control socket and the status services. The caller must hold the lock on
+    /// the state.
     pub(crate) async fn open(config: &Config) -> Result<Self, RunError> {
         config.fetch_passwords().await.map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
         config.retry_denied_logins(false);

@@ -23,7 +23,8 @@ use crate::topology::{Cause, Failure, TableEvent};
 /// How long the stream waits at a DDL statement for a table whose loads Doris rejects.
 const STATEMENT_WAIT: Duration = Duration::from_secs(10);
 
-/// The most tables to log at a time. If more are stuck, the cause is not specific to them.
+/// The maximum number of tables with stuck loads to log at a time. If more are stuck, the cause is not specific to
+/// those tables.
 const NAMED: usize = 8;
 
 /// The reason reported when Doris does not respond.

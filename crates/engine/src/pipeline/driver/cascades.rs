@@ -38,7 +38,7 @@ pub(super) struct CascadeState {
     /// The unreplicated foreign key cascades for which a warning was already logged or queued.
     reported: Option<Unfollowed>,
     unreported: Option<(Unfollowed, Instant)>,
-    /// When the run met its stop condition, on the clock of [`Cascades::now`].
+    /// When the run met its stop condition, in Unix milliseconds (from [`Cascades::now`]).
     goal_since: Option<u64>,
 }
 

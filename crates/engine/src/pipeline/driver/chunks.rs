@@ -92,7 +92,7 @@ impl ChunkScheduler {
         chunks
     }
 
-    /// Drops the state of a group that no longer exists.
+    /// Drops the snapshot scheduling state of a target group that no longer exists.
     pub(super) fn forget(&mut self, group: GroupId) {
         self.abandon_all(group);
         self.cutting.remove(&group);

@@ -352,8 +352,8 @@ impl<B: Backend> Driver<'_, B> {
                             continue;
                         }
                         if self.dispatcher.delivery().is_staged(id) {
-                            // One Doris transaction makes all of the epoch's loads in staging tables visible. Start it
-                            // when the first of them comes up.
+                            // The atomic database's loads are in staging tables, and one Doris transaction makes them
+                            // all visible. Start that transaction only once, for the epoch's first such load.
                             if let (Some(permit), Some(group)) =
                                 (self.dispatcher.delivery().permit(), self.commits.group.take())
                             {

@@ -72,7 +72,7 @@ impl FullScans {
         self.reading.clear();
     }
 
-    /// Ends a group's scan.
+    /// Cancels a target group's full table scan, and any pending retry of it.
     pub(super) fn forget(&mut self, id: GroupId) {
         self.reading.retain(|reading| reading.id != id);
         self.paused.remove(&id);

@@ -79,11 +79,11 @@ const LOOK_AHEAD_TEXTS: usize = 500;
 pub(crate) enum StopCondition {
     /// The run has no end.
     None,
-    /// When every table is live and these transactions are visible.
+    /// Stop when every table is live and these transactions are visible in the sink.
     Reached(SourceOffset),
-    /// When every table is live and everything up to this binlog position is visible.
+    /// Stop when every table is live and everything up to this binlog position is visible in the sink.
     Position(Position),
-    /// When every table is live.
+    /// Stop when every table is live.
     Live,
 }
 
@@ -178,14 +178,14 @@ pub(crate) struct Driver<'r, B> {
     replay: Replay,
     watermarks: WatermarkTracker,
     cascades: cascades::CascadeState,
-    /// The run is ending: nothing new is read, the epoch is closed.
+    /// Whether the run is ending. If so, nothing new is read, and the current epoch is closed.
     ending: bool,
     stop_seen: Option<Instant>,
     /// The error from an event that cannot be applied, and when it occurred. The run ends with this error once all
     /// earlier events are delivered.
     stopped: Option<(RunError, Instant)>,
-    /// The stream is paused until all loads are committed, so that a table can be changed. No event is processed, and
-    /// no chunk is started or emitted.
+    /// Whether the stream is paused until all loads are committed, so that a table can be changed. During the pause, no
+    /// event is processed, and no chunk is started or emitted.
     pausing: bool,
 }
 
@@ -559,7 +559,7 @@ impl<B: Backend> Driver<'_, B> {
         let finished = if pausing { false } else { self.advance_full_scans(now)? };
         self.write_pieces().await?;
         let open = self.dispatcher.merge();
-        // A resync drops chunks without an event; forget them here.
+        // A resync discards open chunks without notifying the chunk scheduler, so remove their entries here.
         self.chunks.pending.retain(|chunk, _| open.is_open(*chunk));
         if entered > 0 || finished {
             let merge = self.dispatcher.merge();

@@ -54,7 +54,7 @@ pub(super) struct Reporter {
     read_before: BTreeMap<usize, u64>,
     counted: Option<Instant>,
     kept: Instant,
-    /// The report's list of quarantined targets may be out of date.
+    /// Whether the report's list of quarantined targets may be out of date.
     pub(super) quarantines_changed: bool,
     pub(super) zero_dates: ZeroDates,
 }

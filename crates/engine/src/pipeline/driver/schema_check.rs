@@ -72,7 +72,8 @@ impl<B: Backend> Driver<'_, B> {
     }
 }
 
-/// Why the table definition `now` cannot store the target's rows, if so. `late`: some rows are already visible.
+/// Returns an error message if the target's Doris table, as described by `now`, is missing or lacks a column. `late`
+/// says whether some of the loaded rows are already visible.
 fn wrong(target: &OpenLoad, now: Option<&ExistingTable>, late: bool) -> Option<String> {
     let name = format!("{}.{}", target.database, target.table);
     let Some(now) = now else { return Some(format!("{name} no longer exists in Doris")) };

@@ -37,7 +37,8 @@ impl<B: Backend> Driver<'_, B> {
             None => "the last rows to become visible".to_owned(),
         };
         self.session.board.enter(Phase::Stopping, Some(format!("waiting for {awaited}")));
-        // Reporting the error has priority. The next start reads the uncommitted rows before it again.
+        // After the timeout, return the error without waiting for the rows that precede the failed event. The next
+        // start reads the uncommitted rows again.
         if let Some((error, _)) = self.stopped.take_if(|(_, since)| now.duration_since(*since) > timeout) {
             tracing::warn!("stopping after an error; no longer waiting for {awaited}");
             return Err(error);

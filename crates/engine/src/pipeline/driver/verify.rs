@@ -61,7 +61,8 @@ impl<B: Backend> Driver<'_, B> {
         serde_json::to_value(reply).unwrap_or_default()
     }
 
-    /// Whether an epoch is to be closed early, for the target that a verification waits for.
+    /// Requests an early load for the targets that `verify` is waiting for. Returns whether the epoch should close
+    /// early.
     pub(super) fn hurry_for_verifier(&mut self, clock: u64) -> bool {
         self.verifier.awaited().into_iter().flatten().filter(|index| self.hurry(*index, clock)).count() > 0
     }

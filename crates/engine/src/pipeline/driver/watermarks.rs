@@ -37,7 +37,7 @@ pub(super) struct View<'d> {
 
 #[derive(Default)]
 struct Progress {
-    /// The next watermark, and when its loads were known to be committed.
+    /// A watermark whose loads are committed but may not be visible yet, and when they were known to be committed.
     committed: Option<(Instant, Arc<Watermark>)>,
     visible: Option<Arc<Watermark>>,
     /// Why the watermark cannot advance. `None` if the target is current or merely lagging.
@@ -47,7 +47,7 @@ struct Progress {
 #[derive(Clone, Copy)]
 struct Hold {
     why: &'static str,
-    /// Readers see a table that lacks rows, so no earlier watermark is valid.
+    /// Whether the Doris table currently lacks rows, which also invalidates its earlier watermarks.
     is_incomplete: bool,
 }
 
@@ -222,7 +222,7 @@ impl WatermarkTracker {
     pub(super) async fn finish(&mut self, view: View<'_>) {
         let last_write = async {
             self.writer.join_next().await;
-            // The sink's own check of visibility lags a little.
+            // The sink notices with a short delay that committed loads have become visible, so wait for it.
             while view.sink.freshness().is_some() && !view.sink.unseen_loads().is_empty() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -259,7 +259,7 @@ impl WatermarkTracker {
             &Vec::from_iter(names.iter().map(|pair| pair.each_ref().map(String::as_str))),
             view.preparer.case,
         );
-        // The statement that creates a table may not have been read yet.
+        // An unknown table name is not an error while the stream may still deliver its CREATE TABLE.
         let may_appear = |name: &str| {
             !is_read
                 && name

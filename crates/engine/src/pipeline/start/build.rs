@@ -108,7 +108,8 @@ pub(crate) async fn build<'r, B: Backend>(
             .map(|database| FreshnessTable::new(Arc::clone(client), database, config.name.clone()));
     }
     let SourceFacts { server_uuid, case, .. } = facts;
-    // A chunk ends after a row that exceeds the chunk size, so that no reader waits for a second such row.
+    // The snapshot readers may hold only one oversized row in memory at a time. Such a row exceeds the chunk size and
+    // ends its chunk, so no reader waits for a second one while it holds the first.
     let large = LargePackets::over(chunk_bytes(limits.chunks, 1));
     let reads = (fencing, config.snapshot.backfill);
     let mut driver = Driver::new(Parts {
@@ -332,7 +333,7 @@ async fn sink(
                     .filter(|(no, ..)| targets.iter().any(|t| t.target == *no))
                     .filter_map(|(no, database, label)| Some((no, (database, label.parse().ok()?)))),
             );
-            // A shared load is listed once for each shard.
+            // The checkpoint lists a merged table's load once for each shard, so deduplicate by label.
             let mut seen = BTreeSet::new();
             for load in state.record.iter().flat_map(|r| &r.loads).filter(|l| !l.staged && seen.insert(&l.label)) {
                 let target = targets.iter().find(|t| t.target == load.id.target);

@@ -45,7 +45,8 @@ impl Executor {
     pub(crate) fn read_positions(&mut self, state: &StoredState) {
         self.committed = state.targets.iter().map(|t| (t.target, t.state.clone())).collect();
         self.points.clear();
-        // A checkpoint is written before its loads are committed, so only the previous positions are certain.
+        // A checkpoint is written before its loads are committed. Until it is marked as committed, only the positions
+        // from before its epoch are certain.
         for record in state.record.iter().filter(|record| !record.committed) {
             for change in &record.targets {
                 let ahead = change.previous.ahead.clone().unwrap_or_else(|| record.previous.clone());

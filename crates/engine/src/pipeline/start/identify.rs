@@ -33,7 +33,7 @@ pub(crate) struct Known {
     pub(crate) upstream: Upstream,
     /// The end of the source's binlog when this connection was opened.
     pub(crate) fence: Position,
-    /// The source may log partial row images.
+    /// Whether the source may log partial row images.
     pub(crate) partial_row_images: bool,
     pub(crate) past: StartMode,
     pub(crate) state: StoredState,

@@ -95,7 +95,7 @@ async fn release_vanished(known: &mut Known, layout: &mut Layout) -> Result<(), 
     Ok(())
 }
 
-/// Whether loads are visible before their checkpoint.
+/// Whether loads become visible in Doris before their checkpoint is written, as with at-least-once delivery.
 fn is_early(config: &Config) -> bool {
     matches!(&config.sink, config::Sink::Doris(doris) if doris.delivery == config::Delivery::AtLeastOnce)
 }

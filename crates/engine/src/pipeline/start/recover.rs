@@ -255,7 +255,7 @@ async fn fates(
             fates.insert(load.txn, LoadFate::Done);
             continue;
         }
-        // Another shard has rows in the same load.
+        // Shards of a merged table share loads, so this load's outcome may already be known from another shard.
         if fates.contains_key(&load.txn) {
             continue;
         }

@@ -20,8 +20,10 @@ use crate::pipeline::clock::unix_seconds;
 use crate::reason::StopReason;
 use crate::topology::TableEvent;
 
-/// An upsert target below this compressed size, about 1 GiB in the source, is rebuilt after this many failed replays. The source may have
-/// corrected the row that Doris rejects.
+/// An upsert target below this compressed size in bytes (about 1 GiB in the source) is rebuilt after
+/// `FAILURES_BEFORE_REBUILD` failed replays.
+///
+/// A rebuild can succeed because the row that Doris rejects may have been corrected in the source since.
 const SMALL_TABLE: u64 = 200 << 20;
 const FAILURES_BEFORE_REBUILD: u32 = 3;
 

@@ -28,7 +28,7 @@ pub(crate) struct Survey {
     pub(crate) pending: PendingChanges,
     /// Each table's stored metadata as it was before planning.
     pub(crate) stored_notes: BTreeMap<TableKey, TableNotes>,
-    /// The configuration of the last run, if stored targets may need a change.
+    /// The configuration of the last run. Set only if shape settings or table keys have changed since then.
     pub(crate) former: Option<Config>,
     /// The stored targets that this run continues, or keeps in quarantine.
     pub(crate) continued: HashSet<TargetNo>,
@@ -152,7 +152,8 @@ impl Survey {
         self.pending.altering.contains_key(&target.target) || self.pending.begins_empty(target)
     }
 
-    /// Quarantines the stored targets whose tables were changed or dropped in Doris. Those that are `trusted` are not read.
+    /// Quarantines the stored targets whose tables were changed or dropped in Doris. Targets for which `trusted`
+    /// returns `true` are not checked.
     pub(super) async fn stop_changed(
         &self,
         (config, client): (&Config, &DorisClient),

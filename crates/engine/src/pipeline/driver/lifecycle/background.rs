@@ -24,7 +24,7 @@ use crate::status::delay::Retrying;
 use crate::topology::CaptureState;
 use crate::topology::{Described, Description, SourceTable, TableEvent};
 
-/// The pause before something is tried again.
+/// The minimum pause before a failed background task is retried.
 const PAUSE: Duration = Duration::from_secs(1);
 /// The longest pause between attempts to add a table. Each attempt pauses the stream.
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
@@ -32,7 +32,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 const CONCURRENT_DESCRIPTIONS: usize = 2;
 
 pub(crate) enum Finished {
-    /// The source may have emptied MEMORY tables without logging that.
+    /// The source has restarted, which may have emptied MEMORY tables without a binlog event.
     SourceRestarted,
     Described(Box<Answer>),
     Step(TargetNo, StepResult),
@@ -52,7 +52,7 @@ pub(crate) struct Background {
     waiting: VecDeque<(QualifiedName, u64, Instant)>,
     /// Tables whose next schema read is delayed because the last attempt failed.
     postponed: BTreeMap<QualifiedName, Instant>,
-    /// Why these tables could not be added.
+    /// The tables that could not be added to the pipeline, each with its last error.
     pub(crate) not_added: BTreeMap<QualifiedName, Retrying>,
     describing: JoinSet<Finished>,
     /// Tasks that end with an event for the topology.
@@ -63,10 +63,10 @@ pub(crate) struct Background {
     pub(crate) claims: super::claims::ClaimKeeper,
     pub(crate) comments: super::comments::CommentCopier,
     pub(crate) clear_text: crate::pipeline::clear_text::ClearTextSearch,
-    /// Background work may be ready to start.
+    /// Whether background work may be ready to start.
     pub(crate) is_due: bool,
-    /// A table is about to be emptied, and the marker tables in Doris (`ms_mark_*`) have not been updated for that
-    /// yet.
+    /// Whether a table is about to be emptied, and the marker tables in Doris (`ms_mark_*`) have not been updated for
+    /// that yet.
     pub(super) will_empty: bool,
 }
 
@@ -164,7 +164,8 @@ impl<B: Backend> Lifecycle<'_, B> {
             if !self.dispatcher.topology().awaits(&table, ticket) {
                 continue;
             }
-            // This may be a migration's helper table that appeared before the table being migrated.
+            // Skip the helper table of an online schema migration. It may have been queued before the table being
+            // migrated appeared.
             if self.dispatcher.leaves_to_migration(&table.database, &table.table) {
                 self.apply(TableEvent::Described { table, ticket, renewal: None, found: Described::NoTable })?;
                 continue;

@@ -57,7 +57,7 @@ impl ClaimKeeper {
     }
 }
 
-/// The claims that the routes of a new table still need.
+/// Returns the claims that a new source table needs for its targets, and that this pipeline does not hold yet.
 fn unclaimed(
     config: &Config,
     ledger: &Ledger,
@@ -230,7 +230,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(())
     }
 
-    /// Tells the schedule how many pipelines load into each database and merged table.
+    /// Updates the load schedule with the number of pipelines that load into each database and merged table.
     fn share_loads(&mut self, ledger: &Ledger, now: Instant) {
         let wall = millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
         let turns = |of: &TableOwners| Turns::new((of.rank, of.names.len()), self.commits.clock(now), wall);

@@ -51,7 +51,8 @@ impl<B: Backend> Lifecycle<'_, B> {
             time: held.time().unwrap_or_else(crate::sink::shaper::now),
         };
         for changed in &held.tables {
-            // The table's targets may have been quarantined or released while the statement waited.
+            // The table's targets may have been quarantined or detached while the statement waited for earlier loads to
+            // commit.
             match (&changed.follow, self.dispatcher.served(&changed.name)) {
                 (Follow::Replace | Follow::Drop, _) => self.replace(changed, proof).await?,
                 (_, None) => {}

@@ -70,7 +70,8 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(())
     }
 
-    /// Whether a target has no load in flight or about to be sent. For the atomic database, the stream must be paused.
+    /// Whether a target has no load in flight or about to be sent. A target in the atomic database qualifies only while
+    /// the stream is paused with all loads committed.
     fn rests(&self, no: TargetNo, settled: Option<AllCommitted>) -> bool {
         let delivery = self.dispatcher.delivery();
         self.dispatcher.numbered(no).is_some_and(|target| match target.staging {
