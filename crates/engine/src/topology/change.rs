@@ -68,7 +68,7 @@ impl Topology {
     ) -> Result<Vec<QualifiedName>, RunError> {
         if self.destination(no)?.shard.is_some() {
             let whole = matches!(self.source(self.source_of(no)?)?.state, CaptureState::Captured { whole: true, .. });
-            // Before the `Started` event, a rebuild is caused by changed settings.
+            // Before the `Started` event, only changed settings cause a rebuild, so the shard has missed no deletes.
             let (is_started, leftovers) = (self.started, self.destination_mut(no)?.abandon_rebuild());
             self.destination_mut(no)?.refill_shard((whole, context.sequence), is_started, (requested, statement));
             return Ok(leftovers);
@@ -104,7 +104,8 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         let name = QualifiedName::of(&table.schema);
-        // Do this first: if the run stops here, the next one must read the statement again.
+        // First quarantine the targets that cannot apply the statement. If that stops the run, the new schema is not
+        // stored yet, and the next run reads the statement again.
         for (no, why) in plans.iter().filter_map(|(no, plan)| Some((*no, plan.as_ref().err()?))) {
             self.wait_for_resync(no, (statement, why), context)?;
         }

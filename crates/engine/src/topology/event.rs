@@ -16,9 +16,9 @@ use crate::schema::ident::QualifiedName;
 
 /// The run's state that transitions can read.
 pub(crate) struct Context<'c> {
-    /// Seconds of Unix time.
+    /// The current time, in Unix seconds.
     pub(crate) now: u64,
-    /// The next sequence number of a change.
+    /// The sequence number that the next binlog change will be assigned.
     pub(crate) sequence: i64,
     /// Returns a target's committed state, always with an explicit binlog position in `ahead`.
     pub(crate) committed: &'c dyn Fn(TargetNo) -> TargetState,
@@ -48,9 +48,9 @@ pub(crate) struct Barrier {
     /// The stream's position; `None` before its first event.
     pub(crate) here: Option<Position>,
     pub(crate) offset: TargetOffset,
-    /// No prepared XA transaction keeps a table from being added.
+    /// Whether tables may be added here. False while a prepared XA transaction prevents it.
     pub(crate) may_add: bool,
-    /// New targets get no snapshot (`snapshot.mode = "never"`).
+    /// Whether new targets get no snapshot (`snapshot.mode = "never"`).
     pub(crate) skips_snapshot: bool,
     /// The next sequence number for full table scan rows, and the next one for changes. The number just below the
     /// latter is unused.
@@ -78,7 +78,7 @@ pub(crate) struct Description {
 #[derive(Clone, Debug)]
 pub(crate) struct Planned {
     pub(crate) table: StoredTable,
-    /// The state does not have this schema yet.
+    /// Whether this schema still has to be saved in the state.
     pub(crate) is_new: bool,
     /// Set for a full resync, which discards the stored state of the table and its targets.
     pub(crate) is_reset: bool,
@@ -155,9 +155,10 @@ pub(crate) struct Failure {
 #[derive(Clone, Debug)]
 pub(crate) struct TargetPlan {
     pub(crate) steps: Vec<Step>,
-    /// The target needs a new snapshot. It goes into a new table if `steps` begins with [`Step::Create`].
+    /// Whether the target needs a new snapshot. The snapshot is loaded into a new Doris table if `steps` begins with
+    /// [`Step::Create`].
     pub(crate) reread: bool,
-    /// Stale rows are removed after that refill.
+    /// Set if stale rows must be removed after the target's new snapshot.
     pub(crate) sweep: Option<Sweep>,
     /// The target's position after the DDL statement.
     pub(crate) state: TargetState,
@@ -216,7 +217,7 @@ pub(crate) enum CheckResult {
     Equal,
     /// The targets differ from the source, or could not be compared.
     Differs(String),
-    /// The stored schema is not the source's.
+    /// The stored schema differs from the table's schema in the source.
     SchemaDiffers(String),
 }
 
@@ -294,8 +295,8 @@ pub(crate) enum TableEvent {
     ChangesLost {
         table: QualifiedName,
         gap: String,
-        /// The skip was not requested by a user, so append targets are quarantined, and masks removed from the
-        /// configuration still apply.
+        /// Whether the binlog is skipped without a user's request. If so, append targets are quarantined, and masks
+        /// removed from the configuration still apply.
         is_automatic: bool,
         gone: bool,
         emptied: bool,
@@ -359,7 +360,8 @@ pub(crate) enum TableAction {
     Attach { table: QualifiedName, targets: Vec<(TargetNo, TargetState)> },
     /// Drop a target's rows that are not committed, and send it no more.
     Detach(TargetNo),
-    /// Encode these targets' rows by the stored schema from now on. With `reread`, their snapshot begins again.
+    /// Encode these targets' rows with the table's stored schema from now on. If `reread` is set, restart their
+    /// snapshot.
     Reconfigure { targets: Vec<(TargetNo, TargetState)>, reread: bool },
     /// The state or name of a target's Doris table has changed: update whether its rows are loaded, held or dropped,
     /// and run its next step, if any.

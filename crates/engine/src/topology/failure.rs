@@ -52,7 +52,7 @@ impl Topology {
     /// Whether these targets may be quarantined. If not, their failure stops the run. This is decided nowhere else.
     pub(crate) fn may_quarantine(&self, targets: &[TargetNo], cause: Cause) -> bool {
         let source = |no: &TargetNo| self.targets.get(no).map(|target| &target.source);
-        // Without one of its tables an atomic database would show half of a transaction.
+        // If one target of an atomic database were quarantined, queries would see partial transactions.
         let is_atomic = targets.iter().any(|no| self.destination(*no).is_ok_and(|d| d.is_atomic(&self.policy)));
         // Quarantine is allowed if a pending resync is about to recover all of these targets.
         let is_recovered = |name: &QualifiedName| self.request(name).is_any();
@@ -175,7 +175,7 @@ impl Topology {
                 renewal.notes.keeps_rows &= !emptied;
             });
         }
-        // A resync detached the table from its targets while the statement was held.
+        // A resync detached the table from its targets while the statement waited for earlier loads to commit.
         if gone {
             return self.vanished(name, context);
         }

@@ -79,12 +79,12 @@ use crate::mutants::Rules;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
-/// The settings that decide between transitions.
+/// The configuration settings that affect the topology's state transitions.
 #[derive(Clone, Debug)]
 pub(crate) struct Policy {
-    /// A target that fails ends the run instead of being quarantined.
+    /// Whether a failed target stops the run instead of being quarantined.
     pub(crate) stops_for_one: bool,
-    /// The Doris database whose tables change together.
+    /// The name of the atomic database, if one is configured.
     pub(crate) atomic: Option<String>,
     pub(crate) case: NameCase,
     pub(crate) rules: Rules,

@@ -52,7 +52,8 @@ struct World {
     log: Vec<(&'static str, Logged)>,
     source: BTreeMap<&'static str, Rows>,
     doris: BTreeMap<String, DorisTable>,
-    /// Append targets that nobody has asked to empty, by source table.
+    /// The append targets whose rows must survive, because no truncation was requested. Maps each `history` ID to its
+    /// source table.
     histories: BTreeMap<u64, String>,
     store: Store<MemoryBackend>,
     /// The stream's durable position.
@@ -61,7 +62,7 @@ struct World {
     sequence: i64,
     /// Tables with rows that were deleted without logging, and for which no sweep was requested since.
     stale: BTreeSet<&'static str>,
-    /// The settings have changed, and the pipeline has not yet restarted and stored them.
+    /// Whether the settings have changed, and the pipeline has not yet restarted and stored them.
     has_new_settings: bool,
     /// The action count at which the next crash happens. `actions` is the count so far.
     fuse: Option<usize>,
@@ -255,7 +256,7 @@ impl World {
         Ok(())
     }
 
-    /// Reads a table, or a part of it where a full table scan is interrupted.
+    /// Simulates a target's snapshot. An interrupted full table scan copies only some of the rows.
     fn snapshot(&mut self, no: TargetNo, is_wild: bool) -> Result<(), Crash> {
         let (topology, state) = (&self.run.topology, &self.run.attached[&no]);
         let table = topology.source_of(no).unwrap().table.clone();

@@ -15,9 +15,9 @@ use crate::text::advice::argument;
 #[derive(Clone, Debug)]
 pub(crate) struct QuarantinedTarget {
     pub(crate) target: Quarantined,
-    /// The source time up to which it is current, in Unix seconds.
+    /// The source time up to which the target is current, in Unix seconds.
     pub(crate) as_of: Option<u64>,
-    /// Whether it can resume from the binlog.
+    /// Whether the target can resume by replaying the binlog.
     pub(crate) can_resume: bool,
     /// What to do, with the exact command.
     pub(crate) way_out: String,

@@ -94,7 +94,7 @@ pub(super) struct Target {
 /// A table in Doris, or one shard of a merged table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Destination {
-    /// The table that readers see.
+    /// The Doris table that users query, not the new table of a rebuild.
     pub(crate) name: QualifiedName,
     /// The shard name, if the Doris table is a merged table.
     pub(crate) shard: Option<Arc<str>>,
@@ -104,11 +104,11 @@ pub(crate) struct Destination {
     pub(crate) rebuild: Option<Rebuild>,
     /// Set from the start of a refill until its stale rows are removed.
     pub(crate) sweep: Option<Sweep>,
-    /// A full table scan was interrupted, so the table is emptied and scanned again at the next `Barrier`. Not stored,
-    /// because a restart detects the incomplete scan.
+    /// Whether a full table scan was interrupted. If so, the table is emptied and scanned again at the next `Barrier`.
+    /// Not stored, because a restart detects the incomplete scan.
     pub(crate) interrupted: bool,
-    /// The target is quarantined and is rebuilt at the next `Barrier`. Not stored, because a restart recomputes when
-    /// the retry is due.
+    /// Whether this quarantined target is to be rebuilt at the next `Barrier`. Not stored, because a restart recomputes
+    /// when the retry is due.
     pub(super) retry_due: bool,
 }
 

@@ -88,7 +88,7 @@ pub(super) struct Bench {
     pub(super) topology: Topology,
     pub(super) store: Store<MemoryBackend>,
     at: usize,
-    /// Unix seconds.
+    /// The simulated current time, in Unix seconds.
     pub(super) now: u64,
 }
 

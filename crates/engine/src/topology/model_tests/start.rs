@@ -8,7 +8,7 @@ use crate::planner::{Start, StartMode, StartPlan};
 use crate::schema::catalog::{Catalog, CatalogTable};
 
 const CASE: NameCase = NameCase::Sensitive;
-/// A row that only the earlier settings select.
+/// A row that passes the old filter but not the new one.
 const FILTERED_OUT: u8 = 99;
 
 static CONFIG: LazyLock<Config> = LazyLock::new(|| {
