@@ -27,7 +27,8 @@ pub(crate) enum Decision {
         rows: Rows,
         further_keys: Vec<String>,
     },
-    /// A new table with these `columns` is filled and swapped in. Readers see these `changes`.
+    /// A new table with these `columns` is filled and swapped in. `changes` describes the differences that users will
+    /// see.
     Replace {
         columns: Vec<String>,
         further_keys: Vec<String>,
@@ -54,7 +55,7 @@ pub(crate) struct Target<'a> {
     pub(crate) config: &'a Config,
     pub(crate) spec: &'a TableSpec,
     pub(crate) notes: &'a TableNotes,
-    /// The table that readers see.
+    /// The Doris table that users query, not the new table of a rebuild.
     pub(crate) sink: (&'a str, &'a str),
     pub(crate) mode: TableMode,
 }

@@ -38,7 +38,7 @@ impl NewKey {
         Self { columns: names(&now.schema, &now.schema.key), index: now.index.clone(), whole: now.whole }
     }
 
-    /// `None` if `table` lacks one of the columns.
+    /// Returns a copy of `table` that uses this key, or `None` if `table` lacks one of the key columns.
     pub(super) fn apply(&self, table: &StoredTable) -> Option<StoredTable> {
         let ordinal = |name: &String| table.schema.columns.iter().position(|column| column.name == *name);
         let schema =

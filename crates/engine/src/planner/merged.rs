@@ -21,7 +21,8 @@ pub(crate) struct MergedTable<'s> {
 }
 
 impl<'s> MergedTable<'s> {
-    /// Takes the table and the layout that each shard would need alone. `None` if there is no shard.
+    /// Plans a merged table from the Doris definition and layout that each shard would need on its own. Returns `None`
+    /// if `shards` is empty.
     pub(crate) fn of(shards: impl Iterator<Item = (&'s TargetTable, &'s TableLayout)>) -> Option<Self> {
         let (shards, layouts): (Vec<_>, Vec<_>) = shards.unzip();
         let (index, definition) = definition(&shards)?;

@@ -51,7 +51,7 @@ pub(crate) struct Prediction<'p> {
     target: String,
     source: String,
     action: Action,
-    /// The source's estimate of the rows that are read.
+    /// The source table's estimated row count, if the target is created or gets a new snapshot.
     rows: Option<u64>,
     reason: Option<&'p str>,
 }
@@ -169,9 +169,10 @@ pub(crate) struct Resumed<'r> {
     pub(crate) reshaped: HashMap<TargetNo, Reshaped>,
     /// The targets whose snapshot is not complete.
     pub(crate) in_snapshot: HashSet<TargetNo>,
-    /// The stream skips to the current binlog position.
+    /// Whether the stream skips to the current binlog position, so that all targets must be rebuilt.
     pub(crate) rebuilds_all: bool,
-    /// The skip is caused by `source.on_purged`, not by a resync, so targets that need a user's decision are stopped.
+    /// Whether `source.on_purged`, rather than a resync, causes the skip to the current binlog position. If so, targets
+    /// that need a user's decision are stopped.
     pub(crate) is_automatic: bool,
 }
 

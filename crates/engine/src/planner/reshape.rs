@@ -22,17 +22,17 @@ use crate::sink::values::is_timestamp;
 /// A target whose shape has changed.
 pub(crate) struct Reshaped {
     pub(crate) no: TargetNo,
-    /// The table that readers see.
+    /// The Doris table that users query, not the new table of a rebuild.
     pub(crate) name: QualifiedName,
     pub(crate) mode: TableMode,
     /// The column names before the change.
     pub(crate) columns: Vec<String>,
     pub(crate) renames: Vec<(String, String)>,
-    /// The existing rows do not match the new shape, so the next table swap or sweep must not keep them.
+    /// Whether the existing rows no longer match the new shape. If so, the next table swap or sweep must not keep them.
     pub(crate) is_outdated: bool,
     /// The columns that have clear text in Doris, and are masked or excluded from now on.
     pub(crate) exposed: Vec<String>,
-    /// A previously masked or excluded column would be loaded in clear text.
+    /// Whether a previously masked or excluded column would be loaded in clear text.
     pub(crate) is_unmasked: bool,
     /// Whether a quarantined target may still be rebuilt automatically. True if a healthy target would also apply this
     /// change without a resync.
@@ -52,7 +52,7 @@ pub(crate) fn with_settings(config: &Config, settings: &Shaping) -> Result<Confi
     })
 }
 
-/// `config` with the settings of the last run, if those were different.
+/// Returns `config` with the last run's shape settings and expression semantics, or `None` if they are unchanged.
 pub(crate) fn former<B: Backend>(config: &Config, store: &Store<B>) -> Result<Option<Config>, RunError> {
     let stored = store.shaping(config.shaping())?.settings;
     let semantics @ (is_legacy, version) = store.semantics()?;
@@ -117,11 +117,11 @@ fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode)
     Ok(form)
 }
 
-/// The stored tables that have targets whose shape differs between the first configuration and the second. `planned` has
-/// the notes for the second one.
+/// Returns the targets whose shape differs between the old and the new configuration in `configs`, grouped by table.
+/// `planned` holds each table's metadata under the new configuration.
 ///
 /// # Errors
-/// The second configuration does not fit a table that is replicated.
+/// The new configuration does not fit a table that is replicated.
 pub(crate) fn plan<'p>(
     configs: [&Config; 2],
     (state, pending): (&StoredState, &PendingChanges),

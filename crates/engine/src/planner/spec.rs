@@ -38,13 +38,13 @@ type Bound = Result<Option<Shape>, String>;
 pub(crate) struct TableSpec {
     /// The schema of the table's binlog rows.
     pub(crate) schema: Arc<TableSchema>,
-    /// The unique index that is its key, if that is not the primary key.
+    /// The unique index that identifies the table's rows, if that is not the primary key.
     pub(crate) index: Option<String>,
     /// Each column's default.
     pub(crate) defaults: Arc<[ColumnDefault]>,
     /// Ordinals of the columns that are excluded from all targets, ascending.
     pub(crate) excluded: Vec<usize>,
-    /// The table needs a full table scan, because it cannot be read in chunks.
+    /// Whether the table needs a full table scan, because it cannot be read in chunks.
     whole: bool,
     /// Whether the source compares table names case-sensitively.
     pub(crate) case: NameCase,
@@ -120,7 +120,7 @@ impl TableSpec {
         self.excluded.iter().filter_map(|i| Some(self.schema.columns.get(*i)?.name.clone())).collect()
     }
 
-    /// The excluded columns that no expression reads either.
+    /// The ordinals of the columns whose values are never needed: they are excluded, and no shape expression uses them.
     fn unread(&self) -> Vec<usize> {
         let shapes = || self.shapes.iter().filter_map(|(_, shape)| shape.as_ref().ok()?.as_ref());
         let is_read = |at: &usize| shapes().flat_map(Shape::formulas).any(|f| f.program.inputs().contains(at));
@@ -170,7 +170,7 @@ impl TableSpec {
         layout
     }
 
-    /// The defaults that complete partial row images.
+    /// The column defaults with which missing values in partial row images are filled in.
     pub(crate) fn completing(&self) -> Arc<[ColumnDefault]> {
         let unread = self.unread();
         if unread.is_empty() {

@@ -33,9 +33,10 @@ pub(crate) struct Start<'a> {
     pub(crate) state: &'a StoredState,
     pub(crate) past: StartMode,
     pub(crate) catalog: &'a Catalog,
-    /// The binlog has changes that the state lacks, so the catalog may be ahead of the stored schemas.
+    /// Whether the binlog has changes after the stored position. If so, the catalog may be newer than the stored
+    /// schemas.
     pub(crate) is_behind: bool,
-    /// The server may empty a MEMORY table without logging that.
+    /// Whether the source may empty a MEMORY table without writing a binlog event.
     pub(crate) empties_silently: bool,
 }
 

@@ -14,7 +14,8 @@ use crate::schema::default::{ColumnDefault, booleans, set_booleans, set_table_co
 use crate::schema::exact::labels;
 use crate::schema::format::{declared, formats, set_formats};
 
-/// Whether an earlier release stored the table. Only newer releases store the table's default collation.
+/// Whether the stored schema is in the incomplete format of an earlier release, which is recognized by its missing
+/// default collation.
 pub(crate) fn is_outdated(table: &StoredTable) -> bool {
     !matches!(table.defaults.last(), Some(ColumnDefault::TableCollation(_)))
 }
