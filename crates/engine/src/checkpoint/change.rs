@@ -37,7 +37,7 @@ const FOLLOWS: &str = "follows";
 /// lag.
 const VERSIONS: usize = 100;
 
-/// One step of a target's schema change. The Doris table shows whether it was applied.
+/// One step of a target's schema change. Whether a step was applied can be determined by inspecting the Doris table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Step {
@@ -210,7 +210,7 @@ pub(crate) struct PendingChanges {
     pub(crate) notes: BTreeMap<(String, String), TableNotes>,
     pub(crate) migrations: Migrations,
     pub(crate) lineage: Lineage,
-    /// A resync of all tables may skip a part of the binlog.
+    /// Whether a resync of all tables is pending that may skip a part of the binlog.
     pub(crate) may_skip_binlog: bool,
     pub(crate) rebuilds: BTreeMap<TargetNo, Rebuild>,
     pub(crate) sweeps: BTreeMap<TargetNo, Sweep>,
@@ -278,12 +278,12 @@ pub(super) fn named(kind: &str, database: &str, table: &str) -> String {
     format!("{kind}{database}\0{table}")
 }
 
-/// The additional state keys of a target.
+/// The state keys that store a target's unfinished schema change, rebuild and sweep.
 pub(crate) fn keys_of(target: TargetNo) -> [String; 4] {
     [ALTERING, BESIDE, REBUILD, SWEEP].map(|kind| numbered(kind, target))
 }
 
-/// The additional state keys of a table.
+/// The state keys that store a table's metadata and its earlier schemas.
 pub(crate) fn keys_of_table(database: &str, table: &str) -> [String; 2] {
     [named(NOTES, database, table), named(BEFORE, database, table)]
 }

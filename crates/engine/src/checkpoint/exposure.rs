@@ -15,6 +15,6 @@ pub(crate) struct Exposure {
     pub(crate) column: String,
     /// The highest sequence number that a row with clear text can have.
     pub(crate) up_to: i64,
-    /// The tables in which the last search found clear text, each with the SQL statement that removes them.
+    /// The tables in which the last search found clear text, each with the SQL statement that removes the clear text.
     pub(crate) found: Vec<(String, String)>,
 }

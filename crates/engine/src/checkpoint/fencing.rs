@@ -34,7 +34,7 @@ pub fn era_of(number: i64) -> u32 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(clippy::exhaustive_structs, reason = "made by starts")]
 pub struct Mark {
-    /// The era of the startup that wrote this token.
+    /// The era of the startup that wrote this ownership mark.
     pub era: u32,
     /// Random bits that make the mark unique.
     pub bits: u64,
@@ -79,9 +79,9 @@ impl<'de> Deserialize<'de> for Mark {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(clippy::exhaustive_enums, reason = "each has its consequence")]
 pub enum Standing {
-    /// The token is older than this state: Doris was restored from a backup.
+    /// The ownership mark is older than this state: Doris was restored from a backup.
     Beyond,
-    /// A process that used this state wrote the token.
+    /// A process that used this state wrote the ownership mark.
     Current,
     /// A process has since started from another copy of the state.
     Behind,
@@ -105,7 +105,8 @@ pub struct Claims {
     /// Whether the last start found that another copy of the state had been used. `accept` clears this.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub behind: bool,
-    /// The last run made loads visible before their checkpoint, so targets may hold rows that no checkpoint covers.
+    /// Whether the last run made loads visible before their checkpoint. If so, targets may hold rows that no checkpoint
+    /// covers.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub early: bool,
 }
@@ -144,7 +145,7 @@ impl Claims {
         self.behind |= behind;
         self.begun = mark.era;
         if self.marks.len() >= TRIES {
-            // Keep the first token, which belongs to the last run that passed its startup checks.
+            // Keep the first ownership mark, which belongs to the last run that passed its startup checks.
             self.marks.remove(1);
         }
         self.marks.push(mark);

@@ -51,7 +51,7 @@ impl FileBackend {
         if length.is_none_or(|bytes| bytes == 0) {
             let new = dir.join(format!("{FILE}.{}", std::process::id()));
             Self::begin(dir, &new, &path, length.is_some()).map_err(|e| {
-                // Otherwise, every start on a full disk would leave a temporary file.
+                // Remove the temporary file, or every start on a full disk would leave one behind.
                 std::fs::remove_file(&new).ok();
                 failed(&path, "created", e)
             })?;
@@ -313,7 +313,7 @@ mod tests {
     #[test]
     fn interrupted_creation_yields_a_new_state() {
         let dir = tempfile::tempdir().unwrap();
-        // A partial file from a killed process whose PID is reused.
+        // Simulate a partly written state file, left by a killed process that had the same PID.
         let half = dir.path().join(format!("millstream.redb.{}", std::process::id()));
         std::fs::write(&half, vec![0; 4096]).unwrap();
         let mut first = FileBackend::open(dir.path()).unwrap();

@@ -109,7 +109,7 @@ pub enum StoreError {
     /// The object store is unreachable.
     #[error("the state store {place} is unreachable: {reason}")]
     Unreachable {
-        /// URL and endpoint.
+        /// The object store's URL and endpoint.
         place: String,
         /// The error that occurred.
         reason: String,
@@ -117,7 +117,7 @@ pub enum StoreError {
     /// The object store rejects requests, or the state object is unusable.
     #[error("the state store {place} cannot be used: {reason}")]
     Unusable {
-        /// URL and endpoint.
+        /// The object store's URL and endpoint.
         place: String,
         /// The cause, and how to fix it.
         reason: String,
@@ -296,12 +296,12 @@ impl<B: Backend> Store<B> {
         self.backend.write(&batch)
     }
 
-    /// Whether `sink.format` is `auto` by default. A pipeline that began before there was such a format keeps `json`.
+    /// Whether `sink.format` defaults to `auto`. Pipelines created before `auto` was introduced default to `json`.
     pub(crate) fn has_auto_format(&self) -> Result<bool, StoreError> {
         Ok(self.backend.value(state::AUTO_FORMAT)?.is_some())
     }
 
-    /// Whether zero dates become NULL by default. In a pipeline that began before that default, they stay an error.
+    /// Whether zero dates become NULL by default. Pipelines created before this default treat them as an error.
     pub(crate) fn nulls_zero_dates(&self) -> Result<bool, StoreError> {
         Ok(self.backend.value(state::NULL_ZERO_DATES)?.is_some())
     }

@@ -60,7 +60,7 @@ pub(crate) struct TableNotes {
     /// Key and partition columns that still have an earlier name in a merged table.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) aliases: Vec<Alias>,
-    /// An upsert target has `keep_deleted`. Each start sets this from the configuration.
+    /// Whether an upsert target has `keep_deleted`. Each start sets this from the configuration.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) keeps_deleted: bool,
     /// Whether append targets lack rows that `EXCHANGE PARTITION` added.
@@ -94,7 +94,7 @@ pub(crate) struct TableNotes {
     pub(crate) retries: Vec<Retry>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) stops: Vec<Stop>,
-    /// The upsert targets must be compared with the source. The number identifies this request.
+    /// Set while the upsert targets must be compared with the source. The value is the ID of the comparison request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unchecked: Option<u64>,
     /// The time and position of each skipped part of the binlog. Append targets lack the changes from these parts.

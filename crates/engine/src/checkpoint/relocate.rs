@@ -23,7 +23,8 @@ pub(crate) struct Relocation {
     pub(crate) history: History,
     /// Whether transaction IDs are unchanged, so that the IDs stored for running online migrations stay valid.
     pub(crate) keeps_ids: bool,
-    /// The request that this write completes.
+    /// The key of a stored request, such as a full rebuild, that the new positions fulfil. It is removed in the same
+    /// write.
     pub(crate) completes: Option<MetadataKey>,
 }
 

@@ -10,19 +10,20 @@ use crate::schema::ident::QualifiedName;
 /// The pending user requests for a table. They accumulate until they are executed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Request {
-    /// Take a new snapshot that overwrites the existing rows in the table's upsert targets.
+    /// Whether to take a new snapshot that overwrites the existing rows in the table's upsert targets.
     pub(crate) refill: bool,
-    /// After the refill, remove the rows that it did not overwrite.
+    /// Whether to remove, after the refill, the rows that the refill did not overwrite.
     pub(crate) sweep: bool,
-    /// Rebuild all targets, using the schema in the source's catalog.
+    /// Whether to rebuild all targets, using the schema in the source's catalog.
     pub(crate) rebuild: bool,
-    /// Apply the configured layout to the table's targets. This does not read the source or authorize any other change.
+    /// Whether to apply the configured layout to the table's targets. This does not read the source or authorize any
+    /// other change.
     pub(crate) layout: bool,
-    /// Empty all of the table's targets first.
+    /// Whether to empty all of the table's targets first.
     pub(crate) truncate: bool,
-    /// Recover the table's quarantined targets. Every other request does that too.
+    /// Whether to recover the table's quarantined targets. Every other request does that too.
     pub(crate) recover: bool,
-    /// Empty the quarantined targets instead of rebuilding them.
+    /// Whether to empty the quarantined targets instead of rebuilding them.
     pub(crate) discard: bool,
 }
 
@@ -104,16 +105,16 @@ pub(crate) struct DetachedTable {
     pub(crate) columns: Vec<String>,
     #[serde(default)]
     pub(crate) notes: TableNotes,
-    /// The table was altered rather than replaced, so missing columns count as dropped.
+    /// Whether the table was altered rather than replaced. If so, missing columns count as dropped.
     #[serde(default)]
     pub(crate) altered: bool,
     /// A pending [`Request::TRUNCATE`], in the form that earlier releases stored.
     #[serde(default)]
     pub(crate) asked: bool,
-    /// The table no longer exists in the source, but may be recreated.
+    /// Whether the table no longer exists in the source. It may still be recreated.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) gone: bool,
-    /// A part of the binlog was skipped after the table was detached.
+    /// Whether a part of the binlog was skipped after the table was detached.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) has_gap: bool,
 }

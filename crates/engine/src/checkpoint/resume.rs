@@ -42,7 +42,7 @@ pub(crate) struct Stop {
 pub(crate) struct ResumeRequest {
     pub(crate) targets: BTreeSet<TargetNo>,
     pub(crate) max_delay: Option<Duration>,
-    /// A user made the request, so it never falls back to a rebuild.
+    /// Whether a user made the request. Such a request never falls back to a rebuild.
     pub(crate) is_manual: bool,
     /// The earliest Unix time at which a running pipeline restarts to execute the request.
     pub(crate) not_before: u64,

@@ -19,7 +19,7 @@ pub struct StoredTable {
     pub index: Option<String>,
     /// The default of each column. Empty if an earlier version wrote the state.
     pub defaults: Vec<ColumnDefault>,
-    /// The table has no usable key and is read with a full table scan.
+    /// Whether the table has no usable key and is read with a full table scan.
     pub whole: bool,
 }
 

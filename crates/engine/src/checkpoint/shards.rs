@@ -29,7 +29,7 @@ pub(super) struct Repeats {
 }
 
 fn is_repeat(load: &LoadRecord, of: &LoadRecord) -> bool {
-    // Without `..`, so that a new field is not forgotten.
+    // Destructure without `..`, so that adding a field causes a compile error here.
     let LoadRecord { id, label, txn, seq: _, rows: _, mode, end, more, staged } = load;
     (label, id.epoch, txn, mode, end, more, staged)
         == (&of.label, of.id.epoch, &of.txn, &of.mode, &of.end, &of.more, &of.staged)
@@ -152,7 +152,7 @@ mod tests {
     }
 
     /// A checkpoint whose targets cycle through `tables` tables. Every hundredth target has an unfinished snapshot, and
-    /// every seventh was held.
+    /// every seventh starts the epoch with a position of its own.
     fn record(epoch: u64, targets: u32, tables: u32) -> EpochRecord {
         let done =
             |no: u32| vec![KeyRange { lo: None, hi: no.is_multiple_of(100).then(|| no.to_be_bytes().to_vec().into()) }];

@@ -71,7 +71,7 @@ pub struct StoredTarget {
     /// Set while the target is quarantined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quarantine: Option<Quarantine>,
-    /// The target must be emptied before the next load.
+    /// Whether the target must be emptied before the next load.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub emptying: bool,
 }

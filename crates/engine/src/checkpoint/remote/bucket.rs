@@ -7,7 +7,7 @@ use bytes::Bytes;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Version {
     pub(super) etag: Option<String>,
-    /// Google Cloud Storage uses this for preconditions.
+    /// The object's generation number, which Google Cloud Storage uses for conditional requests.
     pub(super) generation: Option<String>,
 }
 
@@ -33,11 +33,11 @@ pub(crate) trait Bucket: Send + Sync {
     /// Reads an object, unless it still has the version `known`.
     fn get(&self, name: &str, known: Option<&Version>) -> Result<Option<(Bytes, Version)>, Failure>;
 
-    /// Replaces the version `seen`, or creates the object if none was seen.
+    /// Overwrites the object only if it still has the version `seen`. If `seen` is `None`, creates the object.
     fn put(&self, name: &str, seen: Option<&Version>, body: Bytes) -> Result<Version, Failure>;
 
     fn delete(&self, name: &str) -> Result<(), Failure>;
 
-    /// The names in a folder, without the folder.
+    /// Lists the names of the objects in `folder`, relative to that folder.
     fn list(&self, folder: &str) -> Result<Vec<String>, Failure>;
 }

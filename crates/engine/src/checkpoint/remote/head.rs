@@ -60,7 +60,7 @@ pub(crate) struct Head {
     /// URL and endpoint, for messages.
     pub(crate) place: String,
     pub(crate) lease: Duration,
-    /// The store has limited the rate of requests, so writes are a second apart from now on.
+    /// Whether the object store has rate-limited a request. If so, later writes are spaced up to a second apart.
     pub(crate) throttled: Arc<AtomicBool>,
 }
 
@@ -91,7 +91,8 @@ impl Head {
         self.lease.div_f32(3.0).min(Duration::from_secs(5))
     }
 
-    /// The least time between the end of one write and the start of the next. Google and R2 allow one per second.
+    /// The minimum time between the end of one write and the start of the next. Google Cloud Storage and Cloudflare R2
+    /// allow one write per second to an object.
     pub(super) fn spacing(&self) -> Duration {
         if self.throttled.load(Ordering::Relaxed) {
             Duration::from_secs(1).min(self.heartbeat())

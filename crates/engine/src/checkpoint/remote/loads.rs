@@ -12,7 +12,8 @@ impl Lease {
     pub(crate) fn put_load(&self, label: &str, body: &Bytes) -> Result<(), StoreError> {
         let (head, name) = (self.head(), format!("{LOADS}/{label}"));
         let put = || match head.bucket.put(&name, None, body.clone()) {
-            // An earlier attempt was applied, or conflicts with this one.
+            // An earlier try of this upload has either created the object or collided with this one. Succeed if the
+            // object exists, and retry otherwise.
             Err(Failure::Condition) => {
                 head.bucket.get(&name, None)?.map(drop).ok_or_else(|| Failure::Away(Failure::Condition.to_string()))
             }
