@@ -29,11 +29,11 @@ pub(crate) struct Carried {
     pub(crate) barrier: Option<TxnId>,
     /// Per-table settings.
     pub(crate) rules: crate::config::TableRules,
-    /// Statements are written as JSON lines too.
+    /// Whether the sink is JSON Lines, to which DDL statements can be written as well as rows.
     pub(crate) writes_lines: bool,
-    /// The source prints integral doubles in JSON as MySQL 5.7 does.
+    /// Whether the source prints whole-number doubles in JSON like integers, as MySQL 5.7 does.
     pub(crate) plain_doubles: bool,
-    /// The source may log an XA COMMIT after the transaction's rows have become visible.
+    /// Whether the source may log an XA COMMIT after the transaction's rows have become visible.
     pub(crate) xa_is_logged_late: bool,
     pub(crate) history: HistoryTracker,
 }
@@ -159,7 +159,8 @@ impl Dispatcher {
         self.history.note_end(end)
     }
 
-    /// Seals or spills the largest batch. `false`: nothing can be done before the epoch is closed.
+    /// Frees memory by sealing or spilling the largest batch. Returns `false` if no memory can be freed until the epoch
+    /// is closed.
     pub(crate) fn make_room(&mut self) -> Result<bool, RunError> {
         self.drain_encoders()?;
         let Some(target) = self.outputs.largest() else { return Ok(false) };

@@ -16,7 +16,7 @@ pub(crate) struct Activity {
     touched: Vec<usize>,
     /// When the first and the latest transaction were committed.
     times: Option<(u64, u64)>,
-    /// The source has reported the end of its binlog, and no transaction has arrived since.
+    /// Whether the source has reported the end of its binlog, and no transaction has arrived since.
     at_end: bool,
     /// The replication delay of the latest transaction from its origin server to the source, in microseconds.
     transit: u64,

@@ -57,9 +57,10 @@ impl Dispatcher {
         for _ in &entry.rows {
             numbers.push(self.outputs.next_seq()?);
         }
-        // Rows are decoded into a buffer first: the encoder copies its iterator several times, and a slice's is small.
+        // Decode each row into a buffer first. The encoder clones the row's value iterator several times, and a slice
+        // iterator is cheap to clone.
         let mut values = Vec::new();
-        // One target after the other, so that a large row is in one batch at a time.
+        // Finish one target before starting the next, so that a large row is in only one batch at a time.
         for target in targets {
             self.outputs.accept(*target, rows);
             for (row, ((_, held), seq)) in (0..).zip(entry.rows.iter().zip(&numbers)) {

@@ -19,7 +19,8 @@ pub(crate) struct Detached {
     pub(crate) target: OpenLoad,
     /// The IDs of the target's transactions that are still open in Doris.
     pub(crate) open: Vec<u64>,
-    /// The group that was removed because this was its last target. Likewise for `table`.
+    /// The target's group, if it was removed because this was its last target. `table` is set if the source table was
+    /// removed for the same reason.
     pub(crate) group: Option<GroupId>,
     pub(crate) table: Option<usize>,
 }

@@ -55,7 +55,7 @@ impl HistoryTracker {
         Self { closed: stored, now, state, positions, pinned, ..Self::default() }
     }
 
-    /// The stream has read the FORMAT_DESCRIPTION of a file.
+    /// Records the name and creation time of a binlog file when its FORMAT_DESCRIPTION event is read.
     pub(super) fn file_begins(&mut self, at: &Position, created: u32) {
         if self.file.as_ref().is_none_or(|(file, _)| *file != at.file) {
             self.latest = None;
@@ -123,7 +123,7 @@ impl HistoryTracker {
     /// The binlog fingerprint for a stream that has read up to `position`, without GTID states.
     pub(crate) fn at(&self, position: Option<&Position>) -> History {
         let (Some((file, created)), Some(position)) = (&self.file, position) else { return self.now.clone() };
-        // After a restart, the stream reads part of what it has read before.
+        // After a restart, the stream reads part of the binlog again. The fingerprint must not move backward then.
         let is_new = self.now.read.as_ref().is_none_or(|read| read.position < *position);
         if !is_new || *file != position.file {
             return self.now.clone();

@@ -84,7 +84,8 @@ pub(crate) enum BufferedRow {
 pub(crate) struct Group {
     pub(crate) id: GroupId,
     pub(crate) targets: SmallVec<[usize; 2]>,
-    /// Every change of the current event is emitted without checking its key.
+    /// Whether all changes in the current event can be emitted without looking up their keys in the snapshot's key
+    /// ranges.
     plain: bool,
 }
 
@@ -140,10 +141,10 @@ enum Mapped {
 struct Transaction {
     /// The source metadata of its rows.
     origin: Origin,
-    /// The transaction started with BEGIN, so it ends with XID, COMMIT, ROLLBACK or XA PREPARE, not with its first
-    /// statement.
+    /// Whether the transaction started with BEGIN. If so, it ends with XID, COMMIT, ROLLBACK or XA PREPARE, not with
+    /// its first statement.
     begun: bool,
-    /// The transaction was processed before a restart, and is read again only to restore the XA state.
+    /// Whether the transaction was processed before a restart, and is read again only to restore the XA state.
     known: bool,
     /// Its phase in a MariaDB two-phase ALTER TABLE.
     alter: Option<TwoPhaseAlter>,
@@ -211,7 +212,8 @@ pub(crate) struct Dispatcher {
     closed_at: TargetOffset,
     /// The stream ends before this transaction.
     barrier: Option<TxnId>,
-    /// The source prints integral doubles in JSON as MySQL 5.7 does, and so must the stream.
+    /// Whether the source prints whole-number doubles in JSON like integers, as MySQL 5.7 does. JSON values from the
+    /// binlog must then be formatted the same way.
     plain_doubles: bool,
     wanted: Box<dyn Wanted>,
     /// Tables that match the configuration but have no usable key, and are skipped because of `sink.keyless`.
@@ -233,7 +235,7 @@ pub(crate) struct Dispatcher {
 /// An event that waits for collation weights or for a catalog query.
 struct PendingEvent {
     raw: Bytes,
-    /// The event comes from a compressed transaction.
+    /// Whether the event comes from a compressed transaction.
     inner: bool,
 }
 

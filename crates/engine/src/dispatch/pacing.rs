@@ -15,7 +15,7 @@ struct Lane {
     loads: usize,
     has_rows: bool,
     is_urgent: bool,
-    /// At least one shard must be flushed without waiting for the table's flush interval.
+    /// Whether at least one shard must be flushed without waiting for the table's flush interval.
     is_hurried: bool,
     /// The shards that are not held by a schema change.
     shards: Vec<usize>,
@@ -55,7 +55,8 @@ impl Dispatcher {
                 // The target's rows wait until its schema change ends or Doris accepts its postponed loads.
                 true
             } else if !waits || t.staging.is_some() || t.shared_lane.is_some() {
-                // An atomic database shows all of an epoch or nothing, and its loads leave no transaction open.
+                // Never skip a target in an atomic database: an epoch must become visible there as a whole, and its
+                // loads leave no transaction open.
                 false
             } else if urgent
                 || t.filled

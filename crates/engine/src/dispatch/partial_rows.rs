@@ -73,7 +73,7 @@ impl BufferedRow {
         then.row().values().all(|(ordinal, _)| now.row().value(ordinal).is_some())
     }
 
-    /// The row `base`, changed by `by`.
+    /// Returns the row `base` with the partial update `by` applied.
     pub(crate) fn onto(base: Self, by: Self) -> Self {
         match base {
             // Drop a fully overwritten update, so that a frequently updated row does not grow.

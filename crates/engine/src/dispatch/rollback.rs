@@ -86,7 +86,7 @@ impl Dispatcher {
         }
     }
 
-    /// The open transaction ends with ROLLBACK.
+    /// Handles ROLLBACK: discards the open transaction's changes, and ends the transaction.
     pub(super) fn roll_back(&mut self) -> Result<(), RunError> {
         self.undo(0)?;
         self.xa.drop_open();

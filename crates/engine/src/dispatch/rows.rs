@@ -146,7 +146,8 @@ impl Dispatcher {
             group.plain = self.merge.is_plain(group.id);
         }
         if !self.plain_doubles && !self.xa.may_be_overtaken() && self.may_use_encoder_pool(table, rows) {
-            // The usual case does not touch the schema: among many tables, that would be a cache miss.
+            // This fast path avoids reading the table's schema, which would cause a CPU cache miss when there are many
+            // tables.
             self.activity.touch(table, &self.ordinals);
             return self.encode(rows, raw);
         }

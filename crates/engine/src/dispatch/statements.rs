@@ -38,7 +38,7 @@ const NAMED: usize = 20;
 #[derive(Default)]
 pub(crate) struct Statements {
     writer: Writer,
-    /// The sink is JSON Lines.
+    /// Whether the sink is JSON Lines.
     pub(super) writes_lines: bool,
     /// Catalog results cached since the last schema change.
     facts: Facts,
@@ -48,7 +48,7 @@ pub(crate) struct Statements {
     /// Set if the pending statement may need no change to any target.
     proposal: Option<Proposal>,
     held: Option<Held>,
-    /// Temporary tables that have the name of a captured one, by session.
+    /// The temporary tables that have the same name as a captured table, each with the ID of its source session.
     temporary: BTreeSet<(u32, Name)>,
     /// Targets whose source tables were altered, perhaps only in their comments.
     altered: BTreeSet<TargetNo>,
@@ -114,7 +114,7 @@ impl Held {
 pub(crate) struct ChangedTable {
     pub(crate) name: QualifiedName,
     pub(crate) reason: String,
-    /// The table no longer exists in the source, so its targets miss no changes.
+    /// Whether the table no longer exists in the source. If so, its targets miss no changes.
     pub(crate) gone: bool,
     /// Its new name, if it was renamed.
     pub(crate) renamed: Option<QualifiedName>,
@@ -312,7 +312,8 @@ impl Dispatcher {
                 }
                 return Some(SkipRule::TemporaryTable.name());
             }
-            // After a restart, the server logs this for each MEMORY table. A user's DELETE would be inside a transaction.
+            // After a restart, the source logs a standalone DELETE for each MEMORY table. A user's DELETE would be
+            // inside a transaction.
             Statement::Dml { writes, .. }
                 if self.transaction.as_ref().is_some_and(|t| !t.begun)
                     && writes.tables.iter().all(|t| full(&t.table).is_none() && sql == emptied(&t.table)) =>

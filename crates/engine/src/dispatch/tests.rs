@@ -338,7 +338,7 @@ fn a_held_target_keeps_its_position_until_it_is_loaded() {
     dispatcher.event(&rotate("binlog.000001")).unwrap();
     let begin = dispatcher.closed_at.clone();
 
-    // The checkpoint advances the stream and stores the held target's position.
+    // The checkpoint advances the stream's position, and stores the earlier position of the throttled target.
     transaction(&mut dispatcher, 1, 0..1);
     select(&mut dispatcher, 1, Close::Regular);
     assert!(dispatcher.close_epoch(None).unwrap());

@@ -131,7 +131,7 @@ impl Dispatcher {
     }
 
     pub(crate) fn query(&mut self, query: &Query<'_>) -> Result<(), RunError> {
-        // Fast path: nearly every transaction starts like this.
+        // Fast path: nearly every transaction starts with a plain `BEGIN`, which needs no parsing.
         if let (b"BEGIN", Some(t)) = (query.sql, &mut self.transaction) {
             t.begun = true;
             return Ok(());

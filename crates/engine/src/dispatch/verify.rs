@@ -19,7 +19,7 @@ use crate::snapshot::pool::TableReader;
 
 #[derive(Debug)]
 enum Image {
-    /// A whole image, in [`Tapped::images`].
+    /// The byte range of a full row image in [`Tapped::images`].
     Logged(Range<usize>),
     Held(Box<BufferedRow>),
 }
@@ -122,18 +122,18 @@ pub(crate) struct Tap {
     access: Arc<TableReader>,
     /// The tap is removed when its owner is dropped.
     owner: Weak<()>,
-    /// The buffer limit in bytes; `None`: only loads are counted.
+    /// The buffer limit in bytes. With `None`, the tap copies no changes and only counts loads.
     room: Option<usize>,
     pub(crate) tapped: Tapped,
     pub(crate) broken: Option<TapBroken>,
-    /// The stream's connection was lost since the last check.
+    /// Whether the stream's connection was lost since the last check.
     pub(crate) was_lost: bool,
-    /// A repair of foreign key cascades has started on the table since the last check, so rows that were read earlier
-    /// may be out of date.
+    /// Whether a repair of foreign key cascades has started on the table since the last check. If so, rows that were
+    /// read earlier may be out of date.
     pub(crate) was_overtaken: bool,
 }
 
-/// The users of taps. Each has its own tap and load counter, so that none waits for another.
+/// Who uses a tap: `verify` or a cascade repair. Each has its own tap and load counter, so that none waits for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lane {
     Verify,

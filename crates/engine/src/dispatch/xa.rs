@@ -33,11 +33,11 @@ pub(crate) struct Xa {
     /// The open XA transaction.
     open: Option<Open>,
     replay: Option<Replay>,
-    /// Events of the binlog have a checksum.
+    /// Whether binlog events end with a checksum.
     checksum: bool,
     pub(crate) decided: RecentXaDecisions,
     pub(crate) places: XaPlaces,
-    /// The server may log a change of a row before the XA COMMIT that released the row's lock
+    /// Whether the server may log a change of a row before the XA COMMIT that released the row's lock
     /// ([`logs_xa_late`](crate::snapshot::watermark::logs_xa_late)).
     pub(crate) logged_late: bool,
 }
@@ -46,7 +46,7 @@ pub(crate) struct Xa {
 #[derive(Default)]
 struct Kept {
     rows: Rows,
-    /// The indexes of the captured tables.
+    /// The indexes of the captured tables that the transaction has changed.
     tables: BTreeSet<usize>,
     named: Named,
     /// Hashes of the changed rows, collected only if the server may log XA COMMIT late. `overtaken` lists the tables in
@@ -107,7 +107,8 @@ struct Open {
 
 /// Buffered rows that are being processed.
 struct Replay {
-    /// `None`: the rows belong to the open transaction, which is committed in one phase.
+    /// The prepared XA transaction that the rows belong to. `None` if they belong to the open transaction, which is
+    /// committed in one phase.
     xid: Option<Xid>,
     cursor: Cursor,
 }
@@ -372,7 +373,7 @@ impl Dispatcher {
         }
     }
 
-    /// XA PREPARE at `at`, in seconds since 1970 by the source's clock.
+    /// Handles XA PREPARE. `at` is its time on the source's clock, in Unix seconds.
     pub(crate) fn xa_prepare(&mut self, xid: Xid, at: u64) -> Result<(), RunError> {
         self.report.skip("xa_prepare");
         self.xa.has_prepared = true;
@@ -390,7 +391,7 @@ impl Dispatcher {
         self.commit()
     }
 
-    /// XA COMMIT of a transaction that was prepared before.
+    /// Handles the XA COMMIT of a prepared transaction.
     pub(crate) fn xa_commit(&mut self, xid: &Xid) -> Result<(), RunError> {
         let known = self.transaction.as_ref().is_none_or(|t| t.known);
         match self.xa.book.commit(xid, self.at.position(), known, self.merge.started()) {

@@ -14,7 +14,7 @@ use crate::schema::migration::{Migrations, Role, belongs_to};
 #[derive(Default)]
 pub(super) struct Past {
     migrations: Migrations,
-    /// The migrations have changed since the driver last stored them.
+    /// Whether the migrations have changed since the driver last stored them.
     unsaved: bool,
     /// Tables whose schema is valid only after this position, which is later than the stream's start.
     since: BTreeMap<usize, SourceOffset>,

@@ -119,7 +119,8 @@ fn a_row_that_is_lost_on_any_path_prevents_the_checkpoint() {
     }
 }
 
-/// The row accounting accepts that a failed target discards rows only after its quarantine is recorded.
+/// A failed target may discard rows only after its quarantine is recorded. Until then, the row accounting prevents the
+/// checkpoint.
 #[test]
 fn a_target_that_failed_and_is_not_quarantined_prevents_the_checkpoint() {
     for recorded in [true, false] {

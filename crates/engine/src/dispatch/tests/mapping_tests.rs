@@ -41,8 +41,8 @@ fn chunk(dispatcher: &mut Dispatcher) {
         .unwrap();
 }
 
-/// Inserts a row that must wait for a full table scan. That takes an atomic target: other upsert targets defer only
-/// deletes, which carry no value to mask.
+/// Inserts a row that is deferred until a full table scan ends. This requires a target in an atomic database: other
+/// upsert targets defer only deletes, which carry no value to mask.
 fn deferred_insert(dispatcher: &mut Dispatcher, bytes: usize) {
     let target = dispatcher.target_mut(0).unwrap();
     let Writer::Doris { plan, .. } = &target.writer else { unreachable!() };
