@@ -57,9 +57,9 @@ pub(crate) struct Pulse {
     pub(crate) committed: Option<Reached>,
     /// The source time up to which changes are visible in the sink.
     pub(crate) visible: Option<Time>,
-    /// All changes of the source are visible in the sink.
+    /// Whether all changes of the source are visible in the sink.
     pub(crate) caught_up: bool,
-    /// The stream has not been read for several seconds, so it cannot show whether the source is reachable.
+    /// Whether the stream has gone unread for several seconds. If so, it cannot show whether the source is reachable.
     pub(crate) blocked: bool,
     /// If the source is a replica, the seconds that the latest transaction took to reach it from the original primary.
     pub(crate) transit: f64,
@@ -190,12 +190,12 @@ impl Board {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The tables that the `exclude` rules of this process name.
+    /// The tables that are named in the `exclude` rules of this process's configuration.
     pub(crate) fn protected_tables(&self) -> Vec<String> {
         self.notes().protected_tables.clone()
     }
 
-    /// `http.table_metrics`.
+    /// The maximum number of tables with per-table metrics (`http.table_metrics`).
     pub(crate) fn table_metrics(&self) -> usize {
         self.notes().table_metrics
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-/// Shorter waits are normal, for example while a BE restarts.
+/// How long retries must last to be reported as a problem. Shorter delays are normal, for example while a BE restarts.
 const PROBLEM_AFTER: Duration = Duration::from_secs(20);
 
 /// A series of failed attempts.

@@ -168,7 +168,7 @@ fn difference(table: &Table) -> Option<Finding> {
     Some(finding("problem", format!("{name} differs from the source in {}", plural(keys, "key")), &fix))
 }
 
-/// A refused table that has targets is reported as quarantined.
+/// The problem to report for a refused table. `None` if the table has quarantined targets, which are reported instead.
 fn refusal(table: &Table) -> Option<Finding> {
     let name = (table.state == "refused" && table.quarantine.is_empty()).then_some(&table.table)?;
     let text = match table.reason.as_deref().unwrap_or("see the log") {

@@ -309,9 +309,9 @@ pub(crate) struct Overview {
     pub(crate) config_file: Option<String>,
     pub(crate) paused: Paused,
     pub(crate) source: Link,
-    /// `None` where the sink is not Doris.
+    /// The availability of Doris. `None` if the sink is not Doris.
     pub(crate) doris: Option<Link>,
-    /// `None` without `state.url`.
+    /// The availability of the object store that holds the state. `None` if `state.url` is not set.
     pub(crate) store: Option<Link>,
     #[serde(flatten)]
     pub(crate) ownership: Ownership,

@@ -124,7 +124,7 @@ impl Snapshots {
         Some(percent(rows, total))
     }
 
-    /// `None` while every table is live.
+    /// The combined progress of all snapshots, or `None` while every table is live.
     pub(crate) fn progress(&self) -> Option<Progress> {
         let (first, last) = self.samples.front().zip(self.samples.back())?;
         let [rows, bytes, estimated_rows, estimated_bytes, tables_left, unknown] = self.sums;

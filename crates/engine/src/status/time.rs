@@ -24,7 +24,7 @@ impl Time {
         format!("{self} ({} ago)", crate::text::span(now.since(self)))
     }
 
-    /// Seconds from `earlier` to this; 0 where the clock was set back.
+    /// The seconds from `earlier` to `self`, or 0 if the clock was set back to before `earlier`.
     pub(crate) fn since(self, earlier: Self) -> f64 {
         ((self.0 - earlier.0).max(0.0) * 1e3).round() / 1e3
     }

@@ -37,8 +37,10 @@ pub(crate) struct Watermark {
     pub(crate) probe: Probe,
     /// Unix time in microseconds.
     pub(crate) time: Option<u64>,
-    /// The stream's position when it reached the probed end of the binlog. `cascade_time` is that moment on the clock
-    /// used for foreign key cascades.
+    /// The stream's position when it reached the probed end of the binlog.
+    ///
+    /// `cascade_time` is that moment in Unix milliseconds. The watermark is valid only once all foreign key
+    /// cascades up to that time are applied.
     pub(crate) offset: SourceOffset,
     pub(crate) cascade_time: u64,
 }
