@@ -25,9 +25,9 @@ pub(crate) struct EventRef<'e> {
     pub(crate) bytes: &'e [u8],
     /// The buffer that contains `bytes`.
     pub(crate) buffer: &'e Bytes,
-    /// The event comes from a compressed transaction, so it has no checksum.
+    /// Whether the event comes from a compressed transaction. Such an event has no checksum.
     pub(crate) inner: bool,
-    /// The checksum was already verified.
+    /// Whether the checksum was already verified.
     pub(crate) checked: bool,
 }
 

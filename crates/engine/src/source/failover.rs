@@ -50,7 +50,7 @@ impl Hosts {
         Self { hosts: source.addresses().map(host).collect(), at: 0, first_server: None, switches: None }
     }
 
-    /// Whether there is another host.
+    /// Whether `source.url` lists more than one host.
     pub(crate) const fn are_several(&self) -> bool {
         self.hosts.len() > 1
     }

@@ -90,7 +90,8 @@ impl Found {
     }
 }
 
-/// Reads the first events of a dump and, if `wanted`, the start of its first transaction.
+/// Reads the first events of a binlog dump from `start`. If `wanted` is set, also reads the start of the first
+/// transaction.
 async fn first_transaction(
     (connect, server_id): (&ConnectOptions, u32),
     start: DumpStart,

@@ -33,7 +33,8 @@ pub(crate) async fn state_at(connection: &mut Connection, position: &Position) -
 pub(crate) struct Server {
     logged: MariaGtidList,
     applied: MariaGtidPos,
-    /// False for a Galera node without `wsrep_gtid_mode`, which has its own numbers for transactions.
+    /// Whether this server's GTIDs are valid on other servers. False for a Galera node without `wsrep_gtid_mode`, which
+    /// numbers transactions independently.
     pub(crate) has_shared_gtids: bool,
     /// Whether the server logs replicated changes with their original timestamps.
     keeps_times: bool,

@@ -38,7 +38,7 @@ pub(crate) enum Finding {
 pub(crate) struct Watched {
     pub(crate) hosts: Vec<ConnectOptions>,
     pub(crate) current: usize,
-    /// How long a stall lasts before another host is suggested.
+    /// How long the current host's replication may be stalled before the monitor suggests another host.
     pub(crate) patience: Duration,
 }
 

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 /// The bytes that should accumulate during one sleep. The buffers of a TCP connection hold more.
 const TARGET_BYTES: u32 = 256 * 1024;
-/// Timers are not precise enough for shorter sleeps.
+/// The minimum sleep. Shorter ones are skipped, because timers are not precise enough.
 const SHORTEST: Duration = Duration::from_millis(2);
 const LONGEST: Duration = Duration::from_millis(400);
 

@@ -11,7 +11,7 @@ use crate::source::events::Events;
 
 /// The server's maximum event size, in bytes.
 const MAX_EVENT: usize = 1 << 30;
-/// Unlimited, because large payloads are decompressed in parts.
+/// The size limit for a decompressed transaction. There is none, because large ones are decompressed in parts.
 const MAX_PAYLOAD: u64 = u64::MAX;
 /// The offset of the type code in an event header.
 const TYPE_AT: usize = 4;
@@ -39,7 +39,7 @@ fn copy_all(
     while let Some(inner) = events.next_borrowed()? {
         let end = start.wrapping_add(inner.len());
         if end > buffer.len() {
-            // The payload exceeds its declared size. The error is reported at its end.
+            // The payload exceeds its declared size. The payload reader reports that error after the last event.
             buffer.truncate(start);
             buffer.extend_from_slice(inner);
         }

@@ -137,7 +137,8 @@ impl SourceReader {
         Self { batches, opening: None, max_delay, task }
     }
 
-    /// Allows the reader to sleep for up to `delay` whenever it has caught up. A change ends the current sleep.
+    /// Allows the reader to sleep for up to `delay` whenever it has caught up. Setting a different delay ends the
+    /// current sleep.
     pub(crate) fn set_max_delay(&self, delay: Duration) {
         self.max_delay.send_if_modified(|current| core::mem::replace(current, delay) != delay);
     }

@@ -11,8 +11,10 @@ use crate::config::Config;
 use crate::schema::ddl;
 use crate::source::scan::{ScanError, dump, file_created, files};
 
-/// Where the binlog has no commit times, a statement carries the time at which it began. Those that began within this
-/// margin before the start time are replicated too, since they may have been committed after it.
+/// The safety margin before `source.start`, for binlogs that record only when a statement began and not when it
+/// committed.
+///
+/// Statements that began within the margin are replicated too, since they may have committed after the start time.
 const MARGIN: Duration = Duration::from_secs(300);
 
 /// The start of the first transaction that may have been committed at or after `time`; the inner error says why there is none.

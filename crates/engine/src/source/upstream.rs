@@ -82,7 +82,7 @@ impl Upstream {
             Err(e) if e.is_access_denied() && connection.version().is_mariadb() => {
                 this.infer_channel(&variables, &Values::of_variables(&connection.query_all(STATUS).await?));
             }
-            // The preflight reports the missing REPLICATION CLIENT.
+            // Ignore the missing REPLICATION CLIENT privilege here, because preflight reports it.
             Err(e) if e.is_access_denied() => {}
             Err(e) => return Err(e),
         }
