@@ -80,7 +80,7 @@ pub(crate) struct Batcher {
     sequence: Sequence,
     /// A batch of this size becomes a load.
     flush_bytes: usize,
-    /// Messages may quote keys and values.
+    /// Whether log and error messages may quote keys and column values.
     log_values: bool,
     /// Failed targets whose error the main loop has not handled yet. An entry includes the source transaction of the
     /// failing row, unless that is the current transaction.
@@ -111,7 +111,7 @@ pub(crate) struct Batcher {
     lines_queued: u64,
     /// Whether any row was emitted since the last epoch closed.
     emitted: bool,
-    /// The epoch is to be closed at the next transaction boundary.
+    /// Whether the epoch should close at the next transaction boundary.
     close_soon: bool,
     rows_sent: u64,
     rows_collapsed: u64,
@@ -355,7 +355,7 @@ impl Batcher {
         !self.uploads.is_empty()
     }
 
-    /// The first target that could not be written to.
+    /// Takes the oldest unhandled target failure from the queue.
     pub(crate) fn next_failed(&mut self) -> Option<(TargetNo, Failure, Option<TxnId>)> {
         self.failed.pop_front()
     }
@@ -463,7 +463,8 @@ impl Batcher {
             }
             Ok(_) => {
                 t.partial_updates = true;
-                // Leave half of the limit for the rest of the open transaction.
+                // Request an epoch close at half of the load size limit, so that the rest of the open source
+                // transaction can still fit in this load.
                 let half = t.throttle.limit(self.flush_bytes) / 2;
                 self.close_soon |= self.batch_bytes(target) >= half;
                 Ok(())

@@ -20,7 +20,7 @@ const MIN_STREAM_CAP_BYTES: usize = 512 << 20;
 #[derive(Debug, Default)]
 struct Table {
     is_bulk: bool,
-    /// Bulk loads are disabled for the table, because one of its targets cannot use them or disk space is low.
+    /// Whether bulk loads are disabled for the table, because one of its targets cannot use them or disk space is low.
     is_excluded: bool,
     /// The bytes of ordinary loads since `since`.
     sealed: usize,
@@ -33,13 +33,13 @@ struct Table {
 pub(crate) struct Collected {
     pub(crate) bytes: usize,
     pub(crate) is_in_snapshot: bool,
-    /// The table has earlier loads that are not committed.
+    /// Whether the table has earlier loads that are not committed.
     pub(crate) is_late: bool,
-    /// The table's rows must be loaded in the closing epoch.
+    /// Whether the table's rows must be loaded in the closing epoch.
     pub(crate) is_urgent: bool,
 }
 
-/// Which reads wait for bulk loads to be committed.
+/// Back-pressure from bulk loads: whether snapshot reads and the binlog stream must pause until some are committed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Pressure {
     pub(crate) pauses_snapshots: bool,

@@ -32,7 +32,7 @@ const PREFETCHED: usize = 32;
 #[derive(Debug)]
 pub(crate) struct Origin {
     pub(crate) txn: TxnId,
-    /// Its GTID as text.
+    /// The transaction's GTID as text.
     pub(crate) gtid: Option<Box<str>>,
     pub(crate) ts_micros: Option<u64>,
 }
@@ -124,7 +124,7 @@ impl Image {
         Self { op, moved: false, start, bytes: number(image.len()), before: 0 }
     }
 
-    /// The before and the after image of its change.
+    /// Returns the before and after image of the change that this image belongs to.
     fn both(self, data: &[u8]) -> [Option<&[u8]>; 2] {
         let own = Some(self.of(data).1);
         match self.op {
@@ -184,7 +184,7 @@ pub(super) struct Job {
     /// page faults.
     pub(super) copies: Vec<u8>,
     pub(super) written: Vec<Written>,
-    /// Bytes of its events' images, and of the buffers that these keep alive.
+    /// The size in bytes of the job's row images. `held` is the size of the read buffers that they keep alive.
     pub(super) bytes: usize,
     pub(super) held: usize,
     /// Changes encoded by helper threads.

@@ -1,8 +1,9 @@
-//! Encodes the rows of live tables concurrently with the merge. Any free thread encodes a few events at a time, and the
-//! rows always enter the batches in binlog order.
+//! Encodes the rows of live tables concurrently with binlog processing. Any free thread encodes a few events at a time,
+//! and the rows always enter the batches in binlog order.
 //!
-//! The merge thread only counts these rows and collects finished jobs. It never waits for an idle thread. It encodes
-//! all unstarted jobs itself when it needs the batches, and some of them when too many are waiting.
+//! The thread that dispatches binlog events only counts these rows and collects finished jobs. It never waits for an
+//! idle thread. It encodes all unstarted jobs itself when it needs the batches, and some of them when too many are
+//! waiting.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -156,7 +157,7 @@ pub(crate) struct Encoding {
     pending: usize,
     /// The runtime for helper threads, and their maximum number.
     helpers: Option<(Handle, usize)>,
-    /// The helpers are threads of the blocking pool, and not the runtime's workers.
+    /// Whether the encoder threads come from Tokio's blocking pool instead of its worker threads.
     dedicated: bool,
     /// Row changes that other threads encoded.
     beside: u64,

@@ -13,12 +13,12 @@ const LINES: usize = 1 << 20;
 pub(crate) struct JsonlSink {
     out: Box<dyn std::io::Write + Send>,
     file: Option<std::fs::File>,
-    /// The output, for messages.
+    /// The output's name in error messages.
     name: String,
     written: u64,
     /// Lines written since it was opened.
     lines: u64,
-    /// Something was written that may not be on the disk.
+    /// Whether lines were written since the last sync to disk.
     unsynced: bool,
 }
 

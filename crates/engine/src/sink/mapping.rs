@@ -23,7 +23,7 @@ pub(crate) struct RowMapping {
     /// The target ordinals of copied columns, by source ordinal; `None`: ordinals are the same.
     ordinals: Option<Arc<[Option<usize>]>>,
     shape: Option<Arc<Shape>>,
-    /// The shape does more than choose and rename columns.
+    /// Whether rows must pass through a `Shaper`, because the shape does more than select and rename columns.
     needs_shaper: bool,
     /// The ordinal in `schema` of the column that `partition` names, and the period.
     pub(crate) partition: Option<(usize, Period)>,

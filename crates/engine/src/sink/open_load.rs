@@ -39,7 +39,7 @@ pub(crate) struct Upload {
     pub(crate) rows: u64,
     /// Append targets: the checksums for `verify`, unless all must be computed from the body.
     pub(crate) sums: Option<Sums>,
-    /// Bytes of its huge rows, which are stored in a file.
+    /// The size in bytes of the load's huge rows, which are stored in the spill file instead of memory.
     pub(crate) huge: usize,
 }
 
@@ -91,7 +91,7 @@ pub(crate) enum Writer {
 }
 
 impl Writer {
-    /// The rules by which it writes values.
+    /// Returns the encoder's rules for converting column values.
     pub(crate) fn values(&self) -> &ValueRules {
         match self {
             Self::Doris { encoder, .. } => encoder.rules(),
@@ -134,7 +134,7 @@ pub(crate) struct OpenLoad {
     pub(crate) deferred: Deferred,
     /// Controls the frequency and size of the target's loads.
     pub(crate) throttle: Throttle,
-    /// The closing epoch skips this target, so its rows wait for a later one.
+    /// Whether the closing epoch skips this target, so that its rows wait for a later epoch.
     pub(crate) held: bool,
     /// Whether the target accepts rows, and whether its loads are paused for a schema change in Doris.
     pub(crate) gate: Gate,
@@ -143,14 +143,15 @@ pub(crate) struct OpenLoad {
     pub(crate) partial_updates: bool,
     /// Whether a load of the current epoch may insert new keys, which a partial update in another load would not find.
     pub(crate) created: bool,
-    /// Its batch holds full scan rows, whose sequence numbers are below those of changes
-    /// ([`Sequence::next_snapshot_seq`](crate::sink::sequence::Sequence::next_snapshot_seq)). No load holds both kinds, because recovery
-    /// identifies a load by its sequence range.
+    /// Whether the batch holds full table scan rows, whose sequence numbers are below those of changes
+    /// ([`Sequence::next_snapshot_seq`](crate::sink::sequence::Sequence::next_snapshot_seq)).
+    ///
+    /// No load holds both kinds, because recovery identifies a load by its sequence range.
     pub(crate) has_scan_rows: bool,
     /// Whether the pending rows accumulated while the Doris table was altered. They must go into one load, so that
     /// partial updates find the rows that they change.
     pub(crate) gathered: bool,
-    /// The target's snapshot has just completed, so its pending rows do not wait for the flush interval.
+    /// Whether the target's snapshot has just completed. If so, its pending rows do not wait for the flush interval.
     pub(crate) filled: bool,
     /// The epoch that contains the last rows of the target's snapshot; 0 if the snapshot finished before the last
     /// restart or retry.

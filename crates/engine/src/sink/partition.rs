@@ -55,10 +55,10 @@ impl Partitioning {
         named(name).or_else(|| named(latest))
     }
 
-    /// `mapping` with the target's key and partition column.
+    /// Adds the target's extra key columns and partition column to `mapping`.
     ///
     /// # Errors
-    /// The `partition` setting does not fit the columns. The message has its key and a remedy.
+    /// The `partition` setting does not fit the columns. The message names the configuration key and a fix.
     pub(crate) fn apply(&self, mapping: RowMapping) -> Result<RowMapping, String> {
         let table = format!("{}.{}", mapping.schema().database, mapping.schema().table);
         // Omit columns that are no longer valid in a key. The changed key then causes a rebuild.

@@ -23,7 +23,7 @@ pub(crate) enum Reason {
 /// Describes the rows of a target that exist only in Doris.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Archive<'a> {
-    /// It is an append target.
+    /// Whether the target is an append target, whose change history cannot be read from the source again.
     pub(crate) is_history: bool,
     /// The table has the deletion time column of `keep_deleted`, even if that setting was removed since.
     pub(crate) has_marks: bool,
@@ -32,7 +32,7 @@ pub(crate) struct Archive<'a> {
     /// Rows up to this sequence number may exist only in Doris without being marked as deleted: they come from dropped
     /// partitions or predate the pipeline.
     pub(crate) kept_up_to: Option<i64>,
-    /// The existing rows were written under other settings, and must not be mixed with new rows.
+    /// Whether the existing rows were written under other settings, and so must not be mixed with new rows.
     pub(crate) is_outdated: bool,
 }
 

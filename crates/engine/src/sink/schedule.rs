@@ -90,7 +90,7 @@ pub(crate) struct Schedule {
     /// Targets with a load that is slow to be published, and for how long.
     unpublished: FxHashMap<TargetNo, u64>,
     open_loads: usize,
-    /// Doris has rejected a load for too many running transactions since the last epoch closed.
+    /// Whether Doris has rejected a load for too many running transactions since the last epoch closed.
     crowded: bool,
 }
 

@@ -33,7 +33,7 @@ type SourceRow<'v> = [Option<ColumnValue<'v>>];
 /// A callback that receives each shaped change: its operation, before image and after image.
 pub(crate) type Write<'w> = dyn FnMut(Op, Option<&ShapedRow<'_>>, Option<&ShapedRow<'_>>) + 'w;
 
-/// A row cannot be shaped.
+/// An error from applying a target's shape to a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ShapeError {
     pub(crate) fault: Fault,
@@ -297,7 +297,7 @@ mod tests {
     use crate::schema::shape::tests::{shape_of, table};
     use crate::sink::mapping::RowMapping;
 
-    /// A row of texts. A dash stands for a column that the image lacks.
+    /// Builds a row image from space-separated text values. A dash stands for a column that the image lacks.
     fn row(values: &str) -> Option<impl Iterator<Item = (usize, ColumnValue<'_>)>> {
         let present = values.split(' ').enumerate().filter(|(_, value)| *value != "-");
         let row =

@@ -65,7 +65,7 @@ struct Open {
     huge: usize,
     parts: Vec<Part>,
     bodies: Vec<LoadBody>,
-    /// Further parts may join.
+    /// Whether more shards may still add their rows to this load.
     is_open: bool,
 }
 

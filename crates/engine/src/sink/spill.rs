@@ -149,7 +149,7 @@ impl Write for End<'_> {
 struct RowKey {
     hash: u128,
     seq: i64,
-    /// Bytes of its line.
+    /// The length of the encoded row in bytes.
     length: u32,
 }
 
@@ -178,7 +178,7 @@ impl RowKey {
 #[derive(Debug)]
 struct Part {
     lines: Piece,
-    /// Upsert: their [`RowKey`]s.
+    /// For an upsert target: the file range that holds each row's [`RowKey`].
     keys: Piece,
     /// Append: the checksums, if the rows were hashed during encoding.
     sums: Option<LoadSums>,
@@ -188,7 +188,7 @@ struct Part {
 #[derive(Debug, Default)]
 pub(crate) struct Spilled {
     parts: Vec<Part>,
-    /// Bytes of their lines.
+    /// The total size of the encoded rows in bytes.
     bytes: usize,
     /// The part of `bytes` that belongs to huge rows.
     pub(crate) huge: usize,
@@ -619,7 +619,7 @@ mod tests {
         let schema = TableSchema { database: "d".into(), table: "t".into(), columns, key: vec![0] };
         let target = TargetTable::plan(&schema, "d", "t", Mode::Upsert).unwrap();
         let mut encoder = RowEncoder::auto(&schema, &target, &EncodeOptions::default());
-        // Longer than the read buffer.
+        // Use a value that is longer than the spill file's read buffer.
         let long = "\u{2}é".repeat(200_000);
         for (seq, (id, text)) in (0..).zip([(1, "old"), (2, "b"), (1, &long), (3, "c")]) {
             let mut batch = Batch::new(Mode::Upsert);

@@ -37,7 +37,7 @@ pub(crate) struct Throttle {
     bytes: Option<usize>,
     /// Successful loads since the size limit last changed.
     clean: u32,
-    /// Epochs skip the target until Doris accepts its pending loads.
+    /// Whether epochs skip the target until Doris accepts its pending loads.
     behind: bool,
     /// The configured maximum time that the target's rows wait for a load.
     age: u64,

@@ -51,7 +51,7 @@ impl Batcher {
     }
 }
 
-/// Where a test loses a row.
+/// The stage at which a test deliberately discards rows, to check that row accounting detects the loss.
 #[cfg(test)]
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Leak {

@@ -20,7 +20,8 @@ impl Batcher {
         self.targets.get(target).is_some_and(|t| matches!(t.writer, Writer::Jsonl { .. }))
     }
 
-    /// As [`Batcher::defer`], after the target's shape was applied.
+    /// Defers a change until its table's full table scan ends. Unlike [`Batcher::defer`], expects that the target's
+    /// shape was already applied.
     pub(super) fn hold_back<'a, R>(
         &mut self,
         target: usize,

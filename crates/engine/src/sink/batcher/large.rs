@@ -90,7 +90,7 @@ impl Batcher {
         let Some((row, whole)) = row else { return Ok(true) };
         match (whole, meta.op) {
             (true, _) if !partial_updates => self.spill_full_row(target, meta, &row)?,
-            // The delete does not contain the values that made the change huge.
+            // The row that is loaded for this delete omits the huge values, so it needs no spilling.
             (false, Op::Delete) => return Ok(false),
             _ => self.put_with_references(target, meta, &row)?,
         }

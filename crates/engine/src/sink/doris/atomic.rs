@@ -113,7 +113,7 @@ impl Group {
         Ok(Some(Self { epoch: record.epoch, database, label, pipeline, place, rows }))
     }
 
-    /// Its targets, each with its rows.
+    /// Returns each target of the epoch with its staged rows.
     pub(crate) fn rows(&self) -> impl Iterator<Item = (TargetNo, &StagedRows)> {
         self.rows.iter().map(|(no, rows)| (*no, rows))
     }
@@ -231,6 +231,6 @@ impl Group {
 pub(crate) enum Moved {
     /// The rows are committed, and are or will become visible. Has the transaction ID if it is known.
     Visible(Option<u64>),
-    /// The rows were not moved, and can no longer be.
+    /// The staged rows did not reach their targets, and can no longer be moved there.
     Lost,
 }

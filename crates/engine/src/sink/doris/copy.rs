@@ -1,4 +1,4 @@
-//! Copies the rows that only Doris has, so that a removal does not lose them.
+//! Copies rows that exist only in Doris to another table, so that they survive when their table is emptied or replaced.
 
 use millstream_doris_sink::client::{Copied, RowSet};
 use millstream_doris_sink::table::ExistingColumn;

@@ -101,8 +101,8 @@ pub(crate) async fn delete_key(
     session.delete(layout, key).await
 }
 
-/// Drops the temporary tables of unfinished rebuilds of `table`, except `but`. No reader has seen them, so this needs
-/// no permit.
+/// Drops the temporary tables of unfinished rebuilds of `table`, except the one named `but`. Users have never seen
+/// their rows, so no removal `Permit` is needed.
 pub(crate) async fn drop_unfinished(
     client: &DorisClient,
     (pipeline, table): (u64, &QualifiedName),

@@ -55,7 +55,7 @@ struct Flight {
     /// and must not remove this entry.
     task: Option<tokio::task::Id>,
     began: Instant,
-    /// How long an answer may take.
+    /// How long Doris may take to respond before the request counts as stuck.
     allowed: Duration,
     /// The time of the first rejection, and the latest reason.
     refused: Option<(Instant, String)>,
@@ -88,7 +88,7 @@ impl Flights {
         act(&mut self.flights.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Doris has committed a load.
+    /// Records that Doris committed a load at `now`.
     pub(super) fn committed(&self, now: Instant) {
         self.commits.lock().unwrap_or_else(PoisonError::into_inner).add(now);
     }
@@ -182,7 +182,8 @@ impl InFlightGuard {
         self.update(|flight| (flight.began, flight.refused, flight.turn) = (Instant::now(), None, None));
     }
 
-    /// Doris has rejected an attempt. Other loads are sent while this one waits for its retry.
+    /// Records that Doris rejected this request. Frees its concurrency slot, so that other loads are sent while it
+    /// waits for its retry.
     pub(crate) fn refused(&self, reason: &str) {
         self.update(|flight| {
             let since = flight.refused.as_ref().map_or_else(Instant::now, |(since, _)| *since);

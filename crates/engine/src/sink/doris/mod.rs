@@ -106,7 +106,7 @@ pub(crate) struct DorisSink {
     last_commit: Instant,
     /// The start time of the running column check or atomic database transaction.
     statement: Option<Instant>,
-    /// Loads that are not PRECOMMITTED, each with its task.
+    /// The loads that are still uploading (not yet PRECOMMITTED), each with a handle to cancel its task.
     uploads: BTreeMap<LoadId, (AbortHandle, Upload)>,
     /// The upload whose failure was reported last.
     rejected: Option<Upload>,
@@ -300,7 +300,7 @@ impl DorisSink {
         self.last.get(&target).map(|(_, label)| *label)
     }
 
-    /// The load of the [`SinkEvent::Uploaded`] that has just reported a failure.
+    /// Takes the load whose failure the latest [`SinkEvent::Uploaded`] reported.
     pub(crate) const fn take_rejected(&mut self) -> Option<Upload> {
         self.rejected.take()
     }

@@ -35,7 +35,8 @@ struct Load {
     at: Instant,
     /// Whether a status query has found the load committed but not yet visible.
     pending: bool,
-    /// Until this load is visible, readers see its target as of this time in the source.
+    /// The source time up to which changes were committed before this load. Until the load is visible, its target is
+    /// current only up to that time.
     shows: Option<Time>,
 }
 

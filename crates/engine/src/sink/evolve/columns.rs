@@ -49,9 +49,9 @@ pub(crate) struct ColumnChanges {
     pub(crate) steps: Vec<Step>,
     /// Columns that remain in Doris but no longer receive values.
     pub(crate) kept: Vec<String>,
-    /// A refill is needed, because the steps do not set a new column's values in existing rows.
+    /// Whether a refill is needed, because the steps do not set a new column's values in existing rows.
     pub(crate) needs_refill: bool,
-    /// A column change cannot be made by any step.
+    /// Whether the target must be rebuilt, because Doris cannot make one of the column changes in place.
     pub(crate) needs_rebuild: bool,
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct Change<'a> {
     pub(crate) evolution: &'a Evolution,
     pub(crate) policy: SchemaPolicy,
     pub(crate) options: EncodeOptions,
-    /// The table now needs a full table scan, which requires an empty target.
+    /// Whether the changed table needs a full table scan, which requires an empty target.
     pub(crate) whole: bool,
     /// Whether `snapshot.backfill = "skip"` is set. Chunks are then emitted without waiting for the stream, so some may
     /// have been read after the DDL statement.
@@ -33,9 +33,9 @@ pub(crate) struct Standing<'a> {
     pub(crate) mode: TableMode,
     /// The target's planned Doris table before and after the statement. `None` for JSON Lines.
     pub(crate) shapes: Option<[Shape<'a>; 2]>,
-    /// The snapshot has read only some of the target's key ranges.
+    /// Whether the snapshot has read only some of the target's key ranges.
     pub(crate) partly_read: bool,
-    /// The stream is still dropping changes that snapshot chunks already contain.
+    /// Whether the stream is still dropping changes that snapshot chunks already contain.
     pub(crate) has_watermarks: bool,
     /// Whether a rebuild of the target is already in progress.
     pub(crate) rebuilding: bool,

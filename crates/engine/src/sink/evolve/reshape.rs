@@ -74,7 +74,7 @@ pub(crate) struct Form {
 }
 
 impl Form {
-    /// The column and the period of its partitions.
+    /// Returns the partition column's name and the time period that each partition covers.
     fn partitions(&self) -> Option<(String, &str)> {
         let (at, period) = self.partition.as_ref()?;
         self.columns.get(*at).map(|c| (c.source.clone().unwrap_or_else(|| c.name.to_lowercase()), &**period))
@@ -91,13 +91,13 @@ impl Form {
 pub(crate) struct Situation<'s> {
     pub(crate) mode: TableMode,
     pub(crate) policy: SchemaPolicy,
-    /// The target is a table in Doris, not JSON Lines.
+    /// Whether the target is a Doris table rather than JSON Lines output.
     pub(crate) is_table: bool,
-    /// The target keeps rows that the source no longer has.
+    /// Whether the target keeps rows that the source no longer has.
     pub(crate) keeps_rows: bool,
     /// The columns that remain in the target but no longer receive values.
     pub(crate) kept: &'s [String],
-    /// A refill would overwrite every existing row of the target.
+    /// Whether a refill would overwrite every existing row of the target.
     pub(crate) can_refill: bool,
     /// Whether an earlier schema change is still being applied to the target.
     pub(crate) is_altering: bool,
@@ -109,7 +109,7 @@ pub(crate) struct Situation<'s> {
 pub(crate) struct Reshape {
     pub(crate) steps: Vec<Step>,
     pub(crate) read: Read,
-    /// Rows that the refill does not write are removed.
+    /// Whether rows that the refill does not overwrite are removed afterwards.
     pub(crate) sweep: bool,
     /// The columns that remain in the target after the change but receive no values.
     pub(crate) kept: Vec<String>,
@@ -166,9 +166,9 @@ struct Differences {
     kept: Vec<String>,
     masked: Option<String>,
     unmasked: Option<String>,
-    /// The new settings would produce different values for existing rows.
+    /// Whether the new settings would produce different values for existing rows.
     values: bool,
-    /// The time zone or the hash key changed, and a row does not show which setting it was written with.
+    /// Whether the time zone or the hash key changed. A stored row does not show which setting it was written with.
     settings: bool,
     filter: bool,
     needs_rebuild: bool,

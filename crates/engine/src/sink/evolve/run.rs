@@ -192,7 +192,7 @@ impl Work {
             ("_ms_op", _) => Some("t".to_owned()),
             ("_ms_ts", _) => Some(time.to_owned()),
             (SHARD, _) => self.destination.shard.as_deref().map(str::to_owned),
-            // A partition column needs a value.
+            // A NOT NULL date column, such as the partition column, needs a value. Use the date of the TRUNCATE.
             (_, Some(DorisType::Date | DorisType::DateTime { .. })) if !column.nullable => {
                 time.get(..10).map(str::to_owned)
             }

@@ -9,12 +9,12 @@ use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::client::SchemaStep;
 use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Model};
 
-/// A row by the names of its columns; one that is missing is NULL.
+/// Maps column names to values. A missing column is NULL.
 pub(super) type Row = BTreeMap<String, i64>;
 /// Rows by their `id`.
 pub(super) type Rows = BTreeMap<i64, Row>;
 
-/// A transaction. Rows have their values in the order of the columns, and no names.
+/// A simulated binlog transaction. Row values are in column order, without column names.
 #[derive(Clone, Debug)]
 pub(super) enum Event {
     Row { values: Vec<i64>, deleted: bool },
@@ -150,7 +150,7 @@ impl Table {
         };
     }
 
-    /// Whether it has these rows, whatever other columns it has.
+    /// Whether the table contains exactly `rows`, ignoring any extra columns.
     pub(super) fn shows(&self, rows: &Rows) -> bool {
         self.rows.keys().eq(rows.keys())
             && rows.iter().all(|(id, row)| row.iter().all(|(c, n)| self.rows[id].get(c) == Some(n)))

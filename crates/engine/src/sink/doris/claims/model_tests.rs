@@ -60,7 +60,7 @@ struct Pipeline {
     /// Whether the stored state contains the target now (`has`), and whether it ever did (`had`).
     has: bool,
     had: bool,
-    /// The state was restored from an old copy, and the pipeline has not started successfully since.
+    /// Whether the state was restored from an old copy, and the pipeline has not started successfully since.
     behind: bool,
     phase: Phase,
     writes: i64,

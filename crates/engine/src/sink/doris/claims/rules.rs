@@ -38,7 +38,8 @@ impl Obstacle {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Plan {
     Keep,
-    /// Write the claim as owned: it has outdated values, or the table was loaded before there were claims.
+    /// Write the claim directly as owned. Either the stored claim is outdated, or this pipeline loaded the table before
+    /// claims were introduced.
     Confirm,
     /// Write the claim as pending. Once it is visible, check for an [obstacle](View::obstacle).
     Contest,

@@ -236,7 +236,8 @@ impl Marks {
         look.refuse(early)?;
         let used = look.greatest.map_or(0, era_of);
         if used >= era {
-            // The rows' sequence numbers contain an era that no marker table recorded, so move above it.
+            // The unknown rows were written in an era that no marker table recorded. Switch to a higher era, so that
+            // new rows get higher sequence numbers.
             era = self.free(used.saturating_add(1));
             self.claim(store, era, behind)?;
             self.leave(store, databases).await?;

@@ -22,9 +22,10 @@ pub(crate) struct Search<'t> {
     pub(crate) pending: &'t PendingChanges,
     /// Also check upsert targets whose snapshot is complete.
     pub(crate) live_too: bool,
-    /// Loads are visible before their checkpoint: append targets may hold rows that no checkpoint lists.
+    /// Whether loads become visible before their checkpoint is written. If so, append targets may hold rows that no
+    /// checkpoint lists.
     pub(crate) early: bool,
-    /// Loads are sent after their checkpoint, in one phase.
+    /// Whether loads are sent with one-phase commit, after their checkpoint is written.
     pub(crate) ahead: bool,
     /// The UUIDs of the servers whose transactions the source has. Empty if its binlog has no UUIDs.
     pub(crate) servers: Vec<String>,
