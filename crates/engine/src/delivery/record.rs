@@ -79,7 +79,8 @@ pub struct LoadRecord {
     /// Whether the target's next load is from the same batch. If so, it reaches `end` only when both are committed.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub more: bool,
-    /// The rows are visible in a staging table. One transaction moves the rows of all staged loads of the epoch.
+    /// Whether the rows were loaded into a staging table. One transaction moves all staged rows of the epoch to their
+    /// targets.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub staged: bool,
 }
@@ -138,7 +139,7 @@ impl XaChange {
 pub struct EpochRecord {
     /// The epoch.
     pub epoch: u64,
-    /// The era of its writer.
+    /// The era of the process that wrote this checkpoint.
     pub era: u32,
     /// Whether every load is known to be committed.
     pub committed: bool,

@@ -19,7 +19,7 @@ pub enum TxnFact {
     Prepare,
     /// It was aborted, and its rows were discarded.
     Aborted,
-    /// Doris does not know it: it was purged or never started.
+    /// Doris has no record of the transaction: it was purged or never started.
     Gone,
 }
 
@@ -29,7 +29,7 @@ pub enum TxnFact {
 pub enum LoadFate {
     /// Its rows are (or will be) in the table.
     Done,
-    /// It can be committed now.
+    /// The load is PRECOMMITTED and can be committed now.
     Commit,
     /// The table must be queried for a row within the load's sequence range.
     AskData,
@@ -71,7 +71,7 @@ pub enum LoadAction {
     Keep,
     /// Commit it by id.
     Commit,
-    /// Abort it by ID, because an earlier load of its table was lost.
+    /// Abort the load's transaction by ID, because an earlier load of its table was lost.
     Abort,
 }
 
@@ -82,7 +82,7 @@ pub struct TargetPlan {
     pub target: TargetNo,
     /// Its loads in order, each with an action. The commits happen before the state is made durable.
     pub actions: Vec<(u64, LoadAction)>,
-    /// The state from which it resumes, always with an explicit position.
+    /// The state from which the target resumes, always with an explicit binlog position.
     pub resume: TargetState,
 }
 
@@ -220,7 +220,8 @@ mod tests {
         vec![KeyRange { lo: None, hi: Some(vec![hi].into()) }]
     }
 
-    /// An epoch from position 1 to 9 with loads that end at 3 and 6 and ranges that grow with them.
+    /// Builds the checkpoint of an epoch from position 1 to 9. Its loads end at 3 and 6, and each extends the completed
+    /// snapshot range.
     fn record(mode: TableMode) -> EpochRecord {
         let load = |part: u16, end: u8| LoadRecord {
             id: LoadId { epoch: 1, target: TargetNo(1), part },

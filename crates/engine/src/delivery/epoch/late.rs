@@ -93,7 +93,7 @@ impl Delivery {
         self.recorded_parts().map(|late| self.lane(late.change.target)).collect()
     }
 
-    /// Whether all loads are PRECOMMITTED.
+    /// Whether all loads that a postponed state change waits for are PRECOMMITTED, including those of other shards.
     fn is_fully_precommitted(&self, late: &Late) -> bool {
         late.loads.iter().all(|id| self.loads.get(id).is_none_or(|load| load.precommitted.is_some()))
             && !self.waits_for_lane(late.change.target, late.epoch)

@@ -194,7 +194,7 @@ impl World {
         Ok(())
     }
 
-    /// Recovers a copy of this world. Doris may have aborted any open transaction meanwhile.
+    /// Simulates a crash and recovery on a copy of the model. Doris may have aborted any open transaction meanwhile.
     fn crash(&mut self) -> Result<(), String> {
         let (mut doris, mut resume) = (self.doris.clone(), self.stored.clone());
         for txn in doris.iter_mut().filter(|txn| txn.fact == TxnFact::PreCommitted && self.random.u8(..6) == 0) {
