@@ -74,7 +74,8 @@ fn keys_and_verdicts_take_no_allocation() {
         .collect();
     assert!(keys.is_sorted() && keys.len() == 10_000);
 
-    // A range for every hundred keys: Done, Unread and Reading in turn. Every chunk's LW holds one transaction.
+    // Split the keys into ranges of 100 that cycle through Done, Unread and Reading. Each chunk's low watermark
+    // contains one transaction.
     let table = GroupId(1);
     let bound = |n: usize| keys.get(n.wrapping_mul(100).wrapping_sub(1)).cloned();
     let range = |n: usize| KeyRange { lo: bound(n), hi: bound(n + 1) };
@@ -117,7 +118,7 @@ fn keys_and_verdicts_take_no_allocation() {
     assert_eq!(pass(&mut merge, gtid(2), ChangeKind::Put), 0);
     assert_eq!(counts.get(), [3_400, 3_300, 3_300, 0]);
     merge.commit(at(10));
-    // A held change allocates its key and a share of the map.
+    // Holding a change for a chunk allocates a copy of its key, and sometimes a map node.
     let held = pass(&mut merge, gtid(3), ChangeKind::Put);
     merge.commit(at(20));
     assert!((3_000..6_000).contains(&held), "{held} allocations");

@@ -23,7 +23,7 @@ struct Held<R> {
     txn: TxnId,
     /// Whether this transaction's presence in the low watermark proves that the chunk's SELECT saw it.
     by_lw: bool,
-    /// `None` is a delete.
+    /// The row after the change, or `None` if it was deleted.
     row: Option<R>,
     /// For a partial row, the function that applies it to the row that the SELECT returned.
     onto: Option<Onto<R>>,
@@ -41,7 +41,8 @@ enum Stage<R> {
     Opened { covers: SourceOffset },
     /// LW is known; the SELECT may run.
     Fenced { lw: SourceOffset },
-    /// Rows are known; waits for the stream to reach HW, or (`None`) for the end of the open transaction.
+    /// The SELECT has returned its rows. The chunk waits for the stream to reach `hw` or, if that is `None`, for the
+    /// open transaction to end.
     Read { lw: SourceOffset, hw: Option<Position>, rows: Vec<(Key, R)> },
 }
 

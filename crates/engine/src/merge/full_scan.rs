@@ -36,7 +36,7 @@ pub enum DeferPolicy {
 pub(crate) struct Whole {
     /// The end of the binlog while the table was locked.
     hw: Position,
-    /// Every row is in the output.
+    /// Whether all scanned rows have been emitted.
     read: bool,
     /// XA transactions whose changes the snapshot includes, although their XA COMMIT is logged after `hw`.
     seen: BTreeSet<Xid>,
@@ -206,7 +206,7 @@ mod tests {
         };
         assert_eq!(commit(&mut m, &other, 50), Some(Verdict::Emit));
         assert_eq!(commit(&mut m, &seen, 60), Some(Verdict::Drop(DropRule::BelowHighWatermark)));
-        // The id is used again.
+        // A new XA transaction reuses the ID. The snapshot has not seen this one, so its change is emitted.
         m.prepared(&seen, &at(65));
         assert_eq!(commit(&mut m, &seen, 70), Some(Verdict::Emit));
     }

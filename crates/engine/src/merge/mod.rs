@@ -75,7 +75,7 @@ pub struct ChunkId(pub u64);
 pub enum DropRule {
     /// The change's key range is `Unread`, so a later chunk will include the change.
     Unread,
-    /// The chunk's SELECT saw it: its transaction is in LW.
+    /// The chunk's SELECT already saw the change, because the low watermark includes its transaction.
     InLowWatermark,
     /// The change was buffered while its chunk was read, and then applied to the chunk's rows.
     Held,
@@ -147,9 +147,10 @@ const WATERMARKS: usize = 16;
 
 struct Table {
     ranges: RangeSet,
-    /// The sink may hold rows of ranges that are not Done, so every change is emitted even during the snapshot.
+    /// Whether every change is emitted even during the snapshot, because the sink may hold rows outside the Done
+    /// ranges.
     keep_emitting: bool,
-    /// The table was delivered up to here before the restart, and the stream has not reached it yet.
+    /// The position up to which the table was delivered before the restart, if the stream has not reached it yet.
     ahead: Option<TargetOffset>,
     /// The full table scan in progress, if any.
     whole: Option<full_scan::Whole>,
@@ -165,7 +166,7 @@ pub struct Merge<R> {
     /// All transactions before the start of the stream, and all that were processed since.
     judged: SourceOffset,
     current: Option<TxnId>,
-    /// The current transaction is an XA COMMIT or XA ROLLBACK.
+    /// Whether the current transaction is an XA COMMIT or XA ROLLBACK.
     decides_xa: bool,
     /// The XA transaction that is being committed or rolled back.
     decides: Option<Xid>,
@@ -689,7 +690,7 @@ impl<R> Merge<R> {
         self.judged.file_created(file, created)
     }
 
-    /// The stream has passed `position` without a transaction (rotate, heartbeat, a skipped group).
+    /// Advances the stream to `position` without a transaction, as after a rotate event, a heartbeat or skipped events.
     pub fn advance(&mut self, position: Position) {
         self.advance_to(&position);
     }

@@ -14,7 +14,7 @@ use crate::merge::ChunkId;
 pub enum Watermark {
     /// Everything at or below this position of the stream.
     Position(Position),
-    /// Exactly these transactions.
+    /// The changes of exactly this set of transactions.
     Set(SourceOffset),
 }
 
@@ -33,7 +33,7 @@ impl Watermark {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RangeState {
-    /// No chunk has read it.
+    /// The snapshot has not read the range yet.
     Unread,
     /// A chunk is being read or waits for its high watermark.
     Reading(ChunkId),
@@ -97,7 +97,8 @@ impl Spread {
 /// Disjoint ranges that cover every key, in key order.
 #[derive(Clone, Debug)]
 pub struct RangeSet {
-    // Each range begins above the one before; the last one's `hi` is None. Never empty.
+    // The ranges in key order; never empty. Each begins after the previous one's upper bound, and the last is
+    // unbounded.
     ranges: Vec<Range>,
     /// The [`head`] of each range's `hi` after `prefix`; the last is `u64::MAX`. Most lookups need only this
     /// cache-friendly array.

@@ -46,7 +46,7 @@ pub enum Decision {
     Kept,
     /// The transaction changed no captured table.
     WithoutRows,
-    /// Its PREPARE was not seen.
+    /// The stream did not see the transaction's XA PREPARE.
     Unseen,
 }
 
@@ -67,7 +67,8 @@ pub enum XaCommit {
 /// A prepared transaction.
 #[derive(Debug)]
 struct Prepared {
-    /// The transaction of the XA PREPARE; `None` for one without rows that was restored from a checkpoint.
+    /// The binlog transaction that contains the XA PREPARE. `None` if the XA transaction has no buffered rows and was
+    /// restored from a checkpoint.
     txn: Option<TxnId>,
     /// The position before the XA PREPARE, for a pipeline without GTIDs.
     before: Option<SourceOffset>,
@@ -175,7 +176,7 @@ impl XaTracker {
         }
     }
 
-    /// The transaction that commits `xid` or rolls it back has ended.
+    /// Reports that the XA COMMIT or XA ROLLBACK of `xid` was processed, so that no snapshot waits for it any longer.
     pub fn decided(&mut self, xid: &Xid) {
         self.undecided.remove(xid);
         if let List::Read { waits, .. } = &mut self.list {
