@@ -61,7 +61,7 @@ impl Context {
         Ok(Described { subject, found, dialect: self.doris.dialect().await?, form })
     }
 
-    /// Starts to watch a target from the current end of the binlog.
+    /// Starts to track a target's changes and loads, once the stream has passed the current end of the binlog.
     pub(crate) async fn watch(&mut self, subject: &Arc<Subject>, room: Option<usize>) -> Result<Watch, Halt> {
         let end = self.source.end_of_log().await?;
         let watch = Watch::open(&self.link, subject, &self.progress, end, room).await;

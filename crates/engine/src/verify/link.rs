@@ -50,9 +50,9 @@ pub(crate) struct Stream<'s> {
     pub(crate) dispatcher: &'s mut Dispatcher,
     pub(crate) sink: &'s Sink,
     pub(crate) collations: &'s Collations,
-    /// No transaction is open, no table is about to change, and the run is not stopping.
+    /// Whether the stream is between transactions, no table is about to change, and the run is not stopping.
     pub(crate) at_boundary: bool,
-    /// Batches and uploads are within their memory budget, so repaired rows may be added.
+    /// Whether batches and uploads are within their memory budget, so that repaired rows may be added.
     pub(crate) has_room: bool,
 }
 

@@ -52,7 +52,7 @@ const RECENT_LOADS: usize = 1024;
 struct Task {
     handle: JoinHandle<()>,
     calls: mpsc::UnboundedReceiver<Call>,
-    /// The call that has not been answered yet.
+    /// The verification task's pending call into the main loop.
     call: Option<Call>,
 }
 

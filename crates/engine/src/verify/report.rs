@@ -98,7 +98,7 @@ pub(crate) struct Finding {
     pub(crate) values: Vec<Values>,
     /// The highest sequence number among the rows with this key in Doris.
     pub(crate) sequence: Option<i64>,
-    /// `sequence` is higher than any that this process assigns, so no load can overwrite the row.
+    /// Whether `sequence` is higher than any that this process assigns, so that no load can overwrite the row.
     pub(crate) foreign: bool,
     pub(crate) position: String,
     pub(crate) repaired: bool,

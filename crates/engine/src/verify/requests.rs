@@ -36,7 +36,7 @@ impl Verifier {
         // A pattern or an empty list selects only the targets that can be verified.
         let has_pattern = options.tables.is_empty() || options.tables.iter().any(|name| name.contains(['*', '?']));
         match refused.len() {
-            // Continuous verification retries these targets later.
+            // Continuous verification accepts targets that cannot be verified now, and retries them later.
             _ if options.every.is_some() => Ok(targets),
             _ if targets.is_empty() && !options.tables.is_empty() => Err("these patterns select no table".to_owned()),
             _ if targets.is_empty() => Err("this pipeline has no captured tables".to_owned()),

@@ -190,7 +190,7 @@ impl Rounds {
             "cannot apply foreign key cascades to {table}, because its rows cannot be compared ({cause}); {advice}, or set cascades = \"ignore\" for it"
         );
         for target in upsert_targets(dispatcher, table).into_iter().map(|(index, _)| index).collect::<Vec<_>>() {
-            // With this cause the target is rebuilt automatically, which also removes the stale rows.
+            // `Cause::Destination` triggers an automatic rebuild of the target, which also removes the stale rows.
             let failure = Failure { why: StopReason::Statement, text: text.clone(), cause: Cause::Destination };
             dispatcher.outputs_mut().fail(target, failure, None);
         }

@@ -137,7 +137,7 @@ impl Source {
         KeyRange { lo, hi }: &KeyRange,
         judged: &Judged,
     ) -> Result<Option<u64>, Halt> {
-        /// Less than the connection's read timeout.
+        /// The time limit for the COUNT query. It must be shorter than the connection's read timeout.
         const SECONDS: u32 = 240;
         let count = table.sql.count(lo.as_ref(), hi.as_ref()).map_err(|e| Halt::Failed(e.to_string()))?;
         let mut connection = self.low(judged).await?;

@@ -117,7 +117,7 @@ struct Proof {
     mode: TableMode,
     #[serde(flatten)]
     summary: Summary,
-    /// The target was quarantined after its last verification.
+    /// Whether the target was quarantined after its last verification.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     quarantined: bool,
 }
@@ -203,7 +203,7 @@ impl State {
             summary.differing = 0;
         }
         if outcome.schema_differs {
-            // Counts as one difference, so that the alert fires.
+            // Count a schema mismatch as at least one differing key, so that the monitoring alert fires.
             (summary.proved_since, summary.differing) = (None, summary.differing.max(1));
         }
         summary.differing = summary.differing.max(outcome.unrepaired());

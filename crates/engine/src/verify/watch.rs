@@ -77,7 +77,7 @@ pub(crate) struct Watch {
     link: Link,
     subject: Arc<Subject>,
     progress: Progress,
-    /// Dropping this closes the tap.
+    /// A guard that keeps the tap open until this `Watch` is dropped.
     _owner: Arc<()>,
     /// The highest sequence number of the rows that a setting keeps in Doris although the source lacks them.
     pub(crate) kept_up_to: Option<i64>,

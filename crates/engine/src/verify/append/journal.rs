@@ -32,7 +32,7 @@ pub(super) struct Load {
     pub(super) shape: u64,
     /// Whether the commit was recorded. If not, the process may have crashed before committing.
     pub(super) committed: bool,
-    /// Columns were renamed or dropped after this load, so its values may now be in other columns.
+    /// Whether columns were renamed or dropped after this load, so that its values may now be in other columns.
     pub(super) altered: bool,
     /// The number of snapshots of the target that began before this load. The target may have been truncated before
     /// each snapshot except the first.

@@ -116,8 +116,8 @@ impl JournalWriter {
         }
     }
 
-    /// Keeps the journal's record of when snapshots begin correct where checkpoints do not show that. Called in every
-    /// iteration of the main loop.
+    /// Tracks two snapshot starts that the journal cannot learn from checkpoints in time: a restarted full table scan,
+    /// and the snapshot of an empty table. Called in every iteration of the main loop.
     pub(crate) fn track_snapshots(&mut self, dispatcher: &Dispatcher) -> io::Result<()> {
         // A full scan has loads but no completed range, so checkpoints do not show that it was interrupted and its
         // target truncated.

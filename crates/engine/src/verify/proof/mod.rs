@@ -164,7 +164,7 @@ pub struct Terms {
 pub enum Rule {
     /// The last visible load is determined before the SELECT in Doris.
     VisibleBeforeSelect,
-    /// The last closed load is determined after Doris has answered.
+    /// The last sealed load is determined after the SELECT in Doris has returned.
     CutAfterAnswer,
     /// A key differs only if it matches none of the loads that could have been the last visible one.
     WholeWindow,

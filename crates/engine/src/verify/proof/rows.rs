@@ -61,7 +61,7 @@ impl<V: Value> State<V> {
 struct History<V> {
     read: State<V>,
     optional: bool,
-    /// Several rows of the source were read with this key, and Doris can hold only one.
+    /// Whether several source rows map to this key. Doris can hold only one of them.
     shared: bool,
     /// The key's changes, in load order.
     changes: Vec<(LoadNo, State<V>)>,

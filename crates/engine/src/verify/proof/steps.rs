@@ -136,7 +136,8 @@ async fn compare_page<S: Sides>(
     stored.retain(|row| range.contains(&row.key));
     stored.sort_by(|a, b| a.key.cmp(&b.key));
     if is_cut && let Some(last) = stored.last() {
-        // The limit may have cut between two copies of the last key.
+        // The query's row limit may have cut off duplicates of the last key, so leave that key for the next page unless
+        // it is the only one.
         let before = stored.partition_point(|row| row.key < last.key);
         stored.truncate(if before > 0 { before } else { limit });
         range.hi = stored.last().map(|row| row.key.clone());

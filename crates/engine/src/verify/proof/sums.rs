@@ -17,7 +17,8 @@ struct Cell {
     omitted: u64,
     /// The checksum delta of each later load.
     later: BTreeMap<LoadNo, Sums>,
-    /// A change could not be applied: its row image is partial, or it is unknown whether its row was read.
+    /// Whether the checksums are unusable because a change could not be applied: its row image is partial, or it is
+    /// unknown whether its row was read.
     spoiled: bool,
 }
 

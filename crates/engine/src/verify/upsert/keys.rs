@@ -162,7 +162,7 @@ pub(super) fn term(column: &Column, value: &KeyValue, epoch: bool) -> String {
         }
         (KeyValue::Date(EPOCH), _) if epoch => or_invalid(),
         (KeyValue::DateTime(at), _) if epoch && at.date == EPOCH => or_invalid(),
-        // An empty label has the same text as the invalid value 0.
+        // An empty ENUM or SET label and the numeric value 0 both become an empty string in Doris, so match both.
         (KeyValue::Enum(_), ColumnType::Enum { labels, .. }) if labels.contains(&String::new()) => {
             format!("{name} IN (0, {is})")
         }
