@@ -19,9 +19,9 @@ const ONE_BY_ONE: usize = 16;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Definition {
     pub(crate) keys: Vec<ForeignKey>,
-    /// The user may not read the table's definition, so its foreign keys are not known.
+    /// Whether the MySQL user lacks the privilege to read the table's definition, so that its foreign keys are unknown.
     pub(crate) is_hidden: bool,
-    /// No index identifies its rows.
+    /// Whether the table lacks an index that uniquely identifies its rows.
     pub(crate) lacks_key: bool,
     /// Set only for an uncaptured table: its schema, and the row end column if it is system-versioned.
     pub(crate) schema: Option<(Arc<TableSchema>, Option<usize>)>,

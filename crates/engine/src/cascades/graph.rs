@@ -14,7 +14,8 @@ pub(crate) struct Graph {
 }
 
 impl Graph {
-    /// Keeps the keys that lead, directly or through other tables, to a table for which `is_goal` is true.
+    /// Builds the graph from the foreign keys through which a cascade can reach a table that satisfies `is_goal`,
+    /// directly or through other tables.
     pub(crate) fn new<'k>(
         keys: impl Iterator<Item = &'k ForeignKey>,
         is_goal: impl Fn(&QualifiedName) -> bool,
@@ -47,7 +48,7 @@ impl Graph {
         self.to.contains_key(table) || self.of.contains_key(table)
     }
 
-    /// The keys that reference `parent`.
+    /// The foreign keys that reference `parent`.
     pub(crate) fn keys_to(&self, parent: &QualifiedName) -> &[ForeignKey] {
         self.to.get(parent).map_or(&[], Vec::as_slice)
     }

@@ -49,7 +49,7 @@ const TABLES: [(&str, usize); 12] = [
 ];
 /// The table that is not captured.
 const MISSING: &str = "m";
-/// The child, its columns, and what they reference.
+/// The model's foreign keys, as (child table, child columns, `REFERENCES` clause).
 const KEYS: [(&str, &str, &str); 11] = [
     ("c", "b", "p (a) ON DELETE CASCADE"),
     ("g", "b", "c (a) ON DELETE CASCADE"),
@@ -81,7 +81,7 @@ fn ordinal(column: &str) -> usize {
     usize::from(column.as_bytes()[0] - b'a')
 }
 
-/// `None` if a column is NULL.
+/// Returns the row's values in `columns` as text, or `None` if any is NULL.
 fn value(row: Row, columns: &[String]) -> Option<Value> {
     columns.iter().map(|column| row[ordinal(column)].map(|n| n.to_string())).collect()
 }
@@ -120,7 +120,7 @@ struct World<'g> {
     /// The table, and the row before and after.
     binlog: Vec<(QualifiedName, Option<Row>, Option<Row>)>,
     position: usize,
-    /// What was sent to Doris, each with whether it is a repair. The first `visible` entries are in `doris`.
+    /// The writes sent to Doris, as (key, row, whether it is a repair). The first `visible` entries are in `doris`.
     output: Vec<(Key, Option<Row>, bool)>,
     visible: usize,
     doris: Rows,
@@ -213,7 +213,7 @@ impl World<'_> {
         }
     }
 
-    /// Repairs that are not visible are lost. Changes come again from the binlog.
+    /// Simulates a crash. Repairs that are not visible yet are lost, whereas binlog changes are replayed.
     fn crash(&mut self) {
         let unpublished = self.output.split_off(self.visible);
         self.output.extend(unpublished.into_iter().filter(|(.., is_repair)| !is_repair));

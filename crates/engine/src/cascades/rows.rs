@@ -126,7 +126,7 @@ impl ParentEvent<'_> {
         let text = |image: &Image<'_>| -> Option<Value> {
             ordinals.iter().zip(image).map(|(at, value)| value_text(schema.columns.get(*at)?, (*value)?)).collect()
         };
-        // No child references NULL.
+        // A parent row with NULL in a referenced column cannot have child rows.
         let is_referenced = |image: &&Image<'_>| !image.contains(&Some(ColumnValue::Null));
         let acts = |action: Action| action != Action::None && may_cascade(self.rows);
         // If an insert overwrites a stale row in Doris, only the key columns are known to be equal in both rows.

@@ -56,7 +56,7 @@ impl Origins {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Work {
     origins: Origins,
-    /// The whole table must be compared. `values` is then empty.
+    /// Whether the whole table must be compared. `values` is then empty.
     pub(crate) whole: bool,
     /// The names of each foreign key's columns, with the values whose rows a cascade may have changed.
     pub(crate) values: Vec<(Vec<String>, BTreeSet<Value>)>,
@@ -195,7 +195,8 @@ impl Suspects {
         }
     }
 
-    /// A repair deletes a row of a parent table, which a cascade has deleted in the source.
+    /// Schedules a check of the child rows when a repair deletes their parent row, which a cascade deleted in the
+    /// source.
     pub(super) fn parent_repaired(&mut self, key: &ForeignKey, value: Option<Value>, origins: Origins, now: u64) {
         // Unlike an insert, a repair proves that a cascade happened, so it propagates even beyond the last level.
         let deeper = Some(origins.deeper()).filter(|deeper| deeper.oldest().is_some());

@@ -24,7 +24,7 @@ const TABLE_MAPS: usize = 10_000;
 /// A parent table as a TABLE_MAP describes it.
 struct Parent {
     name: QualifiedName,
-    /// Only for a table that is not captured.
+    /// Set only for an uncaptured table: its schema, and the row end column if it is system-versioned.
     schema: Option<(TableSchema, Option<usize>)>,
 }
 
@@ -39,7 +39,7 @@ struct Reading {
 
 #[derive(Default)]
 pub(crate) struct Cascades {
-    /// `None` until [`Self::new`] replaces the default.
+    /// Decides for which tables cascades are replicated. `None` in a default tracker; [`Self::new`] sets it.
     scope: Option<Scope>,
     tables: BTreeMap<QualifiedName, Definition>,
     readings: BTreeMap<QualifiedName, Reading>,
@@ -270,7 +270,8 @@ impl Cascades {
             .collect()
     }
 
-    /// Counts a row event of any table. `None`: it was not decoded.
+    /// Counts a row event of any table if it may have caused cascades that are not in the binlog. An event that was not
+    /// decoded (`None`) always counts.
     #[inline]
     pub(crate) fn count(&mut self, rows: Option<&RowsEvent<'_>>) {
         self.unlogged = self.unlogged.wrapping_add(rows.is_none_or(may_cascade).into());
@@ -292,7 +293,8 @@ impl Cascades {
         event.note(&self.graph, (&mut self.suspects, &mut self.moves), self.now)
     }
 
-    /// A repair is about to delete a row. `value` returns the text of a column, if that is part of the row's key.
+    /// Schedules a check of a row's children before a repair deletes the row. `value` returns the text of a column, if
+    /// that is part of the row's key.
     pub(crate) fn row_repaired(&mut self, table: &QualifiedName, value: impl Fn(&str) -> Option<String>) {
         let keys = self.graph.keys_to(table);
         if keys.is_empty() {

@@ -30,7 +30,7 @@ impl Unions {
                     (scope.name(database, table), database),
                     (answer.value(0, "Create Table").unwrap_or_default(), 0),
                 ),
-                // It was dropped meanwhile, or cannot be opened.
+                // Skip a MERGE table that was dropped meanwhile or cannot be opened.
                 Err(e) if e.server_error().is_some() && !e.is_retryable() => {}
                 Err(e) => return Err(e),
             }
