@@ -35,11 +35,12 @@ pub struct DialectFacts {
     pub version: ServerVersion,
     /// How the pipeline identifies transactions.
     pub kind: SourceKind,
-    /// `performance_schema.log_status` is readable. This requires BACKUP_ADMIN and an enabled performance schema.
+    /// Whether `performance_schema.log_status` is readable. This requires BACKUP_ADMIN and an enabled performance
+    /// schema.
     pub log_status: bool,
-    /// The server has MariaDB's status variables for consistent snapshots.
+    /// Whether the server has MariaDB's status variables for consistent snapshots.
     pub binlog_snapshot: bool,
-    /// XA RECOVER succeeded.
+    /// Whether the user can run XA RECOVER.
     pub xa_recover: bool,
 }
 

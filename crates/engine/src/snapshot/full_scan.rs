@@ -148,7 +148,7 @@ impl Reading {
             {}
             return Ok(());
         }
-        // Success also proves that the lock was held until now.
+        // A successful unlock also proves that the session, and so the table lock, lasted until now.
         table_lock::unlock(&mut locker).await.map_err(Failure::Read)?;
         locker.close().await;
         let mut rows = self.select(&mut connection).await?;
@@ -192,7 +192,7 @@ impl Reading {
             return Err(Failure::Data(problem));
         }
         let spool_dir = self.spool_dir.clone().filter(|_| !storage::has_consistent_reads(&engine));
-        // This must precede reading HW, so that HW covers any commit logged in between.
+        // List the prepared XA transactions before reading HW, so that HW covers any XA COMMIT logged in between.
         let seen = watermark::unlogged(locker).await.map_err(Failure::Read)?;
         let hw = match spool_dir {
             Some(_) => reader::high_watermark(locker).await,

@@ -391,7 +391,8 @@ impl Reader {
                 if !self.rules.hold(Rule::LwBeforeSelect) {
                     lw = SourceOffset::from(reader::low_watermark(&mut connection).await.map_err(Failure::Read)?);
                 }
-                // This must precede reading HW, so that HW covers any commit logged in between.
+                // List the prepared XA transactions before reading HW, so that HW covers any XA COMMIT logged in
+                // between.
                 let unlogged = self.fence.unlogged(&mut connection).await.map_err(Failure::Read)?;
                 let hw = match early {
                     Some(hw) => hw,

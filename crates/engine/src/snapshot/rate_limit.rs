@@ -4,7 +4,8 @@ use std::time::Duration;
 
 /// Tokens are millionths of a row, so that even a slow rate adds some between two calls.
 const PARTS: i128 = 1_000_000;
-/// A denied reader counts as waiting for this long. A reader that still needs rows retries within this time.
+/// How long a reader counts as waiting after the rate limit denied its request. A reader that still needs rows retries
+/// within this time.
 const AGAIN: Duration = Duration::from_millis(500);
 
 /// The kind of reader.

@@ -80,7 +80,7 @@ pub struct ChunkRows {
     pub covered: Covered,
     /// Bytes of all rows and keys.
     pub bytes: usize,
-    /// The result was not read to its end. Drop the connection instead of reading the rest.
+    /// Whether part of the result is unread. If so, drop the connection instead of reading the rest.
     pub abandon_connection: bool,
 }
 

@@ -107,7 +107,7 @@ fn bytes_between(a: &[u8], b: &[u8], scale: impl Fn(u64) -> Option<u64>) -> Opti
     Some(point)
 }
 
-/// The preceding numeric value of an ENUM or SET.
+/// Returns the ENUM or SET value whose number is one less than that of `point`.
 pub(crate) fn before(point: &KeyValue) -> Option<KeyValue> {
     match point {
         KeyValue::Enum(v) => Some(KeyValue::Enum(v.checked_sub(1)?)),
@@ -144,7 +144,7 @@ fn date_of(number: u64) -> Option<Date> {
     })
 }
 
-/// The characters that are tried after a common prefix.
+/// The characters appended to the common prefix of two text keys to form candidate split points.
 const NEXT: &[u8] = b"123456789abcdefghijklmnopqrstuvwxyz";
 
 /// The common prefix of `a` and `b`, extended by each digit and letter. Empty for character sets in which those take

@@ -17,7 +17,7 @@ const BUFFER: usize = 256 << 10;
 
 /// The result of a prepared statement, buffered in a file.
 pub(crate) struct Spool {
-    /// `None` after a read has failed.
+    /// The reader of the buffered rows; `None` after a read has failed.
     reader: Option<RowReader>,
     columns: Arc<[ColumnDefinition]>,
     /// Rows that are not read yet.

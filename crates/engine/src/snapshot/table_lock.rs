@@ -31,7 +31,7 @@ pub async fn lock_setup(connection: &mut Connection) -> Result<(), ReadError> {
 /// # Errors
 /// As [`lock_setup`].
 pub async fn read_setup(connection: &mut Connection) -> Result<(), ReadError> {
-    // This mode sets up non-locking, repeatable reads.
+    // Reuse the session settings of `ExecutedSet`, which give non-locking, repeatable reads.
     session_setup(connection, ChunkReadMode::ExecutedSet).await
 }
 
