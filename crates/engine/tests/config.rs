@@ -88,7 +88,7 @@ fn the_example_of_the_readme_means_what_it_says() {
     assert_eq!(doris.delivery, Delivery::ExactlyOnce);
     assert_eq!((doris.on_existing, doris.on_invalid_date), (OnExisting::Fail, OnInvalidDate::Fail));
     assert_eq!((doris.replication_num, doris.buckets), (None, None));
-    // An eighth of the memory is less than the 64 MiB asked for.
+    // The configured flush size of 64 MiB is capped at an eighth of `memory`.
     assert_eq!(doris.flush.bytes, 16 << 20);
     assert_eq!(doris.flush.interval, Duration::from_secs(2));
     let targets = config.routes.targets("shop", "orders", NameCase::Sensitive);

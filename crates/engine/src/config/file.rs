@@ -251,7 +251,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     RawConfig { name, memory, source, snapshot, sink, routes, any_route, tables, schema, databases, state_dir, added }
 }
 
-/// `state.dir`, which has a default only with `state.url`.
+/// Reads `state.dir`. It has a default only if `state.url` is set.
 pub(super) fn state_dir(r: &mut Reading<'_>, state: &mut Section, name: Option<&str>) -> Option<String> {
     let is_remote = state.typed("url").is_some();
     state.path(r, "dir").or_else(|| remote::default_dir(r, name?).filter(|_| is_remote))

@@ -16,7 +16,7 @@ use crate::config::expand::is_name;
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Password {
     current: Current,
-    /// The password came from a URL and contained percent escapes.
+    /// Whether the password came from a URL and contained percent escapes.
     escaped: bool,
     /// Stored with the password, which every login uses, because a new field in the public structs `Source` and `Doris`
     /// would be a breaking change.

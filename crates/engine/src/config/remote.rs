@@ -66,7 +66,7 @@ pub(crate) struct RemoteState {
     pub(crate) prefix: String,
     pub(crate) endpoint: Option<String>,
     pub(crate) region: Option<String>,
-    /// S3: the bucket is part of the host name, not of the path.
+    /// For S3, whether requests put the bucket in the host name instead of the path.
     pub(crate) virtual_hosted: bool,
     /// `access_key` and `secret_key`. If `None`, credentials come from the environment or the machine's role.
     pub(crate) keys: Option<(String, Password)>,
@@ -149,7 +149,7 @@ fn keys(r: &mut Reading<'_>, s: &mut Section, provider: Provider) -> Option<(Str
             r.problems.push("state.access_key", "is missing: it is required when state.secret_key is set")
         }
         (None, None) if has_role || provider.variables().iter().any(is_set) => {}
-        // Without credentials, the library would query the instance metadata service.
+        // Require explicit credentials. Otherwise the object store client would query the instance metadata service.
         (None, None) => {
             let variables = provider.variables().first().map(|names| names.join(" and ")).unwrap_or_default();
             r.problems.push(

@@ -58,7 +58,7 @@ pub(crate) struct SomePolicy {
 pub(crate) struct SchemaRules {
     pub(crate) all: SomePolicy,
     pub(crate) tables: Vec<(Pattern, SomePolicy)>,
-    /// `schema.events`: the JSON Lines output includes DDL statements.
+    /// Whether the JSON Lines output includes DDL statements (`schema.events`).
     pub(crate) events: bool,
     /// Which table definitions are accepted.
     pub(crate) capture: crate::config::CaptureRules,

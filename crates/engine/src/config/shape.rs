@@ -33,7 +33,8 @@ pub(crate) struct ShapeSection {
     pub(crate) columns: Vec<(String, Rule)>,
     /// If set, only these source columns are written to the targets.
     pub(crate) include: Option<Vec<String>>,
-    /// `inherit = false`: matching tables do not inherit settings, for example from their names before a rename.
+    /// Whether the section has `inherit = false`. Its tables then inherit no settings, such as those configured for the
+    /// name that a table had before a rename.
     pub(crate) ends_inheritance: bool,
     /// The `types` setting of a route. For a `[[table]]` section, it is stored in `ValueSettings` instead.
     pub(crate) types: Types,
@@ -168,7 +169,7 @@ impl ShapeRules {
                 r.problems.push(s.key(&format!("{key}.{entry}")), message);
             }
         }
-        // `route` is also `None` for an invalid route.
+        // Recognize a route by the section's name, because `route` is `None` if the route is invalid.
         let is_route = s.key("").starts_with("route");
         if self.is_jsonl && is_route {
             s.elsewhere(r, &["types"], "is only valid with sink.type = \"doris\"");

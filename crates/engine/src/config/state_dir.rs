@@ -15,7 +15,7 @@ const OWN_FOLDER: &str = "millstream-state";
 /// The directory for the state: `dir`, or a private subdirectory if `dir` is shared. Nothing is created.
 pub(super) fn working_folder(dir: &Path) -> PathBuf {
     let own = dir.join(OWN_FOLDER);
-    // An unreadable directory may contain a state.
+    // If the directory cannot be read, assume that it contains a state file.
     let is_here = (dir.join(FILE).try_exists().unwrap_or(true) || dir.join(SEAT).exists()) && !own.join(FILE).exists();
     if !is_here && (own.exists() || is_shared(dir)) { own } else { dir.to_owned() }
 }

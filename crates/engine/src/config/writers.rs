@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-/// The writers of each table, by shard name. A one-to-one target has no shard name, and clashes with every other
-/// writer. Table names that differ only in case count as one table.
+/// The targets that write to each Doris table, keyed by shard name.
+///
+/// A target that is not a shard needs the whole table, so it conflicts with every other writer. Table names that differ
+/// only in case count as one table.
 #[derive(Clone, Debug)]
 pub(crate) struct Writers<T>(BTreeMap<String, Table<T>>);
 
