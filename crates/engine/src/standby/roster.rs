@@ -29,7 +29,7 @@ struct Entry {
 struct ObservedEntry {
     entry: Entry,
     changed: Instant,
-    /// The entry has not changed since the first read, so its process may be long dead.
+    /// Whether the entry is unchanged since it was first read. If so, its process may have exited long ago.
     is_doubtful: bool,
 }
 

@@ -28,7 +28,7 @@ struct Watch {
     shown: Option<(Instant, u32)>,
     /// The name of the active process that was last logged.
     told: Option<String>,
-    /// Another process has stored newer shape settings that differ from this process's configuration.
+    /// Whether another process has stored newer shape settings that differ from this process's configuration.
     is_outdated: bool,
 }
 
