@@ -21,7 +21,8 @@ use crate::error::chain;
 const REMAINDER: &str = "ms_selftest_empty";
 /// A run whose heartbeat does not change for this long was killed.
 const ABANDONED_AFTER: Duration = Duration::from_secs(20);
-/// Doris does not remove a table while it publishes a load, and another run may be removing the same tables.
+/// How often to try removing scratch tables. A try can fail because Doris is still publishing a load into the table, or
+/// because another self-test is removing the same tables.
 const ATTEMPTS: u32 = 20;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -63,7 +64,7 @@ impl<'s> Cleaner<'s> {
         )
     }
 
-    /// Watches the heartbeats of other runs, and removes the runs whose heartbeats do not change.
+    /// Watches the heartbeats of other self-tests, and removes the tables of those whose heartbeat has stopped.
     pub(super) async fn remove_abandoned(&self) -> Verdict {
         let mut silent = Vec::new();
         for run in self.runs().await?.into_keys().filter(|run| *run != self.own) {

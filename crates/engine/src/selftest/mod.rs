@@ -59,7 +59,7 @@ pub struct SelfTest {
     overview: Overview,
 }
 
-/// The pipeline's client, with time limits that suit a person who is waiting.
+/// Creates a Doris client like the pipeline's, but with shorter timeouts for interactive use.
 fn client(config: &Config, doris: &Doris, adjust: impl FnOnce(&mut ClientOptions)) -> Result<DorisClient, SinkError> {
     let mut options = ClientOptions {
         reply_timeout: Duration::from_secs(30),

@@ -10,7 +10,7 @@ use super::verdict::{Problem, Verdict};
 use crate::error::chain;
 use crate::text::{one_line, plural};
 
-/// Doris quotes rejected rows, and some of the test rows are very long.
+/// The size limit for a failure's details. Doris errors quote rejected rows, and some test rows are very long.
 const DETAIL_BYTES: usize = 1000;
 
 /// Describes the cluster, and the database and table prefix that the self-test uses.

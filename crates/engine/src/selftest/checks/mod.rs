@@ -13,7 +13,7 @@ mod verify;
 
 use super::check::Check;
 
-/// In the order of the report.
+/// The groups of checks, in the order in which the report lists them.
 pub(super) const GROUPS: &[&[Check]] = &[
     types::CHECKS,
     delivery::CHECKS,

@@ -103,7 +103,7 @@ async fn round_trip(cx: &Context<'_>, encoding: Encoding, samples: Vec<Sample>) 
 async fn keys(cx: &Context<'_>) -> Verdict {
     let filled = Filled::with_keys(cx).await?;
     compare(&filled).await?;
-    // Equal keys must also be recognized as equal, in another load and format.
+    // Load the same keys again as JSON. Doris must replace the existing rows instead of adding new ones.
     let again = |change: &Change<'static>| Change { seq: change.seq.saturating_add(100), ..change.clone() };
     filled.table.load_as(Encoding::Json, &filled.changes.iter().map(again).collect::<Vec<_>>()).await?;
     compare(&filled).await

@@ -97,7 +97,7 @@ async fn sequence(cx: &Context<'_>) -> Verdict {
 
 async fn partial(cx: &Context<'_>) -> Verdict {
     let table = Table::with(cx, Mode::Upsert, &[column("v", SHORT_TEXT), column("Count", INT)]).await?;
-    // The source may spell a name in another case than Doris does.
+    // Load the Doris column `Count` as `count`, because the source's column names may differ in letter case.
     let table = table.reshaped(&[column("v", SHORT_TEXT), column("count", INT)])?;
     table.load(&[1, 2].map(|id| Change::new(Op::Create, id, [Int(id), text("a"), Int(7)]))).await?;
     let set = |seq, id, ordinal, value| Change { op: Op::Update, seq, values: vec![(0, Int(id)), (ordinal, value)] };
@@ -131,7 +131,7 @@ async fn flexible_update(cx: &Context<'_>) -> Verdict {
     table.expect("the rows after an older change arrived late", &["1|a|8", "2|b|7"]).await
 }
 
-/// A bulk load joins batches without removing their duplicate keys.
+/// Checks a load in which a key occurs more than once. Bulk loads concatenate batches without removing duplicate keys.
 async fn bulk(cx: &Context<'_>) -> Verdict {
     let table = Table::simple(cx, Mode::Upsert).await?;
     let first = [
