@@ -45,7 +45,8 @@ pub(crate) async fn read(
     sizes: bool,
 ) -> Result<Annotations, Error> {
     if sizes && !tables.is_empty() && connection.version().is_at_least(Flavor::MySql, (8, 0, 3)) {
-        // By default a size may be a day old. A server that lacks the variable has no such cache.
+        // MySQL caches table sizes for a day by default, so bypass the cache. A server that rejects this variable has
+        // no such cache.
         match connection.execute("SET SESSION information_schema_stats_expiry = 0").await {
             Err(e) if e.server_error().is_none() => return Err(e),
             _ => {}

@@ -305,8 +305,8 @@ pub async fn read_known(
     let case = case.scalar().and_then(|n| n.parse().ok()).map(NameCase::from_lower_case_table_names);
     let case = case.ok_or_else(|| CatalogError::answer("lower_case_table_names is not a number"))?;
     let listed = list_named(connection, patterns, case).await?;
-    // A missing table is an error only for a new pipeline. Otherwise the stream reports the drop, and other tables
-    // continue.
+    // A missing table is an error only for a new pipeline. An existing pipeline will read the DROP from the binlog, and
+    // keeps replicating its other tables.
     let begins = known("", "");
     let Selection { chosen, mut problems, warnings } = select(patterns, case, &listed, begins);
     if !begins && chosen.is_empty() {
@@ -846,7 +846,7 @@ mod tests {
             (vec![part("v", Some("b"), true), part("w", Some("a"), true)], vec![1], Some("v"), 2),
             (vec![part("PRIMARY", Some("b"), false), part("u", Some("a"), true)], vec![0], Some("u"), 1),
             (vec![part("PRIMARY", Some("f"), true), part("u", Some("a"), false)], vec![0], Some("u"), 1),
-            // A floating-point number is the last choice.
+            // An index on a floating-point column is the last choice for the key.
             (
                 vec![part("a", Some("f"), true), part("b", Some("a"), true), part("b", Some("b"), true)],
                 vec![0, 1],

@@ -98,7 +98,7 @@ fn column_type(row: &ColumnRow<'_>) -> Option<ColumnType> {
         }
         "set" => {
             let labels = labels(row.column_type)?;
-            // 5, 6 and 7 bytes are stored as 8.
+            // MySQL stores a SET in 1, 2, 3, 4 or 8 bytes.
             let bytes = match u8::try_from(labels.len().div_ceil(8)).ok()? {
                 0 => 1,
                 n @ 1..=4 => n,

@@ -205,7 +205,7 @@ fn constant_of<'a>(ty: &ColumnType, text: &'a str) -> Option<ColumnValue<'a>> {
         #[allow(clippy::cast_possible_truncation, reason = "the server also reads a double and rounds it")]
         ColumnType::Float => ColumnValue::Float(text.parse::<f64>().ok()? as f32),
         ColumnType::Double => ColumnValue::Double(text.parse().ok()?),
-        // The server prints it with the column's scale, and with the leading zeros of ZEROFILL.
+        // The server prints a DECIMAL default with the column's scale. Strip the leading zeros that ZEROFILL adds.
         ColumnType::Decimal { .. } => {
             let zeros = text.as_bytes().windows(2).take_while(|pair| matches!(pair, [b'0', b'0'..=b'9'])).count();
             ColumnValue::DecimalText(text.as_bytes().get(zeros..)?)

@@ -17,7 +17,7 @@ pub(crate) struct Definition {
     /// The nullability, if it is declared or another attribute implies it.
     pub(crate) nullable: Option<bool>,
     pub(crate) collating: Collating,
-    /// `AUTO_INCREMENT`, which replaces zeros and NULLs with generated values.
+    /// Whether the column is `AUTO_INCREMENT`, which replaces zeros and NULLs with generated values.
     pub(crate) numbered: bool,
     pub(crate) default: Literal,
     /// Whether the column has a constraint that existing rows may violate.
@@ -69,7 +69,8 @@ pub(crate) fn definition(c: &mut Cursor<'_>, name: String, inside: bool) -> Opti
     let has_labels = ["enum", "set"].contains(&d.ty.as_str());
     if c.take_symbol(b'(') {
         while !c.take_symbol(b')') {
-            // A label in hexadecimal or binary digits is in the column's character set, not the client's.
+            // ENUM and SET labels written as hex or bit literals are not supported: their bytes are in the column's
+            // character set, not the client's.
             d.other |= c.is_hexadecimal() || has_labels && matches!(c.peek(), Some(Token::Word(_)));
             match c.next()? {
                 Token::Word(word) => d.args.push(String::from_utf8(word.to_vec()).ok()?),

@@ -24,7 +24,8 @@ pub(crate) struct Evolution {
     /// Each column's new default, if it has changed.
     pub(crate) defaults: Vec<Option<ColumnDefault>>,
     pub(crate) rows: Rows,
-    /// The key's columns or sort order changed, which invalidates the bounds of completed ranges.
+    /// Whether the key's columns or sort order changed. That invalidates the key ranges that the snapshot has
+    /// completed.
     pub(crate) reordered: bool,
     /// Set if the schema was read from the catalog instead of predicted.
     pub(crate) catalog: Option<FromCatalog>,

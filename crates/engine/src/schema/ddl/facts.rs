@@ -48,7 +48,7 @@ pub(crate) struct Facts {
     pub(crate) collations: BTreeMap<String, u16>,
     /// Whether TIMESTAMP columns are NOT NULL by default (`explicit_defaults_for_timestamp` is off).
     pub(crate) implicit_timestamps: bool,
-    /// The time zone SYSTEM is UTC.
+    /// Whether the server's SYSTEM time zone is UTC.
     pub(crate) system_is_utc: bool,
     pub(crate) written: BTreeMap<Name, Object>,
     pub(crate) routines: BTreeMap<Name, Routine>,

@@ -79,7 +79,7 @@ pub(crate) struct Effect {
 pub(crate) struct TableImpact {
     pub(crate) table: Name,
     pub(crate) what: String,
-    /// The table no longer exists in the source. Its targets are still valid, but get no more changes.
+    /// Whether the table no longer exists in the source. Its targets then stay valid, but receive no more changes.
     pub(crate) gone: bool,
     pub(crate) follow: Follow,
 }
@@ -352,8 +352,8 @@ impl<'a> Judge<'a> {
                 Altered::Table(_, follow) => follow,
                 Altered::Defaults(evolution) => Follow::Evolve(evolution),
             },
-            // The migration began before the pipeline, or does not follow the tools' pattern, so any row may be
-            // missing.
+            // The shadow table's ALTER is unknown: the migration began before the pipeline, or does not match what
+            // gh-ost and pt-online-schema-change do. Assume that any row may be missing.
             None => self.seen(known, &[], Rows::Other),
         };
         if let Follow::Evolve(evolution) = &mut follow {

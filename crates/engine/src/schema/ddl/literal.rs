@@ -156,7 +156,7 @@ fn stored_text(text: &str, column: &Column, strict: bool) -> Option<String> {
         T::Time { fsp } => {
             ["00:00:00", "000:00:00"].contains(&shape.trim_start_matches('-')) && has_digits(*fsp) && !is_negative_zero
         }
-        // Any other value depends on the session's time zone.
+        // Only the zero TIMESTAMP is predictable. Any other value depends on the session's time zone.
         T::Timestamp { .. } => whole == "0000-00-00 00:00:00" && has_digits(0),
         T::Enum { .. } | T::Set { .. } => strict || labels(&column.ty).is_some_and(|labels| are_distinct(labels)),
         _ => false,

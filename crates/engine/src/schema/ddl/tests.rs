@@ -501,7 +501,8 @@ fn changes_logged_as_statements_are_followed_to_the_tables_that_they_reach() {
         ("INSERT INTO plain SELECT id FROM shop.log", Some(&["ops", "shop"]), "unseen ops.plain"),
         ("INSERT INTO shop.tmp VALUES (1)", Some(&["shop"]), "-"),
         ("UPDATE seen SET id = 1", Some(&["shop"]), "log, orders, users"),
-        // Without that list, hidden triggers are only a possibility, but a write to a view certainly reaches a table.
+        // If the event lists no accessed databases, an unreadable trigger is reported only as a possible write. A write
+        // to a view counts as certain, because it always changes some table.
         ("INSERT INTO jobs VALUES (1)", None, "unseen ops.jobs"),
         ("UPDATE seen SET id = 1", None, "log, orders, users"),
         ("INSERT INTO shop.log VALUES (1)", None, "log"),

@@ -37,7 +37,7 @@ pub(crate) struct Tokens<'a> {
     rest: &'a [u8],
     ansi_quotes: bool,
     backslash: bool,
-    /// Inside `/*! … */`, whose end is to be skipped.
+    /// Whether the tokenizer is inside an executable comment (`/*! … */`), whose closing `*/` must be skipped.
     conditional: bool,
     /// Whether `/*M! … */` is executed, as on MariaDB, or is a plain comment.
     mariadb: bool,

@@ -10,11 +10,11 @@ use crate::schema::ddl::literal::are_distinct;
 /// The session settings that decide how the server converts values.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Conversion {
-    /// A value that does not fit fails the statement.
+    /// Whether a value that does not fit its column fails the statement.
     pub(crate) strict: bool,
-    /// CHAR values are copied with their trailing spaces.
+    /// Whether CHAR values are copied with their trailing spaces.
     pub(crate) pads_char: bool,
-    /// The time zone has no daylight saving time, so every TIMESTAMP survives a round trip through local time.
+    /// Whether the time zone has a fixed UTC offset, so that every TIMESTAMP survives a round trip through local time.
     pub(crate) fixed_zone: bool,
 }
 

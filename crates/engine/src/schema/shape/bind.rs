@@ -160,8 +160,8 @@ impl<'b> Binder<'b> {
             match (column, former) {
                 (Some(at), _) if entries.replacing.contains_key(&at) => {}
                 (Some(at), _) => match self.replacement(&rules, (name, at)) {
-                    // Another column now has this name, and the mask does not compile for its type. Omit it from the
-                    // target.
+                    // The masked column was renamed, and another column now has its name. The mask does not compile for
+                    // that column's type, so omit that column from the target.
                     Err(_) if former.is_some_and(|former| former != at) => entries.secret.push(name.clone()),
                     formula => drop(entries.replacing.insert(at, formula?)),
                 },
