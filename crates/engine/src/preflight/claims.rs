@@ -34,7 +34,7 @@ pub(super) async fn check(
     };
     let wanted: Vec<_> = plans.iter().filter_map(wants).collect();
     let sources: BTreeSet<&str> = wanted.iter().map(|wanted| &*wanted.claim.source).collect();
-    // A claim with this pipeline's name may be its own, or may remain from an earlier state of the pipeline.
+    // A claim under this pipeline's name may be current, or left over from before the pipeline's state was recreated.
     let may_be_own = |claim: &Claim| claim.name == config.name && (!found.fresh || sources.contains(&*claim.source));
     // Check that no pipeline of the same name is still running. Otherwise, the later check for existing rows would
     // advise the user to remove that pipeline's rows.

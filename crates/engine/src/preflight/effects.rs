@@ -7,7 +7,7 @@ use crate::config::{Config, ShapeSection, TableRule};
 use crate::schema::catalog::Catalog;
 use crate::schema::shape::Shape;
 
-/// Whether each key has had an effect on any target so far.
+/// For each configuration key, whether it has had an effect on any target so far.
 #[derive(Default)]
 pub(super) struct Effects(BTreeMap<String, bool>);
 

@@ -40,7 +40,7 @@ pub(super) fn output(config: &Config, state: Option<&StoredState>) -> Result<(),
 
 fn writable_length(path: &Path) -> io::Result<u64> {
     if !path.is_file() {
-        // The sink check reports a path that is not a file or has no parent directory.
+        // A path that is not a regular file or has no parent directory passes here, because the sink check reports it.
         let parent = path.parent().filter(|parent| parent.is_dir() && !path.exists());
         return parent.map_or(Ok(()), check_writable).map(|()| 0);
     }

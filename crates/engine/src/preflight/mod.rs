@@ -163,9 +163,9 @@ struct Findings {
     nulls_zero_dates: bool,
     /// The `sink.hash_version` of the last run.
     hash_version: u8,
-    /// The pipeline has started before.
+    /// Whether the pipeline has started before.
     has_run: bool,
-    /// The pipeline is running during this check.
+    /// Whether the pipeline is running during this check.
     running: bool,
     /// The source's `binlog_row_image`, once queried.
     row_image: Option<String>,
@@ -176,7 +176,8 @@ struct Findings {
     known: Option<BTreeSet<(String, String)>>,
     /// Whether to skip the checks of the `known` tables. A run does that if there are many; `check` never does.
     trusts_known: bool,
-    /// The shape settings are unchanged since the last run, so any mismatch comes from a change on the source.
+    /// Whether the shape settings are unchanged since the last run. If so, a setting that no longer fits its table is
+    /// due to a change on the source.
     has_same_shapes: bool,
     /// The stored metadata of each known table, such as the columns that stay excluded after a rename.
     notes: BTreeMap<(String, String), TableNotes>,
@@ -476,7 +477,8 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
         outages.extend(found.away.drain(before.3..).map(|(_, problem)| problem));
         passed_over.extend(found.problems.drain(before.2..).map(|problem| format!("{address}: {problem}")));
     }
-    // If the pipeline can fail over, one recovered host is enough, so an outage of any host is worth waiting for.
+    // With failover, the pipeline needs only one host to recover. So if any host has an outage, treat the problems of
+    // all hosts as temporary.
     let is_outage = |problem: &String| outages.contains(problem) || has_choice && !outages.is_empty();
     for problem in passed_over {
         found.failed(Side::Source, is_outage(&problem), problem);

@@ -33,7 +33,7 @@ impl<'c> Planned<'c> {
         spec.unpartitioned(sink).ok()?;
         let mapping = match spec.mapping(sink) {
             Ok(mapping) => mapping,
-            // The mismatch may come from an ALTER that the stream has not reached yet.
+            // The settings may not fit the table because of an ALTER that the stream has not reached yet.
             Err(problem) if shapes::is_altered(table, found) || !notes.frozen_columns.is_empty() => {
                 found.shape_problem(source.0, source.1, problem.to_string());
                 return None;

@@ -49,7 +49,8 @@ pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOp
 
 async fn probe(board: &Board, options: &ConnectOptions, settings: bool) -> Option<()> {
     let connected = timeout(CONNECT_TIMEOUT, Box::pin(connect(options))).await;
-    // While the stream is being read, it is the better indicator of the source's availability.
+    // Report the source's availability only while the stream is blocked. Otherwise the binlog connection is the better
+    // indicator.
     if board.is_stream_blocked() {
         match &connected {
             Err(_) => board.away(Side::Source, CONNECT_TIMEOUT, "a new connection timed out"),

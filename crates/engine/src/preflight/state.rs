@@ -14,8 +14,8 @@ use crate::control::{ask, exchange};
 use crate::preflight::{Findings, files};
 use crate::standby;
 
-/// The number of attempts to lock the state. Commands hold the lock briefly, and a starting process acquires it before
-/// opening its control socket.
+/// How often to try locking the state. Retries are needed because other commands hold the lock briefly, and a starting
+/// process acquires it before opening its control socket.
 const TRIES: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(100);
 

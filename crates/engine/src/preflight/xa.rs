@@ -24,7 +24,8 @@ pub(crate) async fn warnings(connection: &mut Connection, account: &Account) -> 
             .into_iter()
             .collect(),
         Err(e) if e.connection().is_some_and(is_refused) => {
-            // From 8.0.30 on, a transaction is listed as executed only once it is visible, including after XA COMMIT.
+            // From MySQL 8.0.30 on, snapshots need no row locks: a transaction is listed as executed only once its rows
+            // are visible, even for XA COMMIT.
             let locks = if connection.version().is_at_least(Flavor::MySql, (8, 0, 30)) {
                 ""
             } else {
