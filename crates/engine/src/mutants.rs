@@ -45,8 +45,10 @@ pub enum Broken {
     LwBeforeSelect,
     /// HW is read before the SELECT.
     HwAfterSelect,
-    /// For a chunk emitted without a high watermark, changes that its low watermark covers are still dropped after an
-    /// uncovered change was emitted, which may have overwritten them.
+    /// A chunk that was emitted without waiting for HW keeps suppressing the changes that its LW covers.
+    ///
+    /// That must stop once a change in its range is emitted, since the change may overwrite newer values from the
+    /// chunk.
     SpentWatermark,
     /// An XA COMMIT or XA ROLLBACK before the low watermark is assumed to be visible to the chunk's SELECT, although
     /// the server does not guarantee that.
@@ -58,8 +60,7 @@ pub enum Broken {
     /// A target's progress is checkpointed out of order, ahead of earlier progress that was postponed because its loads
     /// were unfinished.
     LateInOrder,
-    /// If epochs have stopped waiting for a target's loads, its uncommitted progress is stored in one checkpoint but
-    /// omitted from the next.
+    /// A late target's uncommitted loads are stored in one checkpoint but omitted from the next.
     LateStaysRecorded,
     /// A checkpoint is marked as committed although it contains an uncommitted load that the epoch did not wait for.
     LateIsUnmarked,
