@@ -22,7 +22,7 @@ pub(crate) enum Order {
     NoPad,
     /// Binary data.
     Bytes,
-    /// By weights that only the server knows.
+    /// By collation weights (sort keys), which only the server can compute.
     Weights,
 }
 

@@ -11,7 +11,7 @@ pub(crate) fn literal(value: &KeyValue) -> String {
         KeyValue::Decimal(digits) => digits.clone(),
         KeyValue::Date(v) => quoted(|out| v.write_to(out)),
         KeyValue::DateTime(v) => quoted(|out| v.write_to(6, out)),
-        // The session runs at +00:00.
+        // Written in UTC, which is the time zone of the session that runs the query.
         KeyValue::Timestamp(v) => quoted(|out| v.write_to(6, out)),
         KeyValue::Time(v) => quoted(|out| v.write_to(6, out)),
         KeyValue::Year(v) | KeyValue::Enum(v) => v.to_string(),

@@ -188,7 +188,7 @@ pub(crate) fn decode_part(kind: Kind, bytes: &[u8]) -> Option<(KeyValue, &[u8])>
             let (bytes, rest) = text::decode_raw(bytes)?;
             (KeyValue::Text { bytes, charset }, rest)
         }
-        // The caller decodes these from the text stored with the bound.
+        // Collation weights cannot be decoded. The caller uses the original text that the range bound stores.
         Kind::Weighed { .. } => return None,
         Kind::Padded(charset) => {
             let (bytes, rest) = text::decode_padded(bytes, b" ")?;
