@@ -41,7 +41,7 @@ pub(crate) async fn serve(address: SocketAddr, observer: Observer) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => connections.add(converse(stream, observer.clone())),
-            // Out of descriptors, for example.
+            // Wait and retry, for example if the process has run out of file descriptors.
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     }
