@@ -69,7 +69,7 @@ pub enum Point {
     Boundary,
     /// Everything before a DDL statement is committed, and nothing about the statement is stored yet.
     BeforeSchemaChange,
-    /// The table's new schema and the steps that its targets need are durable.
+    /// The table's new schema and the planned changes to its Doris tables are saved in the state.
     AfterSchemaChange,
     /// A target table is about to be altered. This point and the next block the task that alters it.
     BeforeStep,
