@@ -18,7 +18,7 @@ pub(crate) struct Dialect {
     /// Whether to encode the arguments of `hash`, `md5` and `sha256` as earlier releases did, so that hashes stay the
     /// same.
     pub(crate) legacy_hashes: bool,
-    /// Binary string columns hold UTF-8 text.
+    /// Whether binary string columns are treated as UTF-8 text.
     pub(crate) binary_is_text: bool,
 }
 

@@ -12,7 +12,7 @@ use super::types::Type;
 /// The context of a subexpression.
 #[derive(Clone, Copy, Default)]
 struct Place<'p> {
-    /// Only whether the value is true matters, so NULL and false are the same.
+    /// Whether the subexpression is used only as a condition, where NULL has the same effect as false.
     selects: bool,
     /// Columns whose zero dates are filtered out by another part of the condition, in earlier releases too.
     rejected: &'p [usize],

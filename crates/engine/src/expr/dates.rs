@@ -55,7 +55,7 @@ impl Context<'_, '_> {
     #[inline(never)]
     pub(super) fn unix_timestamp(&mut self, arg: &Node) -> Evaluated {
         let stored = if let Op::Column(ordinal, _) = arg.op { Some(self.column(ordinal)?) } else { None };
-        // Local time is ambiguous when clocks go back, so use the instant where it is known.
+        // Local time is ambiguous when clocks go back, so use the UTC value of a TIMESTAMP or `change_time()` directly.
         let micros = match (stored, self.eval(arg)?) {
             (_, Value::Null) => return Ok(Value::Null),
             (Some(ColumnValue::Timestamp(at)), _) => {

@@ -89,7 +89,7 @@ pub fn expression(data: &[u8]) {
     assert_eq!(again.canonical(&str::to_owned), canonical);
     let Ok(program) = compile(&text) else { return };
     assert_eq!(check_alone(&expr, false), Ok(()));
-    // Nested calls of replace() build megabytes, which slows the search.
+    // Nested `replace()` calls can produce megabytes of text, so evaluating them would slow down fuzzing.
     if canonical.matches("replace(").count() < 3 {
         let other = compile(&canonical).unwrap();
         assert_eq!(evaluate(&program, InvalidDate::Epoch), evaluate(&other, InvalidDate::Epoch));

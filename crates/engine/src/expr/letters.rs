@@ -16,7 +16,8 @@ fn is_known(c: char) -> bool {
 
 fn converted(c: char, upper: bool) -> char {
     let other = match (c, upper) {
-        // For these, the standard library gives several characters.
+        // The standard library maps the letters in the next three arms to several characters, but MySQL maps each to
+        // one.
         ('İ', false) => Some('i'),
         ('ᾀ'..='ᾯ', true) => char::from_u32(u32::from(c) | 8),
         ('ᾳ' | 'ῃ' | 'ῳ', true) => char::from_u32(u32::from(c).saturating_add(9)),

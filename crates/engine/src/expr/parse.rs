@@ -4,7 +4,7 @@ use super::number::Number;
 use super::syntax::{CastType, Dashes, Expr, FUNCTIONS, Func, Kind, Mistake, UNITS};
 use super::token::{self, Token};
 
-/// These bound the stack that parsing and evaluation need, and the size of the tree.
+/// Limits on the depth and size of the syntax tree. The depth limits bound the stack use of parsing and evaluation.
 const MAX_NESTING: usize = 32;
 const MAX_HEIGHT: usize = 64;
 pub(super) const MAX_NODES: usize = 50_000;

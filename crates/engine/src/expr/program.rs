@@ -82,7 +82,7 @@ fn stored_type(root: &Node) -> ColumnType {
     }
 }
 
-/// Whether a date can be invalid or out of range, and so lead to NULL.
+/// Whether the node yields a date that may be invalid or out of range, which can make the expression NULL.
 fn is_fallible_date(node: &Node) -> bool {
     let is_computed = matches!(
         node.op,

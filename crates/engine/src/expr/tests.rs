@@ -115,7 +115,7 @@ fn size_and_depth_are_limited() {
     assert!(compile(&format!("{}FALSE", "i = 1 OR ".repeat(2_000))).is_ok());
 }
 
-/// The state stores this text.
+/// The canonical text is stored in the state, so its format must not change.
 #[test]
 fn the_canonical_text_does_not_depend_on_the_spelling() {
     let canonical = |text| parse(text).unwrap().canonical(&str::to_lowercase);

@@ -108,7 +108,7 @@ fn quoted(chars: &mut Chars<'_>, at: usize, quote: char) -> Result<String, Mista
                 Some('r') => text.push('\r'),
                 Some('t') => text.push('\t'),
                 Some('Z') => text.push('\x1a'),
-                // These keep their backslash for LIKE.
+                // As in MySQL, `\%` and `\_` keep their backslash, so that LIKE treats them as literal characters.
                 Some(c @ ('%' | '_')) => text.extend(['\\', c]),
                 other => text.extend(other),
             },

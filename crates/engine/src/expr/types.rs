@@ -153,8 +153,8 @@ impl CastType {
     }
 }
 
-/// Whether an expression gives the same results for a column before and after an ALTER that preserves its values. It
-/// does not if the value's text changes, as with a longer fraction.
+/// Whether an expression gives the same results for a column before and after an ALTER that preserves its values. False
+/// if the values print differently, for example with more decimal places.
 pub(crate) fn reads_alike(before: &Column, after: &Column) -> bool {
     let is_timestamp = |c: &Column| matches!(c.ty, ColumnType::Timestamp { .. } | ColumnType::OldTimestamp { .. });
     match (Type::of(&before.ty, before.charset), Type::of(&after.ty, after.charset)) {
