@@ -63,7 +63,7 @@ impl Table {
     }
 }
 
-/// Returns the number of rows of one pass over `events`, and the bytes of all lines.
+/// Encodes the rows in `events`, `passes` times. Returns the row count per pass and the size of the output in bytes.
 pub(super) fn run(events: &[Bytes], format: &str, mode: Mode, passes: usize) -> Result<(u32, usize), Failure> {
     let mut tables = BTreeMap::new();
     let (gtid, ts_micros) = (Some("8f4d2c61-0d2b-4bb5-8c34-1c7c1b6f7a12:123456"), Some(1_790_000_000_123_456));

@@ -148,7 +148,7 @@ impl Jobs {
         Ok(row)
     }
 
-    /// Runs the jobs, and returns the lines of each.
+    /// Runs the encoder jobs, and returns each job's encoded rows.
     ///
     /// # Errors
     /// A row cannot be shaped or encoded.
