@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::control::protocol::{REPLY_LIMIT, Reply, Request};
 use crate::control::{SOCKET, address};
 
-/// Longer than the server side's timeout, so that its error reply arrives first.
+/// How long to wait for a reply. It exceeds the server side's timeout, so that the server's error reply arrives first.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Sends a request to the process that uses the state directory `dir`. Returns `None` if no process listens there.

@@ -26,11 +26,11 @@ pub(crate) struct Known {
     /// Whether the table needs a full table scan.
     whole: bool,
     quarantined: Vec<String>,
-    /// An automatic retry of a quarantined target has begun, so earlier advice to resync the table is outdated.
+    /// Whether an automatic retry of a quarantined target has begun. Earlier advice to resync is then outdated.
     is_recovering: bool,
-    /// The table is not currently captured.
+    /// Whether the table is known to the pipeline but not currently captured.
     waits: bool,
-    /// The table was dropped in the source.
+    /// Whether the table was dropped in the source.
     gone: bool,
 }
 
