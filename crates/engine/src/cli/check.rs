@@ -11,7 +11,7 @@ use crate::text::{one_line, plural};
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct Options {
-    /// Standard output is an SQL script: the report becomes comments around the statements.
+    /// Whether to print an SQL script: the DDL for the targets, with the report as SQL comments around it.
     pub(super) ddl: bool,
     pub(super) json: bool,
     pub(super) on_existing: Option<ExistingRows>,

@@ -21,7 +21,7 @@ static FORMAT: OnceLock<LogFormat> = OnceLock::new();
 pub(super) fn to_stderr(format: LogFormat) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_target(false);
-    // After a hangup, the terminal is gone. Reporting that on standard error would panic.
+    // Ignore failed log writes. If the terminal was closed, reporting the failure on standard error would panic.
     let builder = builder.log_internal_errors(false);
     let installed = match FORMAT.get_or_init(|| format) {
         LogFormat::Text => {

@@ -47,7 +47,7 @@ pub(super) fn show(args: &StatusArgs, options: &Options) -> Result<(), Failure> 
     Err(Failure { code, message: message.to_owned(), causes: Vec::new() })
 }
 
-/// Continues through stops and starts of the pipeline, until standard output is closed.
+/// Prints the status repeatedly until standard output is closed, even if the pipeline stops or restarts.
 fn watch(pipeline: &Locator, args: &StatusArgs, options: &Options) -> Result<(), Failure> {
     loop {
         let screen = screen().filter(|_| !args.json);

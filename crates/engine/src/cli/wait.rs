@@ -41,7 +41,7 @@ pub(super) fn wait(pipeline: Locator, args: &WaitArgs) -> Result<(), Failure> {
     Goal::parse(&args.until).map_err(|why| Failure::refused(format!("--until: {why}")))?;
     let command = Command::Wait(Wait { until: args.until.clone(), began: Time::now().0, tables: args.tables.clone() });
     let ((sender, answers), began) = (mpsc::channel(), Instant::now());
-    // On a thread, because a starting pipeline can take longer to answer than the timeout allows.
+    // Poll on a separate thread: a request to a pipeline that is starting can block for longer than `--timeout`.
     std::thread::spawn(move || {
         while sender.send(exchange(&engine_dir(&pipeline), &command)).is_ok() {
             std::thread::sleep(POLL);

@@ -204,7 +204,7 @@ impl TypeFilter {
 /// Where to start or stop reading: an offset and, optionally, a file name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offset {
-    /// The file name without its directory. `None` means the first file for a start, and the last file for a stop.
+    /// The file name without its directory. `None` means the first file for `--start-pos`, the last for `--stop-pos`.
     pub file: Option<String>,
     /// Offset of an event.
     pub pos: u64,

@@ -78,7 +78,7 @@ pub(crate) struct Place<'a> {
     end: u64,
     /// The event's size; its uncompressed size if it is inside a compressed transaction.
     bytes: u64,
-    /// Inside a compressed transaction.
+    /// Whether the event is inside a compressed transaction.
     inner: bool,
 }
 

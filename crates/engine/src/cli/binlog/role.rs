@@ -11,7 +11,7 @@ use crate::schema::ddl::{self, Classified, SkipRule, Verdict};
 pub(crate) enum Role {
     /// An event about the binlog itself, such as ROTATE. It is not part of any transaction.
     Log,
-    /// The binlog is missing events, which is always worth showing.
+    /// An INCIDENT event, with which the server reports that changes are missing from the binlog.
     Incident,
     /// A GTID event. It ends any open transaction and begins a new one.
     Gtid,

@@ -179,7 +179,7 @@ pub(crate) fn write(column: &Column, value: ColumnValue<'_>, out: &mut Vec<u8>) 
     }
 }
 
-/// Number 0 is the invalid value ''.
+/// Returns an ENUM's label by its number, counted from 1. Number 0 is MySQL's error value, the empty string.
 fn label(labels: &[String], number: u16) -> Option<&str> {
     match number.checked_sub(1) {
         None => Some(""),

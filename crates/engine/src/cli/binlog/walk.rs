@@ -49,7 +49,7 @@ struct Group {
     /// Its GTID as text.
     gtid: Option<String>,
     chosen: bool,
-    /// BEGIN has been seen: a statement no longer ends it.
+    /// Whether BEGIN has been seen. Without BEGIN, the first statement ends the transaction.
     begun: bool,
     shown: bool,
 }

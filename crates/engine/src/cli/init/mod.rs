@@ -54,7 +54,7 @@ pub(super) struct InitArgs {
     /// The configuration file to write. It must not exist
     #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     config: PathBuf,
-    // Collected here because clap's error would quote them, including any password.
+    // Unexpected arguments. If clap rejected them, its error would quote them, including any password.
     #[arg(hide = true)]
     unexpected: Vec<String>,
 }
@@ -106,7 +106,7 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
     match &checked {
         Ok(checked) => lines.extend(checked.warnings().iter().map(|warning| format!("warning: {warning}"))),
         Err(refused) => {
-            // Many tables may need the same statement.
+            // Print each suggested SQL fix only once, even if many tables need it.
             let mut statements = std::collections::BTreeSet::new();
             let is_new = |problem: &&String| {
                 problem.split_once("Run: ").is_none_or(|(_, statement)| statements.insert(statement.to_owned()))

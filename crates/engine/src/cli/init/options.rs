@@ -45,7 +45,7 @@ impl Options {
                 _ => ignored.push(name.clone()),
             }
         }
-        // `sslMode` overrides the older options.
+        // Derive a TLS mode from older options such as `useSSL`. It applies only if `sslMode` is not set.
         let implied = match uses_tls {
             Some(false) if !requires_tls => Some("disabled"),
             _ if verifies || options.ssl_ca.is_some() => Some("verify-ca"),
@@ -79,7 +79,8 @@ fn ssl_mode(value: &str) -> Result<&'static str, &'static str> {
     }
 }
 
-/// The pipeline may run in another directory. A value with `=` is rejected, because it may be `ca.pem;password=…`.
+/// Makes a path absolute, because the pipeline may run in another directory. A value with `=` is rejected, because it
+/// may be `ca.pem;password=…`.
 fn absolute_path(value: &str) -> Option<String> {
     let path = std::path::absolute(value.trim_start_matches("file://").trim_start_matches("file:")).ok()?;
     (!value.contains('=')).then(|| path.to_string_lossy().into_owned())

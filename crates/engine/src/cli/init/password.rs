@@ -15,7 +15,7 @@ pub(super) const DORIS: &str = "DORIS_PASSWORD";
 struct Entry {
     variable: &'static str,
     password: Password,
-    /// Whether the variable already holds this password.
+    /// Whether the environment variable is already set to this password.
     is_set: bool,
     is_from_url: bool,
 }

@@ -26,7 +26,7 @@ pub(super) async fn source(config: &Config, cluster: Cluster, draft: &mut Draft)
         vec![format!("{} (--source and MYSQL_PASSWORD set these)", login::source(config, &config.source.address, &e))]
     };
     let mut connection = crate::connect::connect(&config.source.connect_options()).await.map_err(failed)?;
-    // Like the first start of a pipeline, this fails if no table matches. Tables that cannot be captured are listed in `left_out`.
+    // This read fails if no table matches. A table that cannot be captured is not an error: it is listed in `left_out`.
     let read = catalog::read_known(&mut connection, &config.source.tables, &config.table_rules, |database, _| {
         database.is_empty()
     });

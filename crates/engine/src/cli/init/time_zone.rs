@@ -7,7 +7,8 @@ use super::draft::{comment, string};
 use crate::schema::catalog::CatalogTable;
 use crate::sink::values::is_timestamp;
 
-/// Candidates for a server with `time_zone = SYSTEM` whose offset varies. It reports only an ambiguous abbreviation.
+/// The time zones to try for a server with `time_zone = SYSTEM` whose UTC offset varies. Such a server reports its zone
+/// only as an ambiguous abbreviation.
 const COMMON: [&str; 16] = [
     "Europe/London",
     "Europe/Berlin",
