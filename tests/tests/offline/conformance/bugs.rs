@@ -8,7 +8,7 @@ pub(crate) struct Bug {
     pub(crate) number: u32,
     /// The symptom in the other implementation.
     pub(crate) symptom: &'static str,
-    /// The smallest input that shows it.
+    /// The smallest input that triggers the bug.
     pub(crate) input: &'static str,
     /// The expected result.
     pub(crate) right: &'static str,

@@ -8,15 +8,15 @@ pub(crate) struct Check {
     pub(crate) id: &'static str,
     /// What must hold.
     pub(crate) requirement: &'static str,
-    /// Whether it runs against a real cluster (`MILLSTREAM_DORIS_FE`).
+    /// Whether the check runs against a real cluster (`MILLSTREAM_DORIS_FE`).
     pub(crate) real: &'static str,
 }
 
-/// Needs the simulator's fault injection, clock or request log.
+/// The check is skipped on a real cluster, because it needs the simulator's fault injection, clock or request log.
 const SIM: &str = "skipped";
 /// No cluster is needed.
 const PURE: &str = "needs no cluster";
-/// The whole check runs.
+/// The whole check also runs on a real cluster.
 const ALL: &str = "runs";
 
 /// Checks that are not done.

@@ -14,7 +14,7 @@ pub(crate) struct Line {
 pub(crate) struct Reason {
     /// The line's id, or the bug's number.
     pub(crate) id: &'static str,
-    /// The explanation on the page.
+    /// The explanation to print in the generated Markdown page.
     pub(crate) why: &'static str,
 }
 

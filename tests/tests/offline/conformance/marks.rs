@@ -78,7 +78,7 @@ pub(crate) fn of_text(file: &str, text: &str) -> Result<Vec<Mark>, String> {
         } else if line.starts_with("#[") {
             is_test |= line.starts_with("#[test]") || line.contains("::test");
         } else if let Some(mut mark) = open.take() {
-            // A property test is a function inside a macro: `#[test]` is there too.
+            // This also finds property tests, because their functions have `#[test]` inside the macro call.
             let function = line.split_once("fn ").and_then(|(_, rest)| rest.split(['(', '<']).next());
             // `on_every_server! { name; }` generates one test per server from the function `name`.
             let listed = line.strip_suffix(';').filter(|name| name.chars().all(|c| c.is_alphanumeric() || c == '_'));
