@@ -1,4 +1,5 @@
-//! Writes the events of a log as a MySQL 8.0 does: GTID, BEGIN, TABLE_MAP and rows per change, XID; each with its CRC.
+//! Encodes binlog events as MySQL 8.0 does, each with its CRC. A transaction consists of GTID, BEGIN, a TABLE_MAP and a
+//! rows event per change, and XID.
 
 use crate::every_io::source::{Change, Row, TABLES, UUID};
 

@@ -114,7 +114,8 @@ struct Outcome {
     ends: Vec<Option<String>>,
 }
 
-/// Runs a pipeline to the end of the history. Each entry of `cuts` injects a fault into one engine run.
+/// Runs a pipeline until it has replicated all transactions of the mock source. Each entry of `cuts` injects a fault
+/// into one engine run.
 fn run(cuts: &[(u64, Fault)], seed: u64) -> Result<Outcome, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
     runtime.block_on(lives(cuts, &mut Rng::with_seed(seed)))

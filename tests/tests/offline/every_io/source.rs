@@ -22,7 +22,7 @@ pub(crate) const PASSWORD: &str = "secret";
 const NONCE: [u8; 20] = *b"01234567890123456789";
 /// The interval between transactions.
 const PACE: Duration = Duration::from_millis(40);
-/// Where the first transaction begins: after the head of the file.
+/// The binlog offset of the first transaction, which follows the file's header events.
 const FIRST: u32 = 157;
 
 pub(crate) type Row = (i64, Option<String>);
@@ -122,7 +122,7 @@ impl Source {
         });
     }
 
-    /// The answer to a statement; `None`: OK.
+    /// Returns the reply packets for a statement, or `None` if the reply is a plain OK.
     fn answer(&self, sql: &str) -> Option<Vec<Vec<u8>>> {
         let rows = |columns: &[&str], rows: &[&[Option<&str>]]| Some(server::result_set(columns, rows));
         let state = self.state();
