@@ -48,7 +48,7 @@ const ENGINE_LAYERS: &[&str] = &[
 
 /// The segments of a path. The path of a module starts below the crate root.
 type Segments = Vec<String>;
-/// The dependencies of each file, with one item that causes each. Files go by their module path.
+/// The dependencies of each file, with one item that causes each. Files are identified by their module path.
 type Graph = BTreeMap<String, BTreeMap<String, String>>;
 
 #[derive(Default)]
@@ -131,7 +131,7 @@ impl Crate<'_> {
             match rest {
                 [hash, bang, attribute, ..] if is(hash, "#") && is(bang, "!") && is_test_attribute(attribute) => return,
                 [hash, attribute, ..] if is(hash, "#") && is_test_attribute(attribute) => {
-                    // A comma ends a field or a variant, but may be part of a signature.
+                    // Skip the test-only item. A comma ends a field or a variant, but not a `fn` or `impl` signature.
                     let mut has_signature = false;
                     let end = rest.iter().position(|token| {
                         has_signature |= is(token, "fn") || is(token, "impl");
