@@ -24,7 +24,7 @@ pub(crate) enum Taking {
     Mark(Option<Mark>, Mark),
     /// Abort the open transactions of other runs.
     Abort,
-    /// Wait until their committed transactions are visible.
+    /// Wait until the transactions that other runs have committed are visible.
     Visible,
     /// Check the targets again.
     LookAgain,
@@ -34,7 +34,7 @@ pub(crate) enum Taking {
 struct Unknown {
     /// Append targets that do not match the state.
     append: Vec<StoredTarget>,
-    /// Upsert targets that are ahead of the state, and those that were truncated.
+    /// Upsert targets with rows that are newer than the saved state, and upsert targets that were truncated.
     more: BTreeSet<TargetNo>,
     emptied: BTreeSet<TargetNo>,
 }
@@ -235,7 +235,7 @@ impl World {
         let theirs = std::mem::replace(&mut self.store, ours);
         match std::mem::replace(&mut self.zombie, dead) {
             Some(zombie) => self.other = Some((zombie, theirs)),
-            // That engine has stopped, and its copy may be used again.
+            // The other engine has stopped, so its copy of the state may be used again.
             None => self.shelf = Some(theirs.into_backend()),
         }
     }

@@ -114,7 +114,7 @@ pub(crate) struct Run {
     n: i64,
     below: i64,
     next_table: u32,
-    /// The tables of the chunks that were opened.
+    /// The table that each opened chunk belongs to.
     pub chunks: BTreeMap<ChunkId, GroupId>,
     /// Chunks waiting for XA commits that the SELECT may have seen, but that may be logged after HW.
     pub unlogged: BTreeMap<ChunkId, (Position, BTreeSet<Xid>)>,
@@ -184,7 +184,7 @@ impl Run {
         run
     }
 
-    /// Captures targets of one table that are at the same position.
+    /// Starts replicating to a group of targets that share a source table and a binlog position.
     pub(crate) fn add_group(
         &mut self,
         source: usize,
@@ -322,7 +322,8 @@ impl Run {
                     self.buffers.entry(*target).or_default().extend(row);
                 }
                 if world.rng.percent(world.cfg.cut_load) {
-                    // A load may end inside a chunk: the Done range then ends at the last row.
+                    // A load may be sealed partway through a chunk. Its Done range then ends at the last row emitted so
+                    // far.
                     let mut ranges = RangeSet::with_done(&before);
                     ranges.assign(&KeyRange { lo: entry.range.lo.clone(), hi: Some(key) }, RangeState::Done(None));
                     let place = self.merge.place(entry.table, self.here());
@@ -468,8 +469,8 @@ impl Run {
         self.put_off_bulk_loads(world);
     }
 
-    /// Lets the epoch continue without the target that uses bulk loads, if any. Called before and after each
-    /// checkpoint.
+    /// Postpones the target that uses bulk loads, if any, so that the epoch does not wait for it. Called before and
+    /// after each checkpoint.
     pub(crate) fn put_off_bulk_loads(&mut self, world: &mut World) {
         if let Some(target) = world.cfg.bulk {
             self.put_off(world, target);

@@ -168,8 +168,10 @@ fn old_copies() {
     });
 }
 
-/// In GTID mode, two rules are redundant with each other: reading no chunk while a table is ahead of the stream, and
-/// the handling of already delivered changes outside Done ranges. `behind_and_delivered` breaks both.
+/// In GTID mode, either of two rules for restarts is enough. The mutant `behind_and_delivered` breaks both.
+///
+/// One rule opens no chunk while a table's saved position is ahead of the stream. The other drops already delivered
+/// changes only in Done ranges.
 #[test]
 fn either_of_two_redundant_rules_is_enough() {
     use millstream_engine::merge::{Broken, Rules};

@@ -60,7 +60,7 @@ fn flaw(c: &mut Config, flaw: Flaw) {
     c.flaw = flaw;
 }
 
-/// No crash, no failover.
+/// Disables crashes and failovers.
 fn calm(c: &mut Config) {
     c.crashes = 0;
     c.failovers = 0;
@@ -114,7 +114,7 @@ fn late_requests(c: &mut Config) {
     c.hurry = 40;
 }
 
-/// Targets of one table end up at different positions, while commits are slow.
+/// Settings in which the source commits slowly, and lost loads leave the targets of one table at different positions.
 pub(crate) fn torn_apart(c: &mut Config) {
     c.crashes = 3;
     c.lose = 50;

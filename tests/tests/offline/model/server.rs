@@ -191,9 +191,9 @@ pub(crate) struct ServerConfig {
     pub txns: usize,
     /// The relative frequencies of the steps: begin, row operation or flush, sync, engine commit, gtid_executed.
     pub speed: [usize; 5],
-    /// Keys come in two spellings.
+    /// Whether keys have two spellings that collate equal, such as `a` and `A`.
     pub spellings: bool,
-    /// gtid_executed is set at flush (MySQL 5.6).
+    /// Whether `gtid_executed` includes a transaction as soon as it is flushed, as in MySQL 5.6.
     pub listed_at_flush: bool,
     /// The percentage of two-phase XA transactions, and the chance per step that a prepared one commits or rolls back.
     pub xa: usize,
@@ -368,7 +368,7 @@ impl Server {
             && self.undecided().is_empty()
     }
 
-    /// All transactions have begun.
+    /// Whether the server has begun all the transactions that it is configured to run.
     pub(crate) fn is_spent(&self) -> bool {
         self.txns.len() >= self.cfg.txns
     }

@@ -32,7 +32,7 @@ fn is_of(request: &ResyncRequest, source: usize) -> bool {
     (request.database.clone(), request.table.clone()) == name(source)
 }
 
-/// A target as the state keeps it.
+/// Builds a target's entry in the saved state.
 pub(crate) fn stored(world: &World, target: TargetNo, state: TargetState) -> StoredTarget {
     let cfg = world.target(target);
     StoredTarget {

@@ -18,7 +18,7 @@ use crate::model::world::{World, say};
 /// Half of an era's sequence numbers. Scanned rows use the upper half of the previous era.
 const HALF: i64 = 1 << 43;
 
-/// A step before the rows are read.
+/// A step that prepares a full table scan, before any row is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Act {
     /// Waits for the table's read lock.
@@ -27,7 +27,7 @@ enum Act {
     List,
     Snapshot,
     LogEnd,
-    /// Notifies the merge.
+    /// Reports the scan and its binlog position to the code that merges snapshot rows with the stream.
     Note,
     Unlock,
 }
@@ -62,7 +62,7 @@ pub(crate) const fn is_one_kind(a: &OutRow, b: &OutRow) -> bool {
 }
 
 impl World {
-    /// A step of the reader.
+    /// Runs one step of a full table scan.
     pub(crate) fn whole_step(&mut self) -> Result<(), String> {
         self.with_run(|world, run| {
             if run.server != world.server.number {

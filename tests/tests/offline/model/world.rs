@@ -24,7 +24,7 @@ pub(crate) struct TargetConfig {
 pub(crate) struct Config {
     pub server: ServerConfig,
     pub targets: Vec<TargetConfig>,
-    /// The second source table is added after the engine has started.
+    /// Whether the second source table is added after the engine has started.
     pub add_later: bool,
     /// Tables without a usable key, which need a full table scan.
     pub whole: [bool; TABLES],
@@ -39,7 +39,7 @@ pub(crate) struct Config {
     pub forgets: usize,
     /// How often an old copy of the state is used.
     pub copies: usize,
-    /// `snapshot.backfill = "skip"`: at least once.
+    /// Whether chunks are emitted without waiting for HW (`snapshot.backfill = "skip"`), which may duplicate changes.
     pub at_once: bool,
     /// Whether the engine may run XA RECOVER.
     pub xa_listed: bool,
@@ -216,14 +216,14 @@ pub(crate) struct World {
     pub zombie: Option<Zombie>,
     pub crashes_left: usize,
     pub failovers_left: usize,
-    /// No more faults are injected, and the engine must finish.
+    /// Whether the final phase has begun, in which no more faults are injected and the engine must finish.
     pub draining: bool,
     /// Targets that are captured.
     pub captured: Vec<bool>,
     pub resyncs_left: usize,
     pub forgets_left: usize,
     pub copies_left: usize,
-    /// Another copy of the state, and an engine that runs on one.
+    /// An unused copy of the state, and a second engine that runs with its own copy.
     pub shelf: Option<MemoryBackend>,
     pub other: Option<(Zombie, Store<MemoryBackend>)>,
     /// Whether the process has written its ownership mark, and whether it has checked the targets against its state.
@@ -324,7 +324,7 @@ impl World {
         }
     }
 
-    /// How many steps the history has, from the engine's first one.
+    /// Runs the simulation and returns the number of steps, counted from the engine's first step.
     pub(crate) fn count_steps(mut self) -> usize {
         self.steps().unwrap();
         self.steps

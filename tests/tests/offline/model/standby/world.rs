@@ -26,7 +26,7 @@ pub(super) struct Case {
     pub append: bool,
     /// `delivery = "label"`.
     pub labels: bool,
-    /// The mutant.
+    /// The name of the mutant to enable.
     pub broken: &'static str,
 }
 
