@@ -16,7 +16,7 @@ fn ignore(containing: &str) -> Fault {
     Fault::IgnoreStatement { containing: containing.to_owned() }
 }
 
-/// A check, a fault, and a part of what the check must report.
+/// The test cases: a check's name, a fault to inject, and text that the check's report must contain.
 #[rustfmt::skip]
 fn faults() -> Vec<(&'static str, Fault, &'static str)> {
     vec![

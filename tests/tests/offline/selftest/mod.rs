@@ -91,7 +91,7 @@ async fn every_version_passes_with_the_documented_privileges() {
     for (profile, unsupported) in [
         (Profile::V2_1, &["upsert.flexible", "alter.rename.upsert", "atomic.transaction"][..]),
         (Profile::V3_0, &["upsert.flexible", "alter.rename.upsert"]),
-        // The simulator rejects such a name, because there is no evidence of what Doris 3.1 does.
+        // The simulator rejects column names with a dot, because there is no evidence of how Doris 3.1 handles them.
         (Profile::V3_1, &["types.dotted_name"]),
         (Profile::V4_0, &[]),
         (Profile::Cloud, &["delivery.upsert", "atomic.transaction"]),
