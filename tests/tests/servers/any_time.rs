@@ -122,7 +122,7 @@ fn snapshot_speed_can_be_changed_at_run_time_and_shows_in_status() {
     let output = command(&rig, &["status"]);
     assert!(output.exit.code == 2 && output.stderr.contains("has not run yet"), "{}", output.stderr);
     let mut engine = rig.spawn();
-    // At one row per second, this would take minutes.
+    // At one row per second, the snapshot would take minutes, so it is still running during the next commands.
     engine.wait_until("a row", || rig.row_count("log_any2", "t") > 0);
     assert_eq!(states(&rig)["any2.t"], "snapshot");
     let output = command(&rig, &["set", "workers=2", "rows_per_second=7"]);
