@@ -71,7 +71,7 @@ fn rows_that_were_rolled_back_do_not_arrive() {
         };
         allow(&mut bed);
         bed.rig.run_well();
-        // With GTIDs, MySQL only allows the non-transactional change first.
+        // With GTIDs, MySQL requires a transaction to change its non-transactional table before any InnoDB table.
         let mixed = |n: u32| format!("BEGIN; INSERT INTO m (id) VALUES ({n}); INSERT INTO t (id) VALUES ({n});");
         let insert = |n: u32| format!("INSERT INTO t (id) VALUES ({n});");
         let (more_m, temporary) = if server.flavor().is_mariadb() {
@@ -125,7 +125,8 @@ fn memory_table_target_is_emptied_after_a_server_restart() {
         bed.rig.wait_for_rows(&mut engine, &bed.up, "h", 2);
         server.restart().unwrap();
         if flavor.is_mysql_since((8, 0)) {
-            // Monitoring tools run such queries. MySQL 8 then never logs that the table is empty.
+            // Monitoring tools run queries like this one. After it, MySQL 8 never logs that the restart has emptied the
+            // MEMORY table.
             bed.sql("SELECT SUM(TABLE_ROWS) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'app_memory'");
         }
         engine.wait_until("empty target", || bed.rig.table(&bed.up, "h").is_some_and(|(_, rows)| rows.is_empty()));
