@@ -18,8 +18,8 @@ const MIB: u64 = 1 << 20;
 const MEMORY: u64 = 128 * MIB;
 /// The allowed overhead in addition to `memory`.
 const OVERHEAD: u64 = 128 * MIB;
-/// The allowed overhead at an eighth of the sizes. Stacks and memory retained by the allocator do not scale down as
-/// much.
+/// The allowed memory overhead when test sizes are scaled down to an eighth. Stacks and memory retained by the
+/// allocator do not scale down as much.
 const OVERHEAD_SMALL: u64 = 64 * MIB;
 /// Pages of the program itself, which the hard limit does not count. A debug build touches about 38 MiB.
 const PROGRAM: u64 = 40 * MIB;
@@ -41,7 +41,8 @@ fn patience() -> Duration {
     Duration::from_secs(if is_long() { 3600 } else { 300 })
 }
 
-/// One server for the tests of this file, with room for large transactions, and `big.seq` with the numbers from 1.
+/// The server that this file's tests share. It is sized for large transactions, and its table `big.seq` contains the
+/// numbers 1 to 300,000.
 fn server() -> Option<&'static Server> {
     static SERVER: OnceLock<Result<Server, StartError>> = OnceLock::new();
     let start = || {
