@@ -28,7 +28,7 @@ fn random_cascades_survive_kills() {
             bed.rig.run_well();
             let engine = std::thread::scope(|scope| {
                 scope.spawn(|| {
-                    // The limit ends the thread if the test fails.
+                    // Limit the iterations, so that this thread ends even if the test panics before it sets `done`.
                     for _ in (0..20_000).take_while(|_| !done.load(Ordering::SeqCst)) {
                         if session.sql(&format!("{}; DO SLEEP(0.005)", statement(database, &mut writes))).is_err() {
                             session = bed.server.session().unwrap();
@@ -117,7 +117,8 @@ fn an_outage_during_a_comparison_does_not_delay_the_next_one() {
     for bed in beds("fk_outage", tables) {
         bed.rig.run_well();
         let mut engine = bed.start();
-        // If the engine then paused for ten times the length of this outage, the test would time out.
+        // Make loads into the child's target fail for a while. If the engine afterwards paused for ten times as long,
+        // the test would time out.
         bed.rig.sim().set(Knob::always(Fault::Cut { at: 0 }).table("up_fk_outage.c").lasting(PATIENCE / 8));
         for name in ["a", "b"] {
             bed.sql(&format!("DELETE FROM p WHERE name = '{name}'"));

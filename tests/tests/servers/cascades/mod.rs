@@ -19,13 +19,13 @@ use crate::schema_changes::bed::{Bed, is_long};
 
 static NEXT_ID: AtomicU32 = AtomicU32::new(1 << 30);
 
-/// MariaDB 10.11, and in the long form MySQL 5.7 and 8.4 too.
+/// The servers to test: MariaDB 10.11, and with `MILLSTREAM_LONG` also MySQL 5.7 and 8.4.
 fn servers() -> impl Iterator<Item = &'static Server> {
     let more = [Flavor::Mysql57, Flavor::Mysql84].into_iter().filter(|_| is_long());
     [Flavor::Mariadb1011].into_iter().chain(more).filter_map(server::shared_of)
 }
 
-/// A database with upsert targets only, of which nothing is replicated yet.
+/// Creates a fixture with only upsert targets. Its pipeline has not run yet.
 fn bed<'s>(server: &'s Server, database: &str, tables: &str) -> Option<Bed<'s>> {
     let mut bed = Bed::new(server, database, tables)?;
     bed.rig.appends = false;
