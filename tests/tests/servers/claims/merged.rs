@@ -75,7 +75,7 @@ fn pipelines_with_standbys_deliver_every_change_once() {
     for _ in 0..if is_long() { 10 } else { 1 } {
         owners[0].0.wait_until("equal rows", is_equal);
         let standbys = [0, 1, 2].map(start);
-        // Each owner is killed with loads in flight, and Doris forgets the labels of the finished ones.
+        // Kill each pipeline's active process with loads in flight, and make Doris forget the labels of finished loads.
         for round in 0..12 {
             written += 1;
             for at in 0..3 {
@@ -207,7 +207,8 @@ fn an_old_copy_of_the_state_does_not_rejoin_with_other_settings() {
     assert_eq!(site.claims("merged"), ["rejoin_a released", "rejoin_b owned"]);
 }
 
-/// Every pipeline has a change in every second. The long variant measures for two minutes, and prints the results.
+/// All pipelines receive changes continuously. With `MILLSTREAM_LONG`, the test measures for two minutes and prints the
+/// results.
 #[test]
 fn pipelines_share_the_loads_of_a_merged_table() {
     let Some(site) = Site::new() else { return };

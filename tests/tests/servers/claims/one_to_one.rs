@@ -68,7 +68,7 @@ fn a_new_table_waits_until_its_owner_has_dropped_it() {
     engine.wait_until("its rows", || site.rows("t") == ["1 wait_b", "2 wait_b"]);
     assert_eq!(engine.stderr().matches("a restart is needed").count(), 1, "{}", engine.stderr());
 
-    // The table returns to its first owner, which would rebuild the target.
+    // Recreate `t` in the first pipeline's source. That pipeline must not rebuild the target, which it no longer owns.
     site.create("wait_a", "t");
     site.create("wait_a", "more");
     expect(first.try_run(&first.config), 1, &["belongs to pipeline", "wait_b", "quarantined target: ods.t"]);
