@@ -25,7 +25,7 @@ pub(super) enum Feature {
     Never,
     /// The table's snapshot is large enough for bulk loads.
     Bulk,
-    /// The source logs partial row images, which become flexible updates.
+    /// The source logs partial row images, which are loaded with Doris' flexible partial updates.
     Minimal,
     /// Some rows have a date that Doris cannot store, and `sink.on_bad_value = "null"`.
     BadValue,
@@ -53,7 +53,7 @@ const FEATURES: [(Feature, &str); 14] = [
 
 /// The pairs that the manual or the server rules out.
 const INVALID: [(Feature, Feature); 20] = [
-    // A table without a key always has a history.
+    // A table without a key always has an append target, so this pair would only repeat `Keyless`.
     (History, Keyless),
     // These need an upsert target.
     (History, KeepDeleted),

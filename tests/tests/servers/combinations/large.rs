@@ -41,7 +41,7 @@ impl Run<'_> {
     /// Checks that bulk loads and flexible updates were used. The pipeline must be stopped, so that its log is
     /// complete.
     pub(super) fn check_load_kinds(&self) -> Result<(), Stop> {
-        // In other conditions, the event may remove the rows before they are read.
+        // Check only test cases that start live. In the others, the event may remove the rows before they are read.
         let has = |feature| self.cells[0].has(feature) && self.cells[0].combination.condition == Condition::Live;
         if has(Feature::Bulk) && !self.pipeline.outputs().1.contains("switching to bulk loads") {
             return Err("no table has got bulk loads".to_owned());

@@ -110,7 +110,7 @@ fn plan(known: &[lists::Entry]) -> Vec<(Vec<Combination>, Duration)> {
 
 #[test]
 fn every_cell_is_equal_or_named_and_recovers() {
-    // Build it before any timer runs.
+    // Build the binary now, so that the build does not count against any timeout.
     engine::binary();
     let (known, began) = (lists::known_failures(), Instant::now());
     let plan = plan(&known);

@@ -26,7 +26,8 @@ pub(super) struct Leeway {
 }
 
 impl Leeway {
-    /// The target may keep rows that it would not get from a new snapshot.
+    /// Allows the target to keep rows that a new snapshot would not contain, if they were last written in step `until`
+    /// or earlier.
     pub(super) fn may_keep(&mut self, until: Step) {
         self.extra = self.extra.max(Some(until));
     }
@@ -41,7 +42,7 @@ impl Leeway {
 }
 
 fn number(row: &Row, column: &str) -> u64 {
-    // A damaged value gets a fallback that matches no source row.
+    // A missing or damaged value becomes `u64::MAX`, which matches no source row.
     row.get(column).and_then(|value| value.parse().ok()).unwrap_or(u64::MAX)
 }
 

@@ -131,7 +131,7 @@ impl<'s> Run<'s> {
         condition.leave(self)?;
         self.settle(Goal::EqualOrNamed)?;
         self.search_secrets()?;
-        // `check` does not read the binlog, and does not guess renames.
+        // Compare only the events that `check` can predict: it does not read the binlog, and does not guess renames.
         self.compare_prediction(|event| {
             condition.is_purged() && event.name != "rename_inputs" || !matches!(event.action, Action::Source(_))
         })?;

@@ -21,7 +21,7 @@ fn file_with_secret(path: &Path) -> Option<PathBuf> {
 impl Run<'_> {
     pub(super) fn search_secrets(&mut self) -> Result<(), Stop> {
         let doris = self.rig.sim();
-        // A rebuild's table may disappear meanwhile.
+        // Ignore query errors, because a rebuild's temporary table may disappear after it was listed.
         let rows = |table: &String| doris.sql(&format!("SELECT * FROM {DORIS_DATABASE}.{table}")).unwrap_or_default();
         let has_secret = |table: &String| rows(table).iter().flatten().flatten().any(|value| value.contains(SECRET));
         for table in doris.tables(DORIS_DATABASE).into_iter().filter(has_secret) {

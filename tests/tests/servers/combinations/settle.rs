@@ -59,7 +59,7 @@ impl Run<'_> {
         let mut settling = Settling { goal, pending, expected: BTreeMap::new(), followed: BTreeSet::new() };
         let (mut changed, mut result) = (Instant::now(), Ok(Value::Null));
         let is_over = wait::within(self.patience * 10, || {
-            // Check the deadline before the attempt, so that the last attempt begins after it.
+            // Read the clock before polling, so that one last poll begins after the deadline.
             let (is_last, before) = (changed.elapsed() > self.patience, settling.pending.clone());
             result = self.advance(&mut settling);
             // A round of cascade repairs may be scheduled for several seconds later.

@@ -102,7 +102,7 @@ impl Table {
         }
     }
 
-    /// The current name of a column.
+    /// The current name of the column that was originally named `origin`.
     pub(super) fn column(&self, origin: &str) -> Option<&'static str> {
         self.columns.iter().find(|column| column.origin == origin).map(|column| column.name)
     }
@@ -127,7 +127,7 @@ impl Table {
         parent.chain([self.create(&self.to_string())]).collect()
     }
 
-    /// Creates an empty table like this one.
+    /// Returns the statement that creates the table `name` with this table's definition.
     pub(super) fn create(&self, name: &str) -> String {
         let columns = self.columns.iter().map(|column| format!("{} {}", column.name, column.definition));
         let parts = Vec::from_iter(columns.chain(self.keys.iter().cloned()));
@@ -204,7 +204,7 @@ impl fmt::Display for Table {
 fn value(origin: &str, step: Step, uid: u32) -> String {
     let n = uid % 100;
     match origin {
-        // In a table with partitions, this row is in the one that gets dropped.
+        // If the table is partitioned, this high ID puts the row into the partition that the test drops.
         "id" if n == 8 => (uid + 100_000).to_string(),
         "id" | "uid" => uid.to_string(),
         "step" => (step as u32).to_string(),

@@ -21,7 +21,7 @@ pub(super) const EVENTS: &[Event] = &[
         differs(cell, &["code"]);
         alter(cell, "MODIFY code INT")
     }),
-    // A shard whose key differs from the merged table's needs a different target.
+    // Skip shards: a shard whose key differs from the merged table's would need a different target.
     source("other_key", |cell| alter(cell, "DROP PRIMARY KEY, ADD PRIMARY KEY (uid, id)"))
         .only(|kind| !kind.has(Keyless) && !kind.has(Shard)),
     source("add_key", |cell| alter(cell, "ADD PRIMARY KEY (id)")).only(|kind| kind.has(Keyless)),

@@ -33,7 +33,7 @@ pub(super) enum Action {
     Settings(fn(&mut Cell)),
     /// A restart that affects every table, so other events cannot share its pipeline.
     Restart(Restart),
-    /// Both accounts get new passwords, and the binlog connection is closed.
+    /// The source and Doris accounts get new passwords, and the binlog connection is closed.
     RotatePasswords,
     /// A scheduler asks `wait` and `ms_freshness` whether the data is complete.
     Wait,
