@@ -6,7 +6,8 @@ use millstream_tests::doris::{Fault, Knob};
 use super::{default_cluster, fixture};
 use crate::schema_changes::bed::{Bed, is_long, report};
 
-/// Source statements or a command for the next run to apply. If `sql` is empty, the first startup is tested.
+/// An operation to test: source statements or a command that the next run applies. If `sql` is empty, the first startup
+/// is tested.
 #[derive(Clone, Copy, Default)]
 struct Operation {
     sink: &'static str,
