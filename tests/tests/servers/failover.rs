@@ -128,7 +128,7 @@ fn failover_resumes_from_a_promoted_replica_and_rejects_one_that_lost_transactio
     rig.assert_exact(&second.endpoint(), "fo", &Workload::TABLES);
 }
 
-/// Inserts a copy of an order.
+/// Inserts a copy of the first row of `fo.orders`, with its ID increased by `above`.
 fn one_more(server: &Server, above: u32) {
     server.sql(&format!(
         "INSERT INTO fo.orders SELECT id + {above}, version, customer, amount, weight, price, status, flags, note, created, \
