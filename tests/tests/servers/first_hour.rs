@@ -17,7 +17,8 @@ fn shop(database: &str) -> Option<(&'static Server, Rig)> {
     Some((server, Rig::simulated(server, &[&format!("{database}.*")])?))
 }
 
-/// Checks the exit code and the words. Returns standard output, followed by standard error.
+/// Asserts the exit code, and that the output contains all `words`. Returns standard output, followed by standard
+/// error.
 #[track_caller]
 fn expect(output: &Output, code: i32, words: &[&str]) -> String {
     let text = format!("{}{}", output.stdout, output.stderr);
