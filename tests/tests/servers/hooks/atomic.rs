@@ -71,7 +71,7 @@ impl Writer {
         for _ in 0..transactions {
             let (from, to) = if self.rng.bool() { ("a", "b") } else { ("b", "a") };
             let (id, other) = (self.rng.u32(1..=ACCOUNTS), self.rng.u32(1..=ACCOUNTS));
-            // Both tables change in any case: an UPDATE that changes nothing is not logged.
+            // The amount is never zero, because an UPDATE that changes nothing is not logged.
             let amount = self.rng.u32(1..500);
             sql += &if self.rng.u8(..4) == 0 {
                 format!(
@@ -268,7 +268,7 @@ fn commits_of_an_epoch_are_issued_back_to_back() {
     bank.sim().set(Knob::always(Fault::SlowReply { op: Op::Commit, ms: 600_000 }));
     let run = Run::start(&bank.rig);
     let deadline = Instant::now() + Duration::from_secs(30);
-    // Two tables, an upsert and an append target each.
+    // Wait for four commits: each of the two tables has an upsert and an append target.
     while ids(bank.sim()).difference(&before).count() < 4 {
         assert!(Instant::now() < deadline, "only {:?} are committed", ids(bank.sim()).difference(&before));
         std::thread::sleep(Duration::from_millis(2));

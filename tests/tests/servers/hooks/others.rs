@@ -175,7 +175,8 @@ fn atomic_database_stays_exact_during_a_schema_change() {
     life.rewritten_at(&[(Point::AfterRecord, 0), (Point::BeforeSqlCommit, 0), (Point::AfterSqlCommit, 0)]);
 }
 
-/// Removes one target at each step. The run continues after the first and crashes after the second.
+/// Drops a target at the first failpoint, after which the run continues. Renames another target at the second
+/// failpoint, after which the run crashes.
 fn remove_targets_at(database: &'static str, sink: &str, steps: [Step; 2]) {
     let Some(mut life) = Fixture::new(database, Profile::V4_0, "", sink) else { return };
     let [up, log] = life.targets();

@@ -15,7 +15,8 @@ use crate::hooks::script::{Run, Script};
 
 const POINTS: [Point; 4] = [Point::BeforeSchemaChange, Point::AfterSchemaChange, Point::BeforeStep, Point::AfterStep];
 
-/// These swap column names, recreate a column, widen a column, change the key (a rebuild), and truncate.
+/// The ALTER clauses to test. They swap column names, recreate a column, widen a column, change the key (which causes a
+/// rebuild), and truncate.
 const ALTERS: [&str; 4] = [
     "RENAME COLUMN a TO b, RENAME COLUMN b TO a, DROP c, ADD c INT DEFAULT 3",
     "DROP c, ADD c INT, MODIFY a BIGINT",
@@ -75,7 +76,8 @@ impl<'s> Tables<'s> {
             println!("{table} {alter} at {point:?} {skip}: {differences:?} {ended:?}");
         }
         let well = matches!(ended, Some(Ok(report)) if report.quarantined.is_empty());
-        // After TRUNCATE the UPDATE finds no row. With the new primary key it counts as two changes.
+        // The append target has one row less after TRUNCATE, where the UPDATE matches nothing. It has one more with the
+        // new primary key, where the UPDATE becomes a delete and an insert.
         let changes = 5 - u64::from(alter.contains("TRUNCATE")) + u64::from(alter.contains("PRIMARY"));
         (
             died,

@@ -15,7 +15,7 @@ use crate::hooks::script::{GateId, Run};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A table whose key only the server can order, read over a proxy.
+/// A table whose key order depends on collation weights from the server. The engine connects through a proxy.
 struct Fixture {
     server: &'static Server,
     database: &'static str,
