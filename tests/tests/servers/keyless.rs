@@ -119,7 +119,7 @@ fn replicate(server: &Server, database: &str, xa: bool) {
         open.sql("COMMIT").unwrap();
         let tries = |log: &str| log.matches("blocks its full table scan").count();
         let before = tries(&engine.stderr());
-        // The first of these attempts may have begun before the COMMIT.
+        // Wait for two more tries to lock the table, because the first one may have begun before the COMMIT.
         engine.wait_for_log("two more tries", PATIENCE / 4, |log| tries(log) >= before + 2);
         assert_eq!(rig.row_count(&log, "bag"), 0);
         server.sql("XA COMMIT 'keyless'");
