@@ -11,7 +11,7 @@ use super::pipeline::{HOLD_MS, Pipeline, assert_contains, insert, is_long, sampl
 use crate::standby::store::Store;
 
 const BULK_BYTES: u64 = 128 << 10;
-/// About 25 bulk loads.
+/// Enough rows for about 25 bulk loads.
 const ROWS: u64 = 3000;
 const SWITCH: &str = "switching to bulk loads";
 const DELIVERIES: [&str; 2] = ["exactly-once", "label"];
@@ -29,7 +29,7 @@ fn pipeline_on<'s>(server: &'s Server, delivery: &str, rows: u64) -> Option<Pipe
     Some(p)
 }
 
-/// Both delivery modes in a long run, otherwise only `default`.
+/// The delivery modes to test: both with `MILLSTREAM_LONG`, otherwise only `default`.
 fn deliveries(default: &str) -> impl Iterator<Item = &'static str> {
     DELIVERIES.into_iter().filter(move |delivery| is_long() || *delivery == default)
 }
@@ -290,7 +290,7 @@ fn invalid_bulk_sizes_are_rejected() {
     }
 }
 
-/// A long run uses loads above 32 MiB, which are stored in parts.
+/// With `MILLSTREAM_LONG`, the loads exceed 32 MiB and are therefore stored in parts.
 #[test]
 fn another_machine_sends_the_saved_bulk_loads_after_a_takeover() {
     let (rows, bulk_rows) = if is_long() { (60_000, 30_000) } else { (1000, 100) };

@@ -17,7 +17,8 @@ fn copies(p: &Pipeline<'_>, db: &str) -> Vec<String> {
     p.sim().tables(db).into_iter().filter(|name| name.starts_with("ms_new_")).collect()
 }
 
-/// Requests 7 buckets, and holds the upsert table's copy before its first key range.
+/// Starts the engine and requests a layout with 7 buckets. Copying the upsert table to that layout stalls before the
+/// first key range.
 fn spawn_with_held_copy(p: &mut Pipeline<'_>) -> Engine {
     p.run();
     p.configure("buckets = 7");

@@ -16,7 +16,7 @@ pub(super) fn is_long() -> bool {
     std::env::var_os("MILLSTREAM_LONG").is_some()
 }
 
-/// All cases in a long run, otherwise the first `count`.
+/// Returns all cases with `MILLSTREAM_LONG`, otherwise the first `count`.
 pub(super) fn sample<T>(cases: impl IntoIterator<Item = T>, count: usize) -> impl Iterator<Item = T> {
     cases.into_iter().take(if is_long() { usize::MAX } else { count })
 }
