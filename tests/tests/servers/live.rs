@@ -5,7 +5,8 @@ use millstream_tests::lab::traffic::Traffic;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server};
 
-/// The reader sleeps with its socket deregistered. That must lose neither data nor the end of the connection.
+/// To let events accumulate, the binlog reader sleeps with its socket deregistered from the runtime. It must not miss
+/// data or a disconnect because of that.
 #[test]
 fn steady_traffic_arrives_exactly_once_through_a_lost_connection_and_a_kill() {
     let Some(server) = server::shared() else { return };
