@@ -263,7 +263,7 @@ fn bad_value_in_a_cascading_foreign_key_leaves_no_orphan_on_mariadb_10_11() {
 
 #[test]
 fn flood_that_cannot_be_recorded_quarantines_within_the_memory_budget_on_mariadb_10_11() {
-    /// `memory`, and the overhead that `big.rs` allows for it.
+    /// The limit on peak RSS: the `memory` setting plus the overhead that `big.rs` allows.
     const LIMIT: u64 = (16 + 64 + 40) << 20;
     let Some(mut p) = long(Pipeline::mariadb).filter(|_| millstream_tests::paths::has_proc()) else { return };
     (p.rig.appends, p.rig.top) = (false, "memory = \"16MiB\"".to_owned());
@@ -272,7 +272,7 @@ fn flood_that_cannot_be_recorded_quarantines_within_the_memory_budget_on_mariadb
     p.sql(&format!("SET sql_mode = ALLOW_INVALID_DATES; CREATE TABLE flooded (id INT PRIMARY KEY{columns})"));
     p.go_live();
     p.fault("$db.ms_errors", Fault::TabletError { err: -235, above_rows: 0 });
-    // A million records would need about 300 MiB.
+    // Insert a million bad values. Keeping their `ms_errors` records in memory would need about 300 MiB.
     p.sql("SET sql_mode = ALLOW_INVALID_DATES; INSERT INTO flooded (id) SELECT seq FROM seq_1_to_20000");
     p.advice("flooded", "resumes");
     p.write(&["b"]);

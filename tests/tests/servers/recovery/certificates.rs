@@ -38,7 +38,7 @@ fn https(p: &Pipeline<'_>, plain: SocketAddr, ca: &str) -> SocketAddr {
 async fn serve(acceptor: TlsAcceptor, stream: TcpStream, plain: SocketAddr) -> io::Result<u64> {
     match acceptor.accept(stream).into_fallible().await {
         Ok(mut tls) => Ok(tokio::io::copy_bidirectional(&mut tls, &mut TcpStream::connect(plain).await?).await?.0),
-        // A close with unread bytes is a reset, which may overtake the alert.
+        // Drain the socket. Closing it with unread bytes sends a TCP reset, which may arrive before the TLS alert.
         Err((_, mut stream)) => tokio::io::copy(&mut stream, &mut tokio::io::sink()).await,
     }
 }

@@ -8,7 +8,8 @@ use super::pipeline::{Pipeline, assert_in_no_file};
 /// A part of every password in these tests.
 const SECRET: &str = "hunter2";
 
-/// Replaces the configured passwords with these settings. The source gets a user of its own.
+/// Replaces the configured passwords with the configuration lines `source` and `sink`, and creates a separate source
+/// user for the test.
 fn log_in_with(p: &mut Pipeline<'_>, source: &str, sink: &str) {
     p.sql("CREATE USER IF NOT EXISTS $db; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO $db");
     p.rig.source_url = format!("mysql://$db@127.0.0.1:{}", p.server.port());

@@ -284,7 +284,8 @@ impl<'s> Pipeline<'s> {
         advice
     }
 
-    /// Runs the first `millstream VERB` command in the advice as it is printed, with the path for `FILE`.
+    /// Runs the first `millstream VERB` command in `advice`, with the placeholder `FILE` replaced by the
+    /// configuration's path.
     #[track_caller]
     pub(super) fn follow(&self, advice: &str, verb: &str) -> String {
         let command = advice.split('`').find(|part| part.starts_with(&format!("millstream {verb} "))).expect(advice);
@@ -299,7 +300,8 @@ impl<'s> Pipeline<'s> {
         self.expect("retry $db.a", 0, "resumes from the binlog");
     }
 
-    /// Compares right after `wait`, so it also fails if `wait` returns too early.
+    /// Asserts that the targets match the source right after `millstream wait`, so it also fails if `wait` returns too
+    /// early.
     #[track_caller]
     pub(super) fn assert_exact(&self, tables: &[&str]) {
         self.catch_up(tables);
