@@ -113,7 +113,7 @@ fn resumes_exactly(name: &str, kills: &[u64]) {
     server.sql("UPDATE rel.done SET v = 'auto'");
     rig.run_well();
     assert!(sent_csv(&rig));
-    // The fixture's state is now an old copy.
+    // Restore the fixture's state. It is outdated by now, so runs must reject it.
     std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
     put_state(&rig, name);
     for _ in 0..2 {

@@ -32,7 +32,7 @@ const BEFORE: &[&str] = &[
     "CREATE TABLE solo.refilled LIKE rel.live; INSERT INTO solo.refilled SELECT * FROM rel.rebuilt",
 ];
 
-/// Quarantines `poisoned`. The updates are not in the binlog: only the resyncs bring them to Doris.
+/// Statements that get `poisoned` quarantined, and unlogged updates that reach Doris only through the resyncs.
 const POISON: &[&str] = &[
     "SET sql_mode = ''; INSERT INTO rel.poisoned VALUES (3, '0000-00-00')",
     "SET sql_log_bin = 0; UPDATE solo.refilled SET v = -v; UPDATE rel.resynced SET v = -v",
@@ -183,7 +183,8 @@ fn continues_exactly(form: Form) {
     assert!(unfinished.iter().all(|table| !site.is_equal(table)) && site.new_tables().len() == 1);
     let poisoned = rig.rows("up_rel", "poisoned");
 
-    // Everything finishes except the quarantine and the job in Doris.
+    // All interrupted work must finish, except that `poisoned` stays quarantined and the schema change job on `altered`
+    // keeps running.
     let mut engine = site.start();
     for table in unfinished {
         engine.wait_until(table, || site.is_equal(table) && site.state_of(table) == "live");
