@@ -34,7 +34,7 @@ fn heading(flavor: Flavor, gtids: bool) -> &'static str {
 }
 
 fn check(rig: &Rig) -> Output {
-    // Use an empty directory, so that the tables count as new.
+    // Use an empty state directory, so that `check` treats all tables as new.
     Home::new().unwrap().finish(Some(&rig.config()), &["check"], Duration::from_secs(60))
 }
 
