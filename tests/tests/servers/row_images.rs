@@ -213,8 +213,8 @@ fn row_that_cannot_be_completed_is_an_error() {
     }
 }
 
-/// Partial updates that span many loads of one transaction find their rows. They cannot if the same transaction has
-/// filled an earlier load with inserts.
+/// A transaction's partial updates are applied correctly even if they span many loads. If the same transaction has
+/// filled an earlier load with inserts, the run stops with an error.
 #[test]
 fn partial_updates_span_loads_unless_they_follow_uncommitted_inserts() {
     let Some(server) = server() else { return };
