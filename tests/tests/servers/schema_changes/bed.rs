@@ -12,7 +12,7 @@ pub(crate) fn is_long() -> bool {
     std::env::var_os("MILLSTREAM_LONG").is_some()
 }
 
-/// The main server, and in the long form MariaDB 11.8 too.
+/// The servers to test: the default one, and with `MILLSTREAM_LONG` also MariaDB 11.8.
 pub(crate) fn servers() -> impl Iterator<Item = &'static Server> {
     let more = Some(Flavor::Mariadb118).filter(|flavor| is_long() && *flavor != server::any());
     [server::any()].into_iter().chain(more).filter_map(server::shared_of)

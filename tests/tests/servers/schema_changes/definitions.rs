@@ -7,7 +7,7 @@ use crate::schema_changes::bed::{Bed, assert_says, beds, is_long};
 
 const COLUMNS: &str = "id INT NOT NULL, s VARCHAR(40) NOT NULL, v VARCHAR(80) NULL, n INT NULL";
 
-/// Source tables with these columns, and a key (`id`, `s`).
+/// Returns SQL that creates these source tables, each with the primary key (`id`, `s`) and one row.
 fn sources(tables: &[&str]) -> String {
     let create = |t| {
         format!(

@@ -140,9 +140,9 @@ impl Table {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Live,
-    /// During the first snapshot, with four readers.
+    /// The DDL runs during the first snapshot, which has four readers.
     Reading,
-    /// With `binlog_row_image` MINIMAL, and so without append targets.
+    /// The source uses `binlog_row_image=MINIMAL`. There are no append targets, because they need full row images.
     PartialRows,
 }
 

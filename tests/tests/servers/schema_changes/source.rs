@@ -11,7 +11,7 @@ fn own_server() -> Option<Server> {
     server::or_skip(Server::start(ServerOptions::new().full_row_metadata(false)))
 }
 
-/// On a server of its own, as snapshots of other tests would wait for the transaction.
+/// Uses a dedicated server, because the snapshots of other tests would wait for the prepared XA transaction.
 #[test]
 fn a_restart_reads_from_an_old_xa_prepare_across_alters() {
     let Some(server) = own_server() else { return };

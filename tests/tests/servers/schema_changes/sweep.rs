@@ -17,7 +17,8 @@ fn stale_rows_are_removed_under_writes_and_kills_and_no_other_row_is_ever_missin
     for mut bed in beds("sweep_kills", &format!("{} {ROWS}", plain(&["t"]))) {
         bed.rig.run_well();
         let history = bed.rig.row_count(&bed.log, "t");
-        // The stream has not read this change when the resync is requested. It must not protect its row from the sweep.
+        // The stream has not read this update when the resync is requested. The sweep must still remove the row, which
+        // the unlogged DELETE below removes from the source.
         bed.sql("UPDATE t SET v = 0 WHERE id = 399");
         unlogged(&bed, "DELETE FROM t WHERE id > 300; UPDATE t SET v = -1 WHERE id = 7");
         assert_says(&bed.command(&["resync", "--sweep", "sweep_kills.t"]), &["stay complete"]);

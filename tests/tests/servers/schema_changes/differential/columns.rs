@@ -122,7 +122,7 @@ pub(super) struct Limits {
 
 impl Column {
     pub(super) fn random(rng: &mut Rng, name: String, like: Option<&'static Family>, limits: Limits) -> Self {
-        // Text and labels have the most ways to go wrong.
+        // Choose text, ENUM and SET types more often, because they have the most ways to go wrong.
         let family = like.unwrap_or_else(|| &FAMILIES[rng.choice([0, 0, 1, 2, 3, 3, 3, 4, 4, 5, 6, 7, 8]).unwrap()]);
         let ty =
             std::iter::repeat_with(|| pick(rng, family.types)).find(|ty| limits.any_labels || ty.is_ascii()).unwrap();
