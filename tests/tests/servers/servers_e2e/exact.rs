@@ -7,7 +7,7 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 use millstream_tests::workload::Workload;
 
-/// Snapshot and stream with writers, six kills, and a comparison.
+/// Replicates with concurrent writers, kills the engine six times, and compares the targets with the source.
 fn replicate(server: &Server, database: &str, writers: usize) {
     let endpoint = server.endpoint();
     let mut workload = Workload::new(database, 17, writers);

@@ -99,7 +99,8 @@ fn held_commit_is_not_lost(server: &Server, database: &str, dialect: ChunkReadMo
     let held = Held::insert(server, database);
     let run = Run::with(&rig, RunOptions { dialect: Some(dialect), ..RunOptions::default() });
     match dialect {
-        // These modes block in a statement, and retry it.
+        // In these two modes, a statement of the engine blocks on the pending commit and is retried. Wait until that
+        // statement runs.
         ChunkReadMode::LockingRead => runs(server, " SHARE"),
         ChunkReadMode::LogStatus => runs(server, "log_status"),
         _ => {
@@ -282,7 +283,7 @@ fn mysql_5_7_shows_xa_before_it_is_logged() {
 /// binlog cannot be replayed, so the table is quarantined or the run stops with an error.
 #[test]
 fn mysql_5_7_xa_commit_logged_out_of_order_is_detected() {
-    // The writer gets ahead while the XA COMMIT waits for a sync.
+    // Use durable commits, so that the writer can overtake the XA COMMIT while that waits for a disk sync.
     let Some(server) = &server::or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mysql57).durable(true)))
     else {
         return;
