@@ -31,7 +31,7 @@ fn rows_enter_and_leave_a_filter_during_a_snapshot_with_kills() {
         let mut rng = fastrand::Rng::with_seed(5);
         std::thread::scope(|scope| {
             scope.spawn(|| {
-                // Bounded, so that a failure of the other thread ends the test.
+                // Limit the iterations, so that this thread ends even if the test panics before it sets `done`.
                 for _ in (0..20_000).take_while(|_| !done.load(Ordering::SeqCst)) {
                     let (id, state) = (rng.u32(1..650), ["'draft'", "'paid'", "'sent'", "NULL"][rng.usize(..4)]);
                     let write = match rng.u8(..8) {
@@ -75,7 +75,7 @@ fn verify_finds_and_repairs_computed_values_and_rows_outside_the_filter() {
         for (id, damage) in [
             (1, Damage::alter("amount", "9.99")),
             (2, Damage::Lose),
-            // The source has the row 4, outside the filter, and no row 9999.
+            // Add two rows that the target must not have: the filter excludes row 4, and the source has no row 9999.
             (5, Damage::add("order_id", "4")),
             (6, Damage::add("order_id", "9999")),
         ] {
