@@ -17,7 +17,7 @@ pub(super) struct Shards {
     /// The databases of the two merged tables.
     pub(super) up: String,
     pub(super) log: String,
-    /// Lines added to both routes, and sections after them.
+    /// Configuration lines to add to both routes, and configuration sections to append after the routes.
     pub(super) route: String,
     pub(super) sections: String,
     pub(super) shard: String,
@@ -45,7 +45,7 @@ impl Shards {
         self.server.sql(&format!("USE {}; {statements}", self.database))
     }
 
-    /// Runs statements for each of the first `shards` numbers.
+    /// Runs `statements(n)` on the source for each shard number `n` in `0..shards`.
     pub(super) fn each(&self, shards: usize, statements: impl Fn(usize) -> String) {
         for some in (0..shards).map(statements).collect::<Vec<_>>().chunks(100) {
             self.sql(&some.join("; "));

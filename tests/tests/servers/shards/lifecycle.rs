@@ -88,7 +88,7 @@ fn renamed_and_dropped_shards_leave_no_row_twice() {
 #[test]
 fn a_resync_that_empties_a_shard_leaves_the_others_alone() {
     let Some(bed) = Shards::new("emptied", 3) else { return };
-    // A prefix in the key needs a full table scan.
+    // These tables need a full table scan, because their primary key indexes only a column prefix.
     bed.each(2, |n| format!("CREATE TABLE s_{n} (id VARCHAR(40), v INT, PRIMARY KEY (id(5))); INSERT INTO s_{n} VALUES ('a', 1), ('b', 2)"));
     bed.sql("GRANT LOCK TABLES ON emptied.* TO repl@'%'");
     bed.run();
