@@ -98,8 +98,8 @@ fn every_type() -> Vec<(Column, ColumnValue<'static>, &'static str)> {
     all
 }
 
-/// NULL, the empty text and `\N`; control characters, quotes, emoji; 2^64-1, DECIMAL(38,30), floats; `\r` at the end, a BOM at
-/// the beginning; binary.
+/// Covers NULL, empty text, `\N`, control characters, quotes, emoji, 2^64-1, DECIMAL(38,30), floats, a trailing `\r`, a
+/// leading BOM and binary values.
 /// Conformance: T21
 #[test]
 async fn t21_every_type_arrives_in_both_modes() {
@@ -122,7 +122,7 @@ async fn t21_every_type_arrives_in_both_modes() {
         let mut t = Target::create(&schema, &table, mode, &client).await;
         let existing = client.describe_table("ods", &table).await.unwrap().unwrap();
         assert_eq!(t.target.compare(&existing), Vec::<String>::new());
-        // Creating it again changes nothing.
+        // Creating the table again changes nothing.
         client.create_table(&t.target, Some(1), Some(1)).await.unwrap();
         let body = t.body(&[(filled.clone(), 100, Op::Create), (nulls.clone(), 101, Op::Create)]);
         let loaded = t.load(&client, &body, label(part), TwoPhase::Yes).await.unwrap();

@@ -169,7 +169,7 @@ async fn t29_decoupled_mode_rejects_two_phases_and_works_with_labels() {
     assert_eq!(bed.loads().1.len(), 1, "told once, not tried again");
     let states: Vec<_> = bed.sim().transactions(&bed.database).iter().map(|t| t.state).collect();
     assert_eq!(states, [TxnState::Aborted]);
-    // The label is free again.
+    // `label(0)` can be reused, because Doris has aborted the rejected load's transaction.
     for (part, state) in [(0, LostAt::Prepare), (1, LostAt::Committed), (2, LostAt::Visible)] {
         bed.set(Knob::once(Fault::ReplyLost { op: Op::Load, state }));
         let low = i64::from(part) * 10;

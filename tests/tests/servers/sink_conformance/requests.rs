@@ -304,7 +304,7 @@ async fn t19_group_commit_is_off_by_default() {
     for request in front.iter().chain(&back) {
         assert_eq!(request.header("group_commit"), Some("off_mode"));
     }
-    // The reply that a client would get without the header.
+    // If Doris ignored the `group_commit` header, it would send this reply, which must be a fatal error.
     let said = r#"{"TxnId":7,"Label":"group_commit_1","GroupCommit":true,"Status":"Success","Message":"OK",
         "NumberTotalRows":10,"NumberLoadedRows":10,"NumberFilteredRows":0,"NumberUnselectedRows":0}"#;
     let outcome = classify_load(parse_load(200, said.as_bytes()), 10, TwoPhase::No);

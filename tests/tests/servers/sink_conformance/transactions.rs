@@ -85,11 +85,12 @@ async fn t30_multi_table_transaction_is_atomic() {
     }
     assert!(matches!(begin(&client, 7, &rows[0]).await, Begun::Taken { .. }));
     assert_eq!(client.shown_epoch("ods", PIPELINE).await.unwrap(), Some(7));
-    // Key 1 has its later row, and key 2 is deleted.
+    // The row with key 1 has its updated value, and the row with key 2 is deleted.
     assert_eq!(sim.rows("ods", "orders"), [["1", "n"].map(|s| Some(s.to_owned()))]);
     assert_eq!(sim.sequence_conflicts("ods", "orders"), 0);
 
-    // After the record expires, the label is free again, but the stored position shows the commit.
+    // Once Doris has forgotten the transaction, it accepts the label again. The epoch number stored in Doris still
+    // shows that the transaction was committed.
     sim.purge();
     let Begun::Open(txn) = begin(&client, 7, &rows[0]).await else { panic!("it is forgotten") };
     assert_eq!(client.shown_epoch("ods", PIPELINE).await.unwrap(), Some(7));
