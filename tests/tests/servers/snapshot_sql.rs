@@ -318,7 +318,7 @@ fn uuid_and_inet_keys_are_chunked_in_server_order() {
     }
 }
 
-/// The one key that a statement selects, encoded.
+/// Runs the query `text`, and returns the encoded key of its first row, if any.
 fn at(server: &server::Server, text: &str, shown: &[String], columns: &[Column], codec: &KeyCodec) -> Option<Key> {
     let names: Vec<&str> = columns.iter().map(|c| c.name.as_str()).collect();
     let rows = server.sql(&format!("{SESSION} SELECT {} FROM ({text}) one ({})", shown.join(", "), names.join(", ")));
