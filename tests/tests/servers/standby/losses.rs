@@ -90,7 +90,7 @@ fn commands_name_the_owner_and_restarts_skip_needless_lease_waits() {
     println!("{}", elsewhere.says(&["check"], 0, &name));
     elsewhere.says(&["pause"], 2, &name);
     standby.stop();
-    // A second engine with the same directory.
+    // Start a second engine with the same state directory. It takes over when the first one stops.
     let mut first = owner.engine.take().unwrap();
     owner.start();
     owner.logs("runs this pipeline");

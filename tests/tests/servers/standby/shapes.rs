@@ -17,7 +17,7 @@ fn a_standby_with_outdated_shape_settings_exits() {
     new.start();
     new.becomes("waiting", "standby");
 
-    // The old process is frozen, so it is still there when the new one has taken over.
+    // Suspend the old process, so that it is still alive after the new one has taken over.
     old.engine().signal("STOP").unwrap();
     site.flows();
     old.engine().signal("CONT").unwrap();
