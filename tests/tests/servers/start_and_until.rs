@@ -202,7 +202,7 @@ fn sigterm_leaves_nothing_pending() {
     workload.create(&endpoint).unwrap();
     workload.load(&endpoint, 6000, &AtomicU64::new(0)).unwrap();
     let Some(mut rig) = Rig::simulated(server, &["su_term.*"]) else { return };
-    // Six hundred chunks one after the other: reading lasts far longer than a signal takes.
+    // Read 600 chunks sequentially, so that the snapshot is still running when a signal arrives.
     rig.snapshot = "chunk_rows = 10\nworkers = 1".to_owned();
     let writers = workload.start(&endpoint, Some(150.0));
     let mut while_reading = 0;
