@@ -28,7 +28,8 @@ fn source_is_not_mistaken_for_the_doris_sql_port() {
     let user = format!("u_{}", bed.database);
     bed.sql(&format!("CREATE USER {user} IDENTIFIED BY 'pw'; GRANT ALL ON *.* TO {user}"));
     bed.rig.sql(&format!("CREATE USER '{user}' IDENTIFIED BY 'pw'")).unwrap();
-    // The first login of an account needs TLS or the server's key, which the Doris client does not use.
+    // Log in once, so that MySQL caches the password. An account's first login needs TLS or the server's RSA key, which
+    // the Doris client does not use.
     bed.rig.runtime.block_on(async {
         let options = bed.server.connect_options(&user).password("pw");
         millstream_wire::Connection::connect(&options).await.unwrap().close().await;
