@@ -10,7 +10,8 @@ use super::source::Source;
 use super::table::DATABASE;
 use crate::cascades::workload::{SCHEMA, TABLES, statement};
 
-/// The foreign key tables that commands and faults may choose. Cascades pass through both.
+/// The tables with foreign keys that random commands and faults may be applied to. Each is both a child and a parent in
+/// cascades.
 pub(super) const VICTIMS: [&str; 2] = ["fk_c", "fk_k"];
 
 pub(super) fn create(source: &mut Source<'_>) {

@@ -20,7 +20,7 @@ pub(super) struct Heartbeat {
     rows: Vec<(u32, String)>,
     last_id: u32,
     next_step: Instant,
-    /// A `resync --truncate` may empty the targets between the exit of `wait` and the check.
+    /// Whether a `resync --truncate` may empty the targets after `wait` exits and before the test checks their rows.
     pub(super) may_be_emptied: bool,
 }
 

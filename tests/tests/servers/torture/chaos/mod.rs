@@ -104,7 +104,7 @@ fn at_rest_every_target_is_equal_or_named() {
     let first = number("CHAOS_SEED").unwrap_or_else(|| if long { fastrand::u64(..1 << 32) } else { CI_SEED });
     let seeds = number("CHAOS_SEEDS").unwrap_or(if long { 20 } else { 1 });
     let rounds = number("CHAOS_ROUNDS").unwrap_or(if long { 8 } else { 3 });
-    // Build it before any timer runs.
+    // Build the binary now, so that the build does not count against any timeout.
     engine::binary();
     let failures: Vec<String> = (first..first + seeds)
         .filter_map(|seed| {

@@ -16,7 +16,7 @@ use super::table::{Change, Column, Table, Target};
 type Row = BTreeMap<String, String>;
 
 fn number(row: &Row, column: &str) -> u64 {
-    // A damaged value gets a fallback that matches no source row.
+    // A damaged value becomes `u64::MAX`, which matches no source row.
     row[column].parse().unwrap_or(u64::MAX)
 }
 

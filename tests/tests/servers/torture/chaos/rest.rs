@@ -20,7 +20,7 @@ pub(super) fn eventually(
 ) -> Result<(), Failure> {
     let began = Instant::now();
     loop {
-        // Check the deadline before the attempt, so that the last attempt begins after it.
+        // Read the clock before calling `attempt`, so that one last call begins after the deadline.
         let is_last = began.elapsed() > patience();
         match attempt(run)? {
             None => return Ok(()),

@@ -218,7 +218,7 @@ impl<'r> Run<'r> {
         self.timers.push((Instant::now() + delay, Box::new(action)));
     }
 
-    /// Starts a command without waiting for it. It may fail, as no engine need be running.
+    /// Starts a command without waiting for it. The command is allowed to fail, because all engines may be down.
     pub(super) fn start(&mut self, command: &str) {
         self.trace.note(format!("millstream {command}"));
         self.note_resync(command);

@@ -91,7 +91,7 @@ pub(super) struct Change {
 #[derive(Default)]
 pub(super) struct Round {
     pub(super) changes: Vec<Change>,
-    /// A snapshot may have run, so the history need not have every change.
+    /// Whether a snapshot may have run, in which case the append target need not contain every change.
     pub(super) had_snapshot: bool,
     pub(super) changed_key: bool,
     pub(super) had_unlogged_change: bool,

@@ -130,7 +130,7 @@ fn finds_damaged_history(run: &mut Run<'_>, tables: &mut [Table], rng: &mut Rng)
         Ok((!output.exit.success()).then(|| format!("`{command}` fails: {}", output.stderr)))
     })?;
     settle(run, tables)?;
-    // Also resets the difference that `status` shows.
+    // This `verify` run also clears the difference that `status` shows.
     let (output, _) = verdict(run, "")?;
     if output.exit.code == EQUAL {
         Ok(())

@@ -71,7 +71,7 @@ impl<'t> Transaction<'t> {
         if rows < 5 || dice < if rows < ROWS { 30 } else { 10 } {
             return self.insert(rng);
         }
-        // A few rows are hot.
+        // Half of the changes go to the first three rows, so that the same rows change repeatedly.
         let among = if rng.bool() { 3 } else { rows };
         let uid = *self.table.rows.keys().nth(rng.usize(..among)).unwrap();
         let column = &self.table.columns[rng.usize(..self.table.columns.len())];
