@@ -25,7 +25,8 @@ fn binary_columns_arrive_as_text_and_invalid_utf8_is_an_error() {
 
         lose_and_repair(&bed, "t", "stamp = '2024'");
 
-        // Under its new name the column is text, so its old values must not stay hex.
+        // The `hex` setting names only `raw`. After the rename the column is stored as text, so its old values must not
+        // stay hex.
         bed.sql("UPDATE t SET raw = 'ok'; ALTER TABLE t CHANGE raw cooked VARBINARY(4)");
         bed.rig.run_well();
         let expected = ["Zürich|2024|a \"b\"|ok|new", "東京|202401|x\u{1}y|ok|new"];
