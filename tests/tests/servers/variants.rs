@@ -47,7 +47,7 @@ fn minimal_metadata_and_compressed_transactions_are_exact() {
     rig.assert_exact(&endpoint, "va_min", &Workload::TABLES);
 }
 
-/// Every type, with a row that is read by the snapshot and the same one that comes by the stream.
+/// Compares the values of every column type between a row from the snapshot and an equal row from the binlog.
 #[test]
 fn snapshot_and_stream_give_every_type_the_same_value() {
     let of = |server, database, format| Some(same_both_ways(server?, database, format));
@@ -293,7 +293,7 @@ fn three_hundred_tables_are_replicated() {
     check(&mut session);
     let rows: u64 = (0..300).map(|n| rig.row_count("log_va_many", &format!("t{n}"))).sum();
     assert_eq!(rows, 75 * 6);
-    // One transaction over all of them.
+    // Change all 300 tables in one transaction.
     let changes: Vec<String> =
         (0..300).map(|n| format!("INSERT INTO t{n} VALUES (9, {n}); DELETE FROM t{n} WHERE id = 1;")).collect();
     session.sql(&format!("BEGIN; {} COMMIT", changes.concat())).unwrap();
@@ -538,7 +538,7 @@ fn every_key_type_is_exact_with_changes_during_the_snapshot() {
         )
         .unwrap();
     tables.push(Keys::new("comp".to_owned(), &composite, "a, b, c, d"));
-    // The same with collated text, ENUM and TIME parts.
+    // Another composite key, with collated text, ENUM and TIME columns.
     let mut mixed = Vec::new();
     for a in ["'x'", "'y'", "'z'"] {
         for b in ["''", "'a'", "'a\\t'", "'ß'"] {
