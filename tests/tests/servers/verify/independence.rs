@@ -42,7 +42,7 @@ fn wrong_metadata_is_a_difference() {
     for (table, corrupt, _) in cases {
         edit_table(&rig, table, corrupt);
     }
-    // After this, Doris agrees with the wrong metadata.
+    // Resync with the corrupted schemas, so that the rows in Doris have the same mistakes.
     assert_eq!(finish(&rig, "resync --all").0, 0);
     let (code, said) = finish(&rig, "run --until current --verify");
     assert_eq!(code, 3, "{said}");

@@ -6,7 +6,7 @@ use fastrand::Rng;
 
 pub(crate) const KEYS: u8 = 8;
 
-/// Two columns, so that an update can leave one out.
+/// A row has two columns, so that a partial row image can omit one.
 pub(crate) type Row = [u32; 2];
 pub(crate) type Table = BTreeMap<u8, Row>;
 /// The rows in Doris by key. Damage can leave several rows with one key.
@@ -29,7 +29,7 @@ pub(crate) struct World {
     cold: u8,
     was_damaged: bool,
     pub(crate) writing: bool,
-    /// The engine drops some changes before loads and ledgers see them.
+    /// Whether the modeled engine loses some changes before they reach the loads and the checksum ledgers.
     pub(crate) loses: bool,
     log: Vec<Logged>,
     /// Entry `n` is the source table after `n` changes.
@@ -156,7 +156,7 @@ impl World {
             let mut state = self.states[self.log.len()].clone();
             let before = state.remove(&key);
             let mut row = before.unwrap_or_default();
-            // Now and then an old value comes back.
+            // Occasionally write 0 instead of a unique value, so that a row can return to an earlier value.
             row[column] = if self.rng.u8(..10) == 0 { 0 } else { u32::try_from(self.log.len()).unwrap() + 1 };
             let after = (before.is_none() || self.rng.u8(..3) > 0).then_some(row);
             state.extend(after.map(|row| (key, row)));
