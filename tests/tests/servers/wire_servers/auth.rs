@@ -36,7 +36,7 @@ enum Way {
     Plain,
     /// No TLS; the client trusts the RSA key that the server sends.
     PlainRetrieval,
-    /// Plain, with the server's key known beforehand.
+    /// No TLS; the client is configured with the server's RSA public key.
     PlainPinned,
     Preferred,
     Required,

@@ -39,7 +39,7 @@ async fn verify_identity_checks_the_host_name() {
     let error = as_host("no name", SslMode::VerifyIdentity).await.map(drop).unwrap_err();
     assert!(error.is_tls() && error.to_string().contains("DNS name"), "{error}");
 
-    // Over a socket the name is localhost.
+    // Over a Unix socket, the certificate is verified against the name `localhost`.
     let socket = server.connect_options("root").ssl_ca(&ca);
     let connection = login(&socket.ssl_mode(SslMode::VerifyIdentity)).await.unwrap();
     assert!(connection.tls());

@@ -41,7 +41,7 @@ async fn duplicate_replica_identity_is_reported(flavor: Flavor) {
             let e = old.failure().await;
             assert!(e.is_retryable() && !e.is_position_lost(), "{flavor}: {e}");
             if flavor == Flavor::Mysql56 {
-                // This server ends the stream normally, without an error packet.
+                // MySQL 5.6 ends the stream normally, without an error packet.
                 assert!(e.to_string().contains("another replica has the same UUID or server id"), "{flavor}: {e}");
             } else {
                 assert!(

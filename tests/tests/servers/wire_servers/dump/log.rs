@@ -202,7 +202,7 @@ impl Log {
     }
 }
 
-/// The texts that begin with `prefix` and two digits, in the order of their rows.
+/// Finds each occurrence of `prefix` in the rows events, in order, and returns it with the two digits that follow.
 pub(super) fn texts(seen: &[Seen], prefix: &str) -> Vec<String> {
     let mut found = Vec::new();
     for event in seen.iter().filter(|s| s.is_rows()) {

@@ -110,8 +110,8 @@ async fn checksums_are_as_declared(flavor: Flavor) {
     let place = Place::now(&mut c).await;
     insert(&mut c, "checksum-00").await;
     for checksum in [DumpChecksum::Crc32, DumpChecksum::None] {
-        // `Log` verifies each checksum. `None` does not remove stored checksums, so only the first artificial ROTATE
-        // differs.
+        // `Log` verifies each checksum. With `DumpChecksum::None`, the server still sends the checksums stored in the
+        // binlog, so only the first artificial ROTATE lacks one.
         let mut log = Log::open(server, BinlogDump { checksum, ..dump(place.start(), 5002) }).await.unwrap();
         let first = log.next().await.unwrap().unwrap();
         let crc = if checksum == DumpChecksum::Crc32 { 4 } else { 0 };

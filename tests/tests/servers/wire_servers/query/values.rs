@@ -306,7 +306,7 @@ async fn parameters_of_every_type_round_trip() {
                 Value::Null,
             ],
         ];
-        // The same statement with types that change from one time to the next.
+        // Reuse one prepared statement with parameter types that change between executions.
         for row in &rows {
             c.execute_statement(&insert, row).await.unwrap();
         }
