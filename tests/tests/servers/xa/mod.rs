@@ -220,7 +220,8 @@ fn commit_of_an_unknown_xid_stops_the_run_without_the_recover_privilege() {
     }
     assert_eq!(rig.row_count("up_xa4", "other"), 1, "what came before it is delivered");
 
-    // Without a snapshot there is nothing to wait for.
+    // With snapshots disabled, waiting for a transaction that is already prepared would not recover its rows, so
+    // startup fails.
     let mut rig = Rig::new(server, &["xa4.*"]);
     rig.snapshot = "mode = \"never\"".to_owned();
     prepare(server, "'xa4-never'", "UPDATE xa4.t SET v = 200 WHERE id = 2");
