@@ -35,7 +35,7 @@ const RANGES: i64 = 1000;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Work {
     Visit,
-    /// Visit, without checking CRCs.
+    /// Like `Visit`, which only reads every value, but without checking CRCs.
     Unchecked,
     Filter,
     Append,
@@ -181,7 +181,7 @@ impl Worker {
         Ok(())
     }
 
-    /// One pass over a log.
+    /// Reads a binlog file once, and performs this worker's work on every row.
     fn pass(&mut self, path: &Path) -> Result<(), Failure> {
         let mut file = BinlogFile::new(File::open(path)?, MAX_EVENT)?;
         let mut decoder = EventDecoder::new(DecoderOptions::default());

@@ -69,7 +69,7 @@ fn main() -> Result<(), Failure> {
 
 const COUNTER: &str = "a client that counts bytes";
 
-/// The modes that the engine runs in.
+/// The target modes to measure. Empty with `--clients`, which does not run the engine.
 fn modes(args: &Args) -> &'static [&'static str] {
     if args.clients { &[] } else { &["append", "upsert"] }
 }

@@ -13,14 +13,14 @@ const RANDOM: &str = "(SELECT v FROM seed.t)";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Way {
-    /// Into an upsert and an append target.
+    /// Streams the change into both an upsert and an append target.
     Both,
-    /// The same with `format = "json"`.
+    /// Like `Both`, but with `format = "json"`.
     Json,
     Upsert,
     Lines,
     Snapshot,
-    /// Into JSON lines, deferred until a full table scan is complete.
+    /// Writes the change to the JSON lines sink, after deferring it until a full table scan is complete.
     Waiting,
 }
 

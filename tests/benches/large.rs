@@ -25,7 +25,7 @@ use store::Store;
 const TARGETS: &str = "up_large";
 const ROWS_PER_TRANSACTION: u64 = 1024;
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
-/// The longest time without a visible load.
+/// The benchmark fails if no load becomes visible for this long.
 const STALL: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Parser)]
@@ -83,7 +83,8 @@ impl Pipeline {
         for fault in [Fault::DiscardRows, Fault::LoadCost { load_ms, tablet_ms, mib_ms }] {
             rig.sim().set(Knob::always(fault).table(".big"));
         }
-        // The simulator cannot search discarded rows. After a permanent error, a start skips that check.
+        // The simulator cannot search rows that it has discarded. Fail such queries with a permanent error, so that
+        // millstream skips the startup check that sends them.
         rig.sim().set(Knob::always(Fault::StatementFails { message: "Unsupported".to_owned() }).table("`big` WHERE"));
         let (mut config, store) = (rig.config(), args.state_url.then(Store::start));
         if let Some(store) = &store {
@@ -144,7 +145,7 @@ impl Pipeline {
                 .map(|(_, (_, body))| body.len() as u64)
                 .sum();
         }
-        // Opening the file repairs it, which the next start should have to do.
+        // Open a copy: redb repairs a file when it opens it, and that work must be left to millstream's next startup.
         let [file, copy] = ["state/millstream.redb", "copy.redb"].map(|name| self.rig.home.path().join(name));
         fs::copy(file, &copy).unwrap();
         let database = redb::Database::open(copy).unwrap();
@@ -196,7 +197,8 @@ fn measure(server: &Server, args: &Args, pipeline: &Pipeline, rows: u64) -> f64 
         } else if last_probe.elapsed() >= PROBE_INTERVAL {
             disk = disk.max(pipeline.disk_bytes(pid));
             last_probe = Instant::now();
-            // In a backlog, a new row would only measure the time to catch up.
+            // Insert a row to measure latency. Skip this with a backlog, where it would only measure the time to catch
+            // up.
             if !args.backlog && pipeline.visible_rows("big") > 0 {
                 session.sql("INSERT INTO large.small VALUES ()").unwrap();
                 probes.push_back(Instant::now());

@@ -1,4 +1,4 @@
-//! Measures the cost per table with few and with many tables, and the cost of a `verify` sweep:
+//! Measures the cost per table with few and with many tables, and the cost of a `verify` pass:
 //! `cargo bench -p millstream-tests --bench tables -- 200 10000`.
 //!
 //! CPU times are those of the `millstream` binary with its default settings.
@@ -55,7 +55,7 @@ fn tables(server: &Server, count: u32) {
     server.sql(&format!("CREATE DATABASE {database}"));
     for_each("CREATE TABLE {} (id INT PRIMARY KEY, n INT); INSERT INTO {} VALUES (1, 1), (2, 2);");
     let mut rig = Rig::new(server, &[&format!("{database}.*")]);
-    // The limit would only stretch the wait for the second load of each table.
+    // Disable the `loads_per_minute` limit, which would only delay the second load of each table.
     (rig.flush, rig.sink) = ("{}".to_owned(), "loads_per_minute = 0".to_owned());
     let engine = start(&rig);
     let spent_until = |rows| {
@@ -93,7 +93,7 @@ fn tables(server: &Server, count: u32) {
     );
 }
 
-/// Measures the engine's CPU time for a sweep of a ten-column table, minus its idle usage.
+/// Measures the engine's CPU time for a `verify` pass over a ten-column table, minus its idle usage.
 fn sweep(server: &Server) {
     server.sql("CREATE DATABASE swept; USE swept; CREATE TABLE t (id INT PRIMARY KEY, a BIGINT, b INT, c DECIMAL(12,2), d DOUBLE, e DATETIME(6),
          f DATE, g VARCHAR(40), h VARCHAR(80), i TINYINT);
