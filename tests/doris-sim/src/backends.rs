@@ -40,7 +40,7 @@ pub(crate) struct Backends {
     all: Mutex<Vec<Backend>>,
     /// `allow_replica_on_same_host`.
     pub(crate) allows_same_host: bool,
-    /// In decoupled mode, BEs hold no replicas.
+    /// Whether the cluster is in compute-storage decoupled mode, in which BEs hold no replicas.
     pub(crate) is_decoupled: bool,
 }
 

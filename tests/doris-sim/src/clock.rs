@@ -7,7 +7,7 @@ use tokio::time::Instant;
 /// Milliseconds since 1970, movable forwards by tests.
 #[derive(Debug)]
 pub(crate) struct Clock {
-    /// The start time, since 1970 and on tokio's clock.
+    /// When the clock started, both as a Unix time and as a tokio `Instant`.
     began: (Duration, Instant),
     offset_ms: AtomicI64,
 }

@@ -150,7 +150,7 @@ fn trimmed(field: &[u8], quote: u8) -> (&[u8], bool) {
     }
 }
 
-/// A separator as a header gives it: `\x01\x02`, or a text with escapes.
+/// Parses a separator from a load header. It is either hex, such as `\x01\x02`, or text with escapes.
 fn separator(text: &str) -> Result<Vec<u8>, &'static str> {
     if text.starts_with("\\x") || text.starts_with("\\X") {
         let hex = text.replace("\\x", "").replace("\\X", "");

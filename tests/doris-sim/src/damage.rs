@@ -19,7 +19,7 @@ pub enum Damage {
     Double,
     /// A row of a UNIQUE table reverts to its previous version, which may be a deleted one.
     Age,
-    /// The row has other values.
+    /// Some of the row's values are overwritten.
     Alter {
         /// Values by column, hidden ones included; `None` is NULL.
         set: BTreeMap<String, Option<String>>,
@@ -88,7 +88,7 @@ fn run(shared: &Shared, db: &str, name: &str, condition: &str, damage: &Damage) 
 }
 
 impl Table {
-    /// Whether anything changed.
+    /// Applies `damage` to the stored row. Returns whether the table changed.
     fn damage(&mut self, row: &[u8], damage: &Damage) -> Result<bool, String> {
         match &mut self.data {
             Data::Unique(rows) => {

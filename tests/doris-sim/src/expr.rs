@@ -16,7 +16,7 @@ pub(crate) enum Expr<S = String> {
     Null,
     Binary(Op, Box<Self>, Box<Self>),
     Not(Box<Self>),
-    /// `IS NULL`, or `IS NOT NULL`.
+    /// `IS NULL` if the flag is true, otherwise `IS NOT NULL`.
     IsNull(Box<Self>, bool),
     /// An expression that the simulator parses but cannot evaluate.
     Other(String),
@@ -167,7 +167,7 @@ pub(crate) struct NoOperand;
 pub(crate) struct Parser {
     pub(crate) tokens: Vec<(usize, Token)>,
     pub(crate) at: usize,
-    /// Selects the reserved words and naming rules.
+    /// Whether to use the reserved words and naming rules of Doris' new planner (Nereids).
     pub(crate) new_planner: bool,
 }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 /// The number of body bytes that the FE discards after its 307 redirect before it closes the connection.
 const DRAIN: u64 = 16 << 20;
 
-/// The size of a request head that 4.0.1 accepts, whatever its settings say.
+/// The maximum size of an HTTP request head that the FE of Doris 4.0.1 accepts, regardless of its settings.
 const HEAD_LIMIT: usize = 8192;
 
 /// An HTTP response.
@@ -47,7 +47,8 @@ async fn request(conn: &mut Conn, head: &Head, shared: &Arc<Shared>, role: Role)
     let json = [("Content-Type", "application/json")];
     if let ["sim", what] = segments.as_slice() {
         let body = conn.whole_body().await?;
-        // The admin path is no part of Doris: its bodies do not count as bytes that reached the FE.
+        // The `/sim` endpoints exist only in the simulator, so exclude their bodies from the FE's count of received
+        // bytes.
         conn.body_bytes = 0;
         let (status, text) = admin::handle(shared, &head.method, what, &body);
         return conn.respond(status, &json, text.as_bytes()).await;

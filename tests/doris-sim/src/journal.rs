@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::http1::Head;
 use crate::{DorisSim, Shared, lock};
 
-/// Headers that belong to the connection or the account, not to the change.
+/// Connection and authentication headers, which the journal does not record.
 const TRANSPORT_HEADERS: [&str; 6] =
     ["authorization", "connection", "content-length", "expect", "host", "transfer-encoding"];
 
@@ -91,7 +91,7 @@ impl DorisSim {
 
     /// Applies a journal; loads get their recorded transaction IDs. It blocks, so the simulator must run on another thread.
     pub fn replay(&self, journal: &[JournalEntry]) -> io::Result<()> {
-        // Statements get transaction IDs that no recorded load has.
+        // Number the transactions of SQL statements above the recorded load IDs, so that the two cannot collide.
         let ids =
             journal.iter().filter_map(|entry| if let JournalEntry::Request { txn, .. } = entry { *txn } else { None });
         let mut next_txn = ids.max().unwrap_or(0) + 1;

@@ -183,7 +183,7 @@ pub enum Fault {
         #[serde(default)]
         ms: u64,
     },
-    /// A load whose body has arrived stays PREPARE, whatever its client does meanwhile.
+    /// A load stays in PREPARE for `ms` after its body has arrived, even if the client disconnects.
     #[serde(rename = "F11")]
     HoldRunning {
         /// Milliseconds of the simulator's clock.
@@ -214,7 +214,7 @@ pub enum Fault {
         #[serde(default)]
         data: bool,
     },
-    /// The FE that was asked is not the master.
+    /// The operation fails with the error that the FE is not the master.
     #[serde(rename = "F15")]
     NotMaster {
         /// The operation that fails.
@@ -284,7 +284,7 @@ pub enum Fault {
         /// Whether replies use chunked encoding instead of `Content-Length`.
         #[serde(default)]
         chunked: bool,
-        /// The connection closes after the reply, without a `Connection: close` header.
+        /// Whether the connection closes after the reply, without a `Connection: close` header.
         #[serde(default)]
         close: bool,
     },
@@ -405,7 +405,7 @@ pub struct Knob {
     /// How many times the fault fires; `None` means until it is cleared.
     #[serde(default)]
     pub times: Option<u32>,
-    /// For how long, in milliseconds of the simulator's clock; None is forever.
+    /// How long the fault stays active, in milliseconds of the simulator's clock. `None` means no time limit.
     #[serde(default)]
     pub for_ms: Option<u64>,
 }

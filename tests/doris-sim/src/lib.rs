@@ -129,7 +129,7 @@ impl SeenRequest {
 
 /// Requests kept in the log.
 const LOG_LIMIT: usize = 20_000;
-/// How often old transactions are looked for: `transaction_clean_interval_second`.
+/// The interval between cleanups of expired transactions (`transaction_clean_interval_second`), in milliseconds.
 const CLEAN_MS: i64 = 30_000;
 
 pub(crate) struct Shared {
@@ -146,7 +146,7 @@ pub(crate) struct Shared {
     fe_body_bytes: AtomicU64,
     next_be: AtomicUsize,
     fe_addr: SocketAddr,
-    /// The master's HTTP port, if `fe_addr` is another FE's.
+    /// The HTTP address of the master FE. Set only if the FE at `fe_addr` is not the master.
     master_addr: Option<SocketAddr>,
     sql_addr: SocketAddr,
     be_addrs: Vec<SocketAddr>,
@@ -301,7 +301,7 @@ impl Shared {
         self.be_restart[index].notify_one();
     }
 
-    /// Finished transactions and their labels are forgotten now.
+    /// Removes all finished transactions and their labels, as if their retention had expired.
     fn purge(&self) {
         for db in lock(&self.world).dbs.values_mut() {
             db.txns.purge();
@@ -558,7 +558,7 @@ impl DorisSim {
         self.shared.restart_be(index);
     }
 
-    /// Finished transactions and their labels are forgotten now.
+    /// Removes all finished transactions and their labels, as if their retention had expired.
     pub fn purge(&self) {
         self.shared.purge();
     }
@@ -573,7 +573,7 @@ impl DorisSim {
         world.clean(now);
     }
 
-    /// Whether a database is over its data quota (loads do not begin).
+    /// Sets whether a database is over its data quota, in which case new loads are rejected.
     pub fn set_quota_full(&self, db: &str, full: bool) {
         if let Some(db) = lock(&self.shared.world).dbs.get_mut(db) {
             db.quota_full = full;
@@ -611,8 +611,7 @@ impl DorisSim {
         self.shared.world().table(db, table).map(|t| t.schema.clone())
     }
 
-    /// Every transaction of a database that is remembered, by id.
-    /// Writes to `ms_claims` are omitted.
+    /// A database's transactions that are not purged yet, in ID order. Writes to `ms_claims` are omitted.
     pub fn transactions(&self, db: &str) -> Vec<Txn> {
         let world = self.shared.world();
         let all = world.dbs.get(db).into_iter().flat_map(|db| db.txns.txns());

@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Lines of an error page that are kept.
+/// The maximum number of filtered rows that a load's error page lists.
 const ERROR_LINES: usize = 200;
 
 /// Counts the lines of a body that are not empty.
@@ -76,7 +76,7 @@ pub(crate) struct Loader {
     pub(crate) batch: Batch,
     pub(crate) total: u64,
     pub(crate) filtered: u64,
-    /// Rows that `where` leaves out.
+    /// The number of rows that the `where` header excluded.
     pub(crate) unselected: u64,
     force_filter: u64,
     skip: u64,
@@ -197,7 +197,7 @@ impl Loader {
     fn filter(&mut self, reason: &str, line: &[u8]) {
         self.filtered += 1;
         if self.errors.len() < ERROR_LINES {
-            // Partitions are looked up after parsing, when the source line is gone.
+            // A missing partition is reported without the input line, which Doris has already discarded at that point.
             let line = if reason.starts_with(NO_PARTITION) { &[] } else { line };
             let shown = super::reply::escaped(&line[..line.len().min(1024)]);
             self.first_error.get_or_insert_with(|| format!("{reason}. Src line: {shown}"));

@@ -16,7 +16,7 @@ pub(crate) struct NewLoad<'a> {
     pub(crate) two_phase: bool,
     pub(crate) coordinator: &'a str,
     pub(crate) timeout_ms: i64,
-    /// Selects the release's validation rules.
+    /// The Doris release and deployment mode, which decide whether the label is valid.
     pub(crate) wording: Wording,
     /// A quota that `Fault::Quota` reports as exhausted.
     pub(crate) full: Option<Quota>,

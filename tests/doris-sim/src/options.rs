@@ -18,7 +18,7 @@ pub enum Dialect {
     TStatus,
 }
 
-/// A Doris release line. It alone selects version-specific behaviour.
+/// A Doris release line. All version-specific behaviour of the simulator depends only on this value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Release {
     /// 2.1.
@@ -73,7 +73,7 @@ impl Profile {
     /// All profiles.
     pub const ALL: [Self; 5] = [Self::V2_1, Self::V3_0, Self::V3_1, Self::V4_0, Self::Cloud];
 
-    /// The names [`parse`](Self::parse) knows, as a message lists them.
+    /// The names that [`parse`](Self::parse) accepts, formatted for error messages.
     pub const NAMES: &str = "2.1, 3.0, 3.1, 4.0 or cloud";
 
     /// The profile of that name.
@@ -99,7 +99,7 @@ impl Profile {
         }
     }
 
-    /// Its release line.
+    /// The Doris release line that this profile simulates.
     pub fn release(self) -> Release {
         match self {
             Self::V2_1 => Release::V2_1,
@@ -123,7 +123,7 @@ pub struct SimOptions {
     pub host: String,
     /// The FE's HTTP port. For all ports, 0 picks a free one.
     pub fe_port: u16,
-    /// The role of that FE. If it is not the master, the master gets a port of its own.
+    /// The role of the FE at `fe_port`. If it is not the master, a master FE listens on another port.
     pub fe_role: Role,
     /// The SQL port.
     pub sql_port: u16,
@@ -131,7 +131,7 @@ pub struct SimOptions {
     pub be_ports: Vec<u16>,
     /// Whether the BEs share a host.
     pub be_hosts: BeHosts,
-    /// The SQL port offers TLS (`enable_ssl`), with a certificate and its key in these PEM files.
+    /// The PEM files of a certificate and its key. If set, the SQL port offers TLS (`enable_ssl`).
     pub sql_tls: Option<(PathBuf, PathBuf)>,
     /// The simulated release.
     pub release: Release,
@@ -172,7 +172,7 @@ impl SimOptions {
         crate::clock::millis(Duration::from_millis(self.group_commit_interval_ms))
     }
 
-    /// The defaults of a version.
+    /// The default options for a Doris release and deployment mode.
     pub fn profile(profile: Profile) -> Self {
         let release = profile.release();
         let cloud = profile == Profile::Cloud;
@@ -215,7 +215,7 @@ impl SimOptions {
             sums: false,
             start_time: None,
             limits,
-            // Half of the BE's commit timeout.
+            // Doris waits for a publish for half of the BE's commit timeout.
             publish_wait: Duration::from_secs(if release < Release::V4_0 { 30 } else { 90 }),
             publish_delay: Duration::ZERO,
             group_commit_interval_ms: 10_000,

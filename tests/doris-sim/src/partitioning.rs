@@ -156,7 +156,7 @@ impl Schema {
         Some((p, at.iter().map(|i| &self.columns[*i]).collect(), at.iter().map(|i| all[*i]).collect()))
     }
 
-    /// Whether a row has a partition, or gets one.
+    /// Whether a partition for the row exists or would be created automatically.
     pub(crate) fn has_partition_for(&self, row: &[u8]) -> bool {
         self.place(row).is_none_or(|(p, columns, values)| {
             p.auto || p.parts.iter().any(|part| Partitioning::holds(&columns, &part.rows, &values))

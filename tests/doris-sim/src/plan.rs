@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// Where a column's value comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
-    /// The source field of that index; the column's default where a row does not have it.
+    /// The source field with this index. If a row lacks the field, the column's default is used.
     Field(usize),
     /// Computed from source fields.
     Computed(Expr<usize>),
@@ -31,7 +31,7 @@ pub(crate) struct Plan {
     pub(crate) fields: Vec<String>,
     /// Where each column's value comes from, in schema order.
     pub(crate) sources: Vec<Source>,
-    /// None: the body is JSON.
+    /// The CSV options, or `None` if the body is JSON.
     pub(crate) csv: Option<Arc<Csv>>,
     pub(crate) by_line: bool,
     /// The default of the BE's `string_type_length_soft_limit_bytes`.
@@ -43,7 +43,8 @@ pub(crate) struct Plan {
     pub(crate) selected: Option<Expr<usize>>,
     /// Set for a partial update.
     pub(crate) partial: Option<Partial>,
-    /// Each row has its own columns. The source fields are then the columns of the schema.
+    /// Whether this is a flexible partial update, in which each row names its own columns. If so, `fields` lists the
+    /// table's columns.
     pub(crate) is_flexible: bool,
 }
 

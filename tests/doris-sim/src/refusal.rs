@@ -8,7 +8,7 @@ enum By {
     BackEnd,
     /// An expected FE exception, with its `errCode`.
     FrontEnd(u8),
-    /// Any other exception of the FE: its class and its text.
+    /// An unexpected FE exception. The message consists of its Java class and its text.
     Thrown,
 }
 

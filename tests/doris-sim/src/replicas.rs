@@ -119,7 +119,7 @@ fn describe_tag(all: &[Backend], tag: &str) -> String {
     format!("backends with tag {} is [{}], ", location(tag), tagged.join(", "))
 }
 
-/// A tablet with too few live replicas. In messages, other IDs are derived from the table's.
+/// A tablet with too few live replicas. Its error messages derive tablet, partition and replica IDs from the table ID.
 pub(crate) struct NoQuorum {
     table: i64,
     version: u32,

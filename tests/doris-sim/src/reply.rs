@@ -1,6 +1,6 @@
 //! The JSON replies to loads, two-phase operations and REST calls.
 
-/// A load's answer.
+/// The fields of the BE's JSON reply to a Stream Load.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LoadReply {
     pub(crate) txn_id: i64,

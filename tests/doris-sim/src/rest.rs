@@ -151,7 +151,7 @@ fn is_not_simulated(segments: &[&str]) -> bool {
     }
 }
 
-/// The response for an unknown path. Since 4.0, the FE looks for a static file; before, it has an error page.
+/// The response for an unknown path: a "No static resource" error since Doris 4.0, and an HTML error page before.
 fn nothing(release: Release, head: &Head, segments: &[&str]) -> Answer {
     if release >= Release::V4_0 {
         let file = match segments.last() {

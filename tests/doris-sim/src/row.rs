@@ -110,7 +110,7 @@ impl Batch {
         self.data.truncate(self.ends.last().copied().unwrap_or(0));
     }
 
-    /// Rows held.
+    /// The number of rows stored in the batch.
     pub(crate) fn len(&self) -> usize {
         self.ends.len()
     }

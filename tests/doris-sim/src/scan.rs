@@ -35,7 +35,7 @@ impl Visible {
         &self.schema
     }
 
-    /// The rows by key, or in the order they became visible.
+    /// The rows in key order (UNIQUE tables), or in the order in which they became visible (DUPLICATE tables).
     pub fn rows(&self) -> impl Iterator<Item = Row<'_>> {
         self.data.iter(false).map(|(row, _)| Row(row))
     }

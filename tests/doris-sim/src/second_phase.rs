@@ -59,7 +59,7 @@ fn request_lost(shared: &Shared, db: &str, selector: &Selector) -> bool {
 struct Request {
     selector: Selector,
     op: Op,
-    /// How a successful reply names the transaction.
+    /// The text that identifies the transaction in a success message.
     names: String,
 }
 

@@ -230,7 +230,7 @@ pub(crate) struct Entry {
     pub(crate) mark: Mark,
     pub(crate) version: u32,
     pub(crate) row: Box<[u8]>,
-    /// The version that it replaced.
+    /// The row's previous version, which `Damage::Age` restores.
     pub(crate) older: Option<Box<Self>>,
 }
 

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 /// `tablet_stat_update_interval_second`, in milliseconds.
 pub(crate) const REPORT_INTERVAL_MS: i64 = 60_000;
-/// The ratio that Doris assumes for `BUCKETS AUTO`.
+/// The compression ratio for reported table sizes. Doris assumes the same ratio for `BUCKETS AUTO`.
 const COMPRESSION_RATIO: u64 = 5;
 
 /// A published Stream Load or INSERT.

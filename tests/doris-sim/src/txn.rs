@@ -101,7 +101,7 @@ pub struct Limits {
     pub max_versions: u64,
     /// Versions that compaction merges per tablet and second.
     pub compaction_per_second: u64,
-    /// INSERTs that a SQL transaction may have.
+    /// The maximum number of INSERTs in a SQL transaction.
     pub sub_transactions: usize,
     /// Whether compaction removes a tombstone and its sequence number as soon as the delete is published.
     pub forgets_deletes: bool,
@@ -137,7 +137,7 @@ impl Default for Limits {
 pub enum BeginError {
     /// The label has a transaction that is not aborted.
     LabelUsed {
-        /// That transaction.
+        /// The ID of the transaction that uses the label.
         txn_id: i64,
         /// Its state.
         state: TxnState,
@@ -226,7 +226,7 @@ pub struct TxnManager {
     running: usize,
     /// Finished transactions, oldest first.
     finished: VecDeque<i64>,
-    /// Committed ones that wait to become visible, in commit order.
+    /// Committed transactions that are not visible yet, in commit order.
     committed: VecDeque<i64>,
     /// The limits in force.
     pub limits: Limits,
@@ -331,7 +331,7 @@ impl TxnManager {
         Ok(self.txns[&id].state)
     }
 
-    /// A SQL transaction is committed with the rows of all its tables.
+    /// Commits a SQL transaction. `data` holds the rows that it wrote, by table ID.
     pub(crate) fn finish_sql(&mut self, id: i64, data: Vec<(i64, Arc<Batch>)>, now: i64) -> Result<(), TxnError> {
         let txn = self.in_state(id, Step::Commit, &[TxnState::Prepare])?;
         txn.loaded_rows = data.iter().map(|(_, batch)| batch.len() as u64).sum();
@@ -418,7 +418,7 @@ impl TxnManager {
         Some(std::mem::take(&mut txn.data))
     }
 
-    /// Whether something waits to become visible.
+    /// Whether any committed transaction is not visible yet.
     pub(crate) fn has_committed(&self) -> bool {
         !self.committed.is_empty()
     }

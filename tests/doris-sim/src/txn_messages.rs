@@ -25,7 +25,7 @@ pub(crate) enum LoadRefused {
     Begin(BeginError, String, i64),
 }
 
-/// What `ExistingJobStatus` says of a transaction.
+/// The `ExistingJobStatus` in a load's reply when a transaction in this state already uses the label.
 pub(crate) fn job_status(state: TxnState) -> &'static str {
     match state {
         TxnState::Prepare => "RUNNING",
@@ -38,7 +38,7 @@ pub(crate) fn job_status(state: TxnState) -> &'static str {
 pub(crate) const TIMEOUTS: std::ops::RangeInclusive<i64> = 1..=259_200;
 
 impl Wording {
-    /// Privileges of which one is needed, as messages list them.
+    /// Formats a list of privileges for an "access denied" message. Any one of them would be sufficient.
     pub(crate) fn privileges(self, rights: Privileges) -> String {
         let names = rights.list().map(Privilege::name);
         if self.release < Release::V3_0 {

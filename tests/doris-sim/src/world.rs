@@ -76,7 +76,7 @@ pub(crate) struct World {
     pub(crate) globals: Globals,
     /// Connections to the SQL port.
     pub(crate) connections: Connections,
-    /// Tables by `db.table`, as a follower that is behind shows them.
+    /// The stale table snapshots that `Fault::FollowerBehind` serves, by `db.table`.
     pub(crate) replayed: BTreeMap<String, (Arc<Schema>, Data, u64)>,
     /// Tables by ID, at the version in the FE's cache.
     pub(crate) cached: BTreeMap<i64, (Arc<Schema>, Data, u64)>,

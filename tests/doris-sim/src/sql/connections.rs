@@ -24,7 +24,7 @@ pub(crate) struct Connection {
     db: String,
     /// Whether a statement is under way.
     busy: bool,
-    /// When the last statement came.
+    /// When the connection received its latest statement.
     at: i64,
     state: &'static str,
     info: String,
@@ -41,7 +41,7 @@ pub(crate) enum Command {
     Kill { id: u32, connection: bool },
 }
 
-/// The statement, if it is about connections.
+/// Parses SHOW PROCESSLIST or KILL. Returns `None` for any other statement.
 pub(super) fn statement(p: &mut Parser) -> Result<Option<Command>, String> {
     if p.words("SHOW PROCESSLIST") || p.words("SHOW FULL PROCESSLIST") {
         return Ok(Some(Command::List));

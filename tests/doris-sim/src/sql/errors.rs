@@ -9,9 +9,9 @@ use crate::{Release, Shared};
 /// error with code 1105.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Planner {
-    /// CREATE TABLE, SELECT, SET and ADMIN SHOW FRONTEND CONFIG: since 3.0.
+    /// CREATE TABLE, SELECT, SET and ADMIN SHOW FRONTEND CONFIG, which use the new planner since Doris 3.0.
     Tables,
-    /// All other statements: since 4.0.
+    /// All other statements, which use the new planner since Doris 4.0.
     Commands,
 }
 

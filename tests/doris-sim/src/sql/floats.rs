@@ -16,7 +16,7 @@ pub(super) enum FloatFormat {
 }
 
 impl FloatFormat {
-    /// `folded` means that the FE computes the value by constant folding.
+    /// The format that a Doris release uses. `folded` means that the FE computes the value by constant folding.
     pub(super) fn of(release: Release, folded: bool) -> Self {
         match release {
             Release::V4_0 if folded => Self::Rounded,

@@ -15,7 +15,7 @@ pub(super) enum Function {
     /// The length of a string in bytes.
     Length,
     CharLength,
-    /// The first that is not NULL.
+    /// Returns the first argument that is not NULL.
     Coalesce,
     Substr,
     Conv,

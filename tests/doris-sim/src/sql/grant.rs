@@ -44,7 +44,7 @@ pub(crate) enum Grant {
     },
 }
 
-/// The statement, if it is about accounts.
+/// Parses an account management statement. Returns `None` for any other statement.
 pub(super) fn statement(p: &mut Parser) -> Result<Option<Grant>, String> {
     Ok(Some(if p.words("CREATE USER") {
         let if_not_exists = p.words("IF NOT EXISTS");
@@ -182,7 +182,7 @@ fn privileges(name: &str) -> Result<Privileges, String> {
     }))
 }
 
-/// The rule that names of accounts must meet.
+/// Validates an account's user name.
 fn check_name(shared: &Shared, who: &Identity) -> Result<(), Fail> {
     if who.name.is_empty() {
         return Err(detail("Does not support anonymous user"));
@@ -366,7 +366,7 @@ fn show<'a>(release: Release, accounts: impl Iterator<Item = &'a Account>) -> Ou
     super::show::table(&names, rows)
 }
 
-/// An account's row; in 2.1 a space follows each privilege.
+/// An account's row in SHOW GRANTS. `old` selects the format of Doris 2.1, where a space follows each privilege.
 fn grants(account: &Account, old: bool) -> Vec<Option<String>> {
     let list = |rights: Privileges| {
         let names: Vec<_> = rights.list().map(Privilege::name).collect();

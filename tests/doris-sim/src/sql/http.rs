@@ -151,7 +151,7 @@ fn row(columns: &[ColumnDef], values: &[Option<Vec<u8>>]) -> String {
     }))
 }
 
-/// A streamed answer: with line breaks, and without a count.
+/// Formats a streamed query response. Unlike the normal one, its JSON is indented and has no `count` field.
 fn stream(table: Table) -> String {
     let Some((columns, rows)) = table else {
         return "{\n    \"msg\": \"success\",\n    \"code\": 0,\n    \"data\": {\n        \"type\": \"exec_status\",\n        \

@@ -73,7 +73,8 @@ pub(crate) struct Session {
     who: Identity,
     db: Option<String>,
     show_hidden: bool,
-    /// The test itself is reading, through `DorisSim::sql`: queues, caches and dead BEs do not affect it.
+    /// Whether the session belongs to a test's `DorisSim::sql` call, which query queues, version caches and dead BEs do
+    /// not affect.
     is_direct: bool,
     variables: HashMap<String, String>,
     /// Set after BEGIN.
@@ -104,7 +105,7 @@ enum Outcome {
     Remark(u64, String),
     /// A committed transaction. The reply is sent once its rows are visible.
     Committed(u64, transaction::Committed),
-    /// The answer is lost with the connection.
+    /// The connection closes without a reply.
     Lost,
     /// A TRUNCATE that runs and replies after this many milliseconds.
     Later(u64, tables::Truncate),

@@ -14,7 +14,8 @@ pub(super) struct Names {
     pub(super) unicode: bool,
 }
 
-/// Whether `name` is one `first` character followed by at most `rest` `others`.
+/// Whether the first character of `name` satisfies `first`, and is followed by at most `rest` characters that all
+/// satisfy `others`.
 fn fits(name: &str, rest: usize, first: impl Fn(char) -> bool, others: impl Fn(char) -> bool) -> bool {
     let mut chars = name.chars();
     chars.next().is_some_and(first) && name.chars().count() <= rest + 1 && chars.all(others)

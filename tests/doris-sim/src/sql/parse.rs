@@ -65,7 +65,7 @@ pub(crate) struct Name {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Insert {
     pub(crate) table: Name,
-    /// Empty: the visible columns.
+    /// The column list. Empty means all visible columns.
     pub(crate) columns: Vec<String>,
     pub(crate) rows: Inserted,
 }
@@ -105,7 +105,7 @@ impl Parser {
         Self { tokens, at: 0, release, places: Vec::new(), source: shown.to_owned(), stored: StoredNames::default() }
     }
 
-    /// The statement; a `;` may end it.
+    /// Parses one complete statement, with an optional trailing `;`.
     pub(super) fn parse(&mut self) -> Result<Statement, Fail> {
         let statement = self.statement().and_then(|statement| self.end().map(|()| statement));
         statement.map_err(|e| {

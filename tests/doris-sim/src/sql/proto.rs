@@ -17,7 +17,7 @@ const HEAD: usize = 4;
 const SSL_REQUEST: usize = 32;
 /// Payload bytes of a full packet; a longer message goes on in the next one.
 const FULL: usize = 0xff_ffff;
-/// Bytes of a message a client may send.
+/// The maximum size of a client's message, in bytes.
 const MESSAGE_LIMIT: usize = 64 << 20;
 
 const LONG_FLAG: u32 = 0x4;
@@ -217,7 +217,7 @@ impl Wire {
         self.definitions(columns);
     }
 
-    /// Column definitions, and the EOF of clients that want one.
+    /// Writes the column definitions, followed by an EOF packet unless the client set `CLIENT_DEPRECATE_EOF`.
     pub(super) fn definitions(&mut self, columns: &[ColumnDef]) {
         for c in columns {
             let text = matches!(c.kind, 252..=254);

@@ -458,7 +458,7 @@ impl Accumulator {
                 Some(out)
             }
             ("sum", Some(ColType::LargeInt)) => Some(self.whole.to_string().into_bytes()),
-            // A BIGINT wraps.
+            // A BIGINT sum wraps around on overflow, so truncate it to 64 bits.
             ("sum", _) => Some((self.whole << 64 >> 64).to_string().into_bytes()),
             _ => self.best.and_then(|(_, value)| value),
         }
@@ -591,7 +591,7 @@ impl Scan {
         out
     }
 
-    /// The output columns of a row, into `out`.
+    /// Writes a row's selected columns to `out`. `values` is a scratch buffer.
     pub(super) fn output<'a>(
         &'a self,
         row: &'a [u8],

@@ -33,13 +33,13 @@ pub(super) enum Node {
     /// The result of the aggregate with this index.
     Aggregate(usize),
     Cast(Box<Bound>),
-    /// A FLOAT or DOUBLE as text.
+    /// Formats a FLOAT or DOUBLE as text.
     Written(FloatFormat, Box<Bound>),
     Call(Function, Vec<Bound>),
     /// A comparison that casts both sides to this type.
     Compare(&'static str, ColType, Box<Bound>, Box<Bound>),
     And(Box<Bound>, Box<Bound>),
-    /// OR, and IN.
+    /// True if any of the conditions is true. Represents both OR and IN.
     Any(Vec<Bound>),
     Not(Box<Bound>),
     IsNull(Box<Bound>),
@@ -244,7 +244,7 @@ impl Scope<'_> {
             "version" => Some(variables::variable(self.shared, self.session, "version")?.1),
             "database" | "schema" => Some(self.session.db.clone().unwrap_or_default()),
             "current_user" => Some(self.session.who.to_string()),
-            // These use the client's address, not the account's host pattern.
+            // Unlike `current_user()`, these functions show the client's address instead of the account's host pattern.
             "user" | "session_user" => Some(format!("'{}'@'{ADDRESS}'", self.session.who.name)),
             _ => None,
         };
@@ -322,7 +322,7 @@ fn truth(b: bool) -> Value<'static> {
 }
 
 impl Bound {
-    /// Whether it is the same for all rows.
+    /// Whether the expression has the same value for all rows.
     fn is_constant(&self) -> bool {
         match &self.node {
             Node::Constant(_) => true,
@@ -332,12 +332,12 @@ impl Bound {
         }
     }
 
-    /// Whether it is true; None for NULL.
+    /// Evaluates the expression as a condition. Returns `None` for NULL.
     pub(super) fn test(&self, row: Row<'_>) -> Option<bool> {
         self.value(row).map(|v| *v != *b"0")
     }
 
-    /// Its value for a row.
+    /// Evaluates the expression for a row.
     pub(super) fn value<'a>(&'a self, row: Row<'a>) -> Value<'a> {
         match &self.node {
             Node::Constant(v) => v.as_deref().map(Cow::Borrowed),

@@ -19,7 +19,7 @@ pub(crate) type Globals = HashMap<String, String>;
 pub(crate) struct Assignment {
     pub(super) name: String,
     pub(super) global: bool,
-    /// None is DEFAULT.
+    /// The assigned value, or `None` for `SET name = DEFAULT`.
     pub(super) value: Option<String>,
 }
 
@@ -249,7 +249,7 @@ fn taken(release: Release, v: &Setting, value: &str) -> Result<String, Fail> {
             "off" | "false" | "0" => Ok("false".into()),
             _ => wrong(1231, format!("Variable '{}' can't be set to the value of '{value}'", v.name)),
         },
-        // These have numeric types, but accept names.
+        // These variables have numeric types, but also accept symbolic values.
         ("sql_mode" | "runtime_filter_type" | "validate_password_policy", _) => Ok(value.to_owned()),
         (_, "byte" | "short" | "int" | "long") if value.parse::<i64>().is_err() => {
             wrong(1232, format!("Incorrect argument type to variable '{}'", v.name))

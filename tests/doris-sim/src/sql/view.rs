@@ -26,7 +26,7 @@ pub(crate) enum Views {
     Drop { name: Name, if_exists: bool },
 }
 
-/// The statement, if it is about views.
+/// Parses CREATE VIEW or DROP VIEW. Returns `None` for any other statement.
 pub(super) fn statement(p: &mut Parser) -> Result<Option<Views>, String> {
     Ok(Some(if p.words("CREATE VIEW") {
         let if_not_exists = p.words("IF NOT EXISTS");

@@ -1,4 +1,4 @@
-//! The end of a Stream Load that uses group commit.
+//! Completes a Stream Load that uses group commit: adds its rows to a group, and replies.
 
 use super::Stream;
 use crate::be::After;

@@ -73,7 +73,7 @@ impl Nested {
 pub(crate) enum Reject {
     /// The text is not a value of the type.
     Cast,
-    /// The text is longer than the type's bytes.
+    /// The text exceeds the type's limit of `max` bytes.
     TooLong { max: usize },
 }
 

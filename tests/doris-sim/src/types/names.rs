@@ -8,7 +8,7 @@ use crate::Release;
 pub(crate) enum Form {
     /// SHOW CREATE TABLE, and DESC from 3.0 on.
     Definition,
-    /// DESC of 2.1.
+    /// The output of DESC in Doris 2.1.
     Described,
     /// SHOW COLUMNS, and texts of errors: `datev2`, `datetimev2(3)`, `decimalv3(10,2)`.
     Inner,

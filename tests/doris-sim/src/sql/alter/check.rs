@@ -153,7 +153,7 @@ impl Check<'_> {
         if schema.column(name).is_some() {
             return Err(self.said(format!("column {name} already exists in table {}", self.table)));
         }
-        // A column that this statement adds is not there yet.
+        // AFTER may name a column that the same statement adds, which is not in the schema yet.
         let Some(at) = schema.column(last) else { return Ok(()) };
         let (after, before) = (&schema.columns[at], schema.columns.get(at + 1));
         match before {

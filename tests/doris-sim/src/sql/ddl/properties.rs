@@ -18,7 +18,7 @@ pub(super) struct Properties {
 /// A boolean property, and the first release that has it.
 struct Flag(&'static str, Release);
 
-/// In the order in which Doris checks them.
+/// Boolean table properties, in the order in which Doris checks them.
 const FLAGS: [Flag; 4] = [
     Flag("light_schema_change", Release::V2_1),
     Flag("disable_auto_compaction", Release::V2_1),

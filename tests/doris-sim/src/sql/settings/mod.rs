@@ -11,7 +11,7 @@
 use crate::Release;
 use std::sync::OnceLock;
 
-/// A setting of one version.
+/// A system variable or FE configuration item in one Doris release.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Setting {
     pub(super) name: &'static str,
