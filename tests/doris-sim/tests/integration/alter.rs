@@ -7,7 +7,7 @@ use std::time::Duration;
 const RELEASES: [Profile; 3] = [Profile::V2_1, Profile::V3_0, Profile::V4_0];
 const LIGHT: &str = "FINISHED";
 const HEAVY: &str = "PENDING";
-/// What 2.1 and 3.0 say after they have renamed a column of a table with a hidden sequence column.
+/// The error that Doris 2.1 and 3.0 return after renaming a column of a table with a hidden sequence column.
 const NO_MAP: &str = "Unexpected exception: Cannot invoke \"String.equalsIgnoreCase(String)\" because the return value of \
                       \"org.apache.doris.catalog.OlapTable.getSequenceMapCol()\" is null";
 

@@ -320,7 +320,7 @@ async fn f28_a_back_end_that_reads_slowly_holds_its_client_up() {
     let sim = start_with(SimOptions { counting: true, ..options() }).await;
     tables(&sim);
     sim.set(Knob::once(Fault::SlowReader { bytes: 4 << 20, ms: 3_600_000 }));
-    // More than the socket buffers can hold.
+    // The body must exceed the socket buffers, so that sending it blocks.
     let size = 32 << 20;
     let mut stream = open(&sim, "slow", size, b"").await;
     let mut filler = vec![b' '; size];
@@ -388,7 +388,7 @@ async fn group_commit_replies_have_a_flag_and_a_generated_label() {
     assert!(r.json().get("BeginTxnTimeMs").is_none());
     assert_eq!(sim.row_count("d", "a"), 1);
     set_interval(10_000);
-    // Acknowledged before it is visible.
+    // In `async_mode`, the load is acknowledged before its row is visible.
     let r = load(&sim, "d.a", &group("async_mode"), ROW).await;
     assert_eq!((r.field("GroupCommit"), sim.row_count("d", "a")), ("true".into(), 1));
     sim.advance(Duration::from_secs(11));

@@ -88,7 +88,7 @@ fn body(step: &Value) -> Vec<u8> {
     }
 }
 
-/// Sends a request to the BE, and returns its reply if that has the `expected` members.
+/// Sends a request to the BE, and returns the JSON reply if its fields match `expected`.
 async fn put(sim: &DorisSim, path: &str, headers: &Value, body: &[u8], expected: &Value) -> Result<Value, String> {
     let mut all: BTreeMap<String, String> = serde_json::from_value(headers.clone()).unwrap();
     all.insert("Authorization".into(), format!("Basic {}", STANDARD.encode(format!("root:{}", sim.password()))));

@@ -148,7 +148,7 @@ pub(crate) async fn load(sim: &DorisSim, table: &str, more: &[(&str, &str)], bod
     load_raw(sim, table, more, body.as_bytes()).await.expect("an answer")
 }
 
-/// The second phase at the first BE.
+/// Sends the commit or abort request of a two-phase load to the first BE.
 pub(crate) async fn second_phase(sim: &DorisSim, db: &str, headers: &[(&str, &str)]) -> Option<Response> {
     let auth = basic(sim);
     let mut all = vec![("Authorization", auth.as_str()), ("Content-Length", "0")];
@@ -156,7 +156,7 @@ pub(crate) async fn second_phase(sim: &DorisSim, db: &str, headers: &[(&str, &st
     http(sim.be_addrs()[0], &format!("PUT /api/{db}/_stream_load_2pc"), &all, b"").await
 }
 
-/// Commits or aborts by id; status and message.
+/// Commits or aborts the transaction with this ID. Returns the reply's status and message.
 pub(crate) async fn finish(sim: &DorisSim, db: &str, id: &str, op: &str) -> (String, String) {
     let r = second_phase(sim, db, &[("txn_id", id), ("txn_operation", op)]).await.expect("an answer");
     (r.field("status"), r.field("msg"))
@@ -204,7 +204,7 @@ pub(crate) fn options() -> SimOptions {
     SimOptions::profile(Profile::V4_0)
 }
 
-/// A simulator of a 4.0 with the database `d`.
+/// Starts a simulated Doris 4.0 with the database `d`.
 pub(crate) async fn start() -> DorisSim {
     start_with(options()).await
 }

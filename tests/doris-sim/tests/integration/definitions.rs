@@ -20,7 +20,7 @@ fn said(sim: &DorisSim, statement: &str) -> String {
     text.trim_start_matches("errCode = 2, detailMessage = ").to_owned()
 }
 
-/// The cells of a column of an answer.
+/// Runs a statement, and returns the values in one column of its result.
 fn cells(sim: &DorisSim, statement: &str, column: usize) -> Vec<String> {
     let rows = sim.sql(statement).unwrap_or_else(|e| panic!("{statement}: {e}"));
     rows.into_iter().map(|mut row| row.swap_remove(column).unwrap_or_default()).collect()

@@ -29,7 +29,7 @@ async fn f1_a_slow_redirect() {
     sim.set(Knob::once(Fault::SlowRedirect { ms: 120 }).table("d.a"));
     let started = Instant::now();
     assert_eq!(redirect(&sim).await.status, 307);
-    // The simulator's clock counts whole milliseconds: the first one may have been nearly over.
+    // The simulator's clock counts whole milliseconds, so the 120 ms delay can be up to 1 ms shorter.
     assert!(started.elapsed() > Duration::from_millis(119));
     assert_eq!(redirect(&sim).await.status, 307);
     assert_eq!(sim.knobs_fired(), 1);
@@ -54,7 +54,7 @@ async fn f2_forms_of_the_location() {
         let seen = redirect(&sim).await.header("location").to_owned();
         assert!(bes.iter().any(|be| seen == want.replace("BE", be)), "{seen}");
     }
-    // BEs take turns.
+    // The FE redirects to the BEs in round-robin order.
     let (one, two) = (redirect(&sim).await, redirect(&sim).await);
     assert_ne!(one.header("location"), two.header("location"));
 }
@@ -186,7 +186,7 @@ async fn f16_a_front_end_restart_forgets_prepare_only() {
     assert_eq!(label_state(&sim, "d", "prepared").await, "PREPARE");
     let id = load(&sim, "d.a", &[("label", "pre"), ("two_phase_commit", "true")], ROW).await.field("TxnId");
     load(&sim, "d.a", &[("label", "done")], ROW).await;
-    // A running load loses its transaction.
+    // Leave a load unfinished, so that the FE restart discards its transaction.
     let body = ROW.repeat(2);
     let mut stream = tokio::net::TcpStream::connect(sim.be_addrs()[0]).await.unwrap();
     let head = format!(

@@ -218,7 +218,7 @@ async fn duplicate_label_reports_the_existing_state() {
     // Labels are unique per database, so a load into another table cannot reuse this one.
     let r = load(&sim, "d.u", &[("label", "L"), ("columns", U)], &line(1, "a", 1, false)).await;
     assert_eq!(r.field("Status"), "Label Already Exists");
-    // After an abort the label is free again.
+    // The label of an aborted load can be reused.
     let two = [("label", "M"), ("two_phase_commit", "true")];
     let id = load(&sim, "d.a", &two, ROW).await.field("TxnId");
     assert_eq!(finish(&sim, "d", &id, "abort").await.0, "Success");

@@ -31,7 +31,7 @@ async fn the_largest_sequence_wins_in_whatever_order_loads_come() {
         // Deleting an unknown key leaves a tombstone.
         ("7", line(9, "", 50, true), "-3=n 1=b 2=z"),
         ("8", line(9, "q", 49, false), "-3=n 1=b 2=z"),
-        // Within one load the sequence decides as well.
+        // The greatest sequence number also wins among rows of the same load.
         ("9", line(9, "new", 60, false) + &line(9, "old", 55, false), "-3=n 1=b 2=z 9=new"),
     ] {
         push(&sim, label, body).await;

@@ -9,7 +9,7 @@ fn text(s: &str) -> Option<String> {
     Some(s.to_owned())
 }
 
-/// Ten rows in `d.a`, keys 10 down to 1 with `v` NULL at every third.
+/// Loads ten rows into `d.a`, with keys from 10 down to 1. `v` is NULL where the key is a multiple of 3.
 async fn fill(sim: &DorisSim) {
     tables(sim);
     let body: String = (1..=10)
@@ -144,7 +144,7 @@ async fn hidden_columns_show_when_asked_for() {
     assert_eq!(rows(&mut c, "SELECT COUNT(*) FROM d.u").await, [[text("2")]]);
     c.execute("SET show_hidden_columns = false").await.unwrap();
     assert_eq!(rows(&mut c, "SELECT COUNT(*) FROM d.u").await, [[text("1")]]);
-    // The setting is per session.
+    // `show_hidden_columns` does not affect other sessions.
     let mut other = sql(&sim).await;
     assert_eq!(rows(&mut other, "SELECT COUNT(*) FROM d.u").await, [[text("1")]]);
 }

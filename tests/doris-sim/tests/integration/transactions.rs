@@ -76,7 +76,7 @@ async fn what_is_not_committed_is_rolled_back() {
     }
     assert_eq!(said(&mut c, "ROLLBACK").await, (0, "ABORTED".into()));
     assert_eq!(state(&sim, "L1"), ["ABORTED user rollback"]);
-    // The label is free again; a session that ends rolls back too.
+    // The rollback allows label L1 to be reused. This time, closing the session rolls the transaction back.
     for statement in ["BEGIN WITH LABEL L1", INTO_A] {
         said(&mut c, statement).await;
     }

@@ -14,7 +14,7 @@ async fn a_batch_goes_through_both_phases() {
     )
     .await
     .unwrap();
-    // Step 1: headers to the FE, which names a BE and the credentials in its URL.
+    // Step 1: send the headers to the FE. It redirects to a BE, with the credentials in the URL.
     let auth = basic(&sim);
     let headers = [("Authorization", auth.as_str()), ("Expect", "100-continue"), ("Content-Length", "0")];
     let r = http(fe(&sim), "PUT /api/d/t/_stream_load", &headers, b"").await.unwrap();
@@ -24,7 +24,7 @@ async fn a_batch_goes_through_both_phases() {
     let want = format!("http://root:sim:%40%25%2F%C3%A9%20pass@{be}/api/d/t/_stream_load?");
     assert_eq!(r.header("location"), want);
     assert_eq!(r.body, "");
-    // Step 2: the body to the BE.
+    // Step 2: send the body to the BE.
     let columns = ("columns", "id,name,at,__DORIS_SEQUENCE_COL__,__DORIS_DELETE_SIGN__");
     let body = "{\"id\":1,\"name\":\"a\",\"at\":\"2026-01-01 00:00:00\",\"__DORIS_SEQUENCE_COL__\":5,\"__DORIS_DELETE_SIGN__\":0}\n\
                 {\"id\":2,\"name\":null,\"at\":null,\"__DORIS_SEQUENCE_COL__\":6,\"__DORIS_DELETE_SIGN__\":\"0\"}\n";

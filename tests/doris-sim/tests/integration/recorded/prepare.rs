@@ -57,12 +57,12 @@ pub(crate) fn before(file: &str, case: &str) -> Vec<String> {
     }
 }
 
-/// Whether committed loads were published in this case.
+/// Whether committed loads became visible when this test case was recorded.
 pub(crate) fn publishes(case: &str) -> bool {
     case != "committed, not yet visible"
 }
 
-/// The DROP for a table that the recording shows as missing.
+/// If a recorded DESC failed with "Unknown table", returns a statement that drops the table in the simulator too.
 pub(crate) fn absent(statement: &str, answer: &str) -> Option<String> {
     let table = statement.strip_prefix("DESC ").filter(|_| answer.contains("Unknown table"))?;
     Some(format!("DROP TABLE IF EXISTS {table} FORCE"))

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 /// Pairs of a test case and a marker. The case's reply is compared only up to that marker.
 const COMPARED_UP_TO: [(&str, &str); 2] = [
-    // The rest lists each replica's version history.
+    // After the marker, the reply lists each replica's version history.
     ("load with two of three BEs down", "Visible version: "),
-    // The rest is the BE's binary form of the row.
+    // After the marker, the reply contains the row in the BE's binary format.
     ("flexible: bad value", "rc line"),
 ];
 
