@@ -30,7 +30,7 @@ use suite::Suite;
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Test {
-    /// `program::suite::…::function`.
+    /// The test function's full path: `program::suite::…::function`.
     pub path: &'static str,
     /// The function.
     pub run: fn(),

@@ -43,7 +43,7 @@ impl Suite {
         connection.shutdown(Shutdown::Write)?;
         let mut answer = String::new();
         connection.set_read_timeout(time_limit())?;
-        // A test that hangs ends with its suite's process.
+        // A test that hangs is reported as timed out, but keeps running until its suite's process exits.
         let timed_out = match connection.read_to_string(&mut answer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 "it did not finish within MILLSTREAM_TEST_TIMEOUT\n"
