@@ -13,10 +13,10 @@ use crate::guard::{DirGuard, Exit, Guarded};
 use crate::paths::{self, FileLock};
 use crate::wait;
 
-/// The `millstream` binary in the profile of the running program.
+/// The path of the `millstream` binary, built with the same cargo profile as the running program.
 ///
-/// Built by cargo once per process, and the path is the one that cargo reports, so it is never a
-/// stale one. `MILLSTREAM_BINARY` names one that is already built, as in CI. Panics with cargo's messages when it does not build.
+/// Cargo builds it once per process and reports the path, so the binary is never stale. Set `MILLSTREAM_BINARY` to use
+/// a prebuilt one, as CI does. Panics with cargo's messages if the build fails.
 pub fn binary() -> &'static Path {
     try_binary().unwrap_or_else(|error| panic!("{error}"))
 }

@@ -34,7 +34,7 @@ pub struct Stats {
     pub to_client: u64,
 }
 
-/// A proxy in front of one port. Dropping it cuts everything and closes the port.
+/// A TCP proxy for one server port. Dropping it closes all its connections and its listening port.
 #[derive(Debug)]
 pub struct Proxy {
     shared: Arc<Shared>,
@@ -150,8 +150,8 @@ impl Proxy {
         self.shared.changed.notify_all();
     }
 
-    /// Once: after exactly `bytes` more bytes in `direction`, over all connections, the connection
-    /// that carried the last of them is cut.
+    /// Schedules a single cut after exactly `bytes` more bytes in `direction`, counted over all connections. The
+    /// connection that carries the last byte is cut.
     pub fn cut_after(&self, direction: Direction, bytes: u64) {
         self.shared.state().once = Some((direction, bytes));
     }

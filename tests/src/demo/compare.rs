@@ -13,7 +13,7 @@ pub(super) enum Side {
     Target,
 }
 
-/// A row without its counterpart.
+/// A row from one side whose key has not been seen on the other side yet.
 type Waiting = (Side, Box<[u8]>);
 
 /// A comparison in progress.
@@ -68,7 +68,7 @@ mod tests {
         out
     }
 
-    /// Rows are `key value`; both sides are fed in turn.
+    /// Compares rows written as `key value`, alternating between source and target, and returns the differences.
     fn faults(source: &[&str], target: &[&str]) -> Vec<String> {
         let table = TABLE;
         let columns = Columns::of(&table);

@@ -5,7 +5,7 @@ use std::fmt;
 /// The number of descriptions to keep.
 const KEPT: usize = 5;
 
-/// Faults of one check.
+/// The errors that one check found: their count, and descriptions of the first few.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
     count: u64,

@@ -28,7 +28,7 @@ pub struct Report {
     pub restarts: u32,
     /// What the writers committed.
     pub counts: Counts,
-    /// How long they wrote.
+    /// How long the writers ran.
     pub writing: Duration,
     /// millstream's running time from the first start until every table was live.
     pub until_live: Duration,

@@ -47,7 +47,7 @@ impl Workload {
         }
     }
 
-    /// The workload of a letter.
+    /// Parses a workload's letter, `A` to `D`, ignoring case.
     pub fn of(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|w| w.name().eq_ignore_ascii_case(name))
     }

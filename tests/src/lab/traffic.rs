@@ -57,7 +57,7 @@ impl Traffic {
     /// # Errors
     /// See [`LabError`].
     pub fn steady(&mut self, per_second: u32, seconds: u32) -> Result<Vec<i64>, LabError> {
-        // One round trip for each millisecond.
+        // Send transactions in groups, so that at most one round trip per millisecond is needed.
         let group = per_second.div_ceil(1000);
         let (begin, mut sent) = (Instant::now(), Vec::new());
         for done in (0..per_second * seconds).step_by(group as usize) {

@@ -38,7 +38,7 @@ pub(super) async fn prepare(server: &Server, workload: Workload) -> Result<(), L
     Ok(())
 }
 
-/// Makes the tables, and the rows that transactions copy.
+/// Creates the tables, and fills `base` with the rows that each transaction copies.
 async fn make(session: &mut Connection) -> Result<(), LabError> {
     for table in tables() {
         session.execute(&table).await?;

@@ -1,4 +1,4 @@
-//! Unpacks packages of conda-forge, by the machine's own micromamba, mamba or conda, with its settings.
+//! Unpacks conda-forge packages, using the installed micromamba, mamba or conda and its settings.
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -58,10 +58,10 @@ impl From<std::io::Error> for StartError {
     }
 }
 
-/// For tests: the server, or nothing when it is unavailable on this machine. The test is then reported as ignored.
+/// Returns the started server. If it is unavailable on this machine, returns `None` and reports the test as ignored.
 ///
-/// Panics when the server is there and did not start, and also when it is unavailable while `MILLSTREAM_REQUIRE_SERVERS` is
-/// set, as in CI. Call it in every test that needs the server: cache the `Result`, not the `Option`.
+/// Panics if an available server failed to start, or if it is unavailable while `MILLSTREAM_REQUIRE_SERVERS` is set, as
+/// in CI. Call it in every test that needs the server: cache the `Result`, not the `Option`.
 pub fn or_skip<T>(result: Result<T, impl Borrow<StartError>>) -> Option<T> {
     let error = match result {
         Ok(value) => return Some(value),

@@ -80,17 +80,17 @@ impl Flavor {
         }
     }
 
-    /// MariaDB, of any version.
+    /// Whether this is any version of MariaDB.
     pub fn is_mariadb(self) -> bool {
         matches!(self, Self::Mariadb105 | Self::Mariadb1011 | Self::Mariadb118)
     }
 
-    /// MySQL, of any version.
+    /// Whether this is any version of MySQL.
     pub fn is_mysql(self) -> bool {
         !self.is_mariadb()
     }
 
-    /// MySQL of this version or a later one.
+    /// Whether this is MySQL `version` or later.
     pub fn is_mysql_since(self, version: (u8, u8)) -> bool {
         self.is_mysql() && self.version() >= version
     }

@@ -289,7 +289,7 @@ impl Server {
         self.endpoint().session()
     }
 
-    /// How to reach the server as root; for threads that outlive a borrow.
+    /// An owned handle for connecting as root, for threads that cannot borrow the server.
     pub fn endpoint(&self) -> Endpoint {
         Endpoint { installation: self.installation.clone(), socket: self.socket() }
     }

@@ -1,4 +1,4 @@
-//! Unpacks a package of the npm registry, by the machine's own `npm` and its settings.
+//! Unpacks an npm package, using the installed `npm` and its settings.
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -74,7 +74,7 @@ fn fetch_and_unpack(packages: &[&str], alone: &[&str], scratch: &Path) -> Result
     let archives = scratch.join("cache/archives");
     apt(scratch, &[&["-y", "--download-only", "install"], packages].concat(), scratch)?;
     if !alone.is_empty() {
-        // Leaves the packages in the working directory.
+        // apt's `download` writes to its working directory, so run it in `archives`.
         apt(scratch, &[&["download"], alone].concat(), &archives)?;
     }
 
@@ -154,8 +154,8 @@ fn machine_source() -> Result<Source, StartError> {
         .ok_or_else(|| StartError::unavailable("apt's configuration names no Debian archive"))
 }
 
-/// The main Debian archive, by its usual address or its keyring; else the first of all, which may
-/// be a mirror under another name.
+/// Picks the main Debian archive, recognized by its URL or keyring. Falls back to the first source, which may be a
+/// mirror under another name.
 fn choose(sources: &[Source]) -> Option<&Source> {
     let by_address = |source: &&Source| {
         let uri = source.uri.trim_end_matches('/');

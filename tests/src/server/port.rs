@@ -5,8 +5,8 @@ use std::net::TcpListener;
 use super::error::StartError;
 use crate::paths::{self, FileLock};
 
-/// Below the range from which the kernel picks ports for outgoing connections, so that a server
-/// finds its port free again after a restart.
+/// The ports to choose from. They are below the kernel's ephemeral range, so no outgoing connection can occupy a
+/// server's port while it restarts.
 const RANGE: std::ops::Range<u16> = 20_000..32_000;
 
 /// A port that is free now and reserved for this process among all that use this harness. Programs outside it may still

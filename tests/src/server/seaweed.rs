@@ -1,4 +1,4 @@
-//! A real object store: SeaweedFS of conda-forge, with one filer.
+//! Runs SeaweedFS from conda-forge as a real S3-compatible object store, with one filer (its metadata server).
 
 use std::process::Command;
 use std::time::{Duration, Instant};

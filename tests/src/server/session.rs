@@ -13,7 +13,7 @@ use std::process::Command;
 use super::Flavor;
 use super::install::Installation;
 
-/// How to reach a server as root; cheap to clone, and good across restarts.
+/// A handle for connecting to a server as root. It is cheap to clone, and stays valid when the server restarts.
 #[derive(Clone, Debug)]
 pub struct Endpoint {
     pub(super) installation: Installation,
@@ -71,7 +71,7 @@ impl Endpoint {
         command
     }
 
-    /// The `mysql` program, without table borders and names, unbuffered, in UTF-8.
+    /// A command for the `mysql` client with unbuffered UTF-8 output, without table borders or column names.
     pub(crate) fn batch(&self) -> Command {
         let mut command = self.client("mysql");
         command.args(["--batch", "--skip-column-names", "--quick", "--unbuffered"]);

@@ -14,7 +14,7 @@ use super::install::Installation;
 use super::{ADMIN_PASSWORD, REPL_PASSWORD, cache};
 use crate::guard::{DirGuard, Guarded};
 
-/// Bumped when what a template holds changes.
+/// Increment this when the contents of the template data directory change, to invalidate cached copies.
 const VERSION: u32 = 2;
 
 /// Copies an initialised data directory to `to`, which must not exist.
@@ -23,7 +23,7 @@ pub(super) fn copy_to(installation: &Installation, to: &Path) -> Result<(), Star
 }
 
 fn copy(from: &Path, to: &Path) -> Result<(), StartError> {
-    // Without -p: the owner of a package's files may not exist here.
+    // Do not preserve ownership (`cp -p`): the user that owns a package's files may not exist on this machine.
     let output = Command::new("cp").arg("-R").arg(from).arg(to).output()?;
     if !output.status.success() {
         let text = String::from_utf8_lossy(&output.stderr);

@@ -46,7 +46,7 @@ pub(super) struct Table {
 const WORDS: &[&str] =
     &["alpha", "beta", "\u{3b3}amma", "\u{65e5}\u{672c}", "\u{1f980}", "a'b", "c\\d", " e ", "tab\tin", "nl\nin"];
 
-/// Key types BIGINT; INT UNSIGNED + DATE + VARCHAR; BINARY(16).
+/// The workload's tables. Their keys are BIGINT, (INT UNSIGNED, DATE, VARCHAR) and BINARY(16).
 pub(super) const TABLES: [Table; 3] = [
     Table {
         name: "orders",
@@ -200,7 +200,7 @@ impl Kind {
             return;
         }
         let written = match self {
-            // The ends of the range come up often.
+            // Generate the minimum and maximum more often than a uniform distribution would.
             Self::Int(min, max) => match rng.u8(..32) {
                 0 => write!(out, "{min}"),
                 1 => write!(out, "{max}"),
@@ -295,7 +295,7 @@ fn date(rng: &mut Rng, out: &mut String) {
     write!(out, "{:04}-{:02}-{:02}", rng.u32(1000..=9999), rng.u32(1..13), rng.u32(1..29)).ok();
 }
 
-/// Minutes, seconds and fraction, and the closing quote.
+/// Completes a time literal with random minutes, seconds and `fraction` fractional digits, and the closing quote.
 fn minutes(rng: &mut Rng, fraction: usize, out: &mut String) {
     write!(out, "{:02}:{:02}", rng.u32(..60), rng.u32(..60)).ok();
     if fraction > 0 {

@@ -31,7 +31,7 @@ pub(super) struct Session {
     capabilities: CapabilityFlags,
 }
 
-/// Packets over the socket.
+/// Sends and receives MySQL protocol packets over the unix socket.
 #[derive(Debug)]
 struct Pipe {
     stream: UnixStream,
