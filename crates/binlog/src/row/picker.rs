@@ -9,6 +9,8 @@ use crate::table::TableSchema;
 #[derive(Clone, Debug)]
 pub struct ColumnPicker {
     null_bytes: usize,
+    /// The NULL bits up to and including that of the first picked column, if they fit in 64 bits.
+    first_nulls: Option<u64>,
     /// How to skip each column that precedes the last selected column.
     steps: Vec<Step>,
     /// The ordinal of each selected column, and how to skip to it from the previous selected column in a row without
@@ -27,7 +29,8 @@ impl ColumnPicker {
         let steps = earlier.iter().map(|column| Step::over(&column.ty)).collect::<Option<_>>()?;
         let pick = |(from, to): (&usize, &usize)| Some((*to, Gap::over(earlier.get(*from..*to)?)?));
         let picks = [&0].into_iter().chain(ordinals).zip(ordinals).map(pick).collect::<Option<_>>()?;
-        Some(Self { null_bytes: Bitmap::byte_len(schema.columns.len()), steps, picks })
+        let first_nulls = ordinals.first().and_then(|at| Some(u64::MAX >> 63_usize.checked_sub(*at)?));
+        Some(Self { first_nulls, null_bytes: Bitmap::byte_len(schema.columns.len()), steps, picks })
     }
 
     /// Yields the ordinal of each selected column, and the slice of `image` that starts at its value (`None` for NULL).
@@ -49,12 +52,12 @@ impl ColumnPicker {
     #[doc(hidden)]
     #[inline(always)]
     pub fn first<'a>(&self, image: &'a [u8]) -> Option<&'a [u8]> {
-        let ((at, gap), (nulls, values)) = (self.picks.first()?, image.split_at_checked(self.null_bytes)?);
-        let nulls = Bitmap::new(nulls);
-        if nulls.is_clear(at.wrapping_add(1)) {
-            return gap.pass(values);
+        match (self.first_nulls, image.first_chunk()) {
+            (Some(mask), Some(nulls)) if u64::from_le_bytes(*nulls) & mask == 0 => {
+                self.picks.first()?.1.pass(image.get(self.null_bytes..)?)
+            }
+            _ => self.find(image).next()?.1,
         }
-        self.pass(nulls, 0..*at, values).filter(|_| !nulls.is_set(*at))
     }
 
     fn pass<'a>(&self, nulls: Bitmap<'_>, columns: core::ops::Range<usize>, values: &'a [u8]) -> Option<&'a [u8]> {

@@ -331,6 +331,8 @@ fn a_layout_finds_image_boundaries_and_never_equates_different_keys() {
         let found: Vec<_> = picker.find(&one).take(expected.len()).map(read).collect();
         // A NaN is not equal to itself.
         assert_eq!(format!("{found:?}"), format!("{expected:?}"));
+        let first = picker.find(&one).next().and_then(|(_, rest)| rest);
+        assert_eq!(picker.first(&one), first);
         let mut other = one.clone();
         random::damage(&mut rng, &mut other);
         if layout.begin_alike(&one, &other) {

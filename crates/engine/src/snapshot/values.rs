@@ -26,7 +26,7 @@ pub fn select_values<'r>(
     SelectValues { columns: schema.columns.iter().enumerate(), values: row.values() }
 }
 
-/// A named iterator, so that it can be inlined. Returning each value through memory costs more than parsing it.
+/// Not a closure, so that `next` can be forced inline: a call for each value costs more than parsing the value.
 #[derive(Clone)]
 struct SelectValues<'r, V> {
     columns: core::iter::Enumerate<core::slice::Iter<'r, Column>>,

@@ -44,16 +44,36 @@ impl Buffers {
     }
 
     #[inline(always)]
-    fn len(&self, runs: &[Range<usize>]) -> usize {
-        runs.iter().map_while(|run| self.place(run)).map(|place| place.end - place.start).sum()
-    }
-
-    #[inline(always)]
     fn copy(&self, runs: &[Range<usize>], out: &mut Vec<u8>) {
         for text in runs.iter().map_while(|run| self.line.slice(self.place(run)?)) {
             out.extend_from_slice(text);
         }
     }
+
+    /// Like [`copy`](Self::copy), but faster if most ranges are short.
+    #[inline(always)]
+    fn copy_short(&self, runs: &[Range<usize>], out: &mut Vec<u8>) {
+        const SHORT: usize = 32;
+        for place in runs.iter().map_while(|run| self.place(run)) {
+            let (start, length) = (out.len(), place.end.wrapping_sub(place.start));
+            // A copy of a fixed size needs no function call.
+            if length <= SHORT && out.capacity() - start >= SHORT {
+                out.extend_from_slice(&self.line.get::<SHORT>(place.start));
+                out.truncate(start + length);
+            } else {
+                out.extend_from_slice(self.line.slice(place).unwrap_or_default());
+            }
+        }
+    }
+}
+
+/// Which parts of a line are sent, as ranges of consecutive parts in output order.
+#[derive(Debug)]
+enum Sent {
+    /// The parts of the key lie in the first range. `key` is empty for an append target.
+    KeyFirst { runs: Vec<Range<usize>>, key: Range<usize> },
+    /// The ranges before the key, those of the key, and those after it.
+    AroundKey([Vec<Range<usize>>; 3]),
 }
 
 #[derive(Debug)]
@@ -77,11 +97,9 @@ pub(super) struct LinePlan {
     steps: Vec<Step>,
     /// The target's columns in output order, each as (ordinal, index into `Buffers::starts`).
     columns: Vec<(usize, usize)>,
-    /// Ranges of consecutive parts: those to send, in output order, and those to hash.
-    sent: Vec<Range<usize>>,
+    sent: Sent,
+    /// The ranges of consecutive parts to hash.
     hashed: Vec<Range<usize>>,
-    /// For an upsert target, the ranges of the parts that are sent before the key, and those of the key.
-    key: Option<[Vec<Range<usize>>; 2]>,
     /// The ordinals of the target's columns that are not in the image, ascending.
     pub(super) computed: Vec<usize>,
 }
@@ -125,10 +143,15 @@ impl LinePlan {
         let key_parts = parts(&mut rows.key.iter().copied().filter(|_| rows.mode == Mode::Upsert))?;
         let position = |part: Option<&usize>| sent.iter().position(|other| Some(other) == part);
         let key = position(key_parts.first()).zip(position(key_parts.last()));
-        let key = key.and_then(|(first, last)| Some([runs(sent.get(..first)?), runs(sent.get(first..=last)?)]));
+        let key = key.map_or(0..0, |(first, last)| first..last + 1);
         let columns = rows.csv_order().zip(sent.iter().copied().skip(1)).collect();
+        let sent = if runs(sent.get(..key.end)?).len() <= 1 {
+            Sent::KeyFirst { runs: runs(&sent), key }
+        } else {
+            Sent::AroundKey([sent.get(..key.start)?, sent.get(key.clone())?, sent.get(key.end..)?].map(runs))
+        };
         let (schema, rows) = (Arc::clone(schema), Arc::clone(rows));
-        Some(Self { schema, rows, steps, columns, sent: runs(&sent), key, hashed: runs(&hashed), computed })
+        Some(Self { schema, rows, steps, columns, sent, hashed: runs(&hashed), computed })
     }
 
     /// Writes the prefix that all lines of an event share, after the operation byte. Returns its end offset.
@@ -261,12 +284,21 @@ impl LinePlan {
     /// Appends the encoded line in `buffers` to `out`.
     #[inline(always)]
     pub(super) fn send(&self, buffers: &Buffers, out: &mut Vec<u8>) -> KeySpan {
-        let mut span = KeySpan { start: out.len(), end: out.len() };
-        if let Some([before, key]) = &self.key {
-            span.start += buffers.len(before);
-            span.end = span.start + buffers.len(key);
-        }
-        buffers.copy(&self.sent, out);
+        let span = match &self.sent {
+            Sent::KeyFirst { runs, key } => {
+                let (start, key) = (out.len(), buffers.place(key).unwrap_or_default());
+                buffers.copy(runs, out);
+                KeySpan { start: start + key.start, end: start + key.end }
+            }
+            Sent::AroundKey([before, key, after]) => {
+                buffers.copy_short(before, out);
+                let start = out.len();
+                buffers.copy_short(key, out);
+                let end = out.len();
+                buffers.copy_short(after, out);
+                KeySpan { start, end }
+            }
+        };
         out.push(LINE);
         span
     }
