@@ -91,11 +91,13 @@ pub(crate) fn output(
     }
     let schema = mapping.schema();
     // The snapshot does not remove rows that Doris already had, so a delete must be sent even if the snapshot has not
-    // reached its key.
+    // reached its key. With `keep_deleted`, the delete also has the row's last values, which a rebuild cannot read.
+    let keeps_deleted =
+        destination.rebuild.is_some() && mapping.shape().is_some_and(|shape| shape.keep_deleted.is_some());
     let gets_old_rows = mode == TableMode::Upsert
         && at.done.is_empty()
         && !table.is_whole()
-        && topology.source(topology.source_of(no)?)?.notes.keeps_rows;
+        && (keeps_deleted || topology.source(topology.source_of(no)?)?.notes.keeps_rows);
     let mut staging = None;
     let (writer, columns) = match &config.sink {
         config::Sink::Jsonl(_) => {

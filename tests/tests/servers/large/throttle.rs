@@ -7,7 +7,7 @@ use millstream_tests::rig::PATIENCE;
 use millstream_tests::server::{self, Flavor, Server, ServerOptions, or_skip};
 use millstream_tests::{paths, wait};
 
-use super::pipeline::{Pipeline, assert_contains};
+use super::pipeline::{Pipeline, assert_contains, insert};
 
 const THROTTLED: &str = "snapshot.throttle_query returned 1";
 
@@ -164,9 +164,10 @@ fn the_grants_in_the_readme_avoid_row_locks_on_a_default_mysql_8_4() {
 #[test]
 fn check_gives_up_on_a_blocked_throttle_query_and_leaves_none_running() {
     let Some(mut p) = Pipeline::new(1) else { return };
-    add_throttle(&mut p);
+    p.sql(&format!("CREATE DATABASE other_{0}; CREATE TABLE other_{0}.busy (id INT)", p.db));
+    p.rig.snapshot = format!("throttle_query = 'SELECT COUNT(*) FROM other_{}.busy'", p.db);
     let mut blocker = p.server.session().unwrap();
-    blocker.sql(&format!("LOCK TABLES {}.busy WRITE", p.db)).unwrap();
+    blocker.sql(&format!("LOCK TABLES other_{}.busy WRITE", p.db)).unwrap();
     let output = p.command(&["check"]);
     assert_eq!(output.exit.code, 2, "{output:?}");
     assert_contains(&(output.stdout + &output.stderr), "snapshot.throttle_query");
@@ -175,4 +176,24 @@ fn check_gives_up_on_a_blocked_throttle_query_and_leaves_none_running() {
         p.db
     );
     wait::until("the end of the query", || p.server.value(&running) == "0");
+}
+
+#[test]
+fn rows_deleted_during_a_paused_rebuild_are_kept_with_their_last_values() {
+    let Some(mut p) = Pipeline::new(5) else { return };
+    add_throttle(&mut p);
+    p.configure("keep_deleted = 'id <> 2'");
+    p.run();
+    p.sql("INSERT INTO busy VALUES (1)");
+    p.succeeds(&["resync", "--rebuild", &p.big()]);
+    let mut engine = p.spawn();
+    p.wait_for_status(&mut engine, THROTTLED);
+    p.sql(&format!(
+        "{}; UPDATE big SET n = 7; DELETE FROM big WHERE id IN (1, 2, 9); DELETE FROM busy",
+        insert("big", 9..10)
+    ));
+    engine.wait_for_log("the rebuild", PATIENCE, |log| log.contains("rebuild done"));
+    let marked =
+        p.sim().sql(&format!("SELECT id, n FROM {}.big WHERE _ms_deleted_at IS NOT NULL ORDER BY id", p.up)).unwrap();
+    assert_eq!(Vec::from_iter(marked.iter().flatten().flatten()), ["1", "7", "9", "7"]);
 }
