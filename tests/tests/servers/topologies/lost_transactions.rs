@@ -8,7 +8,7 @@ use super::*;
 /// for each.
 fn insert(server: &Server, ids: std::ops::Range<u32>) {
     ids.for_each(|id| {
-        drop(server.sql(&format!("SET TIMESTAMP = UNIX_TIMESTAMP() - {id}; INSERT INTO d.t VALUES ({id}, 0)")))
+        drop(server.sql(&format!("SET TIMESTAMP = UNIX_TIMESTAMP() - 60 + {id}; INSERT INTO d.t VALUES ({id}, 0)")))
     });
 }
 
