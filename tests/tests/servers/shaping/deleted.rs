@@ -51,18 +51,18 @@ fn old_rows_are_marked_and_young_ones_deleted() {
         run_and_verify(&bed);
         assert_eq!(rows(&bed, "t")[0], marked);
 
-        // A rebuild keeps the rows that are marked as deleted, and also marks the row whose delete it has missed.
+        // A rebuild keeps the rows that are marked as deleted, and applies the condition to deletes while it runs.
         bed.sql("ALTER TABLE t MODIFY id BIGINT; DELETE FROM t WHERE id = 6; INSERT INTO t VALUES (2, NULL, 2)");
         assert_says(&bed.rig.run_well().stderr, &["rebuild done"]);
         run_and_verify(&bed);
-        assert_eq!((&*keys(&bed), &rows(&bed, "t")[0]), ("1* 2 3* 6* 7* 8* 9*", &marked));
+        assert_eq!((&*keys(&bed), &rows(&bed, "t")[0]), ("1* 2 3* 7* 8* 9*", &marked));
         assert_eq!(bed.old_tables(&bed.up, "t"), [""; 0]);
 
         // The rows marked as deleted may not fit the new type, so they stay in the old table.
         bed.sql("ALTER TABLE t MODIFY v DECIMAL(5,1)");
         run_and_verify(&bed);
         assert_eq!(keys(&bed), "2");
-        assert_eq!(bed.rig.row_count(&bed.up, &bed.old_tables(&bed.up, "t")[0]), 7);
+        assert_eq!(bed.rig.row_count(&bed.up, &bed.old_tables(&bed.up, "t")[0]), 6);
     }
 }
 
