@@ -23,6 +23,10 @@ impl Combination {
         let (mut all, kinds) = (Vec::new(), Kind::all());
         for condition in Condition::ALL {
             for event in events::all() {
+                // The throttle would also pause the snapshot of the bystander table, which the test requires to be live.
+                if matches!(condition, Condition::Throttled) && event.name.starts_with("resync_all") {
+                    continue;
+                }
                 let kinds = kinds.iter().filter(|kind| condition.fits(**kind) && (event.fits)(**kind));
                 all.extend(kinds.map(|&kind| Self { condition, event, kind }));
             }
