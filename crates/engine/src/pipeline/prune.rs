@@ -86,7 +86,7 @@ async fn without_targets(
     for database in databases {
         match ledger.prune(&database).await {
             Ok(names) => drop(existing.insert(database, names)),
-            Err(reason) => tracing::debug!(database, %reason, "cannot search for dropped tables"),
+            Err(reason) => tracing::warn!(database, %reason, "cannot remove the records of dropped tables"),
         }
     }
     let is_absent = |(database, table): &(String, String)| {
