@@ -41,6 +41,7 @@ impl Connection {
         let silence = dump.silence(self.channel.timeout);
         let reader = DumpReader::new(dump.semi_sync, dump.non_blocking);
         let prefix = if dump.semi_sync { 3 } else { 1 };
+        self.channel.buffers.enable_reuse();
         Ok(BinlogStream { channel: self.channel, prefix, reader, silence, begun: false, wants_ack: false })
     }
 }

@@ -8,15 +8,11 @@ use zeroize::Zeroize;
 
 use super::dial::ByteStream;
 use super::large::{LargePackets, Permit};
+use super::read_buffers::{READ_CAPACITY, ReadBuffers};
 use super::socket::Socket;
 use crate::compress::{CompressedFrames, Compression};
 use crate::error::{Error, Kind};
 use crate::packet::{LOGIN_LIMIT, PacketCodec};
-
-/// The capacity reserved before each read, so that one system call can return many packets.
-const READ_CAPACITY: usize = 256 * 1024;
-/// The maximum capacity reserved in advance for one packet. Beyond that, the buffer grows as bytes arrive.
-const MAX_RESERVE: usize = 2 * 1024 * 1024;
 
 /// Reads and writes packets on a byte stream.
 pub(super) struct Channel {
@@ -28,8 +24,7 @@ pub(super) struct Channel {
     output: Vec<u8>,
     /// The compression layer, once it is negotiated.
     compressed: Option<Compressed>,
-    /// The read buffer has grown for a packet larger than [`READ_CAPACITY`].
-    grown: bool,
+    pub(super) buffers: ReadBuffers,
     pub(super) timeout: Option<Duration>,
     /// The limit on large packets, shared with other connections.
     pub(super) large: Option<LargePackets>,
@@ -55,7 +50,7 @@ impl Channel {
             input: BytesMut::new(),
             output: Vec::new(),
             compressed: None,
-            grown: false,
+            buffers: ReadBuffers::default(),
             timeout: None,
             large: None,
             permit: None,
@@ -305,12 +300,12 @@ impl Channel {
         let input = match &mut self.compressed {
             None => {
                 let needed = self.codec.needed(&self.input);
-                make_room(&mut self.input, &mut self.grown, needed);
+                self.buffers.make_room(&mut self.input, needed);
                 &mut self.input
             }
             Some(Compressed { frames, input, .. }) => {
                 let needed = frames.needed(input);
-                make_room(input, &mut self.grown, needed);
+                self.buffers.make_room(input, needed);
                 input
             }
         };
@@ -337,21 +332,6 @@ impl Channel {
     }
 }
 
-/// Makes room for a read. A buffer that grew for a large packet is not kept for the small ones after it: a connection
-/// should not hold 16 MiB because it once saw a row of that size.
-fn make_room(input: &mut BytesMut, grown: &mut bool, needed: usize) {
-    let wanted = needed.clamp(READ_CAPACITY, MAX_RESERVE.max(input.len().saturating_mul(2)));
-    if *grown && wanted <= READ_CAPACITY {
-        let mut small = BytesMut::with_capacity(READ_CAPACITY);
-        small.extend_from_slice(input);
-        *input = small;
-        *grown = false;
-    } else if input.capacity().saturating_sub(input.len()) < READ_CAPACITY / 8 {
-        input.reserve(wanted.saturating_sub(input.len()).max(READ_CAPACITY / 2));
-        *grown = wanted > READ_CAPACITY;
-    }
-}
-
 #[cold]
 fn closed() -> io::Error {
     io::Error::new(io::ErrorKind::UnexpectedEof, "the server closed the connection")
@@ -374,6 +354,7 @@ impl core::fmt::Debug for Channel {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::io::read_buffers::MAX_RESERVE;
     use crate::packet::MAX_PACKET;
 
     #[tokio::test]

@@ -9,6 +9,7 @@ mod dial;
 mod large;
 pub(crate) mod password_source;
 mod position;
+mod read_buffers;
 mod result_set;
 mod rows;
 mod socket;
