@@ -23,6 +23,10 @@ pub struct Step {
 }
 
 impl Step {
+    pub(super) fn fixed_length(self) -> Option<usize> {
+        (self.length_bytes == 0).then_some(self.known)
+    }
+
     /// The step that skips one value of this type. Returns `None` for rare types whose length is harder to determine.
     #[must_use]
     pub fn over(ty: &ColumnType) -> Option<Self> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use fastrand::Rng;
-use millstream_binlog::{Column, ColumnPicker, ColumnType, ColumnValue, Row, RowLayout, TableSchema};
+use millstream_binlog::{Column, ColumnPicker, ColumnType, ColumnValue, Row, RowLayout, Step, TableSchema};
 use millstream_doris_sink::client::Stored;
 use millstream_doris_sink::verify::{is_hashed, line_hash};
 use millstream_doris_sink::{
@@ -331,8 +331,15 @@ fn a_layout_finds_image_boundaries_and_never_equates_different_keys() {
         let found: Vec<_> = picker.find(&one).take(expected.len()).map(read).collect();
         // A NaN is not equal to itself.
         assert_eq!(format!("{found:?}"), format!("{expected:?}"));
-        let first = picker.find(&one).next().and_then(|(_, rest)| rest);
-        assert_eq!(picker.first(&one), first);
+        for (at, column) in schema.columns.iter().enumerate() {
+            let picker = ColumnPicker::new(&schema, &[at]).unwrap();
+            let bytes = |image: &[u8]| Some(Step::over(&column.ty)?.split(picker.find(image).next()?.1?)?.0.to_vec());
+            let mut flipped = one.clone();
+            flipped[rng.usize(..one.len())] ^= 1 << rng.u8(..8);
+            for other in [&one, &next, &flipped] {
+                assert_eq!(picker.first_is_equal(&one, other), bytes(&one).is_some() && bytes(&one) == bytes(other));
+            }
+        }
         let mut other = one.clone();
         random::damage(&mut rng, &mut other);
         if layout.begin_alike(&one, &other) {

@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use millstream_binlog::{ColumnPicker, ColumnValue, Row, Step, TableSchema};
+use millstream_binlog::{ColumnPicker, ColumnValue, Row, TableSchema};
 use millstream_doris_sink::{Mode, Op, RowEncoder, RowMeta};
 
 use super::{Image, Written};
@@ -26,7 +26,7 @@ pub(crate) struct ShapePlan {
     picker: Option<ColumnPicker>,
     /// Locates the extra key column in a row image. Set only if the shape has one such column, no filter and no
     /// computed columns.
-    copied_key: Option<(ColumnPicker, Step)>,
+    copied_key: Option<ColumnPicker>,
     /// Whether an update whose after image passes the filter simply overwrites the target row, so that its before image
     /// can be skipped.
     replaces: bool,
@@ -43,9 +43,7 @@ impl ShapePlan {
         let inputs: BTreeSet<usize> = inputs.chain(shape.origins.iter().flat_map(Origin::inputs)).copied().collect();
         let picker = ColumnPicker::new(source, &Vec::from_iter(inputs));
         let copied_key = match *Vec::from_iter(shape.placing_inputs()) {
-            [at] if computed == 0 && shape.filter.is_none() => {
-                ColumnPicker::new(source, &[at]).zip(source.columns.get(at).and_then(|column| Step::over(&column.ty)))
-            }
+            [at] if computed == 0 && shape.filter.is_none() => ColumnPicker::new(source, &[at]),
             _ => None,
         };
         let replaces = encoder.mode() == Mode::Upsert && shape.filter.is_some() && shape.extra_key.is_empty();
@@ -55,13 +53,10 @@ impl ShapePlan {
     /// Whether these changes can bypass the shaper: the shape only adds a key column, and no update changes that
     /// column.
     fn passes(&self, images: &[Image], data: &[u8]) -> bool {
-        let Some((picker, step)) = &self.copied_key else { return false };
+        let Some(picker) = &self.copied_key else { return false };
         let keeps_key = |image: &Image| {
             let [before, after] = image.both(data);
-            let (before, after) = (picker.first(before?)?, picker.first(after?)?);
-            // The compared bytes include a length prefix.
-            let length = before.len().wrapping_sub(step.split(before)?.1.len());
-            Some(before.get(..length)? == after.get(..length)?)
+            Some(picker.first_is_equal(before?, after?))
         };
         images.iter().all(|image| image.op != Op::Update || keeps_key(image) == Some(true))
     }
