@@ -399,9 +399,13 @@ impl Batch {
             return;
         }
         self.index_keys();
-        // The hash table exceeds the CPU caches. A tight lookup loop lets the cache misses overlap.
-        let known = |line: &&Line| self.by_key.find(spread(line.hash), |slot| slot.hash == line.hash).is_some();
-        let new = lines.len().saturating_sub(lines.iter().filter(known).count());
+        // The hash table, the older lines and their keys exceed the CPU caches. Reading them in tight loops first lets the
+        // cache misses overlap.
+        let find = |line: &Line| self.by_key.find(spread(line.hash), |slot| slot.hash == line.hash);
+        let known = Vec::from_iter(lines.iter().filter_map(find));
+        let keys = known.iter().filter_map(|slot| self.key(self.lines.get(index(slot.line))?).first());
+        core::hint::black_box(keys.max());
+        let new = lines.len().saturating_sub(known.len());
         self.by_key.reserve(new, Slot::spread);
         for at in self.lines.extend(lines) {
             if let Some(line) = self.lines.get(at).copied() {
@@ -560,6 +564,19 @@ impl Batch {
         let live = self.lines.iter().filter(|line| line.live);
         let whole = live.clone().all(|line| line.shape == 0);
         whole.then(|| live.map(|line| BatchRow { line: self.text(line), key: self.key(line), seq: line.seq }))
+    }
+
+    /// The lines of [`live`](Self::live), with adjacent ones joined into one slice.
+    #[doc(hidden)]
+    pub fn live_text(&self) -> impl Iterator<Item = &[u8]> {
+        let mut live = self.lines.iter().filter(|line| line.live).peekable();
+        core::iter::from_fn(move || {
+            let mut joined = *live.next()?;
+            while let Some(next) = live.next_if(|next| (next.page, next.start) == (joined.page, joined.end)) {
+                joined.end = next.end;
+            }
+            Some(self.text(&joined))
+        })
     }
 
     /// Consumes the batch, drops the replaced rows and returns the load bodies. The body with the full rows comes

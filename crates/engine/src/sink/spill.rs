@@ -304,7 +304,8 @@ impl SpillFile {
     /// Spills the rows of `batch` and appends them to `away`.
     pub(crate) fn put(&mut self, batch: &Batch, mode: Mode, away: &mut Spilled) -> io::Result<()> {
         let rows = || batch.live().ok_or_else(|| io::Error::other("a partial row cannot be spilled to disk"));
-        let lines = self.write(|out| rows()?.try_for_each(|row| out.write_all(row.line)))?;
+        // Long slices bypass the write buffer, and the kernel needs less time for few large writes.
+        let lines = self.write(|out| batch.live_text().try_for_each(|text| out.write_all(text)))?;
         let hashers = self.hashers.clone();
         let keys = self.write(|out| match mode {
             Mode::Upsert if !away.keeps_duplicates => {
