@@ -9,9 +9,12 @@ use tokio::task::JoinSet;
 use crate::checkpoint::{Backend, DetachedTable, Store, StoreError, TableWrite};
 use crate::config::Config;
 use crate::config::NameCase;
+use crate::delivery::TableMode;
+use crate::pipeline::claims::routes;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::Ledger;
 use crate::topology::{Topology, dated_prefix};
+use crate::verify::Verifier;
 
 /// Searches in the background for tables that exist in neither the source nor Doris. Each DROP in the source triggers a
 /// search.
@@ -59,16 +62,25 @@ impl Pruner {
         store: &mut Store<B>,
         era: u32,
         topology: &Topology,
+        verifier: &mut Verifier,
     ) -> Result<(), StoreError> {
-        let mut names = Vec::new();
+        let (mut names, mut appended) = (Vec::new(), BTreeSet::new());
         for table in self.task.try_join_next().and_then(Result::ok).unwrap_or_default() {
             let name = QualifiedName::new(&table.database, &table.table);
-            if topology.source(&name).is_err() && store.renewal(&table.database, &table.table)? == Some(table) {
+            if topology.source(&name).is_err() && store.renewal(&table.database, &table.table)?.as_ref() == Some(&table)
+            {
+                let targets = table.detached.iter().filter(|target| target.mode == TableMode::Append);
+                appended.extend(targets.map(|target| QualifiedName::new(&target.sink.0, &target.sink.1)));
                 names.push(name);
             }
         }
         if !names.is_empty() {
             let tables = names.len();
+            // Another source table may have taken a target's name since the search.
+            for (_, _, sink, _) in routes(topology) {
+                appended.remove(&sink);
+            }
+            verifier.forget(&names, &appended);
             store.write_table(era, &TableWrite::Pruned(names))?;
             tracing::info!(tables, "removed tables from the state that were dropped in both the source and Doris");
         }

@@ -25,7 +25,7 @@ mod task;
 mod upsert;
 mod watch;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -39,7 +39,8 @@ use crate::dispatch::Dispatcher;
 use crate::dispatch::verify::LANES;
 use crate::dispatch::verify::Lane;
 use crate::error::RunError;
-use crate::sink::open_load::{OpenLoad, Upload};
+use crate::schema::ident::QualifiedName;
+use crate::sink::open_load::{OpenLoad, Upload, rows_name};
 use append::JournalWriter;
 use link::{Call, Link, Loads, Setup, Stream};
 use report::Summary;
@@ -183,6 +184,17 @@ impl Verifier {
         let is_changed = self.shared.lock().read_again(table, &target.name());
         if is_changed && self.setup.is_some() {
             self.shared.save();
+        }
+    }
+
+    /// Deletes the results of source tables, and the load checksums of append targets, that no longer exist.
+    pub(crate) fn forget(&mut self, tables: &[QualifiedName], targets: &BTreeSet<QualifiedName>) {
+        let removed = tables.iter().filter(|table| self.shared.lock().forget(&table.to_string())).count();
+        if removed > 0 && self.setup.is_some() {
+            self.shared.save();
+        }
+        for target in targets {
+            self.journal(|journal| journal.dropped(rows_name((&target.database, &target.table), None)));
         }
     }
 

@@ -229,6 +229,11 @@ impl State {
         before.proved_since.is_some() || before.differing > 0
     }
 
+    /// Deletes the results of a source table. Returns whether there were any.
+    pub(crate) fn forget(&mut self, table: &str) -> bool {
+        self.proofs.remove(table).is_some()
+    }
+
     /// Stops the pass in `slot`. Returns whether it was running.
     pub(crate) fn stop(&mut self, slot: Slot) -> bool {
         let left = self.slot(slot).as_ref().map_or(0, |sweep| sweep.targets.len().saturating_sub(sweep.at));

@@ -169,3 +169,29 @@ fn tables_dropped_on_both_sides_are_forgotten_and_an_old_state_cannot_take_them_
     expect(first.try_run(&first.config), 2, &["belongs to pipeline", "prune_b"]);
     assert_eq!(site.rows("t"), ["1 prune_b", "2 prune_b"]);
 }
+
+#[test]
+fn verification_forgets_tables_dropped_on_both_sides() {
+    let Some(site) = Site::new() else { return };
+    let mut pipeline = site.pipeline("prune_c");
+    // The merged table makes the pruning start sooner.
+    pipeline.config += "[[route]]\nmatch = '*.t'\nto = 'ods.merged'\nshard = '{db}'\n";
+    pipeline.config += "[[route]]\nmatch = '*.u'\nto = 'ods.history'\nmode = 'append'\n";
+    ["u", "v"].iter().for_each(|table| site.create("prune_c", table));
+    expect(pipeline.command(&["run", "--until", "current", "--verify"]), 0, &[]);
+    site.server.sql("DROP TABLE prune_c.u");
+    pipeline.run();
+    for table in ["u", "history"] {
+        site.sim().sql(&format!("DROP TABLE ods.{table}")).unwrap();
+    }
+    site.server.sql("DROP TABLE prune_c.v");
+    let mut engine = pipeline.spawn();
+    engine.wait_for_log("the pruning", PATIENCE, |log| log.contains("the source and Doris tables=1"));
+    let read = |name| std::fs::read_to_string(pipeline.home.path().join("state").join(name)).unwrap();
+    assert_eq!(["u", "v"].map(|table| read("verify.json").contains(&format!("\"prune_c.{table}\":"))), [false, true]);
+    assert!(read("load-sums.jsonl").contains(r#"{"dropped":"ods.history"}"#));
+
+    site.create("prune_c", "u");
+    engine.wait_until("the new table", || site.rows("u").len() == 2 && site.rows("history").len() == 2);
+    expect(pipeline.command(&["verify", "prune_c.u"]), 0, &["ods.history"]);
+}

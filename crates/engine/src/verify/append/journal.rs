@@ -82,6 +82,8 @@ pub(super) enum Line {
     Committed(u64, i64),
     Altered(String),
     Fill(String),
+    /// The target no longer exists in Doris.
+    Dropped(String),
 }
 
 impl Journal {
@@ -106,6 +108,10 @@ impl Journal {
             }
             Line::Altered(target) => {
                 self.targets.get_mut(&target)?.loads.iter_mut().for_each(|load| load.altered = true)
+            }
+            Line::Dropped(target) => {
+                self.targets.remove(&target);
+                self.shapes.retain(|_, shape| shape.target != target);
             }
             Line::Fill(target) => {
                 let history = self.targets.entry(target).or_default();
@@ -188,5 +194,9 @@ mod tests {
             early.journal.targets["d.t"].loads.iter().map(|l| (l.seq, l.rows, l.hashes, l.fill)).collect();
         assert_eq!(loads, [((1, 6), 4, Some(7), 0), ((8, 8), 1, Some(4), 0), ((20, 20), 1, Some(1), 1)]);
         assert_eq!(early.journal.eras, [1].into());
+
+        files::append(dir.path(), files::LOAD_SUMS, "{\"fill\":\"d.u\"}\n{\"dropped\":\"d.t\"}\n").unwrap();
+        early.catch_up(dir.path()).unwrap();
+        assert!(early.journal.targets.keys().eq(["d.u"]) && early.journal.shapes.is_empty());
     }
 }

@@ -39,7 +39,8 @@ pub(crate) struct JournalWriter {
     compact_at: u64,
     /// Lines that are not written yet.
     lines: Vec<u8>,
-    shapes: BTreeSet<u64>,
+    /// The target of each `Shape` that this writer has journaled.
+    shapes: BTreeMap<u64, String>,
     /// Loads that are not in a checkpoint yet, each with its `Shape` id and its checksum computation.
     summing: BTreeMap<LoadId, (u64, Summing)>,
     /// Checkpointed but uncommitted loads, each with its `Shape` id and first sequence number.
@@ -83,7 +84,7 @@ impl JournalWriter {
         let (TableMode::Append, Writer::Doris { plan, encoder, .. }) = (target.mode, &target.writer) else { return };
         let columns = columns(plan, encoder);
         let id = files::fingerprint(&(target.rows_name(), &columns));
-        if self.shapes.insert(id) {
+        if self.shapes.insert(id, target.rows_name()).is_none() {
             let hashed = columns.iter().filter(|(_, ty)| is_hashed(*ty));
             let columns = hashed.map(|(name, ty)| (name.clone(), ty.to_string())).collect();
             self.push(&Line::Shape(id, Shape { target: target.rows_name(), columns }));
@@ -185,6 +186,14 @@ impl JournalWriter {
         self.altering.insert(target.rows_name());
         self.push(&Line::Altered(target.rows_name()));
         self.write(true)
+    }
+
+    /// Journals that a target no longer exists, so that the next compaction removes its loads.
+    pub(crate) fn dropped(&mut self, target: String) -> io::Result<()> {
+        // If the table is created again, its shape must be journaled again.
+        self.shapes.retain(|_, name| *name != target);
+        self.push(&Line::Dropped(target));
+        self.write(false)
     }
 
     /// Records that the pending statement was applied: later loads have the new columns.

@@ -216,7 +216,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         }
 
         let keeper = &mut self.background.claims;
-        keeper.pruner.finish(self.store, self.era, self.dispatcher.topology())?;
+        keeper.pruner.finish(self.store, self.era, self.dispatcher.topology(), self.verifier)?;
         let first = || if ledger.has_merged_tables() || ledger.is_unchecked() { FIRST_INTERVAL } else { INTERVAL };
         let (last, interval) = *keeper.schedule.get_or_insert_with(|| (now, first()));
         if keeper.refreshing.is_empty() && now.saturating_duration_since(last) >= interval {
