@@ -116,10 +116,14 @@ impl Rig {
         self.runtime.block_on(async {
             let mut connection = Connection::connect(&options).await?;
             let mut answer = connection.query(statement).await?;
-            let columns = answer.columns().iter().map(|c| c.name.clone()).collect();
+            let columns: Vec<_> = answer.columns().iter().map(|c| c.name.clone()).collect();
             let mut rows = Vec::new();
             while let Some(row) = answer.next().await? {
-                let texts = row.texts().map(|text| text.map(|t| t.map(|t| String::from_utf8(t.to_vec()).unwrap())));
+                // DESC in Doris 4.0 sends one more value than it has columns.
+                let texts = row
+                    .texts()
+                    .take(columns.len())
+                    .map(|text| text.map(|t| t.map(|t| String::from_utf8(t.to_vec()).unwrap())));
                 rows.push(texts.collect::<Result<_, _>>()?);
             }
             drop(answer);
@@ -130,11 +134,42 @@ impl Rig {
 
     /// The columns and the visible rows of a target table; `None` if it is not there.
     pub fn table(&self, database: &str, table: &str) -> Option<(Vec<String>, Vec<TextRow>)> {
-        match self.sql(&format!("SELECT * FROM `{database}`.`{table}`")) {
+        let name = format!("`{database}`.`{table}`");
+        let answer = if self.cluster.is_real() {
+            self.with_exact_floats(&name)
+        } else {
+            self.sql(&format!("SELECT * FROM {name}"))
+        };
+        match answer {
             Ok(answer) => Some(answer),
             Err(e) if e.server_error().is_some() => None,
             Err(e) => panic!("reading {database}.{table}: {e}"),
         }
+    }
+
+    /// Reads a table of a real cluster. Doris 4.0 prints only 7 digits of a FLOAT and 16 of a DOUBLE, so the rounding error of
+    /// each is selected too, and added to it.
+    fn with_exact_floats(&self, table: &str) -> Result<(Vec<String>, Vec<TextRow>), millstream_wire::Error> {
+        let (mut floats, mut select) = (Vec::new(), "SELECT *".to_owned());
+        let described = self.sql(&format!("DESC {table}"))?.1;
+        for (at, column) in described.iter().enumerate() {
+            let [name, ty] = [0, 1].map(|field| column[field].as_deref().unwrap().to_lowercase());
+            if ty == "float" || ty == "double" {
+                floats.push(at);
+                let value = format!("CAST(`{name}` AS DOUBLE)");
+                let text = format!("CONCAT(CAST({value} AS STRING), '')");
+                select += &format!(", {text}, {value} - CAST({text} AS DOUBLE)");
+            }
+        }
+        let (mut columns, mut rows) = self.sql(&format!("{select} FROM {table}"))?;
+        columns.truncate(described.len());
+        for row in &mut rows {
+            for (at, parts) in floats.iter().zip(row.split_off(described.len()).chunks(2)) {
+                let sum: Option<f64> = parts.iter().map(|part| Some(part.as_ref()?.parse::<f64>().unwrap())).sum();
+                row[*at] = sum.map(|sum| sum.to_string());
+            }
+        }
+        Ok((columns, rows))
     }
 
     /// The visible rows of a target table.

@@ -206,7 +206,8 @@ fn row_that_cannot_be_completed_is_an_error() {
         server.sql(&format!("USE ri_stop; UPDATE t SET v = v + 1; {statement}"));
         stops(&run(&rig, &config), words);
         // Earlier changes are delivered.
-        let rows = rig.rows("up_ri_stop", "t");
+        let mut rows = rig.rows("up_ri_stop", "t");
+        rows.sort_by(|a, b| a[1].cmp(&b[1]));
         let seen = server.sql("SELECT v FROM ri_stop.t ORDER BY v");
         assert_eq!(rows.iter().map(|r| vec![r[1].clone().unwrap()]).collect::<Vec<_>>(), seen);
         server.sql("UPDATE ri_stop.t SET id = 1 WHERE id = 9");
