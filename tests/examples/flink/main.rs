@@ -5,19 +5,22 @@
 //! rows, and follows live traffic. In the first round it then applies some schema changes. After each step, the target
 //! must equal the source.
 
+mod programs;
+mod real_doris;
+mod workload;
+
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use clap::Parser;
 use millstream_tests::doris::{DorisSim, Port, Profile, SimOptions};
-use millstream_tests::engine;
 use millstream_tests::guard::{DirGuard, Guarded};
 use millstream_tests::lab::measure::{peak_memory, processor_time};
 use millstream_tests::lab::traffic::{Traffic, latency};
-use millstream_tests::server::{Flavor, REPL_PASSWORD, Server, ServerOptions};
+use millstream_tests::server::{Flavor, Server, ServerOptions};
+
+use programs::{Program, flink, millstream};
 
 /// How long one step may take.
 const LIMIT: Duration = Duration::from_secs(1200);
@@ -43,79 +46,16 @@ struct Args {
     /// Runs only millstream, for profiling.
     #[arg(long)]
     alone: bool,
+    /// Measures the CPU time of the real Doris at MILLSTREAM_DORIS_FE instead. It must be an otherwise idle cluster of one FE
+    /// and one BE on this machine, with these process IDs. The database `side` is created and dropped there.
+    #[arg(long, num_args = 2, value_names = ["FE", "BE"])]
+    doris_pids: Option<Vec<u32>>,
 }
 
 const STEPS: [&str; 3] = ["snapshot", "backlog", "live traffic"];
 /// What is measured for each step. The first two are divided by the number of rows or changes.
 const COSTS: [&str; 4] = ["CPU µs per row", "bytes per row", "loads", "SQL statements"];
 const OTHERS: [&str; 3] = ["live traffic, median latency, ms", "live traffic, p99 latency, ms", "peak memory, MiB"];
-
-/// Writes a program's configuration into a directory, and gives the command that runs it.
-type Program = fn(&Args, &Server, &DorisSim, &Path) -> Result<Command>;
-
-fn flink(args: &Args, server: &Server, sim: &DorisSim, dir: &Path) -> Result<Command> {
-    let pipeline = serde_json::json!({
-        "source": {
-            "type": "mysql", "hostname": "127.0.0.1", "port": server.port(), "username": "repl", "password": REPL_PASSWORD,
-            "tables": "side.t", "server-id": "5400-5404", "server-time-zone": "UTC",
-            "jdbc.properties.allowPublicKeyRetrieval": true, "jdbc.properties.useSSL": false,
-        },
-        "sink": {
-            "type": "doris", "fenodes": sim.fe_url().trim_start_matches("http://"), "username": sim.user(), "password": sim.password(),
-            "table.create.properties.light_schema_change": true, "table.create.properties.replication_num": 1,
-        },
-        "pipeline": {"name": "side", "parallelism": 2, "schema.change.behavior": "evolve"},
-    });
-    // JSON is valid YAML.
-    let file = dir.join("pipeline.yaml");
-    fs::write(&file, format!("{pipeline:#}"))?;
-    let mut java = Command::new("java");
-    java.args([
-        "-Xmx2g",
-        "-XX:+UseParallelGC",
-        "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-        "-cp",
-        &args.class_path,
-    ]);
-    java.args(["lang", "util"].map(|package| format!("--add-opens=java.base/java.{package}=ALL-UNNAMED")));
-    java.arg(format!("-Djava.io.tmpdir={}", dir.display())).arg("Pipeline").arg(file);
-    Ok(java)
-}
-
-fn millstream(args: &Args, server: &Server, sim: &DorisSim, dir: &Path) -> Result<Command> {
-    let (url, fe, sql, user, password) = (server.url("repl"), sim.fe_url(), sim.sql_addr(), sim.user(), sim.password());
-    let (file, state, interval) = (dir.join("side.toml"), dir.join("state"), &args.interval);
-    // Flink CDC does not use TLS by default.
-    let config = format!(
-        r#"name = "side"
-source = {{ url = "{url}", tables = ["side.t"], ssl_mode = "disabled", allow_public_key_retrieval = true }}
-sink = {{ type = "doris", fe = ["{fe}"], sql = "{sql}", user = "{user}", password = "{password}", flush.interval = {interval:?} }}
-state = {{ dir = {state:?} }}
-"#
-    );
-    fs::write(&file, config)?;
-    let mut command = Command::new(engine::binary());
-    command.args(["run", "-c"]).arg(file);
-    Ok(command)
-}
-
-/// Inserts rows of the shape that sysbench has.
-fn insert(first: u32, last: u32) -> String {
-    format!(
-        "INSERT INTO side.t WITH RECURSIVE n (i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i < {last}) \
-         SELECT i, i % 1000, LEFT(SHA2(i, 512), 119), LEFT(SHA2(i, 256), 59) FROM n;"
-    )
-}
-
-/// Four updates, two deletes and four inserts. No key changes twice, so that neither program can leave a change out.
-fn transaction(n: u32, rows: u32) -> String {
-    let (old, new) = (n * 10, rows + n * 4);
-    format!(
-        "BEGIN; UPDATE side.t SET k = k + 1, c = REVERSE(c) WHERE id > {old} AND id <= {old} + 4; \
-         DELETE FROM side.t WHERE id IN ({old} + 5, {old} + 6); {} COMMIT;",
-        insert(new + 1, new + 4)
-    )
-}
 
 /// A run of one of the two programs.
 struct Run<'r> {
@@ -185,14 +125,15 @@ impl Run<'_> {
 /// The [`COSTS`] of each step of one run, followed by the [`OTHERS`].
 fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, alters: bool) -> Result<Vec<f64>> {
     let mut traffic = Traffic::create(server, "side", args.rows * 2)?;
-    server.sql(&format!("SET cte_max_recursion_depth = {}; {}", args.rows, insert(1, args.rows)));
+    workload::fill(server, args.rows);
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     // Flink CDC's connector fetches the table schema before a MODIFY, and cannot parse the reply of Doris 4.0.
     let sim =
         runtime.block_on(DorisSim::start(SimOptions { user: "root".into(), ..SimOptions::profile(Profile::V2_1) }))?;
     sim.take_statements();
     let dir = DirGuard::temp()?;
-    let command = program(args, server, &sim, dir.path())?;
+    let command =
+        program(args, server, [&sim.fe_url(), &sim.sql_addr().to_string(), sim.user(), sim.password()], dir.path())?;
     let process = Guarded::spawn(&command, &dir.path().join("out"), &dir.path().join("err"))?;
     let mut run = Run { server, sim, process, dir };
     // Exclude Flink's startup time. It creates the target once its job is running and has read the first rows.
@@ -203,10 +144,7 @@ fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, a
     run.until("the delete", |sim| sim.row_count("side", "t") < u64::from(args.rows))?;
 
     run.process.signal("STOP")?;
-    let transactions = args.rows / 10;
-    for some in Vec::from_iter(0..transactions).chunks(1000) {
-        server.sql(&some.iter().map(|n| transaction(*n, args.rows)).collect::<String>());
-    }
+    let transactions = workload::backlog(server, args.rows);
     let (before, rows) = (run.begin(), args.rows - 1 + 2 * transactions);
     run.process.signal("CONT")?;
     let backlog = run.finish(before, rows, transactions * 10)?;
@@ -235,14 +173,19 @@ fn main() -> Result<()> {
     let mut programs = [("Flink CDC", flink as Program, Vec::new()), ("millstream", millstream, Vec::new())];
     for round in 1..=args.rounds {
         for (name, program, runs) in programs.iter_mut().skip(args.alone.into()) {
-            let figures = measure(&args, &server, *program, *name == "millstream", round == 1).context(*name)?;
+            let figures = match &args.doris_pids {
+                Some(pids) => real_doris::measure(&args, &server, *program, [pids[0], pids[1]]),
+                None => measure(&args, &server, *program, *name == "millstream", round == 1),
+            }
+            .context(*name)?;
             println!("round {round}, {name}: the target equals the source after each step; {figures:.2?}");
             runs.push(figures);
         }
     }
     println!("\n{:44} {:>10} {:>10} {:>6}", format!("{} rows", args.rows), programs[0].0, programs[1].0, "ratio");
-    let costs = STEPS.iter().flat_map(|step| COSTS.map(|cost| format!("{step}, {cost}")));
-    for (i, figure) in costs.chain(OTHERS.map(str::to_owned)).enumerate() {
+    let (costs, others) = if args.doris_pids.is_some() { (real_doris::COSTS, &[][..]) } else { (COSTS, &OTHERS[..]) };
+    let costs = STEPS.iter().flat_map(|step| costs.map(|cost| format!("{step}, {cost}")));
+    for (i, figure) in costs.chain(others.iter().map(ToString::to_string)).enumerate() {
         let [theirs, ours] = programs.each_mut().map(|(_, _, runs)| {
             runs.sort_by(|a, b| a[i].total_cmp(&b[i]));
             runs.get(runs.len() / 2).map_or(f64::NAN, |run| run[i])
