@@ -13,7 +13,7 @@ use millstream_tests::doris::{DorisSim, SimOptions};
 use millstream_tests::engine::{self, Home};
 use millstream_tests::lab::measure::{Done, Rounds, processor_time};
 use millstream_tests::lab::stage::Stage;
-use millstream_tests::lab::{Size, Workload, bare, visit};
+use millstream_tests::lab::{self, Size, Workload, bare, visit};
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{Server, ServerOptions};
 
@@ -78,6 +78,9 @@ fn stream(workload: Workload, args: &Args) -> Result<(), Failure> {
     let stage = Arc::new(Stage::start(workload, args.size)?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let two_threads = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    // Only a backlog that is over a minute old gets bulk loads, and the binlog may have been generated just now.
+    let age = lab::log(workload, args.size)?.metadata()?.modified()?.elapsed()?;
+    std::thread::sleep(Duration::from_secs(61).saturating_sub(age));
     let mut ways = Rounds::default();
     let mut runs = Runs::default();
     for _ in 0..args.rounds {
@@ -100,9 +103,9 @@ fn stream(workload: Workload, args: &Args) -> Result<(), Failure> {
             }
         }
 
-        for mode in modes(args) {
-            let run = engine(&stage, workload, [mode, &args.format], Task::Stream)?;
-            let name = format!("the engine, {mode}");
+        for (mode, bulk) in modes(args).iter().flat_map(|mode| [(mode, true), (mode, false)]) {
+            let run = engine(&stage, workload, [mode, &args.format], Task::Stream { bulk })?;
+            let name = format!("the engine, {mode}, {} loads", if bulk { "bulk" } else { "small" });
             ways.took(&name, Done { bytes: stage.bytes, rows: run.rows, allocations: None }, run.time);
             runs.add(&name, run, baseline);
         }
@@ -215,8 +218,8 @@ impl Runs {
 /// The task of an engine run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Task {
-    /// Stream the whole binlog.
-    Stream,
+    /// Stream the whole binlog. Without `bulk`, it is loaded like a recent backlog.
+    Stream { bulk: bool },
     /// Snapshot the existing rows.
     Snapshot,
 }
@@ -226,7 +229,7 @@ fn engine(stage: &Stage, workload: Workload, [mode, format]: [&str; 2], task: Ta
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let sim = runtime.block_on(DorisSim::start(SimOptions { counting: true, ..SimOptions::default() }))?;
     let (start, snapshot, until): (_, _, &[&str]) = match task {
-        Task::Stream => ("start = \"earliest\"", "never", &["--until", "current"]),
+        Task::Stream { .. } => ("start = \"earliest\"", "never", &["--until", "current"]),
         Task::Snapshot => ("", "only", &[]),
     };
     let config = format!(
@@ -248,9 +251,11 @@ password = "{password}"
 mode = "{mode}"
 format = "{format}"
 on_invalid_date = "null"
+{flush}
 [state]
 dir = "state"
 "#,
+        flush = if matches!(task, Task::Stream { bulk: false }) { "flush.bulk_bytes = 0" } else { "" },
         url = stage.server.url("repl"),
         database = workload.database(),
         table = if workload.is_narrow() { "sbtest*" } else { "wide" },
