@@ -276,7 +276,7 @@ pub(super) fn select(
     }
     let only_count = group.is_empty() && aggregates.iter().all(|a| a.name == "count" && a.of.is_empty());
     if counting && !(only_count && !aggregates.is_empty() && scan.filters.is_empty()) {
-        return Err(detail("the simulator is in counting mode: it does not keep rows, only COUNT(*) is known"));
+        return Err(detail("the simulator is in counting mode: it does not keep rows, and only supports COUNT(*)"));
     }
     if !aggregates.is_empty() || !group.is_empty() {
         let known = (only_count && scan.filters.is_empty() && !hidden).then_some(rows);
