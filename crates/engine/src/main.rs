@@ -1,18 +1,18 @@
 //! The `millstream` binary.
 #![forbid(unsafe_code)]
 
+use std::io::{self, Write};
 use std::panic::{self, PanicHookInfo};
-use std::process::ExitCode;
 
 use clap::Parser;
 use millstream_engine::checkpoint::MEND;
-use millstream_engine::cli::{FAILED, Failure, NEEDS_A_PERSON, Program};
+use millstream_engine::cli::{FAILED, Failure, NEEDS_A_PERSON, Program, exit};
 
 /// Buffers are often freed by another thread than the one that allocated them, which mimalloc handles well.
 #[global_allocator]
 static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-fn main() -> ExitCode {
+fn main() {
     panic::set_hook(Box::new(panic_hook));
     // Disable huge pages. mimalloc quickly returns freed memory to the kernel, which would then zero a whole huge page
     // for the next small allocation in it.
@@ -20,10 +20,14 @@ fn main() -> ExitCode {
     rustix::thread::disable_transparent_huge_pages(true).ok();
     // On invalid arguments, `parse` prints a usage message and exits with code 2.
     match Program::parse().execute() {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => {
+            io::stdout().flush().ok();
+            exit(0)
+        }
+        // Standard output is not flushed: it is line-buffered, and a blocked writer may hold its lock.
         Err(failure) => {
             failure.print();
-            ExitCode::from(failure.code)
+            exit(failure.code)
         }
     }
 }
@@ -43,5 +47,5 @@ fn panic_hook(info: &PanicHookInfo<'_>) {
         )
     };
     Failure { code, message, causes: Vec::new() }.print();
-    std::process::exit(code.into());
+    exit(code)
 }

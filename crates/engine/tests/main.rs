@@ -2,3 +2,4 @@
 
 mod binlog_tool;
 mod config;
+mod exit;

@@ -3,6 +3,7 @@
 pub mod binlog;
 mod check;
 pub mod control;
+mod exit;
 mod file;
 mod generate;
 mod init;
@@ -32,6 +33,7 @@ use crate::text::advice::with_file;
 use crate::text::one_line;
 use binlog::BinlogArgs;
 use control::Setting;
+pub use exit::exit;
 use file::{DEFAULT, load, locate};
 use runtime::runtime;
 

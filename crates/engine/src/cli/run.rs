@@ -145,7 +145,7 @@ async fn force_exit(mut signals: Signals, timeout: Duration) {
         failure(&StopReason::StoppedInside.stopped(format!("{why}; the next start resumes from the last checkpoint")));
     // Print with a timeout, because a blocked standard error may be why the shutdown hangs.
     tokio::time::timeout(Duration::from_secs(1), tokio::task::spawn_blocking(move || failure.print())).await.ok();
-    std::process::exit(FAILED.into());
+    super::exit(FAILED)
 }
 
 #[cfg(test)]
