@@ -34,10 +34,39 @@ impl ZeroDates {
         of_target.counters.push(Arc::clone(counter));
     }
 
+    /// Drops the counters of a detached target. A count above 0 is kept, since the target may be attached again.
+    pub(crate) fn forget(&self, table: &str, target: TargetNo) {
+        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(targets) = tables.get_mut(table) else { return };
+        targets.retain(|no, of_target| *no != target || of_target.total() > 0);
+        if targets.is_empty() {
+            tables.remove(table);
+        }
+    }
+
     /// Returns a table's zero date count, or `None` if it is 0. All its targets receive the same values, so this is
     /// their maximum rather than their sum.
     pub(crate) fn of(&self, table: &str) -> Option<u64> {
         let tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         tables.get(table)?.values().map(OfTarget::total).max().filter(|count| *count > 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_detached_target_leaves_only_a_count_above_zero() {
+        let (dates, counters) = (ZeroDates::default(), [0, 0, 0, 2].map(|count| Arc::new(AtomicU64::new(count))));
+        for (no, table) in [(0, "d.dropped"), (1, "d.two"), (2, "d.two"), (3, "d.counted")] {
+            dates.watch(table.to_owned(), TargetNo(no), &counters[usize::try_from(no).unwrap()]);
+        }
+        for (no, table) in [(0, "d.dropped"), (1, "d.two"), (3, "d.counted")] {
+            dates.forget(table, TargetNo(no));
+        }
+        counters[2].store(5, Ordering::Relaxed);
+        assert!(dates.0.lock().unwrap().keys().eq(["d.counted", "d.two"]));
+        assert_eq!([dates.of("d.counted"), dates.of("d.two")], [Some(2), Some(5)]);
     }
 }

@@ -81,3 +81,17 @@ fn check_and_status_warn_of_large_tablets_until_their_advice_is_followed() {
     engine.wait_until("no warning", || !p.command(&["status"]).stdout.contains("--layout"));
     p.finish(engine);
 }
+
+#[test]
+fn the_warning_of_large_tablets_ends_when_the_table_is_dropped() {
+    let Some(p) = Pipeline::new(10) else { return };
+    p.sql("CREATE TABLE dropped LIKE big");
+    p.run();
+    p.sim().set_table_size(&p.up, "dropped", 60 << 30);
+    let mut engine = p.spawn();
+    p.sql("INSERT INTO dropped SELECT * FROM big");
+    p.wait_for_status(&mut engine, "has tablets of 20 GiB");
+    p.sql("DROP TABLE dropped");
+    engine.wait_until("no warning", || !p.command(&["status"]).stdout.contains("has tablets"));
+    p.finish(engine);
+}

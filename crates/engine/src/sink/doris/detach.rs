@@ -12,6 +12,7 @@ impl DorisSink {
     pub(crate) fn detach(&mut self, target: &OpenLoad, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
         self.staged.remove(&target.no);
         self.names.remove(&TableRole::Target(target.no));
+        self.tablets.forget(target.no);
         if !self.publishing.is_unseen(target.no) {
             self.last.remove(&target.no);
         }

@@ -107,7 +107,7 @@ impl TabletMonitor {
         });
     }
 
-    /// Discards the result of a table's last check, because the table may have been replaced.
+    /// Discards the result of a table's last check, because the table may have been replaced or dropped.
     pub(crate) fn forget(&mut self, lane: TargetNo) {
         self.checked.remove(&lane);
     }

@@ -262,6 +262,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         self.sink.detach(&target, open, |id| delivery.has(id));
         self.commits.forget(no, delivery);
         self.reporter.forget(no);
+        self.reporter.zero_dates.forget(&QualifiedName::of(target.mapping.schema()).to_string(), no);
         if let Some(table) = table {
             self.reporter.forget_table(table, self.board);
         }
