@@ -20,7 +20,10 @@ static CONFIG: LazyLock<Config> = LazyLock::new(|| {
 impl World {
     pub(super) fn restart_with_new_settings(&mut self) -> Result<(), Crash> {
         for table in TABLES {
-            let Some(target) = self.doris.get_mut(table) else { continue };
+            // A table that was created just before a crash is not in the state, and no row was ever loaded into it.
+            let is_stored = self.store.read().unwrap().unwrap().targets.iter().any(|t| *t.source.1 == *table)
+                || self.store.renewal("d", table).unwrap().is_some();
+            let Some(target) = self.doris.get_mut(table).filter(|_| is_stored) else { continue };
             target.rows.insert(FILTERED_OUT);
             target.numbers.insert(FILTERED_OUT, 0);
         }
@@ -48,6 +51,10 @@ impl World {
         let new = Vec::from_iter(plan.routing.targets.iter().filter(is_new));
         for target in &new {
             self.create(&target.sink.1, target.mode, &target.source.1);
+            if past == StartMode::Dropped {
+                // The pending full resync also empties the tables that it has just created.
+                self.histories.clear();
+            }
             self.survive()?;
         }
 
