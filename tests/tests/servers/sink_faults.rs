@@ -215,7 +215,6 @@ fn password_is_never_printed_at_any_log_level() {
 fn too_many_versions_is_retried_and_too_many_segments_halves_the_load() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
-    // Use enough data that a rejected load can be halved without reaching the minimum load size.
     server.sql(
         "CREATE DATABASE sf_v; CREATE TABLE sf_v.wide (id INT PRIMARY KEY, v VARCHAR(1000));
          CREATE TABLE sf_v.other (id INT PRIMARY KEY);
@@ -233,6 +232,12 @@ fn too_many_versions_is_retried_and_too_many_segments_halves_the_load() {
     // Loads of binlog changes are halved too: this transaction exceeds the size that Doris accepts.
     server.sql("UPDATE sf_v.wide SET v = REPEAT('w', 900)");
     rig.run_well();
+    rig.assert_exact(&endpoint, "sf_v", &["wide", "other"]);
+    // Half of this load is below the minimum size, so it is retried at the minimum.
+    sim.set(Knob::always(Fault::TabletError { err: -238, above_rows: 100 }).table("up_sf_v.wide"));
+    server.sql("UPDATE sf_v.wide SET v = REPEAT('x', 900) WHERE id < 120");
+    let output = rig.run_well();
+    assert!(output.stderr.contains("retrying with loads of at most 65536 bytes"), "{}", output.stderr);
     rig.assert_exact(&endpoint, "sf_v", &["wide", "other"]);
     assert_nothing_pending(&rig, &["up_sf_v", "log_sf_v"]);
 }

@@ -113,12 +113,13 @@ impl Throttle {
         }
     }
 
-    /// Sets the size limit to half of a load that had too many segments or bytes. Returns `None` if that is too small to help.
+    /// Lowers the size limit to half of a load that had too many segments or bytes, but not below [`MIN_BYTES`]. Returns
+    /// the new limit, or `None` if it would not make the load smaller.
     pub(crate) fn too_large(&mut self, bytes: usize) -> Option<usize> {
-        let half = self.limit(bytes) / 2;
+        let rejected = self.limit(bytes);
         self.clean = 0;
-        self.bytes = Some(half.max(MIN_BYTES));
-        (half >= MIN_BYTES).then_some(half)
+        self.bytes = Some((rejected / 2).max(MIN_BYTES));
+        self.bytes.filter(|limit| *limit < rejected)
     }
 
     /// Whether Doris has rejected a load as too large.
@@ -184,6 +185,16 @@ mod tests {
         assert_eq!(narrowed.len(), 17, "{narrowed:?}");
         assert!(!throttle.is_held(now));
         assert_eq!(throttle.carried(), Throttle { held_until: 0, ..throttle });
+    }
+
+    #[test]
+    fn the_minimum_load_size_is_tried_before_giving_up() {
+        for (bytes, limits) in
+            [(MIN_BYTES + 1, &[MIN_BYTES][..]), (200 << 10, &[100 << 10, MIN_BYTES]), (MIN_BYTES, &[])]
+        {
+            let mut throttle = Throttle::default();
+            assert_eq!(Vec::from_iter(core::iter::from_fn(|| throttle.too_large(bytes)).take(3)), limits);
+        }
     }
 
     #[test]
