@@ -265,10 +265,15 @@ impl<'s> Run<'s> {
         self.configure();
         let mut followed = BTreeSet::new();
         loop {
-            let check = self.pipeline.attempt(&format!("check --json {options}"))?;
-            self.prediction = serde_json::from_str(&check.stdout).ok();
+            let command = format!("check --json {options}");
+            let mut check = self.pipeline.attempt(&command)?;
             let rejection = (!check.exit.success()).then(|| error_in(&check.stderr) + &check.stdout);
             self.pipeline.stop()?;
+            // A running rebuild can complete a step after `check` has read the state, and so outdate the prediction.
+            if self.cells[0].combination.condition == Condition::Rebuilding {
+                check = self.pipeline.attempt(&command)?;
+            }
+            self.prediction = serde_json::from_str(&check.stdout).ok();
             self.pipeline.launch(options);
             let error = match (self.wait_for_start(), rejection) {
                 (Ok(()), None) => {
