@@ -288,9 +288,14 @@ impl<R> Merge<R> {
     }
 
     /// Returns the tables whose snapshot has started, or for which the sink may hold rows.
+    ///
+    /// A table whose delivered position includes the current transaction is omitted: an earlier run has handled that
+    /// transaction for it, and its snapshot may have started only afterwards.
     pub fn started(&self) -> impl Iterator<Item = GroupId> + '_ {
         let is_started = |t: &Table| t.keep_emitting || t.ranges.iter().any(|(_, state)| *state != RangeState::Unread);
-        self.tables.iter().filter(move |(_, t)| is_started(t)).map(|(id, _)| id)
+        let is_past =
+            |t: &Table| t.ahead.as_ref().zip(self.current.as_ref()).is_some_and(|(at, txn)| at.passed.contains(txn));
+        self.tables.iter().filter(move |(_, t)| is_started(t) && !is_past(t)).map(|(id, _)| id)
     }
 
     /// Whether changes are also emitted for key ranges whose snapshot is not complete.

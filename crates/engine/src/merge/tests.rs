@@ -116,6 +116,20 @@ fn table_ahead_of_the_stream_drops_delivered_changes_and_opens_no_chunk() {
 }
 
 #[test]
+fn a_table_counts_as_started_only_for_transactions_that_it_has_not_fully_received() {
+    let ahead = TargetOffset { passed: set([1, 2]), partial: Some(PartialTxn { txn: gtid(3), rows: 1 }) };
+    let mut m: Merge<u32> = Merge::new(set([1]), None, Rules::default());
+    m.add_table(T, &[KeyRange::default()], false, Some(ahead));
+    // After a failover, transaction 4 comes first.
+    for (n, end, started) in [(4, 10, Some(T)), (2, 20, None), (3, 30, Some(T))] {
+        assert!(m.started().eq([T]));
+        m.begin(gtid(n));
+        assert_eq!(m.started().next(), started, "transaction {n}");
+        m.commit(at(end));
+    }
+}
+
+#[test]
 fn a_table_cannot_be_cut_inside_two_transactions_at_once() {
     // Transaction 3 was partly delivered. After the failover, transaction 4 comes before it.
     let ahead = TargetOffset { passed: set([1, 2]), partial: Some(PartialTxn { txn: gtid(3), rows: 1 }) };

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::engine::Engine;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server};
@@ -194,6 +195,28 @@ fn snapshot_waits_for_transactions_prepared_before_the_start() {
     ended(&mut engine);
     rig.run_well();
     rig.assert_exact(&server.endpoint(), "xa3", &["t", "other"]);
+}
+
+/// One target is delayed, so the restart reads the XA COMMIT again, after the other targets were copied.
+#[test]
+fn a_restart_passes_the_commit_of_a_transaction_prepared_before_the_start() {
+    let _turn = turn();
+    let Some(server) = server() else { return };
+    tables(server, "xa_replayed");
+    let Some(mut rig) = Rig::simulated(server, &["xa_replayed.*"]) else { return };
+    // The first epoch must contain both the commit and the snapshot.
+    rig.flush = "{ interval = '5s' }".to_owned();
+    rig.sim().set(Knob::always(Fault::TabletError { err: -235, above_rows: 0 }).table("log_xa_replayed.t"));
+    prepare(server, "'xa-replayed'", "UPDATE xa_replayed.t SET v = 100 WHERE id = 1");
+    let mut engine = rig.spawn();
+    engine
+        .wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("were prepared before this pipeline started"));
+    decide(server, "COMMIT", "'xa-replayed'");
+    engine.wait_until("the row", || value(&rig, "xa_replayed", "1").as_deref() == Some("100"));
+    engine.kill9().unwrap();
+    rig.sim().clear_knobs();
+    rig.run_well();
+    rig.assert_exact(&server.endpoint(), "xa_replayed", &["t", "other"]);
 }
 
 #[test]
