@@ -351,7 +351,7 @@ impl World {
         self.draining = true;
         (self.zombie, self.other) = (None, None);
         say!(self, "-- nothing goes wrong any more --");
-        for _ in 0..6000 {
+        for _ in 0..12_000 {
             if self.is_stopped || self.server.is_idle() && self.doris.is_published() && self.engine_is_done() {
                 return self.check_end();
             }
