@@ -6,65 +6,20 @@
 #[macro_use]
 extern crate millstream_test_runner;
 
-mod administrator;
-mod any_time;
-mod applications;
-mod bad_input;
-mod big;
-mod cascades;
-mod catalog;
-mod check;
-mod claims;
-mod combinations;
-mod copies;
-mod cuts;
-mod degraded;
-mod demo_small;
-mod doris_errors;
-mod failover;
-mod first_hour;
+mod exactly_once;
 mod getting_started;
-mod hooks;
-mod jsonl;
-mod keyless;
-mod kills;
-mod large;
-mod live;
-mod one_table;
+mod harness;
+mod large_tables;
 mod operations;
-mod oracles;
 mod recovery;
-mod released;
-mod replicate;
-mod resume;
-mod rights;
-mod row_images;
-mod run_command;
-mod runner;
 mod schema_changes;
-mod selftest;
-mod server;
-mod servers_e2e;
 mod shaping;
 mod shards;
-mod sink_conformance;
-mod sink_faults;
-mod snapshot_sql;
-mod snapshot_values;
-mod standby;
-mod start_and_until;
-mod startup;
-mod statements;
+mod sinks;
+mod source;
 mod stored;
-mod topologies;
-mod torture;
-mod values;
-mod variants;
+mod upgrading;
 mod verify;
-mod wire_live;
-mod wire_servers;
-mod workload;
-mod xa;
 
 use std::process::ExitCode;
 
@@ -75,16 +30,16 @@ const THREADS_PER_CORE: usize = 3;
 const FIRST: &[&str] = &["operations", "big", "standby", "torture", "topologies", "failover", "cuts"];
 
 fn main() -> ExitCode {
-    if std::env::var_os(server::HOLD).is_some() {
-        server::hold_a_server_until_killed();
+    if std::env::var_os(harness::server::HOLD).is_some() {
+        harness::server::hold_a_server_until_killed();
         return ExitCode::SUCCESS;
     }
-    if let Some(binary) = std::env::var_os(released::afdbf27::record::BINARY) {
-        released::afdbf27::record::write_fixtures(binary.as_ref());
+    if let Some(binary) = std::env::var_os(upgrading::afdbf27::record::BINARY) {
+        upgrading::afdbf27::record::write_fixtures(binary.as_ref());
         return ExitCode::SUCCESS;
     }
-    if let Some(binary) = std::env::var_os(released::format_3::BINARY) {
-        released::format_3::write_fixtures(binary.as_ref());
+    if let Some(binary) = std::env::var_os(upgrading::format_3::BINARY) {
+        upgrading::format_3::write_fixtures(binary.as_ref());
         return ExitCode::SUCCESS;
     }
     millstream_test_runner::run(THREADS_PER_CORE, FIRST)

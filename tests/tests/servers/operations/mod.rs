@@ -2,7 +2,12 @@
 
 pub(crate) mod http;
 mod outages;
+mod reconfigure;
 mod scale;
+pub(crate) mod security;
+pub(crate) mod standby;
+mod startup;
+mod state_copies;
 mod stops;
 mod text;
 

@@ -6,6 +6,7 @@ mod expressions;
 mod lineage;
 mod rows;
 mod secrets;
+mod values;
 
 use std::collections::BTreeMap;
 

@@ -16,8 +16,8 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, REPL_PASSWORD, Server, ServerOptions};
 use serde_json::Value;
 
-use crate::torture::tables::{TABLES, Table};
-use crate::torture::writer::{Writer, Writers};
+use crate::exactly_once::torture::tables::{TABLES, Table};
+use crate::exactly_once::torture::writer::{Writer, Writers};
 use crate::verify::bed::{Bed, Results, fill};
 
 /// Pairs of a target's name and a key in JSON.

@@ -1,0 +1,163 @@
+//! The `millstream run` processes, restarted as the systemd unit does, and commands against them.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::time::{Duration, Instant};
+
+use millstream_tests::engine::{Engine, Home, Output};
+use millstream_tests::server::Seaweed;
+use serde_json::Value;
+
+use super::settings::without_key;
+use super::trace::Trace;
+use super::{Failure, patience};
+use crate::operations::standby::store::Store;
+
+const RESTART_DELAY: Duration = Duration::from_millis(500);
+/// Exit codes after which a service manager restarts the process: done, a temporary failure, SIGKILL and SIGTERM.
+const RESTARTED: [i32; 4] = [0, 1, 128 + 9, 128 + 15];
+/// The log message that shows a successful start.
+const RUNNING: &str = "loading into Doris";
+
+/// A host with its own state directory.
+struct Host {
+    home: Home,
+    process: Option<Engine>,
+    not_before: Instant,
+}
+
+pub(super) struct Engines<'r> {
+    name: &'static str,
+    hosts: Vec<Host>,
+    store: Option<Store>,
+    trace: &'r Trace,
+}
+
+impl<'r> Engines<'r> {
+    /// Creates one host, or two if the state is in an object store. [`supervise`](Self::supervise) starts the
+    /// processes.
+    pub(super) fn new(name: &'static str, config: &str, store: Option<Store>, trace: &'r Trace) -> Self {
+        let host = |_| {
+            let (key, secret) = Seaweed::KEYS;
+            let home = Home::new().unwrap().env("AWS_ACCESS_KEY_ID", key).env("AWS_SECRET_ACCESS_KEY", secret);
+            let file = home.path().join("millstream.toml");
+            fs::write(&file, config).unwrap();
+            fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
+            Host { home, process: None, not_before: Instant::now() }
+        };
+        Self { name, hosts: (0..=usize::from(store.is_some())).map(host).collect(), store, trace }
+    }
+
+    pub(super) const fn store(&self) -> Option<&Store> {
+        self.store.as_ref()
+    }
+
+    /// The host whose process wrote the state last, or else the first one.
+    pub(super) fn active(&self) -> usize {
+        let writer = self.store.as_ref().and_then(|store| {
+            let state = store.inside().objects.get("/states/chaos/state")?.1.clone();
+            let header: Value = serde_json::from_slice(state.split(|byte| *byte == b'\n').next()?).ok()?;
+            Some(header["writer"]["name"].as_str()?.to_owned())
+        });
+        let is_writer =
+            |process: &Engine| writer.as_ref().is_some_and(|name| name.ends_with(&format!("(pid {})", process.pid())));
+        self.hosts.iter().position(|host| host.process.as_ref().is_some_and(is_writer)).unwrap_or(0)
+    }
+
+    /// Starts the processes that are due. Fails if one has crashed, or has stopped for a reason that needs manual
+    /// intervention.
+    pub(super) fn supervise(&mut self) -> Result<(), Failure> {
+        for (number, host) in self.hosts.iter_mut().enumerate() {
+            if let Some(exit) = host.process.as_mut().and_then(|process| process.try_wait().unwrap()) {
+                let log = host.process.take().unwrap().stderr();
+                self.trace.log(&format!("{}-{number}.log", self.name), &log);
+                self.trace.note(format!("{} {number} exited with {}", self.name, exit.code));
+                let error = log.rsplit_once("\nerror").map_or(&*log, |(_, error)| error);
+                // During a password rotation, a running process waits for the new password, but a starting one may
+                // exit.
+                let is_denied_start = error.contains("Access denied for") && !log.contains(RUNNING);
+                if !(RESTARTED.contains(&exit.code) || is_denied_start)
+                    || ["panicked", "internal error"].iter().any(|text| log.contains(text))
+                {
+                    return Err(format!("the {} stopped with exit code {}:{error}", self.name, exit.code));
+                }
+                host.not_before = host.not_before.max(Instant::now() + RESTART_DELAY);
+            }
+            if host.process.is_none() && Instant::now() >= host.not_before {
+                self.trace.note(format!("{} {number} starts", self.name));
+                host.process = Some(host.home.spawn(None, &["run", "-c", "millstream.toml"]).unwrap());
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn signal(&mut self, host: usize, signal: &str) {
+        if let Some(process) = &mut self.hosts[host].process {
+            self.trace.note(format!("SIG{signal} to {} {host}", self.name));
+            // The process may have just exited.
+            process.signal(signal).ok();
+        }
+    }
+
+    /// Replaces the sections at the end of the configuration, and kills every process.
+    pub(super) fn restart_with(&mut self, sections: &str) {
+        const MARK: &str = "\n# These change during the run.\n";
+        self.reconfigure(|config| [config.split(MARK).next().unwrap(), MARK, sections].concat());
+    }
+
+    /// Sets a key of `[sink]`, and kills every process.
+    pub(super) fn restart_with_sink_key(&mut self, key: &str, value: &str) {
+        self.trace.note(format!("sink.{key} = {value}"));
+        self.reconfigure(|config| without_key(config, key).replace("[sink]\n", &format!("[sink]\n{key} = {value}\n")));
+    }
+
+    fn reconfigure(&mut self, edit: impl Fn(&str) -> String) {
+        for host in 0..self.hosts.len() {
+            let file = self.hosts[host].home.path().join("millstream.toml");
+            let (config, new) = (fs::read_to_string(&file).unwrap(), file.with_extension("new"));
+            // Replace the file atomically, because a command may be reading it. Copying it first preserves its
+            // permissions.
+            fs::copy(&file, &new).unwrap();
+            fs::write(&new, edit(&config)).unwrap();
+            fs::rename(new, file).unwrap();
+            self.signal(host, "KILL");
+        }
+    }
+
+    pub(super) fn delay_restart(&mut self, host: usize, delay: Duration) {
+        self.hosts[host].not_before = Instant::now() + delay;
+    }
+
+    /// Starts a command, such as `resync s.t`, on the active host.
+    pub(super) fn spawn(&self, command: &str) -> Engine {
+        let args: Vec<&str> = command.split_whitespace().chain(["-c", "millstream.toml"]).collect();
+        self.hosts[self.active()].home.spawn(None, &args).unwrap()
+    }
+
+    /// Runs a command to its end.
+    pub(super) fn run(&mut self, command: &str) -> Result<Output, Failure> {
+        let (mut process, began) = (self.spawn(command), Instant::now());
+        while process.wait(Duration::from_millis(100)).unwrap().is_none() {
+            self.supervise()?;
+            if began.elapsed() > patience() {
+                return Err(format!("`{command}` does not end: {}", process.stderr()));
+            }
+        }
+        Ok(process.finish(Duration::ZERO))
+    }
+
+    /// The output of `status --json`, or `Null` if there is none.
+    pub(super) fn status(&mut self) -> Result<Value, Failure> {
+        Ok(serde_json::from_str(&self.run("status --json")?.stdout).unwrap_or_default())
+    }
+}
+
+impl Drop for Engines<'_> {
+    fn drop(&mut self) {
+        for (number, host) in self.hosts.iter().enumerate() {
+            if let Some(process) = &host.process {
+                self.trace.log(&format!("{}-{number}.log", self.name), &process.stderr());
+            }
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! The configuration file of a pipeline with many test cases.
+
+use millstream_tests::doris::DorisTarget;
+
+use super::cell::{Cell, DORIS_DATABASE};
+use super::kind::Feature;
+use super::table::{ASIDE, DATABASE};
+use crate::exactly_once::chaos::passwords::{Passwords, source_url};
+
+/// A control table that belongs to no test case. Its replication must continue whatever happens to the others.
+pub(super) const BYSTANDER: &str = "bystander";
+
+/// The settings that all test cases share.
+pub(super) struct Shared {
+    pub(super) source_port: u16,
+    pub(super) passwords: Passwords,
+    pub(super) takes_snapshots: bool,
+    pub(super) time_zone: &'static str,
+    pub(super) has_bulk_loads: bool,
+    pub(super) nulls_bad_values: bool,
+    pub(super) rebuilds_if_purged: bool,
+    pub(super) has_throttle: bool,
+    pub(super) has_freshness: bool,
+}
+
+pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> String {
+    let Shared { passwords: Passwords { source_file, sink_file, .. }, takes_snapshots, time_zone, .. } = shared;
+    let source_url = source_url(shared.source_port);
+    let source = lines(&[(shared.rebuilds_if_purged, "on_purged = \"rebuild\"")]);
+    let snapshot = lines(&[
+        (shared.has_bulk_loads, "chunk_rows = 2"),
+        (shared.has_throttle, &format!("throttle_query = \"SELECT COUNT(*) FROM {ASIDE}.throttle\"")),
+    ]);
+    let sink = lines(&[
+        (shared.has_bulk_loads, "flush.bytes = \"64KiB\"\nflush.bulk_bytes = \"64KiB\""),
+        (shared.nulls_bad_values, "on_bad_value = \"null\""),
+        (shared.has_freshness, &format!("freshness_database = \"{DORIS_DATABASE}\"")),
+    ]);
+    let DorisTarget { fe_url, sql_addr, user, .. } = doris;
+    let captured = || cells.iter().filter(|cell| cell.settings.is_captured);
+    let tables: String = captured().map(|cell| format!(", \"{DATABASE}.{}*\"", cell.prefix)).collect();
+    let sections: String = captured().map(sections).collect();
+    let mode = if *takes_snapshots { "initial" } else { "never" };
+    // Without retries, a quarantine lasts until the test runs the advised command, however slow the machine is.
+    format!(
+        r#"name = "combinations"
+threads = 1
+[source]
+url = "{source_url}"
+tables = ["{DATABASE}.{BYSTANDER}"{tables}]
+password_file = {source_file:?}
+{source}[snapshot]
+mode = "{mode}"
+{snapshot}[schema]
+truncate_markers = true
+[sink]
+type = "doris"
+fe = ["{fe_url}"]
+sql = "{sql_addr}"
+user = "{user}"
+password_file = {sink_file:?}
+time_zone = "{time_zone}"
+on_invalid_date = "fail"
+retry_quarantined = "0s"
+loads_per_minute = 0
+retry_max_delay = "1s"
+flush.interval = "100ms"
+{sink}[state]
+dir = "state"
+[[route]]
+match = "{DATABASE}.{BYSTANDER}"
+to = "{DORIS_DATABASE}.{BYSTANDER}"
+{sections}"#
+    )
+}
+
+fn lines(all: &[(bool, &str)]) -> String {
+    all.iter().filter(|(is_set, _)| *is_set).map(|(_, line)| format!("{line}\n")).collect()
+}
+
+fn sections(cell: &Cell) -> String {
+    let Cell { prefix, settings, .. } = cell;
+    let matches = format!("match = \"{DATABASE}.{prefix}*\"");
+    let mut text = format!("# {}\n", cell.combination);
+    let table = lines(&[
+        (cell.has(Feature::MyIsam), "allow_read_lock = true"),
+        (settings.follows_drops, "drops = \"follow\""),
+        (settings.excludes, "exclude = [\"note\"]"),
+        (settings.is_keyed_by_uid, "key = [\"uid\"]"),
+    ]);
+    if !table.is_empty() {
+        text += &format!("[[table]]\n{matches}\n{table}");
+    }
+    let n = settings.input_suffix;
+    let shape = lines(&[
+        (cell.is_append(), "mode = \"append\""),
+        (cell.has(Feature::Shard), &format!("shard = \"{}{{table}}\"", settings.shard_prefix)),
+        (cell.has(Feature::Filter), &format!("filter = \"flag{n} <> {}\"", settings.rejected_flag)),
+        (cell.has(Feature::Mask), &format!("columns.phone{n} = \"mask(phone{n}, 3, {})\"", settings.mask_tail)),
+        (cell.has(Feature::KeepDeleted), "keep_deleted = \"true\""),
+        (cell.has(Feature::Partitioned), &format!("partition = {{ by = \"day{n}\", every = \"month\" }}")),
+        (settings.buckets.is_some(), &format!("buckets = {}", settings.buckets.unwrap_or_default())),
+        (settings.computes, "columns.twice = \"a * 2\""),
+        (settings.renames, "rename = { a = \"amount\" }"),
+        (settings.maps_types, "types = { \"bigint unsigned\" = \"bigint\" }"),
+    ]);
+    let to = if cell.has(Feature::Shard) { format!("{prefix}merged") } else { "{table}".to_owned() };
+    for route in &settings.routes {
+        text += &format!("[[route]]\n{matches}\nto = \"{DORIS_DATABASE}.{to}{route}\"\n{shape}");
+    }
+    text
+}

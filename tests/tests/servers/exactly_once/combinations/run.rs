@@ -1,0 +1,352 @@
+//! Takes one pipeline with many test cases through their condition and their events.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use millstream_tests::doris::Damage;
+use millstream_tests::proxy::Proxy;
+use millstream_tests::rig::Rig;
+use millstream_tests::server::{Server, Session};
+use millstream_tests::wait;
+
+use super::Stop;
+use super::cell::{Cell, Combination, DORIS_DATABASE};
+use super::condition::Condition;
+use super::config::{self, BYSTANDER, Shared};
+use super::events::{Action, Restart};
+use super::kept;
+use super::kind::Feature;
+use super::pipeline::{Pipeline, error_in};
+use super::settle::Goal;
+use super::table::{ASIDE, DATABASE, QUIET_ROW, Step};
+use crate::exactly_once::chaos::advice::resyncs_in;
+use crate::exactly_once::chaos::passwords::Passwords;
+
+/// The tables of another tool are replaced only at the first start.
+const FIRST_START: &str = "--on-existing replace";
+
+pub(super) struct Run<'s> {
+    pub(super) pipeline: Pipeline,
+    pub(super) cells: Vec<Cell>,
+    pub(super) server: &'s Server,
+    pub(super) source: Session,
+    pub(super) rig: Rig,
+    pub(super) shared: Shared,
+    /// How long to wait without progress before a check fails.
+    pub(super) patience: Duration,
+    /// The value that was last written to the bystander, the table that belongs to no test case.
+    pub(super) tick: u32,
+    /// The output of `check --json` before the last startup. `None` if later events have invalidated its prediction.
+    pub(super) prediction: Option<serde_json::Value>,
+    /// A proxy between the pipeline and the source, if the test had to delay a start.
+    proxy: Option<Proxy>,
+    /// Whether the next startup is allowed to fail and advise `resync --all`.
+    has_lost_binlog: bool,
+    /// Whether the next startup is allowed to fail and advise a resync of single tables.
+    has_new_settings: bool,
+}
+
+impl<'s> Run<'s> {
+    /// The combinations must have the same condition, group of events and pipeline features. `None`: the test is skipped.
+    pub(super) fn new(server: &'s Server, combinations: &[Combination], patience: Duration) -> Option<Self> {
+        let rig = Rig::simulated(server, &["*.*"])?;
+        let Combination { condition, event, kind } = combinations[0];
+        let shared = Shared {
+            source_port: server.port(),
+            passwords: Passwords::new(server, &rig),
+            takes_snapshots: !kind.has(Feature::Never),
+            time_zone: "+00:00",
+            has_bulk_loads: kind.has(Feature::Bulk),
+            nulls_bad_values: kind.has(Feature::BadValue),
+            rebuilds_if_purged: condition == Condition::AutoRebuild,
+            has_throttle: false,
+            has_freshness: matches!(event.action, Action::Wait),
+        };
+        let mut run = Self {
+            pipeline: Pipeline::new(),
+            cells: combinations.iter().enumerate().map(|(number, it)| Cell::new(number, *it)).collect(),
+            server,
+            source: server.session().unwrap(),
+            shared,
+            rig,
+            patience,
+            tick: 0,
+            prediction: None,
+            proxy: None,
+            has_lost_binlog: false,
+            has_new_settings: false,
+        };
+        let image = if kind.has(Feature::Minimal) { "MINIMAL" } else { "FULL" };
+        run.sql(&format!("SET GLOBAL binlog_row_image = {image}; SET binlog_row_image = FULL"));
+        run.create_tables();
+        Some(run)
+    }
+
+    fn create_tables(&mut self) {
+        self.sql(&format!(
+            "SET foreign_key_checks = 0; DROP DATABASE IF EXISTS {DATABASE}; DROP DATABASE IF EXISTS {ASIDE};
+             SET foreign_key_checks = 1; CREATE DATABASE {DATABASE}; CREATE DATABASE {ASIDE};
+             GRANT LOCK TABLES ON {DATABASE}.* TO repl@'%';
+             CREATE TABLE {DATABASE}.{BYSTANDER} (id INT PRIMARY KEY, tick INT); INSERT INTO {DATABASE}.{BYSTANDER} VALUES (1, 0)"
+        ));
+        let tables = self.cells.iter().flat_map(|cell| &cell.tables);
+        self.sql(&tables.map(|table| table.create_with_parent()).collect::<String>());
+        self.write(Step::BeforeStart);
+
+        let doris = self.rig.sim();
+        doris.create_database(DORIS_DATABASE);
+        for cell in self.cells.iter().filter(|cell| cell.has(Feature::TakenOver)) {
+            let (target, model) = (&cell.targets()[0], if cell.has(Feature::Keyless) { "DUPLICATE" } else { "UNIQUE" });
+            let layout =
+                format!("{model} KEY(id) DISTRIBUTED BY HASH(id) BUCKETS 1 PROPERTIES ('replication_num' = '1')");
+            doris.sql(&format!("CREATE TABLE {target} (id INT NOT NULL, uid INT, step INT, a INT) {layout}")).unwrap();
+            doris.sql(&format!("INSERT INTO {target} (id, uid, step, a) VALUES (8888, 8888, 0, 0)")).unwrap();
+        }
+    }
+
+    pub(super) fn sql(&mut self, statements: &str) {
+        self.source.sql(statements).unwrap_or_else(|error| panic!("{error}\nin: {statements:.2000}"));
+    }
+
+    pub(super) fn write(&mut self, step: Step) {
+        self.pipeline.note(format!("writes {step:?}"));
+        self.sql(&self.cells.iter().map(|cell| cell.write(step)).collect::<String>());
+    }
+
+    /// Runs the scenario. Each test case records its own failure; an error means that the whole pipeline failed.
+    pub(super) fn play(&mut self) -> Result<(), Stop> {
+        let condition = self.cells[0].combination.condition;
+        condition.enter(self)?;
+        self.cells.iter_mut().for_each(|cell| cell.interventions.clear());
+        self.write(Step::BeforeEvent);
+        if self.pipeline.is_running() {
+            self.settle(Goal::CaughtUp)?;
+        }
+        let kept = Vec::from_iter(self.cells.iter().map(|cell| kept::rows(self.rig.sim(), cell)));
+        self.prediction = None;
+        self.events()?;
+        self.write(Step::AfterEvent);
+        self.apply_layouts()?;
+        self.check_completeness(false)?;
+        condition.leave(self)?;
+        self.settle(Goal::EqualOrNamed)?;
+        self.search_secrets()?;
+        // Compare only the events that `check` can predict: it does not read the binlog, and does not guess renames.
+        self.compare_prediction(|event| {
+            condition.is_purged() && event.name != "rename_inputs" || !matches!(event.action, Action::Source(_))
+        })?;
+        self.correct_settings()?;
+        self.settle(Goal::Recovered)?;
+        self.check_recovery();
+        self.finish_layouts()?;
+        self.write(Step::AfterRecovery);
+        self.check_completeness(true)?;
+        self.settle(Goal::Equal)?;
+
+        self.start()?;
+        self.write(Step::AfterRestart);
+        self.settle(Goal::Equal)?;
+        self.compare_prediction(|_| true)?;
+        for (cell, before) in self.cells.iter_mut().zip(kept) {
+            if let Some(loss) = kept::loss(self.rig.sim(), cell, &before) {
+                cell.fail(loss);
+            }
+        }
+        self.pipeline.stop()?;
+        self.check_load_kinds()?;
+        self.search_secrets()
+    }
+
+    fn events(&mut self) -> Result<(), Stop> {
+        let (mut statements, mut restart) = (String::new(), None);
+        for number in 0..self.cells.len() {
+            let cell = &mut self.cells[number];
+            match cell.combination.event.action {
+                Action::Source(happen) => statements += &happen(cell),
+                Action::Doris(statement) => {
+                    // A table that is being taken over or rebuilt may lack the column.
+                    let result = self.rig.sim().sql(&statement(&cell.targets()[0].to_string()));
+                    self.pipeline.note(format!("{} in Doris: {result:?}", cell.prefix));
+                }
+                Action::Resync(options) => self.damage_and_resync(number, options)?,
+                Action::Settings(edit) => {
+                    edit(cell);
+                    self.has_new_settings = true;
+                }
+                Action::Restart(how) => restart = Some(how),
+                Action::RotatePasswords if number == 0 => {
+                    assert!(self.shared.passwords.rotate(self.server, &self.rig), "the passwords cannot be set");
+                    self.server.end_dumps();
+                    self.shared.passwords.write_files();
+                }
+                Action::RotatePasswords | Action::Wait => {}
+            }
+        }
+        self.pipeline.note(format!("events\n{statements}"));
+        self.sql(&statements);
+
+        let was_running = self.pipeline.is_running();
+        match restart {
+            Some(Restart::Killed) => self.pipeline.kill(),
+            Some(Restart::TimeZone(zone)) => (self.shared.time_zone, self.has_new_settings) = (zone, true),
+            Some(Restart::Resync(command)) => {
+                self.pipeline.stop()?;
+                self.pipeline.command(command)?;
+                self.skip_changes();
+            }
+            None => {}
+        }
+        if was_running && (restart.is_some() || self.has_new_settings) { self.start() } else { Ok(()) }
+    }
+
+    /// If `resync` rejects the options for this kind of target, it must advise `--rebuild`.
+    fn damage_and_resync(&mut self, number: usize, options: &str) -> Result<(), Stop> {
+        let cell = &mut self.cells[number];
+        let (table, target) = (cell.tables[0].to_string(), cell.targets()[0].name.clone());
+        // During the first snapshot, the row is not there yet.
+        self.rig.sim().damage(DORIS_DATABASE, &target, &quiet_row(cell), &Damage::alter("a", "-1")).ok();
+        if cell.has(Feature::Never) && options == "--truncate" {
+            cell.subject().leeway.may_lack(Step::AfterEvent);
+        }
+        let mut output = self.pipeline.attempt(&format!("resync {options} {table}"))?;
+        if !output.exit.success() {
+            output = self.pipeline.attempt(&format!("resync --rebuild {table}"))?;
+        }
+        if !output.exit.success() {
+            cell.fail(format!("`resync --rebuild` is rejected: {}", error_in(&output.stderr)));
+        }
+        Ok(())
+    }
+
+    /// Records that the binlog around the event is never read. Append targets may then lack those changes, and so may
+    /// every target if snapshots are disabled.
+    pub(super) fn skip_changes(&mut self) {
+        self.has_lost_binlog = !self.shared.rebuilds_if_purged;
+        for cell in &mut self.cells {
+            let (is_append, is_never) = (cell.is_append(), cell.has(Feature::Never));
+            for leeway in cell.tables.iter_mut().map(|table| &mut table.leeway) {
+                if is_append {
+                    leeway.may_keep(Step::AfterEvent);
+                }
+                if is_never {
+                    leeway.may_lack(Step::AfterEvent);
+                }
+            }
+        }
+    }
+
+    fn correct_settings(&mut self) -> Result<(), Stop> {
+        for cell in &mut self.cells {
+            if let Some(correct) = cell.combination.event.correction {
+                correct(cell);
+                self.has_new_settings = true;
+            }
+        }
+        if self.cells[0].combination.condition == Condition::Corrected {
+            (self.shared.nulls_bad_values, self.has_new_settings) = (true, true);
+        }
+        if self.has_new_settings { self.start() } else { Ok(()) }
+    }
+
+    fn configure(&mut self) {
+        self.pipeline.configure(&config::file(&self.shared, &self.rig.cluster, &self.cells));
+    }
+
+    pub(super) fn start_first(&mut self) -> Result<(), Stop> {
+        self.start_with(if self.shared.takes_snapshots { FIRST_START } else { "" })
+    }
+
+    /// Runs `check`, even if a process is running, and then starts or restarts the pipeline.
+    pub(super) fn start(&mut self) -> Result<(), Stop> {
+        self.start_with("")
+    }
+
+    fn start_with(&mut self, options: &str) -> Result<(), Stop> {
+        self.configure();
+        let mut followed = BTreeSet::new();
+        loop {
+            let command = format!("check --json {options}");
+            let mut check = self.pipeline.attempt(&command)?;
+            let rejection = (!check.exit.success()).then(|| error_in(&check.stderr) + &check.stdout);
+            self.pipeline.stop()?;
+            // A running rebuild can complete a step after `check` has read the state, and so outdate the prediction.
+            if self.cells[0].combination.condition == Condition::Rebuilding {
+                check = self.pipeline.attempt(&command)?;
+            }
+            self.prediction = serde_json::from_str(&check.stdout).ok();
+            self.pipeline.launch(options);
+            let error = match (self.wait_for_start(), rejection) {
+                (Ok(()), None) => {
+                    (self.has_lost_binlog, self.has_new_settings) = (false, false);
+                    return Ok(());
+                }
+                (Ok(()), Some(why)) => return Err(format!("`check` rejects a start that succeeds: {why}")),
+                (Err(error), None) => return Err(format!("`check` accepts a start that fails: {error}")),
+                (Err(error), Some(_)) => error,
+            };
+            let is_fair =
+                |command: &String| if command.contains("--all") { self.has_lost_binlog } else { self.has_new_settings };
+            let advised = Vec::from_iter(resyncs_in(&error.replace("-c millstream.toml", "-c FILE")).filter(is_fair));
+            let commands = Vec::from_iter(advised.into_iter().filter(|command| followed.insert(command.clone())));
+            if commands.is_empty() {
+                return Err(error);
+            }
+            for command in commands {
+                self.pipeline.command(&command)?;
+                for cell in self.cells.iter_mut().filter(|cell| command.contains(&cell.prefix)) {
+                    cell.interventions.push("the start is rejected until a resync".to_owned());
+                }
+            }
+        }
+    }
+
+    /// Waits until a new change of the bystander table has reached Doris, which shows that the start has succeeded.
+    fn wait_for_start(&mut self) -> Result<(), Stop> {
+        let mut result = Ok(false);
+        let is_in_time = wait::within(wait::TIMEOUT, || {
+            result = self.pipeline.supervise().and_then(|()| self.pipeline.status()).map(|status| {
+                matches!(status["state"].as_str(), Some("running" | "paused")) && status["position"].is_string()
+            });
+            result != Ok(false)
+        });
+        if !is_in_time {
+            return Err("the start does not end".to_owned());
+        }
+        result.and_then(|_| self.settle(Goal::Started))
+    }
+
+    fn copy_bystander(&mut self) -> Result<(), Stop> {
+        self.pipeline.configure(&config::file(&self.shared, &self.rig.cluster, &[]));
+        self.pipeline.command("run --until current").map(drop)
+    }
+
+    /// Starts the pipeline so that the bystander table is live and further snapshots are throttled.
+    pub(super) fn start_throttled(&mut self) -> Result<(), Stop> {
+        self.copy_bystander()?;
+        self.sql(&format!("CREATE TABLE {ASIDE}.throttle (n INT); INSERT INTO {ASIDE}.throttle VALUES (1)"));
+        self.shared.has_throttle = true;
+        self.start_first()
+    }
+
+    /// Starts the pipeline so that the bystander table is live and no row of a test case has been read.
+    pub(super) fn start_with_paused_snapshots(&mut self) -> Result<(), Stop> {
+        self.copy_bystander()?;
+
+        // Startup blocks on the connection to the source, and meanwhile accepts the command that pauses snapshots.
+        let proxy = Proxy::to_port(self.server.port()).unwrap();
+        self.shared.source_port = proxy.port();
+        self.configure();
+        proxy.freeze();
+        self.pipeline.launch(FIRST_START);
+        wait::until("`pause` during the start", || self.pipeline.command("pause snapshots").is_ok());
+        proxy.thaw();
+        self.proxy = Some(proxy);
+        self.wait_for_start()
+    }
+}
+
+/// Selects a row of the test case's first table that no step changes.
+pub(super) fn quiet_row(cell: &Cell) -> String {
+    let shard = cell.targets()[0].shard.as_ref().map(|shard| format!(" AND _ms_shard = '{shard}'"));
+    format!("uid = {QUIET_ROW}{}", shard.unwrap_or_default())
+}

@@ -1,0 +1,272 @@
+//! Crashes the engine at every step of a schema change, and checks that each mutant of these steps is detected.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use millstream_engine::merge::{Broken, Rules};
+use millstream_engine::pipeline::RunOptions;
+use millstream_engine::pipeline::hooks::{Action, Point};
+use millstream_tests::doris::{Profile, SimOptions};
+use millstream_tests::rig::Rig;
+use millstream_tests::server::{self, Flavor, Server};
+
+use crate::exactly_once::failpoints::script::{Run, Script};
+
+const POINTS: [Point; 4] = [Point::BeforeSchemaChange, Point::AfterSchemaChange, Point::BeforeStep, Point::AfterStep];
+
+/// The ALTER clauses to test. They swap column names, recreate a column, widen a column, change the key (which causes a
+/// rebuild), and truncate.
+const ALTERS: [&str; 4] = [
+    "RENAME COLUMN a TO b, RENAME COLUMN b TO a, DROP c, ADD c INT DEFAULT 3",
+    "DROP c, ADD c INT, MODIFY a BIGINT",
+    "DROP PRIMARY KEY, ADD PRIMARY KEY (id, a)",
+    "ENGINE = InnoDB; TRUNCATE {table}",
+];
+
+const SWAP: &str = "RENAME COLUMN a TO b, RENAME COLUMN b TO a";
+
+struct Tables<'s> {
+    rig: Rig,
+    server: &'s Server,
+    database: String,
+    count: AtomicUsize,
+}
+
+impl<'s> Tables<'s> {
+    fn new(server: &'s Server, database: &str, count: usize) -> Option<Self> {
+        let mut sql = format!("CREATE DATABASE {database}; USE {database};");
+        for i in 0..count {
+            sql.push_str(&format!(
+                "CREATE TABLE t{i} (id INT PRIMARY KEY, a INT NOT NULL, b INT, c INT); INSERT INTO t{i} VALUES (1, 10, 20, 30), (2, 11, 21, 31);"
+            ));
+        }
+        server.sql(&sql);
+        let rig = Rig::simulated_with(server, &[&format!("{database}.*")], SimOptions::profile(Profile::V4_0))?;
+        rig.run_well();
+        Some(Self { rig, server, database: database.to_owned(), count: AtomicUsize::new(0) })
+    }
+
+    /// Alters the next table and crashes at `point`, after skipping it `skip` times. Returns whether the crash
+    /// happened, and whether the next run ends equal to the source.
+    fn dies(&self, alter: &str, point: Point, skip: usize, rules: Rules) -> (bool, bool) {
+        let table = format!("t{}", self.count.fetch_add(1, Ordering::SeqCst));
+        let alter = alter.replace("{table}", &table);
+        self.server.sql(&format!(
+            "USE {}; INSERT INTO {table} VALUES (3, 12, 22, 32); ALTER TABLE {table} {alter}; UPDATE {table} SET a = 77 WHERE id = 1;
+             INSERT INTO {table} (id, a, b) VALUES (4, 13, 23)",
+            self.database
+        ));
+        let options = || RunOptions { rules, ..RunOptions::default() };
+        let script = Arc::new(Script::default());
+        let left = AtomicUsize::new(skip);
+        let step = matches!(point, Point::BeforeStep | Point::AfterStep);
+        let gate = script.gate(move |seen| {
+            let here =
+                seen.point == point && (!step || seen.table.starts_with('t') || seen.table.starts_with("ms_new"));
+            here && left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_err()
+        });
+        script.open(gate, Action::Die);
+        let run = Run::scripted(&self.rig, options(), script);
+        let patience = Duration::from_secs(60);
+        let died = run.finish_within(patience).is_none_or(|ended| ended.is_err());
+        let ended = Run::with(&self.rig, options()).finish_within(patience);
+        let differences = self.rig.upsert_differences(&self.server.endpoint(), &self.database, &table);
+        if !differences.is_empty() || !matches!(ended, Some(Ok(_))) {
+            println!("{table} {alter} at {point:?} {skip}: {differences:?} {ended:?}");
+        }
+        let well = matches!(ended, Some(Ok(report)) if report.quarantined.is_empty());
+        // The append target has one row less after TRUNCATE, where the UPDATE matches nothing. It has one more with the
+        // new primary key, where the UPDATE becomes a delete and an insert.
+        let changes = 5 - u64::from(alter.contains("TRUNCATE")) + u64::from(alter.contains("PRIMARY"));
+        (
+            died,
+            well && differences.is_empty() && self.rig.row_count(&format!("log_{}", self.database), &table) == changes,
+        )
+    }
+}
+
+#[test]
+fn a_crash_at_every_step_of_a_schema_change() {
+    let Some(server) = server::exclusive() else { return };
+    // Each of the two targets has at most six schema change steps.
+    let most = if std::env::var_os("MILLSTREAM_LONG").is_some() { 12 } else { 1 };
+    let mut deaths = 0;
+    for (n, alter) in ALTERS.into_iter().enumerate() {
+        for point in POINTS {
+            let times = if matches!(point, Point::BeforeStep | Point::AfterStep) { most } else { 1 };
+            let Some(tables) = Tables::new(server, &format!("hooks_schema_{n}_{point:?}"), times) else { return };
+            for skip in 0..times {
+                let (died, equal) = tables.dies(alter, point, skip, Rules::default());
+                assert!(equal, "{alter}: {point:?} {skip}");
+                deaths += usize::from(died);
+                if !died {
+                    break;
+                }
+            }
+        }
+    }
+    assert!(deaths >= 16, "{deaths}");
+}
+
+#[test]
+fn a_broken_rule_of_schema_changes_is_noticed() {
+    let Some(server) = server::exclusive() else { return };
+    for (rule, alter, point) in [
+        (Broken::SchemaPlace, SWAP, Point::AfterSchemaChange),
+        (Broken::SchemaSteps, SWAP, Point::AfterStep),
+        (Broken::SchemaIntent, ALTERS[1], Point::AfterSchemaChange),
+    ] {
+        let Some(tables) = Tables::new(server, &format!("hooks_{rule:?}"), 8) else { return };
+        // Which crash exposes the mutant depends on which target is altered first.
+        let noticed = (0..8)
+            .map(|n| if point == Point::AfterStep { 7 - n } else { 0 })
+            .any(|skip| !tables.dies(alter, point, skip, Rules::without(rule)).1);
+        assert!(noticed, "{rule:?} is not noticed");
+    }
+}
+
+impl Tables<'_> {
+    fn sql(&self, statements: &str) {
+        self.server.sql(&format!("USE {}; {statements}", self.database));
+    }
+
+    /// Starts a run that performs `action` the first time it reaches `point`.
+    fn run_with(&self, point: Point, action: Action) -> Run {
+        let script = Arc::new(Script::default());
+        script.open(script.gate(move |seen| seen.point == point), action);
+        Run::scripted(&self.rig, RunOptions::default(), script)
+    }
+
+    fn differences(&self) -> Vec<String> {
+        self.rig.upsert_differences(&self.server.endpoint(), &self.database, "t0")
+    }
+
+    #[track_caller]
+    fn ends_equal(&self) {
+        let log = self.rig.run_well().stderr;
+        assert_eq!(self.differences(), [""; 0], "{}\n{log}", self.database);
+    }
+}
+
+/// Doris would accept a load sent midway through a schema change without an error, and put its values into the wrong
+/// columns.
+#[test]
+fn no_load_goes_out_before_the_last_step() {
+    let Some(server) = server::exclusive() else { return };
+    for (rules, holds) in [(Rules::default(), true), (Rules::without(Broken::SchemaHolds), false)] {
+        let Some(tables) = Tables::new(server, &format!("hooks_holds_{holds}"), 2) else { return };
+        tables.sql(&format!("ALTER TABLE t0 {SWAP}; UPDATE t0 SET a = 77; UPDATE t1 SET a = 77"));
+        let script = Arc::new(Script::default());
+        let steps = [0, 1].map(|_| script.gate(|seen| seen.point == Point::BeforeStep));
+        let commit = script.gate(|seen| seen.point == Point::BeforeCommit && seen.table == "t1");
+        let run = Run::scripted(&tables.rig, RunOptions { rules, ..RunOptions::default() }, Arc::clone(&script));
+        script.reached(commit);
+        steps.into_iter().chain([commit]).for_each(|gate| script.open(gate, Action::GoOn));
+        run.finish().unwrap();
+        assert_eq!(tables.differences().is_empty(), holds);
+    }
+}
+
+#[test]
+fn every_answer_to_a_step_may_be_lost() {
+    let Some(tables) = server::exclusive().and_then(|server| Tables::new(server, server::database(), 1)) else {
+        return;
+    };
+    tables.sql(&format!(
+        "TRUNCATE t0; INSERT INTO t0 VALUES (3, 12, 22, 32); ALTER TABLE t0 {SWAP}; ALTER TABLE t0 {}",
+        ALTERS[2]
+    ));
+    let script = Arc::new(Script::default());
+    // Fail once after each schema change step of the upsert target, so that the step is repeated.
+    for action in [Action::Fail, Action::GoOn].repeat(7) {
+        script.open(script.gate(|seen| seen.point == Point::AfterStep && seen.database.starts_with("up_")), action);
+    }
+    Run::scripted(&tables.rig, RunOptions::default(), script).finish().unwrap();
+    tables.ends_equal();
+}
+
+/// Also covers label delivery, where saved loads are resent with their old columns.
+#[test]
+fn the_epoch_before_a_statement_is_committed_in_part() {
+    let Some(server) = server::exclusive() else { return };
+    for (n, (sink, point)) in
+        [("", Point::AfterCommit), ("delivery = \"label\"", Point::AfterRecord)].into_iter().enumerate()
+    {
+        let Some(mut tables) = Tables::new(server, &format!("hooks_part_{n}"), 1) else { return };
+        (tables.rig.sink, tables.rig.flush) = (sink.to_owned(), "{ interval = \"1m\" }".to_owned());
+        tables.sql(&format!(
+            "INSERT INTO t0 VALUES (3, 12, 22, 32); ALTER TABLE t0 MODIFY c INT FIRST; INSERT INTO t0 VALUES (33, 4, 13, 23);
+             ALTER TABLE t0 {SWAP}; INSERT INTO t0 VALUES (34, 5, 14, 24)"
+        ));
+        tables.run_with(point, Action::Die).finish().unwrap_err();
+        tables.ends_equal();
+        tables.rig.assert_exact(&server.endpoint(), &tables.database, &["t0"]);
+    }
+}
+
+#[test]
+fn statements_that_need_nothing_of_doris_make_no_pause() {
+    let Some(tables) = server::exclusive().and_then(|server| Tables::new(server, server::database(), 1)) else {
+        return;
+    };
+    tables.sql("ALTER TABLE t0 ADD e ENUM('x','y'), ADD s VARCHAR(9) CHARACTER SET latin1");
+    tables.rig.run_well();
+    let alters = [
+        "MODIFY e ENUM('x','y','z')",
+        "MODIFY e ENUM('z','y','x')",
+        "MODIFY c INT AFTER id",
+        "ALTER b SET DEFAULT 4",
+        "CONVERT TO CHARACTER SET utf8mb4",
+        "ENGINE=InnoDB ROW_FORMAT=DYNAMIC",
+        "PARTITION BY RANGE (id) (PARTITION p VALUES LESS THAN MAXVALUE)",
+        "REORGANIZE PARTITION p INTO (PARTITION q VALUES LESS THAN (5), PARTITION p VALUES LESS THAN MAXVALUE)",
+    ];
+    for (id, alter) in (3..).zip(alters) {
+        tables.sql(&format!("ALTER TABLE t0 {alter}; INSERT INTO t0 (id, a, c, e, s) VALUES ({id}, 1, 2, 'x', 'é')"));
+    }
+    // The first run saves the new schema but no position, so the second replays every statement.
+    tables.run_with(Point::BeforeRecord, Action::Die).finish().unwrap_err();
+    let report = tables.run_with(Point::BeforeSchemaChange, Action::Die).finish().unwrap();
+    assert_eq!((report.restarts, report.chunks), (0, 0));
+    tables.rig.assert_exact(&tables.server.endpoint(), &tables.database, &["t0"]);
+}
+
+/// Runs `statement` when a chunk reaches `point`, while the stream is held before that statement.
+fn chunk_across(server: &Server, database: &str, backfill: &str, point: Point, statement: &str) {
+    let Some(mut tables) = Tables::new(server, database, 1) else { return };
+    tables.rig.snapshot = format!("workers = 1\n{backfill}");
+    tables.rig.begin_anew();
+    let script = Arc::new(Script::default());
+    let gate = script.gate(move |seen| seen.point == point);
+    let run = Run::scripted(&tables.rig, RunOptions::default(), Arc::clone(&script));
+    script.reached(gate);
+    script.hold_stream();
+    tables.sql(statement);
+    let read = script.gate(|seen| seen.point == Point::Read);
+    script.open(read, Action::GoOn);
+    script.open(gate, Action::GoOn);
+    script.reached(read);
+    script.release_stream();
+    run.finish().unwrap();
+    tables.ends_equal();
+}
+
+#[test]
+fn chunks_that_are_read_across_a_statement() {
+    let (swap, skip) = (&*format!("ALTER TABLE t0 {SWAP}"), "backfill = \"skip\"\nallow_duplicates = true");
+    let add = "ALTER TABLE t0 ADD z INT DEFAULT 1 FIRST; UPDATE t0 SET z = 2 WHERE id = 1";
+    let cases = [
+        (server::mysql(), "", Point::AfterSelect, swap),
+        (server::mysql(), "", Point::BeforeSelect, swap),
+        (server::mysql(), skip, Point::BeforeSelect, swap),
+        (server::mysql(), skip, Point::BeforeLowWatermark, add),
+        (server::mysql(), skip, Point::BeforeLowWatermark, "TRUNCATE t0; INSERT INTO t0 VALUES (3, 3, 3, 3)"),
+        // The chunk's read view predates the new column, but its result includes it.
+        (Flavor::Mariadb118, "", Point::BeforeSelect, add),
+    ];
+    for (n, (flavor, backfill, point, statement)) in cases.into_iter().enumerate() {
+        let Some(server) = server::shared_of(flavor) else { continue };
+        chunk_across(server, &format!("hooks_across_{n}"), backfill, point, statement);
+    }
+}

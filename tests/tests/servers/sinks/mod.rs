@@ -1,0 +1,8 @@
+//! Delivery into Doris (`docs/sink-doris.md`) and into JSON Lines (`docs/jsonl.md`).
+
+pub(crate) mod conformance;
+pub(crate) mod degraded;
+mod doris_errors;
+mod jsonl;
+mod one_table;
+mod rejected_loads;

@@ -1,0 +1,14 @@
+//! MySQL and MariaDB as sources (`docs/source.md`): the protocol, settings, statements and topologies.
+
+mod catalog;
+mod failover;
+pub(crate) mod foreign_keys;
+mod live_traffic;
+mod privileges;
+mod protocol;
+mod row_images;
+mod start_and_until;
+mod statements;
+mod table_kinds;
+mod topologies;
+mod xa;
