@@ -4,7 +4,7 @@
 //! table's rows without storing them. Needs Linux, and disk space for the table, plus its binlog with `--backlog`.
 
 #[allow(dead_code, reason = "only the tests inject faults")]
-#[path = "../tests/servers/operations/standby/store.rs"]
+#[path = "../servers/operations/standby/store.rs"]
 mod store;
 
 use std::collections::VecDeque;

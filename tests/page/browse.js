@@ -1,4 +1,4 @@
-// Checks the pipeline of tests/tests/servers/operations/http.rs with promtool and a browser. Leaves screenshots in the current directory.
+// Checks the pipeline of tests/servers/operations/http.rs with promtool and a browser. Leaves screenshots in the current directory.
 import assert from "node:assert/strict";
 import { execFileSync, execSync } from "node:child_process";
 import { chromium } from "playwright-core";

@@ -7,7 +7,7 @@ use millstream_tests::paths::repo_root;
 
 /// The directories of the programs that use `millstream_test_runner`.
 const OWN_RUNNER: [&str; 4] =
-    ["tests/tests/servers", "tests/doris-sim/tests/integration", "crates/wire/tests", "crates/binlog/tests"];
+    ["tests/servers", "tests/doris-sim/tests/integration", "crates/wire/tests", "crates/binlog/tests"];
 /// The directories of the other programs.
 const BUILT_IN_RUNNER: [&str; 4] =
     ["tests/tests/offline", "tests/tests/counts", "crates/doris-sink/tests", "crates/engine/tests"];
@@ -51,6 +51,6 @@ fn every_test_file_is_a_module_of_its_program() {
 fn new_tests_join_an_existing_program() {
     let mut names: Vec<_> = entries(&repo_root().join("tests/tests"));
     names.sort();
-    let programs = ["counts", "offline", "servers"].map(|name| repo_root().join("tests/tests").join(name));
+    let programs = ["counts", "offline"].map(|name| repo_root().join("tests/tests").join(name));
     assert_eq!(names, programs, "each entry is linked as its own program, which slows every build");
 }

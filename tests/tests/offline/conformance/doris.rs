@@ -1,4 +1,4 @@
-//! The thirty checks of a Stream Load client (`tests/tests/servers/sinks/conformance`).
+//! The thirty checks of a Stream Load client (`tests/servers/sinks/conformance`).
 
 use crate::conformance::lines::Reason;
 

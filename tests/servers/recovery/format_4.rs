@@ -14,7 +14,7 @@ use super::slices::stored_format;
 const STATE_FILES: [&str; 3] = ["millstream.redb", "millstream.redb.version", "load-sums.jsonl"];
 
 fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/replay").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../fixtures/replay").join(name)
 }
 
 /// With the same `server_uuid`, the same statements produce the same GTIDs.

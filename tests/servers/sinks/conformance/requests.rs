@@ -179,7 +179,7 @@ async fn t04_the_be_gets_every_header() {
 /// Starts a TLS proxy in front of the simulator's FE.
 async fn tls_in_front_of(plain: &str) -> String {
     let fixture = |name: &str| {
-        std::fs::read(format!("{}/../crates/doris-sink/tests/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+        std::fs::read(format!("{}/../../crates/doris-sink/tests/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
     };
     let certificate = CertificateDer::from_pem_slice(&fixture("server.pem")).unwrap();
     let key = PrivateKeyDer::from_pem_slice(&fixture("server.key")).unwrap();
@@ -246,7 +246,7 @@ async fn t05_redirects_keep_credentials_and_are_restricted() {
     // The FE redirects to http URLs even when it is reached over TLS.
     let mut secure = bed.options();
     secure.fe = vec![tls_in_front_of(&bed.sim().fe_url()).await];
-    let ca = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/doris-sink/tests/fixtures/tls/ca.pem");
+    let ca = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/doris-sink/tests/fixtures/tls/ca.pem");
     secure.ca_file = Some(ca.into());
     bed.sim().clear_requests();
     let error = t.load(&DorisClient::new(secure.clone()).unwrap(), &body, label(7), TwoPhase::Yes).await.unwrap_err();

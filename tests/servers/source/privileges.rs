@@ -6,7 +6,7 @@ use millstream_tests::engine::{Home, Output};
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Flavor, Server, ServerOptions, or_skip};
 
-const DOCS: &str = include_str!("../../../../docs/source.md");
+const DOCS: &str = include_str!("../../../docs/source.md");
 
 /// The SQL below a heading of the manual, adapted to `database`.
 fn statements(heading: &str, database: &str) -> Vec<String> {

@@ -16,7 +16,7 @@ use millstream_tests::rig::Rig;
 use millstream_tests::server::Server;
 
 fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/released").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../fixtures/released").join(name)
 }
 
 fn text(name: &str) -> String {

@@ -1,9 +1,9 @@
 //! `millstream binlog` shows the same events from each live server as from its file. Also runs the wire crate's
 //! examples.
 
-#[path = "../../../../../crates/wire/examples/handshake.rs"]
+#[path = "../../../../crates/wire/examples/handshake.rs"]
 mod handshake;
-#[path = "../../../../../crates/wire/examples/tail.rs"]
+#[path = "../../../../crates/wire/examples/tail.rs"]
 mod tail;
 
 use std::net::TcpStream;
