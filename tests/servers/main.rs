@@ -1,7 +1,6 @@
 //! Tests against real MySQL and MariaDB servers and the Doris simulator.
 //!
-//! Each module is a suite and runs in its own process (see `millstream_test_runner`), so `server::shared()` is shared only
-//! within a module. A test that changes global server settings starts its own server or gets its own module.
+//! Each module is a topic of the manual. A test is in the full set unless it is marked `#[test(quick)]` or `#[test(long)]`.
 
 #[macro_use]
 extern crate millstream_test_runner;
@@ -42,5 +41,5 @@ fn main() -> ExitCode {
         upgrading::format_3::write_fixtures(binary.as_ref());
         return ExitCode::SUCCESS;
     }
-    millstream_test_runner::run(THREADS_PER_CORE, FIRST)
+    millstream_test_runner::run(millstream_test_runner::Set::Full, THREADS_PER_CORE, FIRST)
 }

@@ -28,5 +28,5 @@ mod schema;
 mod stream;
 
 fn main() -> std::process::ExitCode {
-    millstream_test_runner::run(1, &[])
+    millstream_test_runner::run(millstream_test_runner::Set::Quick, 1, &[])
 }

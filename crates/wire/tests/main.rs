@@ -23,5 +23,5 @@ mod hostile;
 mod recordings;
 
 fn main() -> std::process::ExitCode {
-    millstream_test_runner::run(1, &[])
+    millstream_test_runner::run(millstream_test_runner::Set::Quick, 1, &[])
 }

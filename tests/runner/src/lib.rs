@@ -1,37 +1,43 @@
-//! The runner of the integration test programs (`harness = false`). It adds two things to Rust's built-in one:
+//! The runner of the integration test programs (`harness = false`). It adds three things to Rust's built-in one:
 //!
+//! - **Sets.** Each test belongs to a [`Set`], and `cargo test` runs only the quick one.
 //! - **Skipping at run time.** A test that calls [`skip`] is reported as `ignored (reason)` and is not counted as passed.
-//! - **One process per suite.** A suite is a top-level module of the program. Its tests share statics, such as a MySQL
-//!   server, with each other and with no other suite. The process ends, and its servers with it, after its last test.
+//! - **Worker processes.** A worker runs one test at a time, and keeps statics such as a MySQL server for its next test.
+//!   After a failure or a timeout it is replaced, which also ends every process that it started.
 //!
 //! A program starts with `#[macro_use] extern crate millstream_test_runner;`, which replaces `#[test]`, and calls [`run`].
 //! Asynchronous tests are written `#[test] async fn`: the compiler drops a `#[tokio::test]` from such a program.
 
 #![allow(clippy::print_stderr, clippy::panic, reason = "it reports to a developer, and fails tests")]
 
-mod skip;
-mod suite;
+mod current;
+mod pool;
+mod set;
 mod worker;
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use libtest_mimic::{Arguments, Trial};
 
+pub use current::{current_test, missing, recordings, skip};
 #[doc(hidden)]
 pub use inventory::submit;
 pub use millstream_test_macros::test;
-pub use skip::{missing, recordings, skip};
+pub use set::{Set, is_long};
 
-use suite::Suite;
+use pool::Pool;
+
+/// Each worker may keep several servers, so memory limits their number on large machines.
+const MAX_DEFAULT_WORKERS: usize = 12;
 
 /// A test, as `#[test]` registers it.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Test {
-    /// The test function's full path: `program::suite::…::function`.
+    /// The test function's full path: `program::topic::…::function`.
     pub path: &'static str,
+    /// The set that its attribute names, as in `#[test(quick)]`.
+    pub set: Option<Set>,
     /// The function.
     pub run: fn(),
 }
@@ -42,45 +48,46 @@ impl Test {
     fn name(&self) -> &'static str {
         self.path.split_once("::").map_or(self.path, |(_, name)| name)
     }
-
-    fn suite(&self) -> &'static str {
-        self.name().split_once("::").map_or("", |(suite, _)| suite)
-    }
 }
 
 /// Runs the tests that the command line selects, `threads_per_core` at a time per CPU core unless `--test-threads` or
-/// `RUST_TEST_THREADS` sets the number. Suites start in alphabetical order, except that those in `first` come first: name the
-/// slow ones there, so that the run does not end with one long test.
-pub fn run(threads_per_core: usize, first: &[&str]) -> ExitCode {
+/// `RUST_TEST_THREADS` sets the number. A test that names no set belongs to `default`.
+///
+/// Tests start in alphabetical order, except that those with a prefix in `first` come first: name the slow ones there, so
+/// that the run does not end with one long test.
+pub fn run(default: Set, threads_per_core: usize, first: &[&str]) -> ExitCode {
     if let Some(socket) = worker::socket_argument() {
         return worker::serve(&socket);
     }
     let (mut arguments, filters) = parse_arguments();
     let threads = std::env::var("RUST_TEST_THREADS").ok().and_then(|threads| threads.parse().ok());
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    arguments.test_threads = arguments.test_threads.or(threads).or_else(|| cores.checked_mul(threads_per_core));
+    let default_threads = cores.saturating_mul(threads_per_core).min(MAX_DEFAULT_WORKERS);
+    arguments.test_threads = arguments.test_threads.or(threads).or(Some(default_threads));
 
     let mut tests: Vec<&Test> = inventory::iter::<Test>.into_iter().collect();
-    tests
-        .sort_by_key(|test| (first.iter().position(|suite| *suite == test.suite()).unwrap_or(usize::MAX), test.name()));
-    let is_selected = |test: &Test| {
+    let rank = |test: &Test| first.iter().position(|prefix| test.name().starts_with(prefix)).unwrap_or(usize::MAX);
+    tests.sort_by_key(|test| (rank(test), test.name()));
+    let sets = set::selected(&arguments, !filters.is_empty());
+    let set_of = |test: &Test| test.set.unwrap_or(default);
+    let is_named = |test: &Test| {
         let matches = |text: &String| if arguments.exact { test.name() == text } else { test.name().contains(text) };
         (filters.is_empty() || filters.iter().any(matches)) && !arguments.skip.iter().any(matches)
     };
-    let excluded = tests.iter().filter(|test| !is_selected(test)).map(|test| test.name().to_owned()).collect();
-    (arguments.skip, arguments.exact) = (excluded, true);
+    let named = tests.iter().filter(|test| is_named(test));
+    let omitted: Vec<Set> = named.map(|test| set_of(test)).filter(|set| !sets.contains(set)).collect();
+    let excluded = tests.iter().filter(|test| !is_named(test) || !sets.contains(&set_of(test)));
+    let excluded = excluded.map(|test| test.name().to_owned()).collect();
+    (arguments.skip, arguments.exact, arguments.ignored) = (excluded, true, false);
 
-    // Each test holds an `Arc` of its suite, so the suite's process stops when its last test finishes.
-    let mut suites = BTreeMap::new();
+    let pool = Arc::new(Pool::new(!arguments.nocapture));
     let trial = |test: &&'static Test| {
-        let name = test.name();
-        let suite = suites.entry(test.suite()).or_insert_with(|| Arc::new(Suite::new(!arguments.nocapture)));
-        let suite = Arc::clone(suite);
-        Trial::ignorable_test(name, move || suite.run(name))
+        let (name, pool) = (test.name(), Arc::clone(&pool));
+        Trial::ignorable_test(name, move || pool.run(name))
     };
-    let trials = tests.iter().map(trial).collect();
-    drop(suites);
-    libtest_mimic::run(&arguments, trials).exit_code()
+    let conclusion = libtest_mimic::run(&arguments, tests.iter().map(trial).collect());
+    set::report_omitted(&omitted);
+    conclusion.exit_code()
 }
 
 /// Parses the command line. Test name filters are returned separately, because `libtest-mimic` accepts only one.

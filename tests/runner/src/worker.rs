@@ -1,4 +1,4 @@
-//! The process of one suite. Each connection to its socket runs one test: the runner sends the test's name, and the worker
+//! A worker process. Each connection to its socket runs one test: the runner sends the test's name, and the worker
 //! answers [`FINISHED`] followed by the reasons for a skip. Any other answer is a failure.
 
 use std::io::{self, Read, Write};
@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use crate::Test;
 
 /// The argument that makes a test program a worker; the path of the socket follows.
-pub(crate) const ARGUMENT: &str = "--suite-worker";
+pub(crate) const ARGUMENT: &str = "--worker";
 /// The start of the answer for a test that did not panic.
 pub(crate) const FINISHED: &str = "finished:";
 
@@ -35,10 +35,10 @@ fn start_test(mut connection: UnixStream) -> io::Result<()> {
     let mut name = String::new();
     connection.read_to_string(&mut name)?;
     let test = inventory::iter::<Test>.into_iter().find(|test| test.name() == name);
-    let run = test.ok_or_else(|| io::Error::other(format!("no test is named {name}")))?.run;
+    let test = test.ok_or_else(|| io::Error::other(format!("no test is named {name}")))?;
     // A panic closes the connection without an answer.
     let body = move || {
-        let reasons = crate::skip::reasons_of(run);
+        let reasons = crate::current::run(test);
         write!(connection, "{FINISHED}{}", reasons.join("; "))
     };
     std::thread::Builder::new().name(name).spawn(body).map(drop)

@@ -19,7 +19,7 @@ fn through_proxy(server: &Server, database: &str) -> (Rig, Proxy) {
 /// Bug: 85
 #[test]
 fn a_connection_cut_inside_a_transaction_at_many_offsets_loses_and_doubles_nothing() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     let mut session = endpoint.session().unwrap();
     session

@@ -154,7 +154,7 @@ fn replicate(server: &Server, database: &str, xa: bool) {
 
 #[test]
 fn mysql_9_with_gtids() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     replicate(server, "keyless", false);
 }
 
@@ -166,26 +166,26 @@ fn mysql_9_without_gtids() {
 
 #[test]
 fn mysql_5_6() {
-    let Some(server) = server::shared_of(Flavor::Mysql56) else { return };
+    let Some(server) = server::lease_of(Flavor::Mysql56) else { return };
     // MySQL 5.6 rolls back a prepared XA transaction when its session ends.
     replicate(server, "keyless", false);
 }
 
 #[test]
 fn mariadb_10_5() {
-    let Some(server) = server::shared_of(Flavor::Mariadb105) else { return };
+    let Some(server) = server::lease_of(Flavor::Mariadb105) else { return };
     replicate(server, "keyless", true);
 }
 
 #[test]
 fn mariadb_10_11() {
-    let Some(server) = server::shared_of(Flavor::Mariadb1011) else { return };
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
     replicate(server, "keyless", true);
 }
 
 #[test]
 fn mariadb_11_8() {
-    let Some(server) = server::shared_of(Flavor::Mariadb118) else { return };
+    let Some(server) = server::lease_of(Flavor::Mariadb118) else { return };
     replicate(server, "keyless", true);
 }
 
@@ -200,7 +200,7 @@ fn tables_larger_than_memory_are_scanned_and_resynced() {
     if !millstream_tests::paths::has_proc() {
         return;
     }
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE keyless_large; USE keyless_large; SET cte_max_recursion_depth = 18000;
          CREATE TABLE large (n INT, pad VARCHAR(4000) CHARACTER SET latin1);
@@ -242,7 +242,7 @@ fn tables_larger_than_memory_are_scanned_and_resynced() {
 /// Huge rows are mixed with small ones, and some are deleted before the scan reaches them.
 #[test]
 fn huge_rows_and_their_deletes_arrive_during_a_scan() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE keyless_huge; USE keyless_huge; SET cte_max_recursion_depth = 9000;
          CREATE TABLE pages (url VARCHAR(20) NOT NULL, n INT, a LONGTEXT, b LONGTEXT, c LONGTEXT, d LONGTEXT, e LONGTEXT, PRIMARY KEY (url(5)));
@@ -270,7 +270,7 @@ fn huge_rows_and_their_deletes_arrive_during_a_scan() {
 /// floating-point.
 #[test]
 fn keys_that_cannot_be_chunked_use_a_full_scan() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let collations = ["utf8mb4_0900_ai_ci", "utf8mb4_general_ci", "utf8mb4_bin", "latin1_german2_ci"];
     let mut tables = vec!["se".to_owned(), "cz".to_owned(), "bl".to_owned(), "two".to_owned(), "better".to_owned()];
     server.sql(
@@ -321,7 +321,7 @@ fn keys_that_cannot_be_chunked_use_a_full_scan() {
 /// other.
 #[test]
 fn filtered_scan_continues_when_one_target_is_quarantined() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE keyless_part; USE keyless_part; SET cte_max_recursion_depth = 3000;
          CREATE TABLE bag (g INT, secret TEXT NOT NULL, v INT);
@@ -376,7 +376,7 @@ fn filtered_scan_continues_when_one_target_is_quarantined() {
 /// In an atomic database, an epoch becomes visible in all tables at the same moment.
 #[test]
 fn full_scan_works_in_an_atomic_database() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     bag(server, "keyless_atomic", 4);
     server.sql("GRANT LOCK TABLES ON keyless_atomic.* TO repl@'%'");
     let limits = Limits { forgets_deletes: true, ..Limits::default() };
@@ -402,7 +402,7 @@ fn full_scan_works_in_an_atomic_database() {
 /// The table is created while the engine runs with label delivery.
 #[test]
 fn new_keyless_table_is_added_and_unsupported_settings_are_rejected() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     bag(server, "keyless_new", 3);
     let mut rig = rig(server, "keyless_new", &["bag", "late"]);
     rig.sink = "delivery = \"label\"".to_owned();

@@ -83,7 +83,7 @@ fn fault(rng: &mut fastrand::Rng) -> Knob {
 
 #[test]
 fn changes_arrive_once_despite_kills_and_faults_in_every_phase() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     // Set MILLSTREAM_SEED to vary the timing and the faults.
     let seed = std::env::var("MILLSTREAM_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_130);
@@ -185,7 +185,7 @@ struct Stopped {
 
 impl Stopped {
     fn new(database: &'static str, seed: u64, knobs: &[Knob]) -> Option<Self> {
-        let server = server::shared()?;
+        let server = server::lease()?;
         let endpoint = server.endpoint();
         let mut workload = Workload::new(database, seed, 2);
         workload.create(&endpoint).unwrap();
@@ -267,7 +267,7 @@ fn recovery_works_after_labels_and_transactions_expire() {
 
 #[test]
 fn fe_restart_between_precommit_and_commit_loses_nothing() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     let mut workload = Workload::new("kill6", 45, 2);
     workload.create(&endpoint).unwrap();

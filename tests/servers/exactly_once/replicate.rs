@@ -9,7 +9,7 @@ use millstream_tests::workload::Workload;
 
 #[test]
 fn a_snapshot_and_live_changes_arrive_and_the_upsert_tables_equal_the_source() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     let mut workload = Workload::new("rep1", 7, 2);
     workload.create(&endpoint).unwrap();
@@ -24,7 +24,7 @@ fn a_snapshot_and_live_changes_arrive_and_the_upsert_tables_equal_the_source() {
 
 #[test]
 fn an_engine_killed_again_and_again_delivers_every_change_once() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     let mut workload = Workload::new("rep2", 11, 2);
     workload.create(&endpoint).unwrap();

@@ -15,7 +15,7 @@ fn rows_read(server: &Server) -> u64 {
 
 #[test]
 fn interrupted_snapshot_resumes_from_its_last_chunk() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let rows: Vec<String> = (0..ROWS).map(|id| format!("({id}, 'row')")).collect();
     server.sql(&format!(
         "CREATE DATABASE half; CREATE TABLE half.t (id INT PRIMARY KEY, v VARCHAR(20)); INSERT INTO half.t VALUES {}",

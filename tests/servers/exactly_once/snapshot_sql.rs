@@ -153,7 +153,7 @@ fn value(text: &str, column: &Column) -> KeyValue {
 
 /// Fills a table with this key, and checks key order, query plans, chunk bounds and range splitting.
 fn check(name: &str, parts: &[Part]) {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut columns: Vec<Column> = Vec::new();
     for (i, Part(_, column, _)) in parts.iter().enumerate() {
         columns.push(Column { name: format!("k{i}"), ..column() });
@@ -268,7 +268,7 @@ fn uuid_and_inet_keys_are_chunked_in_server_order() {
         _ => KeyValue::Uuid(u128::from_str_radix(&text.replace('-', ""), 16).unwrap().to_be_bytes()),
     };
     for flavor in [Flavor::Mariadb1011, Flavor::Mariadb118] {
-        let Some(server) = server::shared_of(flavor) else { continue };
+        let Some(server) = server::lease_of(flavor) else { continue };
         server.sql("CREATE DATABASE snapshot_sql");
         let types = [
             ("UUID", ColumnType::Uuid, uuid),
@@ -381,7 +381,7 @@ fn enum_and_set_keys_are_chunked_in_server_order() {
 
 #[test]
 fn enum_and_set_come_as_numbers() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let rows = server.sql(
         "CREATE DATABASE snapshot_enum; USE snapshot_enum;
          CREATE TABLE t (id INT PRIMARY KEY, e ENUM('7','x'), s SET('1','b','c'));
@@ -443,7 +443,7 @@ const TEXTS: [&str; 44] = [
 /// For every collation and pair of strings, the encoded keys compare as the server compares the strings.
 #[test]
 fn weights_order_text_as_every_collation_does() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut session = server.session().unwrap();
     let hex = |text: &str| text.bytes().map(|b| format!("{b:02x}")).collect::<String>();
     let texts: Vec<String> = TEXTS.iter().enumerate().map(|(i, t)| format!("({i}, X'{}')", hex(t))).collect();

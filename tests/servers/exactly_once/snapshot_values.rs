@@ -91,7 +91,7 @@ async fn connect(server: &Server) -> Connection {
 
 #[test]
 async fn snapshot_and_binlog_rows_encode_identically() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(TABLE);
     let mut connection = connect(server).await;
 
@@ -142,7 +142,7 @@ async fn snapshot_and_binlog_rows_encode_identically() {
 
 #[test]
 async fn chunks_are_cut_by_rows_by_bytes_and_by_the_end() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE snapshot_cut; USE snapshot_cut;
          CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(1000));
@@ -206,7 +206,7 @@ async fn chunks_are_cut_by_rows_by_bytes_and_by_the_end() {
 
 #[test]
 async fn watermarks_move_with_the_server() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut connection = connect(server).await;
     let uuid = server_identity(&mut connection).await.unwrap();
     assert_eq!(uuid, server.value("SELECT @@server_uuid"));
@@ -266,7 +266,7 @@ async fn walk(
 
 #[test]
 async fn chunks_stay_within_row_and_byte_limits_for_any_distribution() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut session = server.session().unwrap();
     let numbers =
         |n: u32| format!("WITH RECURSIVE r(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM r WHERE n + 1 < {n}) ");

@@ -70,7 +70,7 @@ fn last_number(server: &Server) -> u64 {
 
 #[test]
 fn invalid_configuration_is_rejected() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "bi_config");
     let Some(rig) = Rig::simulated(server, &["bi_config.*"]) else { return };
     let good = rig.config();
@@ -97,7 +97,7 @@ fn secrets_come_from_the_environment_and_show_nowhere() {
     if !millstream_tests::paths::has_proc() {
         return;
     }
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "bi_secret");
     let Some(mut rig) = Rig::simulated(server, &["bi_secret.*"]) else { return };
     rig.home = Home::new().unwrap().env("RIG_MYSQL", server::REPL_PASSWORD).env("RIG_DORIS", rig.sim().password());
@@ -120,7 +120,7 @@ fn secrets_come_from_the_environment_and_show_nowhere() {
 
 #[test]
 fn bad_addresses_and_logins_are_reported() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "bi_login");
     server.sql(
         "CREATE USER bi_login@'%' IDENTIFIED BY 'very-new';
@@ -212,7 +212,7 @@ fn missing_tls_and_unsupported_server_settings_are_reported() {
 
 #[test]
 fn each_missing_grant_is_named_with_the_statement_that_gives_it() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "bi_grant");
     server
         .sql("CREATE TABLE bi_grant.u (id INT PRIMARY KEY, v INT); CREATE USER bi_grant@'%' IDENTIFIED BY 'very-new'");
@@ -298,7 +298,7 @@ fn purged_binlog_position_is_reported_and_resync_recovers() {
 
 #[test]
 fn unsupported_tables_are_rejected() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "bi_tab");
     server.sql(
         "USE bi_tab; CREATE TABLE beginning (k VARCHAR(90), PRIMARY KEY (k(3)));
@@ -337,7 +337,7 @@ fn unsupported_tables_are_rejected() {
 
 #[test]
 fn locked_or_corrupt_state_directory_is_reported() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "bi_state");
     let Some(mut rig) = Rig::simulated(server, &["bi_state.*"]) else { return };
     let mut engine = rig.spawn();
@@ -376,7 +376,7 @@ fn locked_or_corrupt_state_directory_is_reported() {
 
 #[test]
 fn doris_problems_at_startup_are_reported() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "bi_doris");
     let Some(mut rig) = Rig::simulated(server, &["bi_doris.*"]) else { return };
     rig.top = "connect_timeout = \"2s\"".to_owned();
@@ -445,7 +445,7 @@ fn doris_problems_at_startup_are_reported() {
 /// Conformance: P2
 #[test]
 fn unsupported_statement_stops_the_run_after_delivering_earlier_changes() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     for (n, (statement, words)) in [
         ("ALTER TABLE DB.t ADD COLUMN w INT", &["ALTER TABLE", "ADD COLUMN w INT"][..]),
         ("TRUNCATE TABLE DB.t", &["TRUNCATE TABLE"]),
@@ -499,7 +499,7 @@ fn unsupported_statement_stops_the_run_after_delivering_earlier_changes() {
 
 #[test]
 fn irrelevant_statements_are_counted_and_skipped() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "bi_skip");
     server.sql("CREATE DATABASE bi_skip_other; CREATE TABLE bi_skip_other.t (id INT PRIMARY KEY)");
     let Some(rig) = Rig::simulated(server, &["bi_skip.*"]) else { return };
@@ -525,7 +525,7 @@ fn irrelevant_statements_are_counted_and_skipped() {
 
 #[test]
 fn duplicate_replica_id_is_reported_and_loses_nothing() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "bi_twin");
     let config = format!(
         "name = \"twin\"\n[source]\nurl = \"{}\"\ntables = [\"bi_twin.t\"]\n[sink]\ntype = \"jsonl\"\npath = \"out.jsonl\"\n\
@@ -591,7 +591,7 @@ fn source_that_lost_replicated_transactions_is_rejected() {
 
 #[test]
 fn full_quota_and_dropped_target_are_reported() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "bi_quota");
     let Some(rig) = Rig::simulated(server, &["bi_quota.*"]) else { return };
     let mut engine = rig.spawn();

@@ -49,7 +49,7 @@ fn refused(output: &Output, wants: &[&str]) {
 /// Conformance: E16
 #[test]
 fn a_good_source_is_described() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE check_good; CREATE TABLE check_good.p (id INT PRIMARY KEY); CREATE TABLE check_good.t (id INT \
          PRIMARY KEY, CONSTRAINT k FOREIGN KEY (id) REFERENCES check_good.p (id) ON DELETE CASCADE)",
@@ -81,7 +81,7 @@ fn a_broken_config_is_refused() {
 
 #[test]
 fn logins_and_addresses_that_do_not_work_are_named() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let port = server.port();
     let url = format!("mysql://repl:wrong-secret@127.0.0.1:{port}");
     refused(&check(&jsonl(&url, "\"a.*\"")), &["check the user and the password in source.url"]);
@@ -93,7 +93,7 @@ fn logins_and_addresses_that_do_not_work_are_named() {
 
 #[test]
 fn syntax_of_other_tools_gets_a_helpful_error() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE check_habits; CREATE TABLE check_habits.t (id INT PRIMARY KEY);
          CREATE USER check_habits@'%' IDENTIFIED BY 'a%25b'; GRANT REPLICATION SLAVE, REPLICATION CLIENT, SELECT ON *.* TO check_habits@'%'",
@@ -131,7 +131,7 @@ fn a_server_without_a_common_cipher_is_named() {
 
 #[test]
 fn missing_grants_are_named_with_the_statement_to_run() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE check_grants;
          CREATE TABLE check_grants.a (id INT PRIMARY KEY, secret INT); CREATE TABLE check_grants.b (id INT PRIMARY KEY);
@@ -231,7 +231,7 @@ fn risky_server_settings_cause_warnings() {
 #[test]
 #[tokio::main(flavor = "multi_thread")]
 async fn check_validates_existing_targets() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE check_doris; USE check_doris; CREATE TABLE a (id INT PRIMARY KEY, v INT);
          CREATE TABLE b (id INT PRIMARY KEY, _ms_x INT);",
@@ -274,7 +274,7 @@ async fn check_validates_existing_targets() {
 #[test]
 #[tokio::main(flavor = "multi_thread")]
 async fn a_database_that_cannot_be_atomic_is_refused() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql("CREATE DATABASE check_atomic; CREATE TABLE check_atomic.a (id INT PRIMARY KEY); CREATE TABLE check_atomic.b (id INT PRIMARY KEY)");
     let url = server.url("repl");
     let atomic = |name: &str| format!("[[database]]\nname = \"{name}\"\natomic = true\n");
@@ -310,7 +310,7 @@ async fn a_database_that_cannot_be_atomic_is_refused() {
 #[test]
 #[tokio::main(flavor = "multi_thread")]
 async fn missing_doris_privileges_are_reported_with_their_grant() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql("CREATE DATABASE check_rights; CREATE TABLE check_rights.a (id INT PRIMARY KEY)");
     let url = server.url("repl");
     for profile in Profile::ALL {

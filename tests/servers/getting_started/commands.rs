@@ -53,7 +53,7 @@ impl Drop for Running {
 
 #[test]
 fn the_first_pipeline_works_as_it_is_written() {
-    if server::shared().is_none() {
+    if server::lease().is_none() {
         return;
     }
     let page = std::fs::read_to_string(repo_root().join("docs/getting-started.md")).unwrap();

@@ -8,7 +8,7 @@ use millstream_tests::server::{self, Server};
 
 /// A database with the tables `customers` and `orders`, and a pipeline for it.
 fn shop(database: &str) -> Option<(&'static Server, Rig)> {
-    let server = server::shared()?;
+    let server = server::lease()?;
     server.sql(&format!(
         "CREATE DATABASE {database}; USE {database}; CREATE TABLE customers (id INT PRIMARY KEY, email TEXT); \
          CREATE TABLE orders (id INT PRIMARY KEY, placed DATE); INSERT INTO customers VALUES (1, 'a@example.com'); \

@@ -15,7 +15,7 @@ const FIELDS: &str = "guarantee changes_in changes_emitted changes_encoded_besid
 
 #[test]
 fn run_until_current_prints_its_counters() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE run_command; CREATE TABLE run_command.t (id INT PRIMARY KEY, v VARCHAR(20));
          INSERT INTO run_command.t VALUES (1, 'a'), (2, 'b'), (3, NULL)",
@@ -51,7 +51,7 @@ fn run_until_current_prints_its_counters() {
 
 #[test]
 fn rejected_start_exits_with_2() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql("CREATE DATABASE run_refused; CREATE TABLE run_refused.t (id INT)");
     let config = format!(
         "name = \"run\"\n[source]\nurl = \"{}\"\ntables = [\"run_refused.*\"]\n[sink]\ntype = \"jsonl\"\n[state]\n\
@@ -74,7 +74,7 @@ fn rejected_start_exits_with_2() {
 
 #[test]
 fn binlog_command_prints_counts_and_reports_errors() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let home = Home::new().unwrap();
     let file = server.data_dir().join("binlog.000001");
     let output = home.finish(None, &["binlog", file.to_str().unwrap(), "--format", "none", "--stats"], LIMIT);

@@ -89,7 +89,7 @@ fn a_signal_ends_the_run_after_the_cleanup() {
 
 #[test]
 fn a_pipeline_in_the_same_database_is_not_disturbed() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql("CREATE DATABASE beside; CREATE TABLE beside.t (id INT PRIMARY KEY); INSERT INTO beside.t VALUES (1)");
     let Some(mut rig) = Rig::simulated(server, &["beside.*"]) else { return };
     rig.sink = "string_limit = '64KiB'".to_owned();

@@ -11,7 +11,7 @@ use millstream_tests::source::{SourceTable, TextRow};
 
 #[test]
 fn changes_are_listed_with_their_gtid_and_kind() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut session = server.session().unwrap();
     session
         .sql("CREATE DATABASE lists; USE lists; CREATE TABLE t (a INT, b VARCHAR(99), c INT, PRIMARY KEY (b, a))")
@@ -44,7 +44,7 @@ fn changes_are_listed_with_their_gtid_and_kind() {
 
 #[test]
 fn every_type_reads_as_doris_shows_it() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let table = [
         ("id INT ZEROFILL", "7", Some("7")),
         ("a TINYINT", "-128", Some("-128")),

@@ -12,7 +12,7 @@ pub(crate) const HOLD: &str = "MILLSTREAM_TEST_HOLD_SERVER";
 
 #[test]
 fn sql_runs_and_errors_carry_the_server_message() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     assert_eq!(server.value("SELECT @@gtid_mode"), "ON");
     assert_eq!(server.value("SELECT @@binlog_row_metadata"), "FULL");
     assert_eq!(server.value("SELECT @@server_id"), server.server_id().to_string());
@@ -24,7 +24,7 @@ fn sql_runs_and_errors_carry_the_server_message() {
 
 #[test]
 fn a_session_keeps_its_transaction() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut session = server.session().unwrap();
     session.sql("CREATE DATABASE s; CREATE TABLE s.t (id INT PRIMARY KEY); BEGIN").unwrap();
     assert_eq!(session.sql("INSERT INTO s.t VALUES (1)").unwrap(), Vec::<Vec<String>>::new());
@@ -39,7 +39,7 @@ fn a_session_keeps_its_transaction() {
 
 #[test]
 fn users_log_in_over_tcp() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     for (user, password) in [("repl", REPL_PASSWORD), ("admin", ADMIN_PASSWORD)] {
         let output = server
             .installation()

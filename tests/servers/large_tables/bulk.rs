@@ -17,7 +17,7 @@ const SWITCH: &str = "switching to bulk loads";
 const DELIVERIES: [&str; 2] = ["exactly-once", "label"];
 
 fn pipeline(delivery: &str, rows: u64) -> Option<Pipeline<'static>> {
-    pipeline_on(server::shared()?, delivery, rows)
+    pipeline_on(server::lease()?, delivery, rows)
 }
 
 fn pipeline_on<'s>(server: &'s Server, delivery: &str, rows: u64) -> Option<Pipeline<'s>> {

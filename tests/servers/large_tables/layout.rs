@@ -32,7 +32,7 @@ fn spawn_with_held_copy(p: &mut Pipeline<'_>) -> Engine {
 
 #[test]
 fn all_layout_settings_apply_to_both_targets_without_reading_the_source() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let Some(mut p) = Pipeline::on(server, SimOptions { be_ports: vec![0; 3], ..SimOptions::default() }, 60) else {
         return;
     };

@@ -36,12 +36,12 @@ pub(super) struct Pipeline<'s> {
 
 impl<'s> Pipeline<'s> {
     pub(super) fn new(rows: u64) -> Option<Self> {
-        Self::on(server::shared()?, SimOptions::profile(Profile::V4_0), rows)
+        Self::on(server::lease()?, SimOptions::profile(Profile::V4_0), rows)
     }
 
     /// Creates the fixture on MySQL 8.4, which does not write foreign key cascades to the binlog.
     pub(super) fn on_mysql_8_4(rows: u64) -> Option<Self> {
-        Self::on(server::shared_of(Flavor::Mysql84)?, SimOptions::default(), rows)
+        Self::on(server::lease_of(Flavor::Mysql84)?, SimOptions::default(), rows)
     }
 
     pub(super) fn on(server: &'s Server, options: SimOptions, rows: u64) -> Option<Self> {

@@ -97,7 +97,7 @@ fn a_throttled_cascade_survives_a_kill_on_mysql_8_4() {
 
 #[test]
 fn a_snapshot_waits_while_too_many_threads_run() {
-    let Some(server) = server::exclusive() else { return };
+    let Some(server) = server::lease() else { return };
     let Some(mut p) = Pipeline::on(server, SimOptions::default(), 50) else { return };
     p.rig.snapshot = "max_threads_running = 8".to_owned();
     thread::scope(|scope| {

@@ -31,7 +31,7 @@ struct Shop {
 
 impl Shop {
     fn open(database: &'static str) -> Option<Self> {
-        let server = server::exclusive()?;
+        let server = server::lease()?;
         server.sql(&format!(
             "CREATE DATABASE {database}; USE {database}; CREATE TABLE a (id INT PRIMARY KEY, v TEXT); CREATE TABLE b LIKE a; \
              INSERT INTO a VALUES (1, 'x'); INSERT INTO b VALUES (1, 'x')"

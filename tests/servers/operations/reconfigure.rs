@@ -58,7 +58,7 @@ fn shown(rig: &Rig, database: &str, table: &str, columns: &[&str]) -> Vec<Vec<Op
 
 #[test]
 fn table_section_applies_to_snapshot_stream_and_target() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE any1; USE any1;
          CREATE TABLE part (id INT PRIMARY KEY, secret VARCHAR(20) NOT NULL, kept INT, pad BLOB);
@@ -111,7 +111,7 @@ fn table_section_applies_to_snapshot_stream_and_target() {
 
 #[test]
 fn snapshot_speed_can_be_changed_at_run_time_and_shows_in_status() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     server.sql(
         "CREATE DATABASE any2; USE any2; CREATE TABLE t (id INT PRIMARY KEY);
@@ -141,7 +141,7 @@ fn snapshot_speed_can_be_changed_at_run_time_and_shows_in_status() {
 
 #[test]
 fn resync_works_on_a_running_and_on_a_stopped_pipeline() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     let mut workload = Workload::new("any3", 17, 2);
     workload.create(&endpoint).unwrap();
@@ -186,7 +186,7 @@ fn resync_works_on_a_running_and_on_a_stopped_pipeline() {
 
 #[test]
 fn tables_are_added_and_removed_without_restarting_the_stream() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     server
         .sql("CREATE DATABASE any4; USE any4; CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 1)");
@@ -246,7 +246,7 @@ fn tables_are_added_and_removed_without_restarting_the_stream() {
 
 #[test]
 fn resync_ends_a_quarantine() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE any6; USE any6; CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE b (id INT PRIMARY KEY);
          INSERT INTO a VALUES (1), (2); INSERT INTO b VALUES (1)",
@@ -275,7 +275,7 @@ fn resync_ends_a_quarantine() {
 
 #[test]
 fn kills_while_adding_and_resyncing_tables_lose_nothing() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     // Set MILLSTREAM_SEED to vary the timing.
     let seed = std::env::var("MILLSTREAM_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_201);

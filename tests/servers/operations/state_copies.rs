@@ -18,7 +18,7 @@ struct Pipeline {
 
 impl Pipeline {
     fn new(database: &'static str, mode: &'static str) -> Option<Self> {
-        Some(Self::on(server::shared()?, database, mode))
+        Some(Self::on(server::lease()?, database, mode))
     }
 
     fn on(server: &'static Server, database: &'static str, mode: &'static str) -> Self {

@@ -49,7 +49,7 @@ fn swapped_and_recreated_source_tables_need_a_resync() {
 
 #[test]
 fn statement_logged_write_in_the_gap_needs_a_resync() {
-    let Some(p) = millstream_tests::server::exclusive().and_then(Pipeline::on) else { return };
+    let Some(p) = millstream_tests::server::lease().and_then(Pipeline::on) else { return };
     p.go_live();
     p.quarantine(&["a"]);
     p.sql("SET binlog_format = STATEMENT; UPDATE a SET n = 9");

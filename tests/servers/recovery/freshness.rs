@@ -69,7 +69,7 @@ fn every_goal_waits_for_visibility_across_a_restart_on_mariadb_10_11() {
 
 #[test]
 fn idle_tables_advance_in_one_load_while_stopped_tables_stay_behind() {
-    let Some(mut p) = server::exclusive().and_then(Pipeline::on) else { return };
+    let Some(mut p) = server::lease().and_then(Pipeline::on) else { return };
     let idle = Vec::from_iter((0..variants([10, 1000]).last().unwrap()).map(|n| format!("idle_{n}")));
     p.create(&Vec::from_iter(idle.iter().map(String::as_str).chain(["unpublished", "shard_1", "shard_2"])));
     p.merge_shards();

@@ -79,11 +79,11 @@ pub(super) struct Pipeline<'s> {
 
 impl<'s> Pipeline<'s> {
     pub(super) fn mysql() -> Option<Self> {
-        Self::on(server::shared()?)
+        Self::on(server::lease()?)
     }
 
     pub(super) fn mariadb() -> Option<Self> {
-        Self::on(server::shared_of(Flavor::Mariadb1011)?)
+        Self::on(server::lease_of(Flavor::Mariadb1011)?)
     }
 
     pub(super) fn on(server: &'s Server) -> Option<Self> {

@@ -71,7 +71,7 @@ fn purged_resume_point_stops_no_other_table_on_mariadb_10_11() {
 
 #[test]
 fn purge_during_a_replay_stops_no_other_table() {
-    let Some(mut p) = server::exclusive().and_then(Pipeline::on) else { return };
+    let Some(mut p) = server::lease().and_then(Pipeline::on) else { return };
     stall_in_a_replay(&mut p);
     p.kill();
     p.sql("FLUSH BINARY LOGS");

@@ -106,7 +106,7 @@ fn xa_transactions_arrive_once(mut p: Pipeline<'_>) {
 
 #[test]
 fn xa_transactions_span_the_resume_point_a_slice_and_the_head() {
-    let Some(p) = server::exclusive().and_then(Pipeline::on) else { return };
+    let Some(p) = server::lease().and_then(Pipeline::on) else { return };
     xa_transactions_arrive_once(p);
 }
 

@@ -15,7 +15,7 @@ pub(crate) fn is_long() -> bool {
 /// The servers to test: the default one, and with `MILLSTREAM_LONG` also MariaDB 11.8.
 pub(crate) fn servers() -> impl Iterator<Item = &'static Server> {
     let more = Some(Flavor::Mariadb118).filter(|flavor| is_long() && *flavor != server::any());
-    [server::any()].into_iter().chain(more).filter_map(server::shared_of)
+    [server::any()].into_iter().chain(more).filter_map(server::lease_of)
 }
 
 /// A fixture on each of [`servers`], with nothing replicated yet.

@@ -36,7 +36,7 @@ fn shown(bed: &Bed<'_>, table: &str) -> String {
 }
 
 fn bed_like(profile: Profile, database: &str, tables: &str) -> Option<Bed<'static>> {
-    Bed::with(server::shared()?, database, tables, SimOptions::profile(profile))
+    Bed::with(server::lease()?, database, tables, SimOptions::profile(profile))
 }
 
 /// Doris versions differ in how they quote text in SHOW CREATE TABLE.

@@ -87,7 +87,7 @@ fn rows_that_doris_does_not_take_come_before_the_change() {
 #[test]
 fn rejected_rename_causes_a_rebuild_that_keeps_the_layout() {
     let options = SimOptions::profile(Profile::V3_0);
-    let Some(bed) = server::shared().and_then(|s| Bed::with(s, "sc_shape", &plain(&["t"]), options)) else { return };
+    let Some(bed) = server::lease().and_then(|s| Bed::with(s, "sc_shape", &plain(&["t"]), options)) else { return };
     bed.rig.sim().create_database(&bed.up);
     let create = "CREATE TABLE up_sc_shape.t (id INT NOT NULL, v INT NULL, w INT NULL COMMENT 'weight') UNIQUE KEY(id)
         PARTITION BY RANGE(id) (PARTITION low VALUES LESS THAN ('100'), PARTITION high VALUES LESS THAN ('200')) DISTRIBUTED BY HASH(id) BUCKETS 7
@@ -129,7 +129,7 @@ fn statements_during_a_rebuild() {
 
 #[test]
 fn atomic_databases_follow_together() {
-    let Some(mut bed) = server::shared().and_then(|s| Bed::new(s, "sc_atom", &plain(&["a", "b"]))) else { return };
+    let Some(mut bed) = server::lease().and_then(|s| Bed::new(s, "sc_atom", &plain(&["a", "b"]))) else { return };
     bed.rig.top = "[[database]]\nname = \"up_sc_atom\"\natomic = true".to_owned();
     bed.rig.run_well();
     let mut engine = bed.start();

@@ -14,7 +14,7 @@ fn a_table_is_widened_under_the_name_that_doris_stores() {
         [(TableCase::Lower, "nm_lower", "orders"), (TableCase::Insensitive, "nm_any", "ORDERS")]
     {
         let options = SimOptions { table_case, ..SimOptions::profile(Profile::V4_0) };
-        let Some(bed) = server::shared().and_then(|s| Bed::with(s, database, &plain(&["Orders"]), options)) else {
+        let Some(bed) = server::lease().and_then(|s| Bed::with(s, database, &plain(&["Orders"]), options)) else {
             return;
         };
         let sim = bed.rig.sim();

@@ -77,7 +77,7 @@ fn a_table_that_has_a_key_again_is_not_advised_to_add_one() {
 
 #[test]
 fn a_column_is_replaced_by_a_copy_on_a_doris_that_cannot_rename() {
-    let bed = server::shared()
+    let bed = server::lease()
         .and_then(|s| Bed::with(s, server::database(), &plain(&["t"]), SimOptions::profile(Profile::V2_1)));
     let Some(bed) = bed else { return };
     bed.rig.run_well();

@@ -138,7 +138,7 @@ fn append_target_gets_a_new_column_for_an_incompatible_type_in_a_recreated_table
 
 #[test]
 fn reused_column_name_is_handled_automatically_without_rename_support() {
-    let bed = server::shared().and_then(|s| Bed::with(s, "rc_old", &plain(&["t"]), SimOptions::profile(Profile::V2_1)));
+    let bed = server::lease().and_then(|s| Bed::with(s, "rc_old", &plain(&["t"]), SimOptions::profile(Profile::V2_1)));
     let Some(mut bed) = bed else { return };
     bed.rig.top = "[[table]]\nmatch = \"rc_old.t\"\nmode = \"upsert\"".to_owned();
     bed.rig.run_well();

@@ -61,7 +61,7 @@ fn a_failover_to_a_server_that_is_behind_the_statement() {
 
 #[test]
 fn an_alter_in_two_phases_counts_at_its_commit() {
-    let Some(server) = server::shared_of(Flavor::Mariadb118) else { return };
+    let Some(server) = server::lease_of(Flavor::Mariadb118) else { return };
     let Some(bed) = Bed::new(server, "sc_phases", &(plain(&["t"]) + "UPDATE t SET v = 1")) else { return };
     bed.rig.run_well();
     let failed = server.try_sql("SET binlog_alter_two_phase = ON; ALTER TABLE sc_phases.t DROP w, ADD UNIQUE (v)");

@@ -9,7 +9,7 @@ use crate::stored::{edit_table, set_labels};
 /// Fixtures on MySQL 5.7 and MariaDB, whose row events have neither character sets nor ENUM and SET labels.
 fn each_server(database: &'static str, tables: &'static str) -> impl Iterator<Item = Bed<'static>> {
     let flavors = [Flavor::Mysql57, Flavor::Mysql9, Flavor::Mariadb1011];
-    flavors.into_iter().filter_map(server::shared_of).filter_map(move |server| Bed::new(server, database, tables))
+    flavors.into_iter().filter_map(server::lease_of).filter_map(move |server| Bed::new(server, database, tables))
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn labels_are_learned_from_an_empty_table() {
         .into_iter()
         .filter(|_| is_long());
     for server in
-        [Flavor::Mysql84, Flavor::Mysql9, Flavor::Mariadb1011].into_iter().chain(more).filter_map(server::shared_of)
+        [Flavor::Mysql84, Flavor::Mysql9, Flavor::Mariadb1011].into_iter().chain(more).filter_map(server::lease_of)
     {
         let Some(bed) = Bed::new(server, server::database(), table) else { return };
         bed.rig.run_well();
@@ -48,7 +48,7 @@ fn labels_are_learned_from_an_empty_table() {
 
 #[test]
 fn a_label_that_cannot_be_learned_is_rejected_by_its_column() {
-    let Some(server) = server::shared_of(Flavor::Mysql57) else { return };
+    let Some(server) = server::lease_of(Flavor::Mysql57) else { return };
     let table =
         "SET NAMES utf8mb4; CREATE TABLE t (id INT PRIMARY KEY, mood ENUM('ok','🙁')); INSERT INTO t VALUES (1, 1)";
     let Some(bed) = Bed::new(server, "sc_unused", table) else { return };

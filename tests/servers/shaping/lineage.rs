@@ -15,7 +15,7 @@ fn configure(bed: &mut Bed<'_>, sections: &str) {
 }
 
 fn loaded(sections: &str) -> Option<Bed<'static>> {
-    let mut bed = Bed::new(server::shared()?, server::database(), USERS)?;
+    let mut bed = Bed::new(server::lease()?, server::database(), USERS)?;
     bed.rig.appends = false;
     configure(&mut bed, sections);
     bed.rig.run_well();

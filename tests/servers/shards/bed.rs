@@ -28,7 +28,7 @@ type Row = BTreeMap<String, Option<String>>;
 impl Shards {
     /// Every shard has the ids 1 and 2.
     pub(super) fn new(database: &str, shards: usize) -> Option<Self> {
-        let server = server::shared()?;
+        let server = server::lease()?;
         server.sql(&format!("CREATE DATABASE {database} CHARACTER SET utf8mb4"));
         let rig = Rig::simulated_with(server, &[&format!("{database}.*")], SimOptions::profile(Profile::V4_0))?;
         let (up, log, shard) = (format!("up_{database}"), format!("log_{database}"), "{table}".to_owned());

@@ -9,7 +9,7 @@ use crate::schema_changes::bed::{assert_says, beds};
 
 /// The tables `a` and `b` in `database`, each with one row that is replicated.
 fn two_tables(database: &str, sink: &str) -> Option<(&'static Server, Rig)> {
-    let server = server::shared()?;
+    let server = server::lease()?;
     server.sql(&format!(
         "CREATE DATABASE {database}; USE {database}; CREATE TABLE a (id INT PRIMARY KEY, v INT); CREATE TABLE b LIKE a;
          INSERT INTO a VALUES (1, 1); INSERT INTO b VALUES (1, 1)"
@@ -34,7 +34,7 @@ fn status(rig: &Rig) -> String {
 /// double rounding.
 #[test]
 fn unusual_names_and_floats_arrive() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let columns: Vec<String> = (0..150).map(|n| format!("{}{n} INT", "long_name_".repeat(6))).collect();
     server.sql(&format!(
         "SET NAMES utf8mb4; CREATE DATABASE 订单; CREATE TABLE 订单.t (id INT PRIMARY KEY, f FLOAT, {});

@@ -147,7 +147,7 @@ fn each_operation_is_written_in_the_exact_format() {
 /// Also covers rows that are deferred during a full table scan.
 #[test]
 fn huge_rows_stay_in_order() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     for (database, key) in [("jl_huge", "PRIMARY KEY"), ("jl_huge_whole", "")] {
         server.sql(&format!(
             "CREATE DATABASE {database}; USE {database}; GRANT LOCK TABLES ON {database}.* TO repl@'%';
@@ -198,7 +198,7 @@ fn huge_rows_stay_in_order() {
 
 #[test]
 fn stdout_carries_nothing_but_lines() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE jl_out; CREATE TABLE jl_out.t (id INT PRIMARY KEY); INSERT INTO jl_out.t VALUES (1), (2), (3)",
     );
@@ -221,7 +221,7 @@ fn stdout_carries_nothing_but_lines() {
 
 #[test]
 fn closed_stdout_pipe_ends_the_run_cleanly() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql("CREATE DATABASE jl_pipe; CREATE TABLE jl_pipe.t (id INT PRIMARY KEY, pad VARCHAR(200))");
     let values: Vec<String> = (0..5000).map(|i| format!("({i}, REPEAT('x', 150))")).collect();
     server.sql(&format!("INSERT INTO jl_pipe.t VALUES {}", values.join(",")));
@@ -299,7 +299,7 @@ fn plain(value: &Value) -> Option<String> {
 
 #[test]
 fn a_file_is_exact_after_kills() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     let mut workload = Workload::new("jl_kill", 71, 2);
     workload.create(&endpoint).unwrap();
@@ -366,7 +366,7 @@ fn full_scan_is_written_only_when_complete() {
     if !millstream_tests::paths::has_proc() {
         return;
     }
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE jl_whole; USE jl_whole; SET cte_max_recursion_depth = 4000; GRANT LOCK TABLES ON jl_whole.* TO repl@'%';
          CREATE TABLE bag (a INT, pad TEXT); CREATE TABLE pages (k TEXT NOT NULL, a INT, pad TEXT, PRIMARY KEY (k(5)), INDEX (a));
@@ -426,7 +426,7 @@ fn full_scan_is_written_only_when_complete() {
 /// Bug: 59
 #[test]
 fn partial_json_updates_are_written_as_full_documents() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE jl_diff; CREATE TABLE jl_diff.t (id INT PRIMARY KEY, doc JSON, n INT, other JSON);
          INSERT INTO jl_diff.t VALUES (1, JSON_OBJECT('a', 1, 'pad', REPEAT('p', 100), 'list', JSON_ARRAY(1, 2)), 0, '[]')",
@@ -458,7 +458,7 @@ fn partial_json_updates_are_written_as_full_documents() {
 
 #[test]
 fn foreign_output_file_is_not_modified() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server
         .sql("CREATE DATABASE jl_file; CREATE TABLE jl_file.t (id INT PRIMARY KEY); INSERT INTO jl_file.t VALUES (1)");
     let home = Home::new().unwrap();
@@ -508,7 +508,7 @@ fn foreign_output_file_is_not_modified() {
 /// An old copy of the state truncates the file to its stored length, unless the file was recreated since.
 #[test]
 fn old_state_truncates_only_its_own_output_file() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE jl_copy; CREATE TABLE jl_copy.t (id INT PRIMARY KEY); INSERT INTO jl_copy.t VALUES (1), (2)",
     );

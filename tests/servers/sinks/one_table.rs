@@ -19,7 +19,7 @@ struct Pair<'s> {
 
 /// Creates the tables `slow`, which will get faults, and `fast`.
 fn pair(database: &'static str, delivery: &str) -> Option<Pair<'static>> {
-    let server = server::shared()?;
+    let server = server::lease()?;
     server.sql(&format!("CREATE DATABASE {database}"));
     for table in ["slow", "fast"] {
         server.sql(&format!("CREATE TABLE {database}.{table} (id INT PRIMARY KEY, v INT)"));

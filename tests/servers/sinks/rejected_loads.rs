@@ -36,7 +36,7 @@ fn assert_nothing_pending(rig: &Rig, databases: &[&str]) {
 /// survives restarts, and the other targets stay exact.
 #[test]
 fn poisoned_target_is_quarantined_and_others_continue() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     server.sql(
         "CREATE DATABASE sf_q;
@@ -116,7 +116,7 @@ fn poisoned_target_is_quarantined_and_others_continue() {
 /// With `on_poison = "stop"`, the run stops instead of quarantining, and resumes once the cause is fixed.
 #[test]
 fn on_poison_stop_ends_the_run() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     server.sql(
         "CREATE DATABASE sf_s; CREATE TABLE sf_s.a (id INT PRIMARY KEY); CREATE TABLE sf_s.b (id INT PRIMARY KEY);
@@ -141,7 +141,7 @@ fn password_is_never_printed_at_any_log_level() {
     if !millstream_tests::paths::has_proc() {
         return;
     }
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql("CREATE DATABASE sf_p; CREATE TABLE sf_p.t (id INT PRIMARY KEY); INSERT INTO sf_p.t VALUES (1), (2)");
     let Some(mut rig) = Rig::simulated(server, &["sf_p.*"]) else { return };
     let home = || Home::new().unwrap().env("RUST_LOG", "trace");
@@ -213,7 +213,7 @@ fn password_is_never_printed_at_any_log_level() {
 /// After "too many versions" a load is retried later, and after "too many segments" its size is halved.
 #[test]
 fn too_many_versions_is_retried_and_too_many_segments_halves_the_load() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     server.sql(
         "CREATE DATABASE sf_v; CREATE TABLE sf_v.wide (id INT PRIMARY KEY, v VARCHAR(1000));
@@ -255,7 +255,7 @@ fn killed_again_and_again(rig: &Rig, seed: u64, times: usize) {
 /// change arrives once despite kills and lost replies.
 #[test]
 fn delivery_by_label_is_exact_where_two_phases_are_refused() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     let mut workload = Workload::new("sf_l", 21, 2);
     workload.create(&endpoint).unwrap();
@@ -287,7 +287,7 @@ fn delivery_by_label_is_exact_where_two_phases_are_refused() {
 /// targets still equal the source.
 #[test]
 fn delivery_at_least_once_ends_equal() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     let mut workload = Workload::new("sf_a", 22, 2);
     workload.create(&endpoint).unwrap();
@@ -310,7 +310,7 @@ fn delivery_at_least_once_ends_equal() {
 /// loads become visible.
 #[test]
 fn externally_dropped_column_is_detected_before_commit() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     for (database, delivery) in [("sf_c2", "exactly-once"), ("sf_c1", "label"), ("sf_c0", "at-least-once")] {
         let tables = ["dropped", "renamed", "wider", "fine"];

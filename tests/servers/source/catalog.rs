@@ -33,7 +33,7 @@ fn logged(server: &Server, database: &str, table: &str) -> TableSchema {
 
 #[test]
 async fn catalog_schema_matches_binlog_metadata() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE catalog_types CHARACTER SET utf8mb4; USE catalog_types;
          CREATE TABLE t (
@@ -81,7 +81,7 @@ async fn catalog_schema_matches_binlog_metadata() {
 
 #[test]
 async fn missing_table_is_named_in_the_error() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql("CREATE DATABASE catalog_missing; CREATE TABLE catalog_missing.a (id INT PRIMARY KEY)");
     let mut connection = connect(server).await;
     let patterns = TablePatterns::parse(&["catalog_missing.a", "catalog_missing.b", "catalog_none.*"]).unwrap();

@@ -9,7 +9,7 @@ use millstream_tests::server::{self, Server};
 /// data or a disconnect because of that.
 #[test]
 fn steady_traffic_arrives_exactly_once_through_a_lost_connection_and_a_kill() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut traffic = Traffic::create(server, "live_steady", 1).unwrap();
     let mut rig = Rig::new(server, &["live_steady.*"]);
     rig.flush = "{ interval = \"500ms\" }".to_owned();
@@ -61,7 +61,7 @@ fn compressed(server: &Server, database: &str, compression: &str, profile: Profi
 
 #[test]
 fn loads_are_compressed_where_doris_accepts_it() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     for (database, compression, profile, csv, json) in
         [("live_lz4", "lz4", Profile::V4_0, "lz4", "lz4"), ("live_gzip", "gzip", Profile::V2_1, "gz", "none")]
     {

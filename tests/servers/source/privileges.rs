@@ -72,8 +72,8 @@ fn has_what_it_needs(server: &Server, database: &str, gtids: bool) {
 
 #[test]
 fn documented_privileges_are_sufficient_and_necessary() {
-    for flavor in Flavor::ALL {
-        if let Some(server) = server::shared_of(flavor) {
+    for flavor in Flavor::selected() {
+        if let Some(server) = server::lease_of(flavor) {
             has_what_it_needs(server, server::database(), true);
         }
     }
@@ -88,7 +88,7 @@ fn documented_privileges_are_sufficient_and_necessary() {
 #[test]
 fn excluded_columns_need_no_privilege() {
     for flavor in [Flavor::Mysql9, Flavor::Mariadb1011, Flavor::Mariadb118] {
-        let Some(server) = server::shared_of(flavor) else { continue };
+        let Some(server) = server::lease_of(flavor) else { continue };
         let monitor = if flavor.is_mariadb() { "BINLOG MONITOR" } else { "REPLICATION CLIENT, XA_RECOVER_ADMIN" };
         server.sql(&format!(
             "CREATE DATABASE rights_some; USE rights_some;
@@ -124,7 +124,7 @@ fn a_role_that_is_not_active_is_named() {
         (Flavor::Mysql9, "SET DEFAULT ROLE ALL TO 'rights_role'@'%'"),
         (Flavor::Mariadb1011, "SET DEFAULT ROLE `rights_reader` FOR 'rights_role'@'%'"),
     ] {
-        let Some(server) = server::shared_of(flavor) else { continue };
+        let Some(server) = server::lease_of(flavor) else { continue };
         let monitor = if flavor.is_mariadb() { "BINLOG MONITOR" } else { "REPLICATION CLIENT, XA_RECOVER_ADMIN" };
         server.sql(&format!(
             "CREATE DATABASE rights_role; CREATE TABLE rights_role.t (id INT PRIMARY KEY); CREATE ROLE rights_reader;

@@ -68,7 +68,7 @@ fn pending(sim: &DorisSim, database: &str) -> usize {
 
 #[test]
 fn snapshot_mode_only_exits_after_the_snapshot_and_a_later_run_resumes() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "su_only");
     let Some(mut rig) = Rig::simulated(server, &["su_only.*"]) else { return };
     rig.snapshot = "mode = \"only\"".to_owned();
@@ -85,7 +85,7 @@ fn snapshot_mode_only_exits_after_the_snapshot_and_a_later_run_resumes() {
 
 #[test]
 fn snapshot_mode_never_begins_at_source_start() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql("CREATE DATABASE su_never; CREATE TABLE su_never.t (id INT PRIMARY KEY, v INT NOT NULL)");
     server.sql("INSERT INTO su_never.t VALUES (1, 10), (2, 20)");
     let (set, position) = (executed(server), end_of_log(server));
@@ -117,7 +117,7 @@ fn snapshot_mode_never_begins_at_source_start() {
 
 #[test]
 fn start_position_outside_the_binlog_is_rejected() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "su_nowhere");
     for (start, want) in [("binlog.777777:4", "binlog.777777"), ("binlog.000001:99999999", "binlog.000001:99999999")] {
         let Some(mut rig) = Rig::simulated(server, &["su_nowhere.t"]) else { return };
@@ -160,7 +160,7 @@ fn until_ends_soon_on_an_idle_source() {
 
 #[test]
 fn until_a_set_or_a_position_delivers_what_is_before_it() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "su_until");
     let Some(rig) = Rig::simulated(server, &["su_until.*"]) else { return };
     rig.run_well();
@@ -196,7 +196,7 @@ fn until_a_set_or_a_position_delivers_what_is_before_it() {
 
 #[test]
 fn sigterm_leaves_nothing_pending() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     let mut workload = Workload::new("su_term", 61, 2);
     workload.create(&endpoint).unwrap();
@@ -232,7 +232,7 @@ fn sigterm_leaves_nothing_pending() {
 
 #[test]
 fn a_table_added_to_the_configuration_gets_its_rows_at_the_restart() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "su_add");
     server.sql(
         "CREATE TABLE su_add.late (id INT PRIMARY KEY, v INT NOT NULL); INSERT INTO su_add.late VALUES (7, 70), (8, 80)",
@@ -252,7 +252,7 @@ fn a_table_added_to_the_configuration_gets_its_rows_at_the_restart() {
 
 #[test]
 fn rows_of_a_new_table_are_counted_as_skipped_until_it_is_added() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     table(server, "su_new");
     let Some(rig) = Rig::simulated(server, &["su_new.*"]) else { return };
     let mut engine = rig.home.spawn(Some(&rig.config()), &["run", "--json"]).unwrap();

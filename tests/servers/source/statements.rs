@@ -32,7 +32,7 @@ fn leaves_out(rig: &Rig, tables: &[(&str, &str)]) -> Output {
 /// Conformance: P2
 #[test]
 fn disallowed_schema_change_quarantines_its_table_until_a_resync() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();
     server.sql(
         "CREATE DATABASE st_ddl; USE st_ddl;
@@ -87,7 +87,7 @@ fn disallowed_schema_change_quarantines_its_table_until_a_resync() {
 /// The snapshot queries fail long before the stream reaches the DDL that explains why.
 #[test]
 fn a_table_that_is_dropped_or_altered_while_it_is_read_stops_no_other() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE st_read; USE st_read; SET cte_max_recursion_depth = 20000;
          CREATE TABLE a (id INT PRIMARY KEY, v INT); CREATE TABLE b LIKE a; CREATE TABLE c LIKE a;
@@ -140,10 +140,10 @@ fn statements_elsewhere(server: &Server, database: &str) {
 
 #[test]
 fn logged_statement_quarantines_the_table_that_its_trigger_writes_to() {
-    if let Some(server) = server::shared() {
+    if let Some(server) = server::lease() {
         statements_elsewhere(server, server::database());
     }
-    if let Some(server) = server::shared_of(Flavor::Mariadb1011) {
+    if let Some(server) = server::lease_of(Flavor::Mariadb1011) {
         statements_elsewhere(server, server::database());
     }
 }
@@ -191,7 +191,7 @@ fn system_versioned_table_replicates_only_current_rows() {
     for (flavor, image) in
         [(Flavor::Mariadb1011, "FULL"), (Flavor::Mariadb1011, "MINIMAL"), (Flavor::Mariadb118, "FULL")]
     {
-        if let Some(server) = server::shared_of(flavor) {
+        if let Some(server) = server::lease_of(flavor) {
             system_versioned(server, &format!("st_{}", image.to_lowercase()), image);
         }
     }
@@ -199,7 +199,7 @@ fn system_versioned_table_replicates_only_current_rows() {
 
 #[test]
 fn matching_tables_that_are_not_replicated_are_reported() {
-    let Some(server) = server::shared_of(Flavor::Mariadb118) else { return };
+    let Some(server) = server::lease_of(Flavor::Mariadb118) else { return };
     server.sql(
         "CREATE DATABASE st_seen; USE st_seen; CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1);
          CREATE USER st_seen@'%' IDENTIFIED BY 'pw'; GRANT REPLICATION SLAVE, BINLOG MONITOR ON *.* TO st_seen@'%';
@@ -240,7 +240,7 @@ fn matching_tables_that_are_not_replicated_are_reported() {
 
 #[test]
 fn snapshot_completes_with_few_connections_and_a_selective_filter() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE st_few; USE st_few; SET cte_max_recursion_depth = 20000;
          CREATE TABLE a (id INT PRIMARY KEY, v INT); CREATE TABLE b LIKE a; CREATE TABLE c LIKE a;

@@ -51,7 +51,7 @@ fn minimal_metadata_and_compressed_transactions_are_exact() {
 #[test]
 fn snapshot_and_stream_give_every_type_the_same_value() {
     let of = |server, database, format| Some(same_both_ways(server?, database, format));
-    let json = of(server::shared(), server::database(), "json");
+    let json = of(server::lease(), server::database(), "json");
     let csv = of(minimal(), server::database(), "csv");
     if let (Some(json), Some(csv)) = (json, csv) {
         assert_eq!(json, csv, "what Doris has does not depend on how it was sent");
@@ -62,7 +62,7 @@ fn snapshot_and_stream_give_every_type_the_same_value() {
 fn a_load_is_csv_unless_it_has_a_text_that_csv_cannot_carry() {
     const CARRIED: &[&str] = &["\u{feff}mark", "", "end\r", "\"a\",\t\n\0", "\\Nx", "null", "{"];
     const OTHERS: &[&str] = &["plain", "\\N", "a\u{1}b", "\u{2}"];
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let ways = [
         (Profile::V2_1, "exactly-once"),
         (Profile::V3_0, "label"),
@@ -188,7 +188,7 @@ fn same_both_ways(server: &Server, database: &str, format: &str) -> Vec<Vec<Opti
 
 #[test]
 fn zero_dates_fail_or_become_null_or_1970_as_configured() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE va_zero; CREATE TABLE va_zero.t (id INT PRIMARY KEY, d DATE, at DATETIME);
          SET sql_mode = ''; INSERT INTO va_zero.t VALUES (1, '2024-01-01', '2024-01-01 00:00:00'), (7, '0000-00-00', '2024-00-01 00:00:00')",
@@ -231,7 +231,7 @@ fn zero_dates_fail_or_become_null_or_1970_as_configured() {
 #[test]
 fn transactions_much_larger_than_the_memory_budget_arrive() {
     // 100 MiB of rows in one transaction, plain and (much smaller in the log) compressed.
-    for (server, database) in [(server::shared(), "va_big"), (minimal(), "va_mbig")] {
+    for (server, database) in [(server::lease(), "va_big"), (minimal(), "va_mbig")] {
         let Some(server) = server else { return };
         server.sql(&format!(
             "CREATE DATABASE {database}; CREATE TABLE {database}.t (id INT PRIMARY KEY, v INT NOT NULL, pad VARCHAR(2000) NOT NULL)"
@@ -266,7 +266,7 @@ fn transactions_much_larger_than_the_memory_budget_arrive() {
 
 #[test]
 fn three_hundred_tables_are_replicated() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut session = server.session().unwrap();
     session.sql("CREATE DATABASE va_many; USE va_many").unwrap();
     let create: Vec<String> = (0..300)
@@ -305,7 +305,7 @@ fn three_hundred_tables_are_replicated() {
 
 #[test]
 fn empty_tables_single_rows_and_eight_mebibyte_rows_arrive() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let columns: Vec<String> = (0..8).map(|n| format!("c{n} MEDIUMTEXT")).collect();
     let values = |letter: &str| {
         let values: Vec<String> = (0..8).map(|n| format!("REPEAT('{letter}{n}', 500000)")).collect();
@@ -510,7 +510,7 @@ impl Keys {
 
 #[test]
 fn every_key_type_is_exact_with_changes_during_the_snapshot() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut rng = fastrand::Rng::with_seed(17);
     let mut session = server.session().unwrap();
     session.sql("CREATE DATABASE va_keys; USE va_keys; SET time_zone = '+00:00'").unwrap();
@@ -613,7 +613,7 @@ fn every_key_type_is_exact_with_changes_during_the_snapshot() {
 /// Without a primary key, a unique key or a generated invisible key is used. A table with neither is refused.
 #[test]
 fn tables_without_a_primary_key_use_a_unique_or_generated_key() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut session = server.session().unwrap();
     session
         .sql(
@@ -686,7 +686,7 @@ fn assert_same(rig: &Rig, server: &Server, database: &str, table: &str, key: &st
 
 #[test]
 fn composite_key_is_read_in_small_chunks_under_writes() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut session = server.session().unwrap();
     session
         .sql(

@@ -13,7 +13,7 @@ use crate::verify::bed::{Bed, Results, assert_has, fill};
 
 /// A test pipeline with a table `t (id, v)` of `rows` rows.
 pub(crate) fn rig(database: &str, rows: u32) -> Option<(&'static Server, Rig)> {
-    let server = server::shared()?;
+    let server = server::lease()?;
     let table = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(40) NOT NULL)";
     server.sql(&format!("CREATE DATABASE {database}; USE {database}; {table}; {}", fill("t", rows)));
     Some((server, Rig::simulated(server, &[&format!("{database}.*")])?))

@@ -28,7 +28,7 @@ fn wrong_metadata_is_a_difference() {
         ),
         ("lacking", |t| drop((t.schema.columns.pop(), t.defaults.remove(3))), "has a column `b`"),
     ];
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql("CREATE DATABASE corrupt");
     for (table, ..) in cases {
         server.sql(&format!(
@@ -55,7 +55,7 @@ fn wrong_metadata_is_a_difference() {
 
 #[test]
 fn source_rows_that_become_one_key_are_a_difference() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE merged; USE merged; CREATE TABLE t (day DATE PRIMARY KEY, v INT); SET sql_mode = '';
          INSERT INTO t VALUES ('0000-00-00', 1), ('2024-00-00', 1), ('2024-01-01', 1)",

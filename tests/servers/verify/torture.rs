@@ -205,7 +205,7 @@ fn on_other_servers(only: Option<&str>, rng: &mut Rng) {
 #[test]
 fn damage_in_rows_with_constant_partial_updates_is_found_and_repaired() {
     let mut rng = rng();
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(&format!(
         "CREATE DATABASE parts; CREATE TABLE parts.t (id INT PRIMARY KEY, v TEXT, n INT DEFAULT 0); USE parts; {}",
         fill("t", 20)

@@ -133,7 +133,7 @@ fn as_keys(server: &Server, cases: &[Case], database: &str) {
 
 #[test]
 fn every_type_of_mysql_is_compared() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     as_values(server, MYSQL, server::database(), "4.0", "on_invalid_date = \"null\"\nformat = \"json\"");
     as_values(
         server,
@@ -146,7 +146,7 @@ fn every_type_of_mysql_is_compared() {
 
 #[test]
 fn every_type_of_mysql_is_verified_as_a_key() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     as_keys(server, MYSQL, server::database());
 }
 

@@ -9,6 +9,8 @@ pub enum StartError {
     /// A prerequisite is missing on this machine (no apt, no network, unsupported CPU): tests that need the server are
     /// skipped, and the demo says what to install.
     Unavailable(String),
+    /// This run of the tests omits the version ([`super::Flavor::is_selected`]). The test is skipped, also in CI.
+    NotSelected(String),
     /// The start failed although all prerequisites are present. This fails the test.
     Failed(String),
 }
@@ -22,7 +24,7 @@ impl StartError {
     pub(super) fn with_hint(self, hint: &str) -> Self {
         match self {
             Self::Unavailable(what) => Self::Unavailable(format!("{what}; {hint}")),
-            failed @ Self::Failed(_) => failed,
+            other => other,
         }
     }
 
@@ -31,7 +33,7 @@ impl StartError {
     }
 
     pub(super) fn text(&self) -> &str {
-        let (Self::Unavailable(text) | Self::Failed(text)) = self;
+        let (Self::Unavailable(text) | Self::NotSelected(text) | Self::Failed(text)) = self;
         text
     }
 
@@ -45,6 +47,7 @@ impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unavailable(what) => write!(f, "server unavailable: {what}"),
+            Self::NotSelected(why) => f.write_str(why),
             Self::Failed(what) => write!(f, "the server did not start: {what}"),
         }
     }
@@ -61,14 +64,16 @@ impl From<std::io::Error> for StartError {
 /// Returns the started server. If it is unavailable on this machine, returns `None` and reports the test as ignored.
 ///
 /// Panics if an available server failed to start, or if it is unavailable while `MILLSTREAM_REQUIRE_SERVERS` is set, as
-/// in CI. Call it in every test that needs the server: cache the `Result`, not the `Option`.
+/// in CI.
 pub fn or_skip<T>(result: Result<T, impl Borrow<StartError>>) -> Option<T> {
     let error = match result {
         Ok(value) => return Some(value),
         Err(error) => error,
     };
-    let error: &StartError = error.borrow();
-    assert!(error.is_unavailable(), "{error}");
-    millstream_test_runner::missing(&error.to_string());
+    match error.borrow() {
+        StartError::NotSelected(why) => millstream_test_runner::skip(why),
+        error @ StartError::Unavailable(_) => millstream_test_runner::missing(&error.to_string()),
+        error @ StartError::Failed(_) => panic!("{error}"),
+    }
     None
 }

@@ -2,6 +2,10 @@
 
 use std::fmt;
 
+use millstream_test_runner::{Set, current_test, is_long};
+
+use super::StartError;
+
 /// A server product and version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
@@ -39,6 +43,32 @@ impl Flavor {
         Self::Mariadb1011,
         Self::Mariadb118,
     ];
+
+    /// Whether this run of the tests uses the flavor. Older versions need `MILLSTREAM_OLDER_SERVERS` or `MILLSTREAM_LONG`,
+    /// unless the main server is one.
+    pub fn is_selected(self) -> bool {
+        matches!(self, Self::Mysql9 | Self::Mysql84 | Self::Mariadb1011 | Self::Mariadb118)
+            || is_long()
+            || std::env::var_os("MILLSTREAM_OLDER_SERVERS").is_some()
+            || self == super::any()
+    }
+
+    /// The flavors that [this run uses](Self::is_selected).
+    pub fn selected() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter(|flavor| flavor.is_selected())
+    }
+
+    /// Checks that the current test may use this flavor. Panics if a quick test would download a third server.
+    pub(super) fn admit(self) -> Result<(), StartError> {
+        let Some(test) = current_test() else { return Ok(()) };
+        assert!(
+            test.set != Some(Set::Quick)
+                || is_long()
+                || [super::any(), Self::Mysql9, Self::Mariadb1011].contains(&self),
+            "a quick test may use only the main server and MariaDB 10.11, not {self}"
+        );
+        if self.is_selected() { Ok(()) } else { Err(StartError::NotSelected(format!("`.ci/long older` tests {self}"))) }
+    }
 
     /// A name such as `mysql-8.4`, for messages and for names of databases and files (with `-`).
     pub fn name(self) -> &'static str {

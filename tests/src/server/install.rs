@@ -76,6 +76,7 @@ impl Installation {
 
     /// Finds or fetches a server of this flavor.
     pub fn locate(flavor: Flavor) -> Result<Self, StartError> {
+        flavor.admit()?;
         // Cache failures too: without a network, each attempt takes seconds.
         static FOUND: [OnceLock<Result<Installation, StartError>>; Flavor::ALL.len()] =
             [const { OnceLock::new() }; Flavor::ALL.len()];

@@ -22,13 +22,13 @@ mod template;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 pub use error::{StartError, or_skip};
 pub use flavor::Flavor;
 pub use install::Installation;
-pub use pool::exclusive;
+pub use pool::{lease, lease_of, lease_with};
 pub(crate) use port::PortLease;
 pub use seaweed::Seaweed;
 pub use session::{Endpoint, Session, SessionError};
@@ -44,7 +44,7 @@ pub const REPL_PASSWORD: &str = "repl:pw@1";
 pub const ADMIN_PASSWORD: &str = "admin-pw";
 
 /// How a server is started.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerOptions {
     flavor: Flavor,
     gtid_mode: bool,
@@ -120,20 +120,7 @@ pub fn mysql() -> Flavor {
     Some(any()).filter(|flavor| flavor.is_mysql_since((8, 0))).unwrap_or(Flavor::Mysql9)
 }
 
-/// The suite's shared server of MySQL 8.0 or later: [`shared_of`] with the flavor [`mysql`].
-pub fn shared() -> Option<&'static Server> {
-    shared_of(mysql())
-}
-
-/// The suite's shared server of this flavor, with default options, or `None` if it is unavailable ([`or_skip`]). Each
-/// test must use its own databases.
-pub fn shared_of(flavor: Flavor) -> Option<&'static Server> {
-    static SHARED: [OnceLock<Result<Server, StartError>>; Flavor::ALL.len()] =
-        [const { OnceLock::new() }; Flavor::ALL.len()];
-    or_skip(SHARED[flavor.index()].get_or_init(|| Server::start(ServerOptions::new().flavor(flavor))).as_ref())
-}
-
-/// A database name that no other test of the suite has.
+/// A database name that this process has not used yet.
 pub fn database() -> &'static str {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     format!("db{:04}", NEXT.fetch_add(1, Ordering::Relaxed)).leak()

@@ -35,5 +35,5 @@ mod two_phase;
 mod variant;
 
 fn main() -> std::process::ExitCode {
-    millstream_test_runner::run(1, &[])
+    millstream_test_runner::run(millstream_test_runner::Set::Quick, 1, &[])
 }

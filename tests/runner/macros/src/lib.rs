@@ -5,10 +5,19 @@ use quote::quote;
 use syn::{Error, ItemFn, parse_macro_input};
 
 /// Registers a function as a test. An `async fn` runs on a single-threaded tokio runtime, unless it has its own
-/// `#[tokio::main(…)]` below this attribute.
+/// `#[tokio::main(…)]` below this attribute. An argument names its set: `quick`, `full` or `long`.
 #[proc_macro_attribute]
-pub fn test(_: TokenStream, item: TokenStream) -> TokenStream {
+pub fn test(set: TokenStream, item: TokenStream) -> TokenStream {
     let function = parse_macro_input!(item as ItemFn);
+    let set = match set.to_string().as_str() {
+        "" => quote!(None),
+        "quick" => quote!(Some(::millstream_test_runner::Set::Quick)),
+        "full" => quote!(Some(::millstream_test_runner::Set::Full)),
+        "long" => quote!(Some(::millstream_test_runner::Set::Long)),
+        _ => {
+            return Error::new_spanned(&function.sig, "the set must be quick, full or long").into_compile_error().into();
+        }
+    };
     let has = |name: &str| {
         function.attrs.iter().find(|attribute| attribute.path().segments.last().is_some_and(|last| last.ident == name))
     };
@@ -24,7 +33,7 @@ pub fn test(_: TokenStream, item: TokenStream) -> TokenStream {
         #function
 
         ::millstream_test_runner::submit! {
-            ::millstream_test_runner::Test { path: concat!(module_path!(), "::", stringify!(#name)), run: #name }
+            ::millstream_test_runner::Test { path: concat!(module_path!(), "::", stringify!(#name)), set: #set, run: #name }
         }
     }
     .into()

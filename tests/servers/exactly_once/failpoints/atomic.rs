@@ -35,7 +35,7 @@ impl Bank {
     /// Creates two tables of accounts, with targets in `up_DATABASE` and `log_DATABASE`. `atomic` selects which of
     /// these databases is atomic, if any.
     fn open(database: &'static str, atomic: &str) -> Option<Self> {
-        let server = server::exclusive()?;
+        let server = server::lease()?;
         server.sql(&format!("CREATE DATABASE {database}"));
         for table in TABLES {
             let rows: Vec<String> = (1..=ACCOUNTS).map(|id| format!("({id}, {BALANCE})")).collect();

@@ -51,7 +51,7 @@ struct Fixture {
 
 impl Fixture {
     fn new(database: &str, seed: u64) -> Option<Self> {
-        let server = server::exclusive()?;
+        let server = server::lease()?;
         let endpoint = server.endpoint();
         let mut workload = Workload::new(database, seed, 2);
         workload.create(&endpoint).unwrap();

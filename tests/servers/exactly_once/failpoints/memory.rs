@@ -15,7 +15,7 @@ const CHUNK: usize = 50;
 
 #[test]
 fn chunks_stay_within_row_and_byte_limits_under_skew_and_writes() {
-    let Some(server) = server::exclusive() else { return };
+    let Some(server) = server::lease() else { return };
     let rows = |count: u32, row: &str| {
         format!("WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < {count}) SELECT {row} FROM r")
     };

@@ -35,7 +35,7 @@ struct Fixture {
 impl Fixture {
     /// Creates a pipeline with `top` and `sink` in its configuration, and completes its snapshot.
     fn new(database: &'static str, profile: Profile, top: &str, sink: &str) -> Option<Self> {
-        let server = server::exclusive()?;
+        let server = server::lease()?;
         let columns: Vec<String> = (0..COLUMNS).map(|n| format!("v{n} INT")).collect();
         server.sql(&format!("CREATE DATABASE {database}"));
         for table in TABLES {

@@ -124,7 +124,7 @@ pub(crate) fn race(run: &Run, server: &Server, table: &str, (point, stream): (Po
 /// `docs/internals/exactly-once.md` describes the steps of a chunk.
 #[test]
 fn any_change_at_any_step_of_a_chunk_arrives_exactly_once() {
-    let Some(server) = server::exclusive() else { return };
+    let Some(server) = server::lease() else { return };
     let rig = rig(server, "race_all", 2000);
     let run = start(&rig, RunOptions::default());
     for (place, round) in PLACES.into_iter().zip(1..) {
@@ -158,7 +158,7 @@ fn broken(server: &Server, database: &str, rules: Rules, place: (Point, Stream))
 
 #[test]
 fn snapshot_mutants_are_detected_deterministically() {
-    let Some(server) = server::exclusive() else { return };
+    let Some(server) = server::lease() else { return };
     let cases = [
         (None, (Point::BeforeSelect, Stream::Held)),
         (Some(Broken::HwAfterSelect), (Point::BeforeSelect, Stream::Held)),

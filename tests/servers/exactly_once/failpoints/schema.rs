@@ -88,7 +88,7 @@ impl<'s> Tables<'s> {
 
 #[test]
 fn a_crash_at_every_step_of_a_schema_change() {
-    let Some(server) = server::exclusive() else { return };
+    let Some(server) = server::lease() else { return };
     // Each of the two targets has at most six schema change steps.
     let most = if std::env::var_os("MILLSTREAM_LONG").is_some() { 12 } else { 1 };
     let mut deaths = 0;
@@ -111,7 +111,7 @@ fn a_crash_at_every_step_of_a_schema_change() {
 
 #[test]
 fn a_broken_rule_of_schema_changes_is_noticed() {
-    let Some(server) = server::exclusive() else { return };
+    let Some(server) = server::lease() else { return };
     for (rule, alter, point) in [
         (Broken::SchemaPlace, SWAP, Point::AfterSchemaChange),
         (Broken::SchemaSteps, SWAP, Point::AfterStep),
@@ -153,7 +153,7 @@ impl Tables<'_> {
 /// columns.
 #[test]
 fn no_load_goes_out_before_the_last_step() {
-    let Some(server) = server::exclusive() else { return };
+    let Some(server) = server::lease() else { return };
     for (rules, holds) in [(Rules::default(), true), (Rules::without(Broken::SchemaHolds), false)] {
         let Some(tables) = Tables::new(server, &format!("hooks_holds_{holds}"), 2) else { return };
         tables.sql(&format!("ALTER TABLE t0 {SWAP}; UPDATE t0 SET a = 77; UPDATE t1 SET a = 77"));
@@ -170,7 +170,7 @@ fn no_load_goes_out_before_the_last_step() {
 
 #[test]
 fn every_answer_to_a_step_may_be_lost() {
-    let Some(tables) = server::exclusive().and_then(|server| Tables::new(server, server::database(), 1)) else {
+    let Some(tables) = server::lease().and_then(|server| Tables::new(server, server::database(), 1)) else {
         return;
     };
     tables.sql(&format!(
@@ -189,7 +189,7 @@ fn every_answer_to_a_step_may_be_lost() {
 /// Also covers label delivery, where saved loads are resent with their old columns.
 #[test]
 fn the_epoch_before_a_statement_is_committed_in_part() {
-    let Some(server) = server::exclusive() else { return };
+    let Some(server) = server::lease() else { return };
     for (n, (sink, point)) in
         [("", Point::AfterCommit), ("delivery = \"label\"", Point::AfterRecord)].into_iter().enumerate()
     {
@@ -207,7 +207,7 @@ fn the_epoch_before_a_statement_is_committed_in_part() {
 
 #[test]
 fn statements_that_need_nothing_of_doris_make_no_pause() {
-    let Some(tables) = server::exclusive().and_then(|server| Tables::new(server, server::database(), 1)) else {
+    let Some(tables) = server::lease().and_then(|server| Tables::new(server, server::database(), 1)) else {
         return;
     };
     tables.sql("ALTER TABLE t0 ADD e ENUM('x','y'), ADD s VARCHAR(9) CHARACTER SET latin1");
@@ -266,7 +266,7 @@ fn chunks_that_are_read_across_a_statement() {
         (Flavor::Mariadb118, "", Point::BeforeSelect, add),
     ];
     for (n, (flavor, backfill, point, statement)) in cases.into_iter().enumerate() {
-        let Some(server) = server::shared_of(flavor) else { continue };
+        let Some(server) = server::lease_of(flavor) else { continue };
         chunk_across(server, &format!("hooks_across_{n}"), backfill, point, statement);
     }
 }

@@ -62,7 +62,7 @@ fn keys_converge_when_changes_are_emitted_before_their_chunk() {
 
 #[test]
 fn mutant_that_loses_a_change_is_detected() {
-    let Some(server) = server::exclusive() else { return };
+    let Some(server) = server::lease() else { return };
     let rig = skipping(server, "skip_broken", 250);
     let run = start(&rig, RunOptions { rules: Rules::without(Broken::Normalize), ..RunOptions::default() });
     race(&run, server, "skip_broken.t", (Point::AfterSelect, Stream::Runs), 1);

@@ -25,7 +25,7 @@ struct Fixture {
 
 impl Fixture {
     fn new(database: &'static str) -> Option<Self> {
-        let server = server::exclusive()?;
+        let server = server::lease()?;
         server.sql(&format!(
             "CREATE DATABASE {database};
              CREATE TABLE {database}.t (k VARCHAR(40) COLLATE utf8mb4_0900_ai_ci PRIMARY KEY, v INT NOT NULL);

@@ -38,7 +38,7 @@ fn count(rig: &Rig, database: &str, op: &str, a: &str) -> usize {
 
 #[test]
 fn writers_block_while_a_scan_starts_and_their_changes_follow_its_rows() {
-    let Some(server) = server::exclusive() else { return };
+    let Some(server) = server::lease() else { return };
     let rig = rig(server, "whole1", 100);
     let run = Run::start(&rig);
     let before = run.script.gate(|seen| seen.point == Point::BeforeLowWatermark);
@@ -73,7 +73,7 @@ fn writers_block_while_a_scan_starts_and_their_changes_follow_its_rows() {
 
 #[test]
 fn interrupted_scan_restarts_with_an_empty_target() {
-    let Some(server) = server::exclusive() else { return };
+    let Some(server) = server::lease() else { return };
     let mut rig = rig(server, "whole2", 4000);
     rig.snapshot = "rows_per_second = 1500".to_owned();
     let write = |n: u32| {
@@ -142,7 +142,7 @@ fn deleted_meanwhile(server: &Server, database: &str, rules: Rules) -> Vec<Strin
 
 #[test]
 fn row_deleted_during_a_scan_does_not_reappear() {
-    let Some(server) = server::exclusive() else { return };
+    let Some(server) = server::lease() else { return };
     assert_eq!(deleted_meanwhile(server, "whole3", Rules::default()), [""; 0]);
     let found = deleted_meanwhile(server, "whole4", Rules::without(Broken::DeletesWait));
     assert!(found.iter().any(|fault| fault.contains("is too much")), "{found:#?}");

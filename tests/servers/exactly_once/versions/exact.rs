@@ -200,7 +200,7 @@ fn mysql_9_without_gtids() {
 /// Conformance: E16
 #[test]
 fn mysql_5_6_with_gtids() {
-    let Some(server) = server::shared_of(Flavor::Mysql56) else { return };
+    let Some(server) = server::lease_of(Flavor::Mysql56) else { return };
     replicate(server, "e2e", 8);
     cascades_are_reported(server);
 }
@@ -214,7 +214,7 @@ fn mysql_5_6_without_gtids() {
 /// Conformance: E16
 #[test]
 fn mariadb_10_5() {
-    let Some(server) = server::shared_of(Flavor::Mariadb105) else { return };
+    let Some(server) = server::lease_of(Flavor::Mariadb105) else { return };
     replicate(server, "e2e", 2);
     cascades_are_reported(server);
     generated_columns(server, "e2e_generated");
@@ -223,7 +223,7 @@ fn mariadb_10_5() {
 /// Conformance: E16
 #[test]
 fn mariadb_10_11() {
-    let Some(server) = server::shared_of(Flavor::Mariadb1011) else { return };
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
     replicate(server, "e2e", 2);
     cascades_are_reported(server);
     generated_columns(server, "e2e_generated");
@@ -233,7 +233,7 @@ fn mariadb_10_11() {
 /// Conformance: E16
 #[test]
 fn mariadb_11_8() {
-    let Some(server) = server::shared_of(Flavor::Mariadb118) else { return };
+    let Some(server) = server::lease_of(Flavor::Mariadb118) else { return };
     replicate(server, "e2e", 2);
     cascades_are_reported(server);
     own_types(server, "e2e_own");

@@ -127,7 +127,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
 fn mysql_9() {
     let Some(server) = server::or_skip(Server::start(ServerOptions::new().gtid_mode(false))) else { return };
     a_log_that_is_not_the_same(&server);
-    let Some(other) = server::shared() else { return };
+    let Some(other) = server::lease() else { return };
     let mut elsewhere = rig(&server, "elsewhere");
     table(other, "elsewhere");
     elsewhere.source_url = other.url("repl");

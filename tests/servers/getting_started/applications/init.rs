@@ -31,7 +31,7 @@ fn grant(server: &Server, printed: &str) {
 
 #[test]
 fn init_writes_no_file_that_it_cannot_complete_and_overwrites_none() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(&format!(
         r#"CREATE DATABASE app_init; USE app_init; CREATE USER app_init IDENTIFIED BY '{PASSWORD}'; CREATE TABLE t (id INT PRIMARY KEY);
            CREATE TABLE `a"\n${{b}}` (n INT NOT NULL) ENGINE = CSV"#
@@ -161,7 +161,7 @@ fn an_application_is_replicated_from_two_urls() {
 
 #[test]
 fn init_suggests_a_route_for_numbered_tables() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(&format!(
         "CREATE DATABASE app_7; USE app_7; CREATE USER app_7 IDENTIFIED BY '{PASSWORD}'; GRANT SELECT ON app_7.* TO app_7;
          GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO app_7;
@@ -200,7 +200,7 @@ fn init_suggests_a_route_for_numbered_tables() {
 
 #[test]
 fn init_chooses_a_delivery_mode_that_works_in_decoupled_mode() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql(&format!(
         "CREATE DATABASE app_cloud; CREATE TABLE app_cloud.t (id INT PRIMARY KEY); INSERT INTO app_cloud.t VALUES (1);
          CREATE USER app_cloud IDENTIFIED BY '{PASSWORD}'; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO app_cloud"

@@ -13,7 +13,7 @@ fn blocks(page: &str, language: &str) -> Vec<String> {
 
 #[test]
 fn migration_example_needs_exactly_the_documented_privileges() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let Some(rig) = Rig::simulated(server, &["shop.*"]) else { return };
     let [source, doris, ..] = &blocks("security.md", "sql")[..] else { panic!("a block for each side") };
     assert!(blocks("getting-started.md", "sql").contains(doris));

@@ -28,7 +28,7 @@ fn shop_on(server: &Server, name: &str) -> Option<Rig> {
 }
 
 fn shop(name: &str) -> Option<(&'static Server, Rig)> {
-    let server = server::shared()?;
+    let server = server::lease()?;
     Some((server, shop_on(server, name)?))
 }
 

@@ -36,7 +36,7 @@ struct Site<'s> {
 
 impl<'s> Site<'s> {
     fn open(database: &'static str) -> Option<Self> {
-        Self::on(server::shared()?, database)
+        Self::on(server::lease()?, database)
     }
 
     fn on(server: &'s Server, database: &'static str) -> Option<Self> {

@@ -19,7 +19,7 @@ use crate::schema_changes::bed::{Bed, plain};
 
 /// Tables with two rows each. Each has an upsert and an append target.
 fn fixture(tables: &[&str]) -> Option<Bed<'static>> {
-    Bed::new(server::shared()?, server::database(), &plain(tables))
+    Bed::new(server::lease()?, server::database(), &plain(tables))
 }
 
 fn command(bed: &Bed<'_>, config: &str, args: &[&str]) -> Output {

@@ -150,7 +150,7 @@ fn episode(server: &Server, seed: u64, tables: usize) -> Option<(String, Vec<Str
 }
 
 fn run(flavor: Flavor) {
-    let Some(server) = server::shared_of(flavor) else { return };
+    let Some(server) = server::lease_of(flavor) else { return };
     let (tables, per_table) = (if is_long() { 12 } else { 4 }, ROUNDS.iter().sum::<usize>());
     let episodes = setting("ALTERS").map_or(1, |alters| alters.div_ceil((tables * per_table) as u64));
     let first = setting("SEED").unwrap_or(1) * 1000 + flavor as u64 * 100;

@@ -7,7 +7,7 @@ use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report};
 
 #[test]
 fn mapped_types_handle_their_boundary_values() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let row = |id: &str| format!("(X'{id}', 9223372036854775807, JSON_OBJECT(REPEAT('n', 255), 1))");
     let tables = format!(
         "CREATE TABLE t (id BINARY(16) PRIMARY KEY, n BIGINT UNSIGNED, doc JSON); INSERT INTO t VALUES {};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use millstream_tests::doris::TxnState;
 use millstream_tests::engine::{Engine, Home};
 use millstream_tests::rig::PATIENCE;
-use millstream_tests::server::{self, Flavor, Seaweed, Server, shared_of};
+use millstream_tests::server::{self, Flavor, Seaweed, Server, lease_of};
 use serde_json::Value;
 
 use super::{Pipeline, Site, expect};
@@ -50,7 +50,7 @@ fn union_all<'s>(sources: impl IntoIterator<Item = (&'s Server, &'s str)>) -> Ve
 fn servers() -> Option<[&'static Server; 3]> {
     let flavors =
         if is_long() { [server::mysql(), Flavor::Mariadb1011, Flavor::Mariadb118] } else { [server::mysql(); 3] };
-    let [a, b, c] = flavors.map(shared_of);
+    let [a, b, c] = flavors.map(lease_of);
     Some([a?, b?, c?])
 }
 

@@ -24,7 +24,7 @@ struct Pipeline {
 
 impl Site {
     fn new() -> Option<Self> {
-        let server = server::shared()?;
+        let server = server::lease()?;
         Some(Self { server, rig: Rig::simulated(server, &[])? })
     }
 

@@ -22,7 +22,7 @@ struct Fixture {
 
 impl Fixture {
     fn new(database: &'static str) -> Option<Self> {
-        let server = server::shared()?;
+        let server = server::lease()?;
         let endpoint = server.endpoint();
         let mut workload = Workload::new(database, 7, 2);
         workload.create(&endpoint).unwrap();

@@ -179,7 +179,8 @@ async fn t04_the_be_gets_every_header() {
 /// Starts a TLS proxy in front of the simulator's FE.
 async fn tls_in_front_of(plain: &str) -> String {
     let fixture = |name: &str| {
-        std::fs::read(format!("{}/../../crates/doris-sink/tests/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+        std::fs::read(format!("{}/../../crates/doris-sink/tests/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR")))
+            .unwrap()
     };
     let certificate = CertificateDer::from_pem_slice(&fixture("server.pem")).unwrap();
     let key = PrivateKeyDer::from_pem_slice(&fixture("server.key")).unwrap();

@@ -19,7 +19,7 @@ fn default_cluster() -> SimOptions {
 
 /// Tables with two rows each and only upsert targets. Those named `shard_*` are merged into `merged`.
 fn fixture(database: &str, tables: &[&str], sink: &str, options: SimOptions) -> Option<Bed<'static>> {
-    let mut bed = Bed::with(server::shared()?, database, &plain(tables), options)?;
+    let mut bed = Bed::with(server::lease()?, database, &plain(tables), options)?;
     (bed.rig.appends, bed.rig.sink) = (false, sink.to_owned());
     if tables.iter().any(|table| table.starts_with("shard_")) {
         bed.rig.sink += &format!("\n[[route]]\nmatch = \"*.shard_*\"\nto = \"{}.merged\"\n", bed.up);

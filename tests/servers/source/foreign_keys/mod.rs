@@ -22,7 +22,7 @@ static NEXT_ID: AtomicU32 = AtomicU32::new(1 << 30);
 /// The servers to test: MariaDB 10.11, and with `MILLSTREAM_LONG` also MySQL 5.7 and 8.4.
 fn servers() -> impl Iterator<Item = &'static Server> {
     let more = [Flavor::Mysql57, Flavor::Mysql84].into_iter().filter(|_| is_long());
-    [Flavor::Mariadb1011].into_iter().chain(more).filter_map(server::shared_of)
+    [Flavor::Mariadb1011].into_iter().chain(more).filter_map(server::lease_of)
 }
 
 /// Creates a fixture with only upsert targets. Its pipeline has not run yet.

@@ -17,8 +17,8 @@ pub(super) async fn refused(options: &ConnectOptions) -> Error {
 
 #[test]
 async fn the_harness_users_log_in_everywhere() {
-    for flavor in Flavor::ALL {
-        let Some(server) = server::shared_of(flavor) else { continue };
+    for flavor in Flavor::selected() {
+        let Some(server) = server::lease_of(flavor) else { continue };
         for user in ["root", "repl", "admin"] {
             let mut connection = login(&server.connect_options(user)).await.unwrap();
             let row = connection.query_all("SELECT CURRENT_USER() AS who").await.unwrap();
@@ -167,7 +167,7 @@ async fn every_transport(server: &Server, plugin: &str) {
 /// Conformance: W1, W2, W3, W4, W5, W7
 #[test]
 async fn mysql_9() {
-    let Some(server) = server::shared_of(Flavor::Mysql9) else { return };
+    let Some(server) = server::lease_of(Flavor::Mysql9) else { return };
     // MySQL 9 has mysql_native_password only as a client plugin.
     for plugin in ["caching_sha2_password", "sha256_password"] {
         every_transport(server, plugin).await;
@@ -211,7 +211,7 @@ async fn mysql_9() {
 /// Conformance: W1, W3, W7
 #[test]
 async fn mysql_5_6() {
-    let Some(server) = server::shared_of(Flavor::Mysql56) else { return };
+    let Some(server) = server::lease_of(Flavor::Mysql56) else { return };
     every_transport(server, "mysql_native_password").await;
     empty_passwords(server, &["mysql_native_password"]).await;
 
@@ -238,7 +238,7 @@ async fn mysql_5_6() {
 
 /// The checks common to all MariaDB versions.
 async fn mariadb(flavor: Flavor, ed25519_and: &[&str]) {
-    let Some(server) = server::shared_of(flavor) else { return };
+    let Some(server) = server::lease_of(flavor) else { return };
     server.sql("INSTALL PLUGIN IF NOT EXISTS ed25519 SONAME 'auth_ed25519'");
     let plugins = [&["mysql_native_password", "ed25519"], ed25519_and].concat();
     for plugin in &plugins {
@@ -302,7 +302,7 @@ async fn mariadb_10_11() {
 /// Conformance: W1, W2, W3, W6, W7
 #[test]
 async fn mariadb_11_8() {
-    if let Some(server) = server::shared_of(Flavor::Mariadb118) {
+    if let Some(server) = server::lease_of(Flavor::Mariadb118) {
         server.sql("INSTALL PLUGIN IF NOT EXISTS parsec SONAME 'auth_parsec'");
     }
     mariadb(Flavor::Mariadb118, &["parsec"]).await;

@@ -26,7 +26,7 @@ async fn refused(options: &ConnectOptions) -> Error {
 
 #[test]
 async fn caching_sha2_full_and_fast_authentication_work_on_every_transport() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let by = format!("BY '{PASSWORD}'");
     let plain = user(server, "wire_sha2", &by).await.ssl_mode(SslMode::Disabled);
 
@@ -50,7 +50,7 @@ async fn caching_sha2_full_and_fast_authentication_work_on_every_transport() {
 
 #[test]
 async fn auth_switch_logs_in_with_other_plugins() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let o = user(server, "wire_sha256", &format!("WITH sha256_password BY '{PASSWORD}'")).await;
     assert!(Connection::connect(&o).await.unwrap().tls());
     let plain = o.ssl_mode(SslMode::Disabled);
@@ -67,7 +67,7 @@ async fn auth_switch_logs_in_with_other_plugins() {
 
 #[test]
 async fn tls_is_verified_on_request_and_never_downgraded() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let o = server.connect_options("repl").ssl_mode(SslMode::VerifyCa);
     assert!(Connection::connect(&o.clone().ssl_ca(server.data_dir().join("ca.pem"))).await.unwrap().tls());
     // A certificate signed by this CA is not a CA certificate.
@@ -92,7 +92,7 @@ async fn tls_is_verified_on_request_and_never_downgraded() {
 
 #[test]
 async fn connection_errors_name_their_cause() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let o = server.connect_options("repl");
     let e = refused(&o.clone().password("wrong")).await;
     assert!(e.is_auth() && !e.is_retryable() && !e.is_access_denied(), "{e}");
@@ -106,7 +106,7 @@ async fn connection_errors_name_their_cause() {
 
 #[test]
 async fn forty_mebibyte_row_round_trips() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut root = root(server).await;
     root.execute("CREATE DATABASE IF NOT EXISTS wire_big").await.unwrap();
     root.execute("DROP TABLE IF EXISTS wire_big.t").await.unwrap();
@@ -136,7 +136,7 @@ async fn forty_mebibyte_row_round_trips() {
 
 #[test]
 async fn parameters_of_every_type_round_trip() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut c = root(server).await;
     let statement = c.prepare("SELECT ?, ?, ?, ?, ?, ?, ?, ?").await.unwrap();
     let (year, month, day) = (2024, 2, 29);
@@ -161,7 +161,7 @@ async fn parameters_of_every_type_round_trip() {
 
 #[test]
 async fn session_stays_usable_after_multiple_results_errors_and_unread_rows() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut c = root(server).await;
     c.execute("CREATE DATABASE IF NOT EXISTS wire_proc").await.unwrap();
     c.execute("DROP PROCEDURE IF EXISTS wire_proc.p").await.unwrap();
@@ -193,7 +193,7 @@ async fn session_stays_usable_after_multiple_results_errors_and_unread_rows() {
 
 #[test]
 async fn killed_or_timed_out_session_is_a_retryable_error() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let mut root = root(server).await;
     let mut c = Connection::connect(&server.connect_options("repl")).await.unwrap();
     root.execute(&format!("KILL {}", c.connection_id())).await.unwrap();

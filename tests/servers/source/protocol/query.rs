@@ -10,8 +10,8 @@ use millstream_wire::{Connection, Error, OkPacket, Rows, SessionChange, Transact
 
 /// Runs `test` on each available server, with a socket connection and an empty database.
 async fn on_every_server(name: &str, test: impl AsyncFn(&'static Server, Connection)) {
-    for flavor in Flavor::ALL {
-        let Some(server) = server::shared_of(flavor) else { continue };
+    for flavor in Flavor::selected() {
+        let Some(server) = server::lease_of(flavor) else { continue };
         let mut c = Connection::connect(&server.connect_options("root")).await.unwrap();
         for sql in [
             format!("DROP DATABASE IF EXISTS {name}"),

@@ -19,7 +19,7 @@ use super::auth::{PASSWORD, login, refused};
 /// Conformance: W2
 #[test]
 async fn verify_identity_checks_the_host_name() {
-    let Some(server) = server::shared_of(Flavor::Mariadb105) else { return };
+    let Some(server) = server::lease_of(Flavor::Mariadb105) else { return };
     let ca = server.ca().unwrap();
     let as_host = async |host: &str, mode| {
         // The configured host name is verified, not the address.
@@ -55,7 +55,7 @@ async fn verify_identity_checks_the_host_name() {
 /// Conformance: W2
 #[test]
 async fn man_in_the_middle_is_rejected() {
-    let Some(server) = server::shared_of(Flavor::Mariadb118) else { return };
+    let Some(server) = server::lease_of(Flavor::Mariadb118) else { return };
     server.sql(
         "INSTALL PLUGIN IF NOT EXISTS ed25519 SONAME 'auth_ed25519';
          INSTALL PLUGIN IF NOT EXISTS parsec SONAME 'auth_parsec'",

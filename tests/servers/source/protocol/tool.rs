@@ -41,7 +41,7 @@ fn changes(server: &Server, database: &str) -> (String, u64) {
 }
 
 fn shows_what_the_file_holds(flavor: Flavor) {
-    let Some(server) = server::shared_of(flavor) else { return };
+    let Some(server) = server::lease_of(flavor) else { return };
     let (file, position) = changes(server, "tool_live");
     let home = home();
     let filter = ["--table", "tool_live.*", "--format", "json"];
@@ -111,7 +111,7 @@ fn a_dump_by_gtid_begins_after_the_set() {
     for (flavor, state) in
         [(Flavor::Mysql9, "SELECT @@GLOBAL.gtid_executed"), (Flavor::Mariadb118, "SELECT @@GLOBAL.gtid_binlog_pos")]
     {
-        let Some(server) = server::shared_of(flavor) else { continue };
+        let Some(server) = server::lease_of(flavor) else { continue };
         server.sql("CREATE DATABASE tool_gtid; CREATE TABLE tool_gtid.t (id INT PRIMARY KEY); INSERT INTO tool_gtid.t VALUES (1)");
         let set = server.value(state).replace('\n', "");
         server.sql("INSERT INTO tool_gtid.t VALUES (2)");
@@ -127,7 +127,7 @@ fn a_dump_by_gtid_begins_after_the_set() {
 
 #[test]
 fn follow_prints_live_changes_and_exits_cleanly_on_interrupt() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     server.sql("CREATE DATABASE tool_follow; CREATE TABLE tool_follow.t (id INT PRIMARY KEY)");
     let home = home();
     let mut run = home.spawn(None, &["binlog", &url(server), "--follow", "--stats"]).unwrap();
@@ -151,7 +151,7 @@ fn follow_prints_live_changes_and_exits_cleanly_on_interrupt() {
 
 #[test]
 fn errors_are_reported_without_passwords() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let at = format!("127.0.0.1:{}", server.port());
     let run = |args: &[&str]| home().env("WRONG", "hunter2").finish(None, &[&["binlog"], args].concat(), LIMIT);
     for (args, code, words) in [
@@ -185,7 +185,7 @@ fn errors_are_reported_without_passwords() {
 #[test]
 async fn the_examples_of_the_wire_crate_run() {
     // A login without TLS and RSA: mysql_native_password.
-    if let Some(server) = server::shared_of(Flavor::Mariadb1011) {
+    if let Some(server) = server::lease_of(Flavor::Mariadb1011) {
         let at = ("127.0.0.1", server.port());
         let version = tokio::task::spawn_blocking(move || {
             let stream = TcpStream::connect(at).unwrap();
@@ -193,7 +193,7 @@ async fn the_examples_of_the_wire_crate_run() {
         });
         assert!(version.await.unwrap().contains("10.11"));
     }
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::lease() else { return };
     let options = server.connect_options("repl");
     let mut out = Vec::new();
     const WRITE_ROWS: u8 = 30;

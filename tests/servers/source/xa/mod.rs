@@ -18,7 +18,7 @@ fn turn() -> MutexGuard<'static, ()> {
 }
 
 fn server() -> Option<&'static Server> {
-    let server = server::shared()?;
+    let server = server::lease()?;
     server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
     Some(server)
 }

@@ -76,7 +76,7 @@ pub(crate) fn of_text(file: &str, text: &str) -> Result<Vec<Mark>, String> {
                 mark.bugs.push(bug.parse().map_err(|_| format!("{}: {bug:?} is not a bug number", at()))?);
             }
         } else if line.starts_with("#[") {
-            is_test |= line.starts_with("#[test]") || line.contains("::test");
+            is_test |= line.starts_with("#[test") || line.contains("::test");
         } else if let Some(mut mark) = open.take() {
             // This also finds property tests, because their functions have `#[test]` inside the macro call.
             let function = line.split_once("fn ").and_then(|(_, rest)| rest.split(['(', '<']).next());

@@ -28,7 +28,7 @@ fn waiting(server_id: u32, uuid: &str) -> BinlogDump {
 }
 
 async fn duplicate_replica_identity_is_reported(flavor: Flavor) {
-    let Some(server) = server::shared_of(flavor) else { return };
+    let Some(server) = server::lease_of(flavor) else { return };
     let mut next = 5100;
     for (same_id, same_uuid) in [(true, true), (false, true), (true, false)] {
         let (id, other) = (next, if same_id { next } else { next + 1 });
@@ -58,7 +58,7 @@ async fn duplicate_replica_identity_is_reported(flavor: Flavor) {
 }
 
 async fn invalid_start_positions_are_rejected(flavor: Flavor) {
-    let Some(server) = server::shared_of(flavor) else { return };
+    let Some(server) = server::lease_of(flavor) else { return };
     // MariaDB validates a GTID only if its domain occurs in the binlog.
     table(server, server::database()).await;
     let (file, _) = server.position();
@@ -88,7 +88,7 @@ async fn invalid_start_positions_are_rejected(flavor: Flavor) {
 
 /// The server does not validate event boundaries. It sends the bytes at the position if they look like an event.
 async fn position_inside_an_event_is_rejected_by_server_or_decoder(flavor: Flavor) {
-    let Some(server) = server::shared_of(flavor) else { return };
+    let Some(server) = server::lease_of(flavor) else { return };
     let (file, _) = server.position();
     let mut told = 0;
     // These offsets are inside FORMAT_DESCRIPTION, after the timestamp and server ID, which vary between runs.
@@ -118,7 +118,7 @@ async fn position_inside_an_event_is_rejected_by_server_or_decoder(flavor: Flavo
 }
 
 async fn killed_dump_and_missing_privilege_are_reported(flavor: Flavor) {
-    let Some(server) = server::shared_of(flavor) else { return };
+    let Some(server) = server::lease_of(flavor) else { return };
     let mut c = root(server).await;
     let connection = Connection::connect(&server.connect_options("repl")).await.unwrap();
     let id = connection.connection_id();

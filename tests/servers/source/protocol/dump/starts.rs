@@ -28,7 +28,7 @@ super::on_every_server! {
 }
 
 async fn starts_by_position_and_by_gtid(flavor: Flavor) {
-    let Some(server) = server::shared_of(flavor) else { return };
+    let Some(server) = server::lease_of(flavor) else { return };
     let mut c = table(server, server::database()).await;
     let (first, mut first_place) = (server.position(), Place::now(&mut c).await);
     insert(&mut c, "starts-00").await;
@@ -105,7 +105,7 @@ async fn tagged(c: &mut Connection, server: &server::Server) {
 }
 
 async fn checksums_are_as_declared(flavor: Flavor) {
-    let Some(server) = server::shared_of(flavor) else { return };
+    let Some(server) = server::lease_of(flavor) else { return };
     let mut c = table(server, server::database()).await;
     let place = Place::now(&mut c).await;
     insert(&mut c, "checksum-00").await;
@@ -124,7 +124,7 @@ async fn checksums_are_as_declared(flavor: Flavor) {
 }
 
 async fn heartbeats_come_while_nothing_happens(flavor: Flavor) {
-    let Some(server) = server::shared_of(flavor) else { return };
+    let Some(server) = server::lease_of(flavor) else { return };
     let (file, position) = server.position();
     let mut idle = dump(DumpStart::Position { file, position }, 5003);
     (idle.non_blocking, idle.heartbeat) = (false, Duration::from_millis(20));
@@ -146,7 +146,7 @@ async fn heartbeats_come_while_nothing_happens(flavor: Flavor) {
 }
 
 async fn forty_mebibytes_in_one_event(flavor: Flavor) {
-    let Some(server) = server::shared_of(flavor) else { return };
+    let Some(server) = server::lease_of(flavor) else { return };
     let mut c = root(server).await;
     for sql in [
         "SET GLOBAL max_allowed_packet = 128 * 1024 * 1024",
@@ -171,7 +171,7 @@ async fn forty_mebibytes_in_one_event(flavor: Flavor) {
 }
 
 async fn a_cut_in_the_middle_of_a_group_loses_and_repeats_nothing(flavor: Flavor) {
-    let Some(server) = server::shared_of(flavor) else { return };
+    let Some(server) = server::lease_of(flavor) else { return };
     let mut c = table(server, server::database()).await;
     let mut place = Place::now(&mut c).await;
     let want: Vec<_> = (10..30).map(|n| format!("cut-{n}")).collect();
@@ -240,7 +240,7 @@ async fn a_cut_in_the_middle_of_a_group_loses_and_repeats_nothing(flavor: Flavor
 #[test]
 async fn gtid_set_operations_match_the_server() {
     for flavor in [Flavor::Mysql9, Flavor::Mysql56] {
-        let Some(server) = server::shared_of(flavor) else { continue };
+        let Some(server) = server::lease_of(flavor) else { continue };
         let mut c = root(server).await;
         let mut rng = fastrand::Rng::with_seed(7);
         let mut set = || {

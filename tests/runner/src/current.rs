@@ -1,31 +1,43 @@
-//! How a test reports that it did not run, or ran only in part.
+//! The test that a worker is running, and how it reports that it did not run, or ran only in part.
 
-use std::cell::RefCell;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-thread_local! {
-    /// Why the test of this thread was skipped; `None` on a thread that runs no test.
-    static REASONS: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
+use crate::Test;
+
+struct Running {
+    test: &'static Test,
+    skip_reasons: Vec<String>,
+}
+
+fn running() -> MutexGuard<'static, Option<Running>> {
+    static RUNNING: Mutex<Option<Running>> = Mutex::new(None);
+    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Runs a test on this thread and returns the reasons it gave to [`skip`].
-pub(crate) fn reasons_of(test: fn()) -> Vec<String> {
-    REASONS.set(Some(Vec::new()));
-    test();
-    REASONS.take().unwrap_or_default()
+pub(crate) fn run(test: &'static Test) -> Vec<String> {
+    *running() = Some(Running { test, skip_reasons: Vec::new() });
+    (test.run)();
+    running().take().map(|running| running.skip_reasons).unwrap_or_default()
+}
+
+/// The test that this process is running, or `None` outside a worker.
+pub fn current_test() -> Option<&'static Test> {
+    running().as_ref().map(|running| running.test)
 }
 
 /// Reports the current test as ignored instead of passed. The test keeps running and can still fail, so a loop over several
 /// servers checks those that are available.
 ///
 /// # Panics
-/// Outside the thread of a test of this runner, where the skip could not be reported.
+/// Outside a test of this runner, where the skip could not be reported.
 pub fn skip(reason: &str) {
-    REASONS.with_borrow_mut(|reasons| match reasons {
+    match running().as_mut().map(|running| &mut running.skip_reasons) {
         Some(reasons) if reasons.iter().any(|known| known == reason) => {}
         Some(reasons) => reasons.push(reason.to_owned()),
-        None => panic!("cannot skip outside the thread of a millstream-test-runner test: {reason}"),
-    });
+        None => panic!("cannot skip outside a test of millstream-test-runner: {reason}"),
+    }
 }
 
 /// Skips the current test because a server or a tool is unavailable. `reason` also says how to get it.

@@ -1,4 +1,4 @@
-//! The runner's side of a suite: starts its process on demand and runs tests in it.
+//! Starts worker processes on demand, and runs each test in an idle one.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -6,7 +6,7 @@ use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use libtest_mimic::{Completion, Failed};
@@ -14,9 +14,9 @@ use tempfile::TempDir;
 
 use crate::worker;
 
-pub(crate) struct Suite {
+pub(crate) struct Pool {
     capture_output: bool,
-    process: Mutex<Option<Process>>,
+    idle: Mutex<Vec<Process>>,
 }
 
 struct Process {
@@ -29,21 +29,22 @@ fn time_limit() -> Option<Duration> {
     std::env::var("MILLSTREAM_TEST_TIMEOUT").ok()?.parse().ok().map(Duration::from_secs)
 }
 
-impl Suite {
+impl Pool {
     pub(crate) fn new(capture_output: bool) -> Self {
-        Self { capture_output, process: Mutex::new(None) }
+        Self { capture_output, idle: Mutex::default() }
     }
 
     pub(crate) fn run(&self, test: &str) -> Result<Completion, Failed> {
         let started = Instant::now();
-        let (mut connection, output_path) = self.connect()?;
-        let mut output = File::open(output_path)?;
+        let idle = self.idle().pop();
+        let mut process = idle.map_or_else(|| Process::start(self.capture_output), Ok)?;
+        let mut connection = process.connect()?;
+        let mut output = File::open(process.output())?;
         output.seek(SeekFrom::End(0))?;
         connection.write_all(test.as_bytes())?;
         connection.shutdown(Shutdown::Write)?;
         let mut answer = String::new();
         connection.set_read_timeout(time_limit())?;
-        // A test that hangs is reported as timed out, but keeps running until its suite's process exits.
         let timed_out = match connection.read_to_string(&mut answer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 "it did not finish within MILLSTREAM_TEST_TIMEOUT\n"
@@ -54,37 +55,19 @@ impl Suite {
             let line = format!("{:7.1} s  {test}\n", started.elapsed().as_secs_f64());
             File::options().create(true).append(true).open(path)?.write_all(line.as_bytes())?;
         }
-        match answer.strip_prefix(worker::FINISHED) {
-            Some("") => Ok(Completion::Completed),
-            Some(reasons) => Ok(Completion::ignored_with(reasons)),
-            None if self.capture_output => {
-                let mut bytes = Vec::new();
-                output.read_to_end(&mut bytes)?;
-                Err(format!("{timed_out}output of its suite while the test ran:\n{}", String::from_utf8_lossy(&bytes))
-                    .into())
-            }
-            None => Err(timed_out.into()),
-        }
+        let Some(reasons) = answer.strip_prefix(worker::FINISHED) else {
+            // The test may still run, or have left its servers in any state.
+            drop(process);
+            let mut bytes = Vec::new();
+            output.read_to_end(&mut bytes)?;
+            return Err(format!("{timed_out}{}", String::from_utf8_lossy(&bytes)).into());
+        };
+        self.idle().push(process);
+        Ok(if reasons.is_empty() { Completion::Completed } else { Completion::ignored_with(reasons) })
     }
 
-    /// A connection to the suite's process, and the file that its output goes to.
-    fn connect(&self) -> io::Result<(UnixStream, PathBuf)> {
-        let mut slot = self.process.lock().unwrap_or_else(PoisonError::into_inner);
-        let process = match &mut *slot {
-            Some(process) => process,
-            None => slot.insert(Process::start(self.capture_output)?),
-        };
-        loop {
-            if let Ok(connection) = UnixStream::connect(process.socket()) {
-                return Ok((connection, process.output()));
-            }
-            if let Some(status) = process.child.try_wait()? {
-                let output = fs::read(process.output())?;
-                let output = String::from_utf8_lossy(&output);
-                return Err(io::Error::other(format!("the suite's process ended with {status}:\n{output}")));
-            }
-            std::thread::sleep(Duration::from_millis(2));
-        }
+    fn idle(&self) -> MutexGuard<'_, Vec<Process>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -93,7 +76,7 @@ impl Process {
         // The path of a unix socket is limited to about 100 bytes.
         let parent = Some(std::env::temp_dir()).filter(|path| path.as_os_str().len() <= 60);
         let parent = parent.unwrap_or_else(|| PathBuf::from("/tmp"));
-        let directory = tempfile::Builder::new().prefix("millstream-suite-").tempdir_in(parent)?;
+        let directory = tempfile::Builder::new().prefix("millstream-worker-").tempdir_in(parent)?;
         let output = File::options().create(true).append(true).open(directory.path().join("output"))?;
         let mut command = Command::new(std::env::current_exe()?);
         command.arg(worker::ARGUMENT).arg(directory.path().join("socket")).stdin(Stdio::piped());
@@ -101,6 +84,20 @@ impl Process {
             command.stdout(output.try_clone()?).stderr(output);
         }
         Ok(Self { child: command.spawn()?, directory })
+    }
+
+    fn connect(&mut self) -> io::Result<UnixStream> {
+        loop {
+            if let Ok(connection) = UnixStream::connect(self.socket()) {
+                return Ok(connection);
+            }
+            if let Some(status) = self.child.try_wait()? {
+                let output = fs::read(self.output())?;
+                let output = String::from_utf8_lossy(&output);
+                return Err(io::Error::other(format!("the worker process ended with {status}:\n{output}")));
+            }
+            std::thread::sleep(Duration::from_millis(2));
+        }
     }
 
     fn socket(&self) -> PathBuf {
@@ -116,7 +113,7 @@ impl Drop for Process {
     fn drop(&mut self) {
         // `wait` closes the standard input of the process first, which ends it.
         if let Err(error) = self.child.wait() {
-            eprintln!("waiting for the process of a suite: {error}");
+            eprintln!("waiting for a worker process: {error}");
         }
     }
 }
