@@ -5,7 +5,6 @@ mod append;
 mod bed;
 mod command;
 mod independence;
-mod model;
 mod schema;
 mod settings;
 mod torture;

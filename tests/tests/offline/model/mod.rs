@@ -42,6 +42,7 @@ mod standby;
 mod stream;
 mod tables;
 mod whole;
+mod verify;
 mod world;
 mod xa;
 
