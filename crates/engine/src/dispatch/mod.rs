@@ -109,7 +109,7 @@ pub(crate) struct TableVersion {
 pub(crate) struct Captured {
     pub(crate) version: TableVersion,
     pub(crate) groups: SmallVec<[Group; 1]>,
-    /// Rows read by snapshot chunks since the start.
+    /// Rows read by snapshot chunks since the table was added to this dispatcher.
     pub(crate) snapshot_rows: u64,
 }
 

@@ -19,6 +19,7 @@ use crate::sink::doris::error_log;
 use crate::snapshot::rate_limit::RowRate;
 use crate::status::Board;
 use crate::status::CascadeStatus;
+use crate::status::table_totals::TableTotals;
 use crate::{http, preflight};
 
 /// The state that survives pipeline restarts within a run.
@@ -31,6 +32,7 @@ pub(crate) struct RunContext {
     pub(crate) barrier: Option<TxnId>,
     pub(crate) board: Board,
     pub(crate) bad_values: error_log::Counts,
+    pub(crate) totals: TableTotals,
     /// Whether this process has retried its quarantined targets.
     pub(crate) has_retried: bool,
     /// Targets for which bulk loads are disabled, because Doris rejected a load as too large and it could not be made
@@ -70,6 +72,7 @@ impl RunContext {
             without_bulk: BTreeSet::new(),
             is_planned_restart: false,
             bad_values: error_log::Counts::default(),
+            totals: TableTotals::default(),
             board,
             cascades: CascadeStatus::default(),
             source,

@@ -11,6 +11,7 @@ mod overview;
 mod ownership;
 mod print;
 mod snapshot;
+pub(crate) mod table_totals;
 mod time;
 mod watchdog;
 pub(crate) mod watermark;

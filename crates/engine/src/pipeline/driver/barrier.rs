@@ -29,6 +29,7 @@ impl<B: Backend> Driver<'_, B> {
             reporter: &mut self.reporter,
             verifier: &mut self.verifier,
             board: &self.session.board,
+            totals: &mut self.session.totals,
             background: &mut self.background,
             inherited: &mut self.inherited,
             hooks: &self.hooks,

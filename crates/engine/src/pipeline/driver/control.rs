@@ -123,7 +123,9 @@ impl<B: Backend> Driver<'_, B> {
 
     fn table_status(&self, name: &QualifiedName, source: &SourceTable) -> TableStatus {
         let (topology, merge) = (self.dispatcher.topology(), self.dispatcher.merge());
-        let captured = self.dispatcher.served(name).and_then(|index| self.dispatcher.table(index));
+        let index = self.dispatcher.served(name);
+        let captured = index.and_then(|index| self.dispatcher.table(index));
+        let counts = index.map(|index| self.reporter.counts(&self.dispatcher, index, &self.session.totals));
         let groups = || captured.into_iter().flat_map(|captured| &captured.groups);
         let mut ranges = [0usize; 3];
         for (_, state) in groups().filter_map(|group| merge.ranges(group.id)).flat_map(|ranges| ranges.iter()) {
@@ -162,7 +164,7 @@ impl<B: Backend> Driver<'_, B> {
             state,
             targets: targets().map(|t| format!("{} ({})", t.name(), t.mode)).collect(),
             ranges,
-            snapshot_rows: Some(captured.map_or(0, |captured| captured.snapshot_rows)),
+            snapshot_rows: Some(counts.unwrap_or_default().snapshot_rows),
             reason,
         }
     }

@@ -273,6 +273,7 @@ impl<'r, B: Backend> Driver<'r, B> {
         self.warn_of_pending_cascades();
         self.dispatcher.finish_report();
         self.reporter.refresh_quarantines(&mut self.dispatcher);
+        self.reporter.carry_counts(&self.dispatcher, &mut self.session.totals);
         let paces = self.dispatcher.targets().map(|t| (t.no, t.throttle.carried())).collect();
         let partial_updates = self.dispatcher.targets().filter(|t| t.partial_updates).map(|t| t.no).collect();
         Ended { result, report: core::mem::take(self.dispatcher.report_mut()), paces, partial_updates }

@@ -16,7 +16,7 @@ use crate::sink::Sink;
 use crate::sink::doris::error_log::ErrorLog;
 use crate::status::TargetOwners;
 use crate::status::delay::Retrying;
-use crate::status::zero_dates::ZeroDates;
+use crate::status::table_totals::{TableCounts, TableTotals};
 use crate::status::{Board, Freshness, Paused, Pulse, Reached, Side, Tables, Time};
 
 /// An idle source sends a heartbeat every second. It counts as idle for this long after one.
@@ -56,7 +56,6 @@ pub(super) struct Reporter {
     kept: Instant,
     /// Whether the report's list of quarantined targets may be out of date.
     pub(super) quarantines_changed: bool,
-    pub(super) zero_dates: ZeroDates,
 }
 
 impl Reporter {
@@ -74,7 +73,6 @@ impl Reporter {
             counted: None,
             kept: now,
             quarantines_changed: true,
-            zero_dates: ZeroDates::default(),
         }
     }
 
@@ -89,6 +87,23 @@ impl Reporter {
     /// The source time up to which a target is current, in Unix seconds.
     pub(super) fn as_of(&self, target: TargetNo) -> Option<u64> {
         Some(Duration::try_from_secs_f64(self.freshness.of(target).as_of?.0).ok()?.as_secs())
+    }
+
+    /// What this process has read from the captured table `index`.
+    pub(super) fn counts(&self, dispatcher: &Dispatcher, index: usize, totals: &TableTotals) -> TableCounts {
+        let activity = dispatcher.activity().of(index);
+        let recent = TableCounts {
+            snapshot_rows: dispatcher.table(index).map_or(0, |table| table.snapshot_rows),
+            changes: activity.changes,
+            last_change: activity.last.map(|micros| self.local(micros)),
+        };
+        totals.of(&dispatcher.table_name(index), recent)
+    }
+
+    /// Keeps the counts of all captured tables for the next start of the main loop.
+    pub(super) fn carry_counts(&self, dispatcher: &Dispatcher, totals: &mut TableTotals) {
+        let of_table = |(index, _)| (dispatcher.table_name(index), self.counts(dispatcher, index, totals));
+        totals.at_restart = dispatcher.tables().map(of_table).collect();
     }
 
     /// Drops the state of a detached target.
@@ -285,7 +300,7 @@ impl<B: Backend> Driver<'_, B> {
         let unpublished: BTreeMap<_, _> = unpublished.collect();
         for (index, captured) in self.dispatcher.tables() {
             let Some(table) = tables.find(&self.dispatcher.table_name(index)) else { continue };
-            let activity = self.dispatcher.activity().of(index);
+            let counts = reporter.counts(&self.dispatcher, index, &self.session.totals);
             let targets =
                 captured.groups.iter().flat_map(|group| &group.targets).filter_map(|i| self.dispatcher.target(*i));
             let waits = targets.clone().flat_map(|t| {
@@ -295,9 +310,9 @@ impl<B: Backend> Driver<'_, B> {
             table.delayed = waits.chain([cascades]).flatten().find_map(|retrying| retrying.delay(now));
             let ages =
                 targets.filter_map(|t| reporter.freshness.behind_since(t.no)).map(|since| Time::now().since(since));
-            table.changes = Some(activity.changes);
-            table.zero_dates = reporter.zero_dates.of(&table.table);
-            table.last_change = activity.last.map(|micros| reporter.local(micros));
+            table.changes = Some(counts.changes);
+            table.zero_dates = self.session.totals.zero_dates.of(&table.table);
+            table.last_change = counts.last_change;
             table.lag_seconds = ages.reduce(f64::max);
             table.snapshot_percent =
                 reporter.reading.get(&index).and_then(|(name, ..)| board.snapshots(|all| all.percent_of(name)));

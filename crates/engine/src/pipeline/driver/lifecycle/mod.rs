@@ -37,6 +37,7 @@ use crate::sink::open_load::OpenLoad;
 use crate::sink::throttle::Throttles;
 use crate::snapshot::weights::WeightFetcher;
 use crate::status::Board;
+use crate::status::table_totals::TableTotals;
 use crate::topology::{AllCommitted, Barrier, Description, NotCreated, TableAction, TableEvent, impossible};
 use crate::verify::Verifier;
 
@@ -64,6 +65,7 @@ pub(super) struct Lifecycle<'d, B> {
     pub(super) reporter: &'d mut Reporter,
     pub(super) verifier: &'d mut Verifier,
     pub(super) board: &'d Board,
+    pub(super) totals: &'d mut TableTotals,
     pub(super) background: &'d mut Background,
     pub(super) inherited: &'d mut Inherited,
     pub(super) hooks: &'d Hooks,
@@ -212,7 +214,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             self.sink.errors(),
         )?;
         if let Some(counter) = &target.writer.values().zero_dates {
-            self.reporter.zero_dates.watch(QualifiedName::of(&table.schema).to_string(), no, counter);
+            self.totals.zero_dates.watch(QualifiedName::of(&table.schema).to_string(), no, counter);
         }
         Ok(target)
     }
@@ -262,8 +264,10 @@ impl<B: Backend> Lifecycle<'_, B> {
         self.sink.detach(&target, open, |id| delivery.has(id));
         self.commits.forget(no, delivery);
         self.reporter.forget(no);
-        self.reporter.zero_dates.forget(&QualifiedName::of(target.mapping.schema()).to_string(), no);
+        let name = QualifiedName::of(target.mapping.schema()).to_string();
+        self.totals.zero_dates.forget(&name, no);
         if let Some(table) = table {
+            self.totals.at_restart.remove(&name);
             self.reporter.forget_table(table, self.board);
         }
         self.forget_groups(group);
