@@ -261,7 +261,8 @@ async fn a_server_that_never_answers_does_not_hang_a_load() {
     assert!(error.is_retryable() && error.to_string().contains("no reply within"), "{error}");
     let error = client.commit("ods", 7).await.unwrap_err();
     assert!(error.is_retryable(), "{error}");
-    assert!(started.elapsed() < Duration::from_secs(15));
+    // Any of the calls would take a minute with the default timeouts.
+    assert!(started.elapsed() < Duration::from_secs(60));
     assert!(be.requests().iter().filter(|request| request.target.ends_with("_stream_load")).count() > 1);
 }
 

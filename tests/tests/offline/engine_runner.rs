@@ -1,7 +1,5 @@
 //! Tests that the harness runs the binary of this checkout and cleans up after it.
 
-use std::time::Duration;
-
 use millstream_tests::engine::{self, Home};
 use millstream_tests::paths;
 
@@ -18,7 +16,7 @@ fn the_binary_is_built_in_this_profile() {
 fn run_output_is_captured() {
     let home = Home::new().unwrap();
     let path = home.path().to_path_buf();
-    let output = home.finish(None, &["--version"], Duration::from_secs(20));
+    let output = home.finish(None, &["--version"], millstream_tests::wait::TIMEOUT);
     assert!(output.exit.success(), "{output:?}");
     drop(home);
     assert!(!path.exists());

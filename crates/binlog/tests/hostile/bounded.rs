@@ -12,6 +12,7 @@ use millstream_binlog::event::{EventBody, Inflater, PayloadReader};
 use millstream_binlog::{
     BinlogFile, ColumnValue, Decimal, DecoderOptions, Error, EventDecoder, Row, RowChange, TableSchema,
 };
+use millstream_test_runner::is_long;
 
 use super::seal;
 use crate::common::fixtures;
@@ -32,10 +33,6 @@ const STEPS_PER_BYTE: usize = 8;
 
 const SMALL: usize = 4 << 10;
 const SAMPLES: usize = 20_000;
-
-fn is_long() -> bool {
-    std::env::var_os("MILLSTREAM_LONG").is_some()
-}
 
 /// State carried between events.
 struct State {

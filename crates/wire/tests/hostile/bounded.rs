@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use allocation_counter::measure;
 use bytes::{Bytes, BytesMut};
 use fastrand::Rng;
+use millstream_test_runner::is_long;
 use millstream_wire::compress::{CompressedFrames, Compression};
 use millstream_wire::connect::{Action, Connect, Login};
 use millstream_wire::dump::DumpReader;
@@ -27,10 +28,6 @@ const PER_BYTE: usize = 128;
 /// Extra memory for decompression: the initial output buffer and zlib's state. The Rust allocator does not see zstd's
 /// state, which is the frame's window of at most 16 MiB.
 const DECOMPRESSION: usize = 512 << 10;
-
-fn is_long() -> bool {
-    std::env::var_os("MILLSTREAM_LONG").is_some()
-}
 
 /// Splits a stream into packets, ignoring sequence ids.
 fn packets(stream: &[u8]) -> Vec<Bytes> {

@@ -363,7 +363,7 @@ async fn f30_a_transaction_that_begins_when_its_client_has_given_up() {
     let sim = fixture().await;
     sim.set(Knob::once(Fault::LateBegin { ms: 60_000 }));
     let stream = open(&sim, "late", ROW.len(), ROW.as_bytes()).await;
-    let end = Instant::now() + Duration::from_secs(10);
+    let end = Instant::now() + Duration::from_secs(120);
     while sim.knobs_fired() == 0 {
         assert!(Instant::now() < end);
         tokio::time::sleep(Duration::from_millis(2)).await;

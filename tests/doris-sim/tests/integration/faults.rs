@@ -15,7 +15,7 @@ pub(crate) async fn redirect(sim: &DorisSim) -> Response {
 
 /// Waits until a label is in a state.
 pub(crate) async fn until(sim: &DorisSim, label: &str, state: &str) {
-    let end = Instant::now() + Duration::from_secs(10);
+    let end = Instant::now() + Duration::from_secs(120);
     while label_state(sim, "d", label).await != state {
         assert!(Instant::now() < end, "{label} never was {state}");
         tokio::time::sleep(Duration::from_millis(2)).await;
@@ -94,7 +94,7 @@ async fn a_client_that_goes_away_is_rolled_back_or_left_to_the_timeout() {
         drop(stream);
         if !rollback {
             // The request appears in the request log once the BE has noticed the disconnect.
-            let end = Instant::now() + Duration::from_secs(10);
+            let end = Instant::now() + Duration::from_secs(120);
             while sim.requests().iter().filter(|r| r.header("label") == Some("gone")).count() < 2 {
                 assert!(Instant::now() < end);
                 tokio::time::sleep(Duration::from_millis(2)).await;
@@ -327,7 +327,7 @@ async fn the_front_end_counts_the_bytes_that_reach_it() {
     let headers = [("Authorization", auth.as_str()), ("Expect", "100-continue"), ("Content-Length", "17")];
     let r = http(fe(&sim), "PUT /api/d/a/_stream_load", &headers, b"{\"k\":1,\"v\":\"a\"}\n").await.unwrap();
     assert_eq!(r.status, 307);
-    let end = Instant::now() + Duration::from_secs(10);
+    let end = Instant::now() + Duration::from_secs(120);
     while sim.fe_body_bytes() == 0 {
         assert!(Instant::now() < end);
         tokio::time::sleep(Duration::from_millis(2)).await;

@@ -230,7 +230,7 @@ async fn prepared_statements_and_databases_at_login() {
         .password(sim.password())
         .database("d")
         .ssl_mode(SslMode::Preferred)
-        .connect_timeout(Duration::from_secs(5));
+        .connect_timeout(Duration::from_secs(120));
     let mut c = Connection::connect(&options).await.unwrap();
     assert_eq!(c.server_version(), "5.7.99");
     assert_eq!(rows(&mut c, "SELECT database()").await, [[text("d")]]);

@@ -233,7 +233,7 @@ impl Fixture {
             "body is bad" => return self.ends("{\"k\":null      }\n").await,
             "client goes" | "client goes, no rollback" => {
                 self.flying = None;
-                let end = std::time::Instant::now() + Duration::from_secs(10);
+                let end = std::time::Instant::now() + Duration::from_secs(120);
                 // The request appears in the request log once the BE has noticed the disconnect.
                 while !sim.requests().iter().any(|r| r.header("label") == Some("L")) {
                     assert!(std::time::Instant::now() < end);

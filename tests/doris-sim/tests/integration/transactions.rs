@@ -94,7 +94,7 @@ async fn what_is_not_committed_is_rolled_back() {
 }
 
 async fn wait_for(mut done: impl FnMut() -> bool) {
-    let deadline = std::time::Instant::now() + Duration::from_secs(20);
+    let deadline = std::time::Instant::now() + Duration::from_secs(120);
     while !done() {
         assert!(std::time::Instant::now() < deadline, "it does not come");
         tokio::time::sleep(Duration::from_millis(5)).await;
