@@ -1,6 +1,9 @@
 //! Tests that need no database server: the model of the snapshot and of delivery, I/O fault injection, the public API, and
 //! checks of the repository itself.
 
+#[macro_use]
+extern crate millstream_test_runner;
+
 mod conformance;
 mod engine_runner;
 mod every_io;
@@ -13,3 +16,7 @@ mod outsider;
 mod public_api;
 mod selftest;
 mod wording;
+
+fn main() -> std::process::ExitCode {
+    millstream_test_runner::run(millstream_test_runner::Set::Quick, 1, &[])
+}

@@ -183,9 +183,21 @@ fn faults(number: u64, long: bool) -> Vec<Fault> {
     FAULTS.iter().enumerate().map(|(kind, faults)| faults[at(kind)]).collect()
 }
 
+/// The quick set injects every nth fault. It has no common factor with the number of kinds and variants.
+const SAMPLE: usize = 19;
+
 #[test]
-fn targets_are_exact_after_a_fault_in_any_io_call() {
-    let long = std::env::var_os("MILLSTREAM_LONG").is_some();
+fn targets_are_exact_after_a_sample_of_the_faults() {
+    inject(|index| index % SAMPLE == 0);
+}
+
+#[test(full)]
+fn targets_are_exact_after_each_remaining_fault() {
+    inject(|index| index % SAMPLE != 0);
+}
+
+fn inject(is_selected: fn(usize) -> bool) {
+    let long = millstream_test_runner::is_long();
     let clean = run(&[], 1).unwrap();
     assert_eq!(clean.ends, Vec::<Option<String>>::new());
     let (calls, kinds) = clean.calls;
@@ -193,7 +205,8 @@ fn targets_are_exact_after_a_fault_in_any_io_call() {
     let began = std::time::Instant::now();
     let cuts: Vec<(u64, Fault)> = (1..=calls).flat_map(|n| faults(n, long).into_iter().map(move |f| (n, f))).collect();
     let only = std::env::var("MILLSTREAM_CALL").ok().and_then(|number| number.parse().ok());
-    let cuts: Vec<_> = cuts.into_iter().filter(|(number, _)| only.is_none_or(|only: u64| *number == only)).collect();
+    let cuts = cuts.into_iter().enumerate().filter_map(|(index, cut)| is_selected(index).then_some(cut));
+    let cuts: Vec<_> = cuts.filter(|(number, _)| only.is_none_or(|only: u64| *number == only)).collect();
     let next = AtomicUsize::new(0);
     let sum: Mutex<Sum> = Mutex::default();
     let work = || {

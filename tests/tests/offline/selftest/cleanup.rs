@@ -41,7 +41,8 @@ fn slow_down(cluster: &Cluster) {
 
 const SOME: &[&str] = &["delivery.commit", "alter.integer", "atomic"];
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn the_next_run_removes_the_tables_and_open_loads_of_a_killed_run() {
     // Doris 3.0 does not let this user list transactions.
     for (profile, can_drop) in [(Profile::V4_0, true), (Profile::V4_0, false), (Profile::V3_0, false)] {
@@ -67,7 +68,8 @@ async fn the_next_run_removes_the_tables_and_open_loads_of_a_killed_run() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn an_interrupted_run_cleans_up() {
     for millis in [500, 2500] {
         let cluster = Cluster::new(Profile::V4_0);
@@ -80,7 +82,8 @@ async fn an_interrupted_run_cleans_up() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn concurrent_runs_leave_each_other_alone() {
     let cluster = Cluster::new(Profile::V4_0);
     create_others(&cluster);
@@ -95,7 +98,8 @@ async fn concurrent_runs_leave_each_other_alone() {
     assert_eq!(scratch_tables(&cluster), ["ms_selftest_empty"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn a_suspended_run_says_that_its_tables_were_removed() {
     let cluster = Cluster::new(Profile::V4_0);
     cluster.allow_drop();

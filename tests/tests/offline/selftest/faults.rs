@@ -89,7 +89,8 @@ fn faults() -> Vec<(&'static str, Fault, &'static str)> {
     ]
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn each_check_fails_on_its_fault() {
     let mut missed = Vec::new();
     for (name, fault, text) in faults() {
@@ -107,7 +108,8 @@ async fn each_check_fails_on_its_fault() {
     assert!(missed.is_empty(), "{}", missed.join("\n"));
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn each_check_has_a_fault_and_passes_without_it() {
     let cluster = Cluster::new(Profile::V4_0);
     cluster.allow_drop();
@@ -118,7 +120,8 @@ async fn each_check_has_a_fault_and_passes_without_it() {
     assert!(report.overview.warnings.is_empty() && cluster.sim.tables("ods").is_empty(), "{report:#?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn an_unknown_number_format_is_reported_with_its_fallback() {
     let cluster = Cluster::new(Profile::V4_0);
     cluster.sim.set(Knob::always(misread(Statement, "'-1e-1'", "'-2e-1'")));
@@ -128,7 +131,8 @@ async fn an_unknown_number_format_is_reported_with_its_fallback() {
     assert!(line.contains("not supported by this version: DOUBLE") && line.contains("verify skips"), "{line}");
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn a_rejected_compression_fails_only_if_it_is_configured() {
     let mut cluster = Cluster::new(Profile::V4_0);
     cluster.sim.set(Knob::always(misread(Header, "compress_type: lz4", "compress_type: unknown")));

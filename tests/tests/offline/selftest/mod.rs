@@ -86,7 +86,8 @@ fn assert_ok(report: &Report) {
     assert!(report.ok, "{:?}:\n{}", report.overview.doris, failed.join("\n"));
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn every_version_passes_with_the_documented_privileges() {
     for (profile, unsupported) in [
         (Profile::V2_1, &["upsert.flexible", "alter.rename.upsert", "atomic.transaction"][..]),
@@ -109,7 +110,8 @@ async fn every_version_passes_with_the_documented_privileges() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn a_missing_feature_fails_only_if_the_configuration_needs_it() {
     for (rest, failed) in [
         ("", &["delivery.upsert"][..]),
@@ -123,7 +125,8 @@ async fn a_missing_feature_fails_only_if_the_configuration_needs_it() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn each_address_is_tested_without_failover() {
     let mut cluster = Cluster::new(Profile::V4_0);
     cluster.fe.insert(0, "http://10.0.9.9:8030".to_owned());
@@ -141,7 +144,8 @@ async fn each_address_is_tested_without_failover() {
     assert_eq!(found, expected, "{report:#?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn a_slow_cluster_with_a_lagging_follower_passes() {
     let cluster = Cluster::new(Profile::V4_0);
     for fault in [Fault::PublishDelay { ms: Some(700) }, Fault::HeavyJob { ms: 5000 }, Fault::FollowerBehind] {
@@ -150,7 +154,8 @@ async fn a_slow_cluster_with_a_lagging_follower_passes() {
     assert_ok(&cluster.run(&[]).await);
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn the_database_comes_from_the_routes_and_the_privileges() {
     let mut cluster = Cluster::new(Profile::V4_0);
     let database = async |cluster: &Cluster, tables, wanted: Option<&str>| {
@@ -168,7 +173,8 @@ async fn the_database_comes_from_the_routes_and_the_privileges() {
     assert!(cluster.sim.tables("ods").is_empty(), "preparing changes nothing");
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn the_report_hides_a_password_that_doris_quotes() {
     let cluster = Cluster::new(Profile::V4_0);
     let text = format!("I/O error on \"http://millstream:se%3Acr%40t%2F%C3%A9%20pass@fe/api\"\nfor {PASSWORD}");
@@ -181,7 +187,8 @@ async fn the_report_hides_a_password_that_doris_quotes() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[test]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn the_string_limit_is_that_of_the_version_unless_it_is_configured() {
     for (profile, rest, ok) in
         [(Profile::V3_0, "", true), (Profile::V4_0, "", true), (Profile::V3_0, "string_limit = '1025KiB'", false)]
