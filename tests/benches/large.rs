@@ -3,10 +3,6 @@
 //! Each size is replicated twice: once for the measurements, and once with a kill halfway. The simulator counts the large
 //! table's rows without storing them. Needs Linux, and disk space for the table, plus its binlog with `--backlog`.
 
-#[allow(dead_code, reason = "only the tests inject faults")]
-#[path = "../servers/operations/standby/store.rs"]
-mod store;
-
 use std::collections::VecDeque;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -17,10 +13,10 @@ use clap::Parser;
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::engine::{Engine, Home};
 use millstream_tests::lab::measure::processor_time;
+use millstream_tests::object_store::Store;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{Seaweed, Server, ServerOptions};
 use redb::{ReadableDatabase as _, ReadableTableMetadata as _};
-use store::Store;
 
 const TARGETS: &str = "up_large";
 const ROWS_PER_TRANSACTION: u64 = 1024;

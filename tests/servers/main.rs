@@ -16,7 +16,7 @@ mod shaping;
 mod shards;
 mod sinks;
 mod source;
-mod stored;
+mod support;
 mod upgrading;
 mod verify;
 
@@ -33,12 +33,7 @@ fn main() -> ExitCode {
         harness::server::hold_a_server_until_killed();
         return ExitCode::SUCCESS;
     }
-    if let Some(binary) = std::env::var_os(upgrading::afdbf27::record::BINARY) {
-        upgrading::afdbf27::record::write_fixtures(binary.as_ref());
-        return ExitCode::SUCCESS;
-    }
-    if let Some(binary) = std::env::var_os(upgrading::format_3::BINARY) {
-        upgrading::format_3::write_fixtures(binary.as_ref());
+    if upgrading::record_if_requested() {
         return ExitCode::SUCCESS;
     }
     millstream_test_runner::run(millstream_test_runner::Set::Full, THREADS_PER_CORE, FIRST)

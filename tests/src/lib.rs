@@ -6,17 +6,21 @@
     reason = "this package is never published, and its tests match on its enums to the last variant"
 )]
 
+pub mod cascades;
 mod cluster;
 pub mod demo;
 pub mod engine;
 pub mod guard;
+pub mod http;
 pub mod lab;
+pub mod object_store;
 pub mod oracle;
 pub mod paths;
 pub mod proxy;
 pub mod rig;
 pub mod server;
 pub mod source;
+pub mod torture;
 pub mod wait;
 pub mod workload;
 

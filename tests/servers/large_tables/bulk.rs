@@ -8,7 +8,7 @@ use millstream_tests::proxy::Proxy;
 use millstream_tests::server::{self, Flavor, Seaweed, Server, ServerOptions, or_skip};
 
 use super::pipeline::{HOLD_MS, Pipeline, assert_contains, insert, is_long, sample, wait_for_log};
-use crate::operations::standby::store::Store;
+use millstream_tests::object_store::Store;
 
 const BULK_BYTES: u64 = 128 << 10;
 /// Enough rows for about 25 bulk loads.

@@ -1,22 +1,13 @@
 //! Metrics, health checks and the status page. With `MILLSTREAM_PAGE_TOOLS` (see `.ci/monitoring`), the page is also
 //! tested in Chromium.
 
-use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
+use millstream_tests::http::request;
 use millstream_tests::paths::repo_root;
 
 use crate::operations::{Shop, logged};
-
-pub(crate) fn request(at: SocketAddr, line: &str) -> (u16, String) {
-    let mut stream = TcpStream::connect(at).unwrap();
-    write!(stream, "{line} HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-    let mut text = String::new();
-    stream.read_to_string(&mut text).unwrap();
-    let (head, body) = text.split_once("\r\n\r\n").unwrap();
-    (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
-}
 
 #[test]
 fn metrics_health_and_page_agree_with_status() {

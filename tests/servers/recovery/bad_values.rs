@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use millstream_tests::doris::{Fault, Op};
 
 use super::pipeline::{Pipeline, REJECTED, assert_in_no_file, long, variants};
-use crate::operations::http::request;
+use millstream_tests::http::request;
 
 const SETTINGS: &str = "on_bad_value = \"null\"\nstring_limit = \"2KiB\"\n";
 const TOO_LONG: &str = "REPEAT('x', 3000)";

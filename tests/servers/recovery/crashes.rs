@@ -10,7 +10,7 @@ use millstream_tests::rig::PATIENCE;
 
 use super::pipeline::{Pipeline, long, variants};
 use super::resuming::{SMALL_BATCHES, quarantine_for_a_value};
-use crate::exactly_once::failpoints::script::{Run, Script};
+use crate::support::script::{Run, Script};
 
 const POINTS: [Point; 8] = [
     Point::AfterCommit,

@@ -4,7 +4,6 @@ mod bad_values;
 mod certificates;
 mod crashes;
 mod fallbacks;
-mod format_4;
 mod freshness;
 mod gate;
 mod passwords;

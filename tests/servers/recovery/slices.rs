@@ -9,7 +9,7 @@ use redb::{ReadableDatabase as _, TableDefinition};
 
 use super::gate::Gate;
 use super::pipeline::{Pipeline, REJECTED, long, own_server, replicate, variants, wait_for_replica};
-use crate::operations::standby::store::Store;
+use millstream_tests::object_store::Store;
 
 const SHORT_SLICES: &str = "retry_max_delay = \"1s\"";
 

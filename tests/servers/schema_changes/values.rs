@@ -4,7 +4,7 @@ use millstream_engine::schema::default::ColumnDefault;
 use millstream_tests::server::{self, Flavor};
 
 use crate::schema_changes::bed::{Bed, assert_says, beds, is_long, report};
-use crate::stored::{edit_table, set_labels};
+use crate::support::stored::{edit_table, set_labels};
 
 /// Fixtures on MySQL 5.7 and MariaDB, whose row events have neither character sets nor ENUM and SET labels.
 fn each_server(database: &'static str, tables: &'static str) -> impl Iterator<Item = Bed<'static>> {

@@ -8,7 +8,7 @@ use millstream_tests::server;
 use serde_json::{Value, json};
 
 use super::{attempt, configure, replayed, rows, run_and_verify, selected, shaped, wait_for};
-use crate::schema_changes::bed::{assert_says, report};
+use millstream_tests::rig::{assert_says, report};
 
 const ORDERS: &str = "CREATE TABLE t (id INT PRIMARY KEY, state VARCHAR(8), cents INT, phone VARCHAR(20), hidden INT);
     INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 600)

@@ -7,8 +7,8 @@ use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::PATIENCE;
 
 use super::bed::{COLUMNS, Shards, kill};
-use crate::operations::http::request;
 use crate::schema_changes::bed::{assert_says, is_long};
+use millstream_tests::http::request;
 
 /// Calls `work` while random transactions change rows and move them between shards.
 fn under_writes(bed: &Shards, shards: usize, work: impl FnOnce()) {

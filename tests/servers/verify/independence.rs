@@ -5,7 +5,7 @@ use millstream_engine::checkpoint::StoredTable;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server;
 
-use crate::stored::{edit_table, set_labels};
+use crate::support::stored::{edit_table, set_labels};
 use crate::verify::bed::assert_has;
 
 fn finish(rig: &Rig, command: &str) -> (i32, String) {

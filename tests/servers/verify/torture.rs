@@ -16,9 +16,9 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, REPL_PASSWORD, Server, ServerOptions};
 use serde_json::Value;
 
-use crate::exactly_once::torture::tables::{TABLES, Table};
-use crate::exactly_once::torture::writer::{Writer, Writers};
 use crate::verify::bed::{Bed, Results, fill};
+use millstream_tests::torture::tables::{TABLES, Table};
+use millstream_tests::torture::writer::{Writer, Writers};
 
 /// Pairs of a target's name and a key in JSON.
 type Keys = BTreeSet<(String, String)>;

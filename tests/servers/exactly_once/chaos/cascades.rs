@@ -8,7 +8,7 @@ use millstream_tests::server::Server;
 
 use super::source::Source;
 use super::table::DATABASE;
-use crate::source::foreign_keys::workload::{SCHEMA, TABLES, statement};
+use millstream_tests::cascades::{SCHEMA, TABLES, statement};
 
 /// The tables with foreign keys that random commands and faults may be applied to. Each is both a child and a parent in
 /// cascades.

@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::settings::without_key;
 use super::trace::Trace;
 use super::{Failure, patience};
-use crate::operations::standby::store::Store;
+use millstream_tests::object_store::Store;
 
 const RESTART_DELAY: Duration = Duration::from_millis(500);
 /// Exit codes after which a service manager restarts the process: done, a temporary failure, SIGKILL and SIGTERM.

@@ -22,7 +22,7 @@ use super::source::Source;
 use super::table::{self, DATABASE, Table};
 use super::trace::{Trace, UPSERT_INTERVENTIONS};
 use super::{Failure, Mix, cascades, rest, workload};
-use crate::operations::standby::store::Store;
+use millstream_tests::object_store::Store;
 
 const EVENTS_PER_ROUND: usize = 12;
 const TICK: Duration = Duration::from_millis(50);

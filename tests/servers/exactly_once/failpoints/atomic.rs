@@ -11,7 +11,7 @@ use millstream_tests::doris::{DorisSim, Fault, Knob, LostAt, Op, Profile, SimOpt
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Server};
 
-use crate::exactly_once::failpoints::script::Run;
+use crate::support::script::Run;
 
 const ACCOUNTS: u32 = 12;
 /// The initial balance of each account.
@@ -241,8 +241,7 @@ fn non_atomic_database_can_show_half_a_transfer() {
     bank.exact();
     bank.writer.transfer(1);
     let run = Run::start(&bank.rig);
-    let is_b =
-        |seen: &crate::exactly_once::failpoints::script::Seen| seen.table == "b" && seen.point == Point::BeforeCommit;
+    let is_b = |seen: &crate::support::script::Seen| seen.table == "b" && seen.point == Point::BeforeCommit;
     let gates = [run.script.gate(is_b), run.script.gate(is_b)];
     for gate in gates {
         run.script.reached(gate);

@@ -9,7 +9,7 @@ use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Endpoint};
 use millstream_tests::workload::Workload;
 
-use crate::exactly_once::failpoints::script::{GateId, Run};
+use crate::support::script::{GateId, Run};
 
 const CHUNKS: [Point; 9] = [
     Point::BeforeLowWatermark,

@@ -7,7 +7,7 @@ use millstream_engine::pipeline::hooks::Point;
 use millstream_tests::rig::Rig;
 use millstream_tests::server;
 
-use crate::exactly_once::failpoints::script::Run;
+use crate::support::script::Run;
 
 const MIB: usize = 1 << 20;
 /// Rows per chunk.

@@ -7,7 +7,6 @@ mod memory;
 mod others;
 mod races;
 mod schema;
-pub(crate) mod script;
 mod skip;
 mod weights;
 mod whole;

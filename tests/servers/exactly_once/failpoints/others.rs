@@ -14,7 +14,7 @@ use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Server};
 use millstream_tests::wait;
 
-use crate::exactly_once::failpoints::script::{Run, Script};
+use crate::support::script::{Run, Script};
 
 const TABLES: [&str; 3] = ["a", "b", "c"];
 /// The number of columns available for widening.

@@ -10,7 +10,7 @@ use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Server};
 
 use crate::exactly_once::failpoints::disturb::{disturb, number};
-use crate::exactly_once::failpoints::script::{GateId, Run, Script, Seen};
+use crate::support::script::{GateId, Run, Script, Seen};
 
 /// The number of rows per chunk.
 const CHUNK: usize = 24;

@@ -11,7 +11,7 @@ use millstream_tests::doris::{Profile, SimOptions};
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Flavor, Server};
 
-use crate::exactly_once::failpoints::script::{Run, Script};
+use crate::support::script::{Run, Script};
 
 const POINTS: [Point; 4] = [Point::BeforeSchemaChange, Point::AfterSchemaChange, Point::BeforeStep, Point::AfterStep];
 

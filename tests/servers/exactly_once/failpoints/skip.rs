@@ -8,7 +8,7 @@ use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Server, ServerOptions};
 
 use crate::exactly_once::failpoints::races::{Stream, race, rig, start};
-use crate::exactly_once::failpoints::script::Run;
+use crate::support::script::Run;
 
 fn skipping(server: &Server, database: &str, rows: i32) -> Rig {
     let mut rig = rig(server, database, rows);

@@ -11,7 +11,7 @@ use millstream_tests::proxy::{Direction, Proxy};
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Server, ServerOptions};
 
-use crate::exactly_once::failpoints::script::{GateId, Run};
+use crate::support::script::{GateId, Run};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

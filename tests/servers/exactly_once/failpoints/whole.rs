@@ -7,7 +7,7 @@ use millstream_tests::doris::{Limits, SimOptions};
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Server};
 
-use crate::exactly_once::failpoints::script::Run;
+use crate::support::script::Run;
 
 /// A keyless table with duplicate rows, and only append targets.
 fn rig(server: &Server, database: &str, rows: u32) -> Rig {

@@ -4,9 +4,6 @@
 //! seed. `TORTURE_SEED=n` repeats the random choices, but not the timing. `MILLSTREAM_LONG=1` runs many more rounds
 //! from a random seed, and `TORTURE_SERVER=name` selects one server.
 
-pub(crate) mod tables;
-pub(crate) mod writer;
-
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
@@ -17,8 +14,8 @@ use millstream_tests::proxy::{Direction, Proxy};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
-use tables::TABLES;
-use writer::{Writer, Writers};
+use millstream_tests::torture::tables::TABLES;
+use millstream_tests::torture::writer::{Writer, Writers};
 
 /// A server and its options.
 struct Case {

@@ -18,7 +18,7 @@ use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Flavor, Server, ServerOptions, Session};
 use millstream_wire::Connection;
 
-use crate::exactly_once::failpoints::script::Run;
+use crate::support::script::Run;
 
 /// A commit that waits for a replica.
 struct Held<'s> {

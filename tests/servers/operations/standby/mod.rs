@@ -4,7 +4,6 @@ mod late;
 mod losses;
 mod moving;
 mod shapes;
-pub(crate) mod store;
 mod stores;
 mod torture;
 
@@ -15,7 +14,7 @@ use millstream_tests::server::{self, Seaweed, Server};
 use millstream_tests::wait;
 use serde_json::Value;
 
-use store::Store;
+use millstream_tests::object_store::Store;
 
 fn is_long() -> bool {
     std::env::var_os("MILLSTREAM_LONG").is_some()

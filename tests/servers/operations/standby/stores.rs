@@ -4,7 +4,7 @@ use millstream_tests::engine::Home;
 use millstream_tests::server::{self, Seaweed, or_skip};
 
 use crate::operations::standby::Site;
-use crate::operations::standby::store::Habit;
+use millstream_tests::object_store::Habit;
 
 #[test]
 fn real_store_with_broken_conditional_writes_is_rejected_and_its_fixed_version_works() {

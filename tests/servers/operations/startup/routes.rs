@@ -1,7 +1,7 @@
 //! Changing the routes leaves unaffected targets alone.
 
 use super::{command, fixture};
-use crate::schema_changes::bed::{assert_says, report};
+use millstream_tests::rig::{assert_says, report};
 
 #[test]
 fn a_removed_target_is_released_and_the_others_are_not_read_again() {

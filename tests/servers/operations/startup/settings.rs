@@ -1,7 +1,7 @@
 //! Changing `mode`, `key`, `exclude` or a mask leaves unaffected targets alone.
 
 use super::{command, fixture, predicted};
-use crate::schema_changes::bed::{assert_says, report};
+use millstream_tests::rig::{assert_says, report};
 
 #[test]
 fn a_new_exclude_drops_the_column_and_reads_nothing() {

@@ -10,7 +10,7 @@ use millstream_tests::server::{self, Flavor, Seaweed, Server, lease_of};
 use serde_json::Value;
 
 use super::{Pipeline, Site, expect};
-use crate::operations::standby::store::Store;
+use millstream_tests::object_store::Store;
 
 fn is_long() -> bool {
     std::env::var_os("MILLSTREAM_LONG").is_some()

@@ -8,10 +8,10 @@ use millstream_tests::engine::Home;
 use millstream_tests::rig::PATIENCE;
 use millstream_tests::server::{self, Seaweed};
 
-use super::workload::{SCHEMA, TABLES, statement};
 use super::{THREE_LEVELS, beds, ends_verified, status};
-use crate::operations::standby::store::Store;
 use crate::schema_changes::bed::is_long;
+use millstream_tests::cascades::{SCHEMA, TABLES, statement};
+use millstream_tests::object_store::Store;
 
 #[test]
 fn random_cascades_survive_kills() {

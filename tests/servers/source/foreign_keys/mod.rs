@@ -6,7 +6,6 @@ mod gaps;
 mod lookups;
 mod rules;
 mod settings;
-pub(crate) mod workload;
 
 use std::sync::atomic::{AtomicU32, Ordering};
 

@@ -5,14 +5,15 @@
 use std::fmt::Write;
 
 use fastrand::Rng;
-use millstream_tests::server::Flavor;
+use crate::server::Flavor;
 
 /// A table: its key columns, then `n` (unique for each statement) and `body`.
 #[derive(Debug)]
-pub(crate) struct Table {
-    pub(crate) name: &'static str,
+pub struct Table {
+/// The name of the table.
+    pub name: &'static str,
     /// Columns of the key with their types. `{ci}` is the flavor's usual collation for text.
-    pub(crate) key: &'static [(&'static str, &'static str)],
+    pub key: &'static [(&'static str, &'static str)],
     /// The key's index definition. `None` means a primary key on all key columns.
     index: Option<&'static str>,
     body: &'static str,
@@ -42,7 +43,8 @@ fn large(rng: &mut Rng) -> String {
     format!("REPEAT('{}', {times})", pick(rng, &["abc ", "\u{65e5}\u{672c}", "0123456789"]))
 }
 
-pub(crate) const TABLES: &[Table] = &[
+/// All tables of the workload.
+pub const TABLES: &[Table] = &[
     Table {
         name: "ints",
         key: &[("a", "SMALLINT"), ("b", "BIGINT UNSIGNED")],
@@ -135,7 +137,8 @@ pub(crate) const TABLES: &[Table] = &[
 ];
 
 impl Table {
-    pub(crate) fn create(&self, database: &str, flavor: Flavor) -> String {
+/// Its CREATE TABLE statement.
+    pub fn create(&self, database: &str, flavor: Flavor) -> String {
         let ci = match flavor {
             _ if flavor.is_mysql_since((8, 0)) => "utf8mb4_0900_ai_ci",
             Flavor::Mysql56 => "utf8mb4_unicode_ci",
@@ -160,7 +163,7 @@ impl Table {
     }
 
     /// One random statement. `n` is a number that no statement had before.
-    pub(crate) fn statement(&self, rng: &mut Rng, n: u64) -> String {
+    pub fn statement(&self, rng: &mut Rng, n: u64) -> String {
         let Self { name, .. } = self;
         let values = |rng: &mut Rng| format!("({}, {n}, {})", (self.make_key)(rng).join(", "), (self.make_body)(rng));
         match rng.u8(..100) {

@@ -6,19 +6,20 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use fastrand::Rng;
-use millstream_tests::server::{Endpoint, Session, SessionError};
+use crate::server::{Endpoint, Session, SessionError};
 
-use crate::exactly_once::torture::tables::TABLES;
+use super::tables::TABLES;
 
 /// Running writers; dropping them stops them.
-pub(crate) struct Writers {
+pub struct Writers {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
     commits: Arc<AtomicU64>,
 }
 
 impl Writers {
-    pub(crate) fn start(endpoint: &Endpoint, database: &str, seed: u64, count: u64) -> Self {
+/// Starts `count` writers, each in its own thread.
+    pub fn start(endpoint: &Endpoint, database: &str, seed: u64, count: u64) -> Self {
         let (stop, commits) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let threads = (0..count).map(|lane| {
             let (stop, commits, endpoint) = (Arc::clone(&stop), Arc::clone(&commits), endpoint.clone());
@@ -36,7 +37,7 @@ impl Writers {
     }
 
     /// Lets each writer finish its transaction. Returns the number of commits.
-    pub(crate) fn stop(mut self) -> u64 {
+    pub fn stop(mut self) -> u64 {
         self.stop.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
             if let Err(panic) = thread.join() {
@@ -54,21 +55,22 @@ impl Drop for Writers {
 }
 
 /// One writer.
-pub(crate) struct Writer {
+pub struct Writer {
     database: String,
     rng: Rng,
     next: u64,
 }
 
 impl Writer {
-    pub(crate) fn new(database: &str, seed: u64, lane: u64) -> Self {
+/// Creates a writer. Concurrent writers need different values of `lane`.
+    pub fn new(database: &str, seed: u64, lane: u64) -> Self {
         // Make the change numbers unique across writers and rounds.
         let next = (Rng::with_seed(seed).u64(..1 << 20) << 40) | (lane << 36);
         Self { database: database.to_owned(), rng: Rng::with_seed(seed ^ (lane << 32)), next }
     }
 
     /// Runs one transaction, connecting first if necessary.
-    pub(crate) fn step(&mut self, endpoint: &Endpoint, session: &mut Option<Session>, commits: &AtomicU64) {
+    pub fn step(&mut self, endpoint: &Endpoint, session: &mut Option<Session>, commits: &AtomicU64) {
         let sql = self.transaction();
         let Ok(open) = (match session.take() {
             Some(session) => Ok(session),

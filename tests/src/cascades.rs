@@ -3,13 +3,13 @@
 use fastrand::Rng;
 
 /// The table names, parents first.
-pub(crate) const TABLES: [&str; 9] = ["fk_p", "fk_c", "fk_g", "fk_n", "fk_k", "fk_h", "fk_t", "fk_u", "fk_w"];
+pub const TABLES: [&str; 9] = ["fk_p", "fk_c", "fk_g", "fk_n", "fk_k", "fk_h", "fk_t", "fk_u", "fk_w"];
 
 /// Tables with foreign keys, listed here as parent: children, without the prefix `fk_`.
 ///
 /// `p`: `c`, `k` and `u`. `c`: `g` and `n`. `k`: `h`. `u`: `w`. The table `t` references itself. The primary key of `k`
 /// contains its foreign key, and `w` references a unique text column.
-pub(crate) const SCHEMA: &str = "
+pub const SCHEMA: &str = "
     CREATE TABLE fk_p (id INT PRIMARY KEY, v INT);
     CREATE TABLE fk_c (id INT PRIMARY KEY, p INT, v INT, FOREIGN KEY (p) REFERENCES fk_p (id) ON DELETE CASCADE ON UPDATE CASCADE);
     CREATE TABLE fk_g (id INT PRIMARY KEY, c INT, v INT, FOREIGN KEY (c) REFERENCES fk_c (id) ON DELETE CASCADE ON UPDATE CASCADE);
@@ -21,7 +21,7 @@ pub(crate) const SCHEMA: &str = "
     CREATE TABLE fk_w (id INT PRIMARY KEY, code VARCHAR(8), v INT, FOREIGN KEY (code) REFERENCES fk_u (code) ON DELETE CASCADE ON UPDATE CASCADE)";
 
 /// A statement that rarely fails. Keys are few, so they are used again soon after a cascade has removed them.
-pub(crate) fn statement(database: &str, rng: &mut Rng) -> String {
+pub fn statement(database: &str, rng: &mut Rng) -> String {
     let (id, other, v, pick) = (rng.u8(..12), rng.u8(..12), rng.u16(..), rng.u8(..4));
     let below = |table: &str, columns: &str, parent: &str| {
         format!(
