@@ -191,20 +191,24 @@ pub struct Output {
 }
 
 impl Output {
-/// Standard output, followed by standard error.
-pub fn text(&self) -> String { format!("{}{}", self.stdout, self.stderr) }
+    /// Standard output, followed by standard error.
+    pub fn text(&self) -> String {
+        format!("{}{}", self.stdout, self.stderr)
+    }
 
-/// Standard output as JSON, or null if it is not JSON.
-pub fn json(&self) -> serde_json::Value { serde_json::from_str(&self.stdout).unwrap_or_default() }
+    /// Standard output as JSON, or null if it is not JSON.
+    pub fn json(&self) -> serde_json::Value {
+        serde_json::from_str(&self.stdout).unwrap_or_default()
+    }
 
-/// Asserts the exit code, and that the output contains each of `words`.
-#[track_caller]
-pub fn expect(self, code: i32, words: &[&str]) -> Self {
-let text = self.text();
-assert_eq!(self.exit.code, code, "{text}");
-crate::rig::assert_says(&text, words);
-self
-}
+    /// Asserts the exit code, and that the output contains each of `words`.
+    #[track_caller]
+    pub fn expect(self, code: i32, words: &[&str]) -> Self {
+        let text = self.text();
+        assert_eq!(self.exit.code, code, "{text}");
+        crate::rig::assert_says(&text, words);
+        self
+    }
 }
 
 /// A running engine. Dropping it kills it.
@@ -266,18 +270,20 @@ impl Engine {
         }
     }
 
-/// Sends SIGTERM, and asserts that the process exits successfully.
-#[track_caller]
-pub fn stop(mut self) -> Output {
-self.sigterm().unwrap();
-self.finish(wait::TIMEOUT).expect(0, &[])
-}
+    /// Sends SIGTERM, and asserts that the process exits successfully.
+    #[track_caller]
+    pub fn stop(mut self) -> Output {
+        self.sigterm().unwrap();
+        self.finish(wait::TIMEOUT).expect(0, &[])
+    }
 
-/// Waits until the log contains `text`.
-#[track_caller]
-pub fn logs(&mut self, text: &str) { self.wait_for_log(text, wait::TIMEOUT, |log| log.contains(text)); }
+    /// Waits until the log contains `text`.
+    #[track_caller]
+    pub fn logs(&mut self, text: &str) {
+        self.wait_for_log(text, wait::TIMEOUT, |log| log.contains(text));
+    }
 
-/// Standard output so far.
+    /// Standard output so far.
     pub fn stdout(&self) -> String {
         read(&self.stdout)
     }

@@ -11,11 +11,11 @@ use std::time::Duration;
 /// How the store treats requests.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub enum Habit {
-/// Works correctly.
-#[default]
+    /// Works correctly.
+    #[default]
     Good,
-/// Accepts writes whose precondition fails.
-IgnoresConditions,
+    /// Accepts writes whose precondition fails.
+    IgnoresConditions,
     /// Denies access, with a body that quotes the request.
     Denies,
 }
@@ -25,25 +25,25 @@ IgnoresConditions,
 pub struct Inside {
     /// The version and content of each object, by path.
     pub objects: BTreeMap<String, (u64, Vec<u8>)>,
-/// How requests are treated.
+    /// How requests are treated.
     pub habit: Habit,
     /// The percentage of requests that get a fault.
     pub fault_rate: u8,
-/// The number of faults so far.
+    /// The number of faults so far.
     pub faults: u64,
-/// The number of writes without a precondition.
+    /// The number of writes without a precondition.
     pub unconditional_writes: u64,
     /// The body of every write.
     pub written: Vec<Vec<u8>>,
-/// The seed for the faults of the next request.
-pub seed: u64,
-versions: u64,
+    /// The seed for the faults of the next request.
+    pub seed: u64,
+    versions: u64,
 }
 
 /// A handle to a running store.
 #[derive(Clone)]
 pub struct Store {
-/// Its port on 127.0.0.1.
+    /// Its port on 127.0.0.1.
     pub port: u16,
     inside: Arc<Mutex<Inside>>,
 }
@@ -69,11 +69,11 @@ fn read(stream: &mut BufReader<TcpStream>) -> Option<Request> {
 }
 
 impl Inside {
-fn next_rng(&mut self) -> fastrand::Rng {
-let mut rng = fastrand::Rng::with_seed(self.seed);
-self.seed = rng.u64(..);
-rng
-}
+    fn next_rng(&mut self) -> fastrand::Rng {
+        let mut rng = fastrand::Rng::with_seed(self.seed);
+        self.seed = rng.u64(..);
+        rng
+    }
 
     /// Stores a new version of an object.
     pub fn put(&mut self, path: String, body: Vec<u8>) {
@@ -127,7 +127,7 @@ rng
 }
 
 impl Store {
-/// Starts an empty store with the bucket `states`.
+    /// Starts an empty store with the bucket `states`.
     pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let store = Self { port: listener.local_addr().unwrap().port(), inside: Arc::default() };
@@ -142,7 +142,7 @@ impl Store {
         store
     }
 
-/// Locks its contents.
+    /// Locks its contents.
     pub fn inside(&self) -> MutexGuard<'_, Inside> {
         self.inside.lock().unwrap()
     }
@@ -151,12 +151,12 @@ impl Store {
         let mut stream = BufReader::new(stream);
         loop {
             let request = read(&mut stream)?;
-let mut rng = self.inside().next_rng();
-let fault = (rng.u8(..100) < self.inside().fault_rate).then(|| rng.u8(..6));
+            let mut rng = self.inside().next_rng();
+            let fault = (rng.u8(..100) < self.inside().fault_rate).then(|| rng.u8(..6));
             self.inside().faults += u64::from(fault.is_some());
             let longest = 2 << rng.u8(..11);
-let delay = Duration::from_millis(rng.u64(..longest));
-let later = || thread::sleep(delay);
+            let delay = Duration::from_millis(rng.u64(..longest));
+            let later = || thread::sleep(delay);
             match fault {
                 Some(0) => return None,
                 Some(1) => stream.get_ref().shutdown(std::net::Shutdown::Both).map(|()| later()).ok()?,

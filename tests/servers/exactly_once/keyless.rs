@@ -8,7 +8,6 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use millstream_tests::doris::{Fault, Knob, Limits, Profile, SimOptions};
-use millstream_tests::engine::Output;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 use millstream_tests::source::TextRow;
@@ -189,11 +188,6 @@ fn mariadb_11_8() {
     replicate(server, "keyless", true);
 }
 
-fn command(rig: &Rig, args: &[&str]) -> Output {
-    let (first, rest) = args.split_at(1);
-    rig.home.finish(None, &[first, &["-c", "millstream.toml"], rest].concat(), PATIENCE)
-}
-
 /// The tables are many times larger than `memory`, and change heavily during the scan. They are then resynced.
 #[test]
 fn tables_larger_than_memory_are_scanned_and_resynced() {
@@ -226,8 +220,8 @@ fn tables_larger_than_memory_are_scanned_and_resynced() {
     // Resync both tables.
     for table in ["large", "pages"] {
         let table = format!("keyless_large.{table}");
-        assert!(command(&rig, &["resync", &table]).stderr.contains("--rebuild"));
-        let output = command(&rig, &["resync", "--truncate", &table]);
+        assert!(rig.control(&["resync", &table]).stderr.contains("--rebuild"));
+        let output = rig.control(&["resync", "--truncate", &table]);
         assert!(output.exit.success(), "{}", output.stderr);
     }
     engine.wait_for_log("the emptying", PATIENCE / 4, |log| log.matches("emptied").count() >= 4);
@@ -259,7 +253,7 @@ fn huge_rows_and_their_deletes_arrive_during_a_scan() {
     );
     let is_later = |row: &TextRow| row.iter().flatten().any(|value| value == "later");
     engine.wait_until("a later row", || rig.rows("up_keyless_huge", "pages").iter().any(is_later));
-    assert!(command(&rig, &["set", "rows_per_second=0"]).exit.success());
+    assert!(rig.control(&["set", "rows_per_second=0"]).exit.success());
     engine.wait_for_log("live tables", PATIENCE / 2, |log| log.contains("every table is live"));
     engine.sigterm().unwrap();
     assert!(engine.finish(PATIENCE).exit.success());
@@ -356,7 +350,7 @@ fn filtered_scan_continues_when_one_target_is_quarantined() {
         change();
     }
     rig.sim().clear_knobs();
-    let output = command(&rig, &["resync", "--truncate", "keyless_part.bag"]);
+    let output = rig.control(&["resync", "--truncate", "keyless_part.bag"]);
     assert!(output.exit.success(), "{}", output.stderr);
     rig.run_well();
     change();

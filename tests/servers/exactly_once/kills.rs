@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use millstream_tests::doris::{DorisSim, Fault, Knob, LostAt, Op, TxnState};
 use millstream_tests::engine::Engine;
 use millstream_tests::rig::{PATIENCE, Rig};
-use millstream_tests::server::{self, Endpoint};
+use millstream_tests::server;
 use millstream_tests::workload::Workload;
 
 /// Transactions of the pipeline in this state.
@@ -177,42 +177,34 @@ fn changes_arrive_once_despite_kills_and_faults_in_every_phase() {
 
 /// A pipeline with three live tables, whose engine was killed just after requesting an epoch's commits. The injected
 /// faults (`knobs`) determine which commits took effect.
-struct Stopped {
-    rig: Rig,
-    endpoint: Endpoint,
-    database: &'static str,
+fn killed_at_commit(database: &'static str, seed: u64, knobs: &[Knob]) -> Option<Rig> {
+    let server = server::lease()?;
+    let endpoint = server.endpoint();
+    let mut workload = Workload::new(database, seed, 2);
+    workload.create(&endpoint).unwrap();
+    workload.load(&endpoint, 900, &AtomicU64::new(0)).unwrap();
+    let mut rig = Rig::simulated(server, &[&format!("{database}.*")])?;
+    rig.run_well();
+    workload.run(&endpoint, 100).unwrap();
+    // Long enough for the first epoch to hold changes of every table.
+    rig.flush = "{ interval = \"1s\" }".to_owned();
+    for knob in knobs {
+        rig.sim().set(knob.clone());
+    }
+    rig.sim().clear_requests();
+    let mut engine = rig.spawn();
+    engine.wait_until("a commit", || commit_requested(rig.sim()));
+    engine.kill9().unwrap();
+    rig.sim().clear_knobs();
+    // Write more changes while the engine is down.
+    workload.run(&endpoint, 100).unwrap();
+    Some(rig)
 }
 
-impl Stopped {
-    fn new(database: &'static str, seed: u64, knobs: &[Knob]) -> Option<Self> {
-        let server = server::lease()?;
-        let endpoint = server.endpoint();
-        let mut workload = Workload::new(database, seed, 2);
-        workload.create(&endpoint).unwrap();
-        workload.load(&endpoint, 900, &AtomicU64::new(0)).unwrap();
-        let mut rig = Rig::simulated(server, &[&format!("{database}.*")])?;
-        rig.run_well();
-        workload.run(&endpoint, 100).unwrap();
-        // Long enough for the first epoch to hold changes of every table.
-        rig.flush = "{ interval = \"1s\" }".to_owned();
-        for knob in knobs {
-            rig.sim().set(knob.clone());
-        }
-        rig.sim().clear_requests();
-        let mut engine = rig.spawn();
-        engine.wait_until("a commit", || commit_requested(rig.sim()));
-        engine.kill9().unwrap();
-        rig.sim().clear_knobs();
-        // Write more changes while the engine is down.
-        workload.run(&endpoint, 100).unwrap();
-        Some(Self { rig, endpoint, database })
-    }
-
-    fn finish(&self) {
-        self.rig.run_well();
-        self.rig.assert_exact(&self.endpoint, self.database, &Workload::TABLES);
-        assert_eq!(count(self.rig.sim(), self.database, TxnState::PreCommitted), 0);
-    }
+fn finish(rig: &Rig) {
+    rig.run_well();
+    rig.assert_tables_exact(&Workload::TABLES);
+    assert_eq!(count(rig.sim(), rig.database, TxnState::PreCommitted), 0);
 }
 
 /// Drops commit requests before Doris executes them.
@@ -227,42 +219,42 @@ fn commit_replies_lost(table: &str) -> Knob {
 
 #[test]
 fn precommitted_loads_that_expire_during_downtime_are_resent() {
-    let Some(stopped) = Stopped::new("kill2", 41, &[commits_held("")]) else { return };
-    assert!(count(stopped.rig.sim(), "kill2", TxnState::PreCommitted) >= 2);
-    stopped.rig.sim().advance(Duration::from_secs(3700));
-    assert_eq!(count(stopped.rig.sim(), "kill2", TxnState::PreCommitted), 0);
-    stopped.finish();
+    let Some(rig) = killed_at_commit("kill2", 41, &[commits_held("")]) else { return };
+    assert!(count(rig.sim(), "kill2", TxnState::PreCommitted) >= 2);
+    rig.sim().advance(Duration::from_secs(3700));
+    assert_eq!(count(rig.sim(), "kill2", TxnState::PreCommitted), 0);
+    finish(&rig);
 }
 
 #[test]
 fn precommitted_loads_that_are_still_there_are_committed() {
-    let Some(stopped) = Stopped::new("kill3", 42, &[commits_held("")]) else { return };
-    assert!(count(stopped.rig.sim(), "kill3", TxnState::PreCommitted) >= 2);
-    stopped.finish();
+    let Some(rig) = killed_at_commit("kill3", 42, &[commits_held("")]) else { return };
+    assert!(count(rig.sim(), "kill3", TxnState::PreCommitted) >= 2);
+    finish(&rig);
 }
 
 #[test]
 fn expired_and_committed_loads_are_recovered_without_transaction_records() {
     // One table's loads are lost and the others' are visible. Then all transaction records expire.
     let knobs = [commits_held("orders"), commit_replies_lost("stock"), commit_replies_lost("events")];
-    let Some(stopped) = Stopped::new("kill4", 43, &knobs) else { return };
-    let sim = stopped.rig.sim();
+    let Some(rig) = killed_at_commit("kill4", 43, &knobs) else { return };
+    let sim = rig.sim();
     assert!(count(sim, "kill4", TxnState::PreCommitted) >= 1);
     sim.advance(Duration::from_secs(3700));
     sim.purge();
     for db in ["up_kill4", "log_kill4"] {
         assert!(sim.transactions(db).is_empty(), "{:?}", sim.transactions(db));
     }
-    stopped.finish();
+    finish(&rig);
 }
 
 #[test]
 fn recovery_works_after_labels_and_transactions_expire() {
-    let Some(stopped) = Stopped::new("kill5", 44, &[commit_replies_lost("up_"), commits_held("log_")]) else { return };
-    stopped.rig.sim().advance(Duration::from_secs(3700));
-    stopped.rig.sim().advance(Duration::from_secs(13 * 3600));
-    assert!(stopped.rig.sim().transactions("log_kill5").is_empty());
-    stopped.finish();
+    let Some(rig) = killed_at_commit("kill5", 44, &[commit_replies_lost("up_"), commits_held("log_")]) else { return };
+    rig.sim().advance(Duration::from_secs(3700));
+    rig.sim().advance(Duration::from_secs(13 * 3600));
+    assert!(rig.sim().transactions("log_kill5").is_empty());
+    finish(&rig);
 }
 
 #[test]

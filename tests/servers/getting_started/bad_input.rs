@@ -47,7 +47,7 @@ fn table(server: &Server, database: &str) {
 }
 
 fn run(rig: &Rig, config: &str) -> Output {
-    rig.home.finish(Some(config), &["run", "--until", "current"], PATIENCE)
+    rig.command_with(config, &["run", "--until", "current"])
 }
 
 /// Asserts that a run succeeds with exact targets, after the cause was fixed.

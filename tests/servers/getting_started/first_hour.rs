@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use millstream_tests::engine::{Engine, Output, binary};
+use millstream_tests::engine::{Output, binary};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server};
 
@@ -27,15 +27,6 @@ fn expect(output: &Output, code: i32, words: &[&str]) -> String {
     text
 }
 
-fn command(rig: &Rig, args: &[&str]) -> Output {
-    rig.home.finish(Some(&rig.config()), args, PATIENCE)
-}
-
-#[track_caller]
-fn logged(engine: &mut Engine, words: &str) {
-    engine.wait_for_log(words, PATIENCE, |log| log.contains(words));
-}
-
 fn excluding(table: &str, column: &str) -> String {
     format!("[[table]]\nmatch = \"{table}\"\nexclude = [\"{column}\"]\n")
 }
@@ -45,7 +36,7 @@ fn a_misspelled_exclude_rule_stops_the_start_but_a_dropped_table_does_not() {
     let Some((server, mut rig)) = shop("fh_rule") else { return };
     rig.top = excluding("fh_rule.customer", "email");
     let typo = "table[0].match: no captured table matches \"fh_rule.customer\" (did you mean fh_rule.customers?)";
-    let text = expect(&command(&rig, &["check"]), 2, &[typo]);
+    let text = expect(&rig.command(&["check"]), 2, &[typo]);
     assert_eq!(text.lines().last(), Some("FAILED: the pipeline cannot run until you fix the problem above."));
     expect(&rig.run(), 2, &[typo]);
     assert!(rig.table("up_fh_rule", "customers").is_none());
@@ -56,7 +47,7 @@ fn a_misspelled_exclude_rule_stops_the_start_but_a_dropped_table_does_not() {
     server.sql("DROP TABLE fh_rule.customers; INSERT INTO fh_rule.orders VALUES (2, NULL)");
     rig.wait_for_rows(&mut engine, "up_fh_rule", "orders", 2);
     let dropped = "table: no captured table matches \"fh_rule.customers\"";
-    expect(&command(&rig, &["check"]), 0, &["in use", dropped]);
+    expect(&rig.command(&["check"]), 0, &["in use", dropped]);
     engine.kill9().unwrap();
     // A full resync removes the dropped table from the state.
     rig.begin_anew();
@@ -72,7 +63,7 @@ fn check_lists_what_rules_do_and_warns_about_those_that_do_less_than_expected() 
     let Some((_, mut rig)) = shop("fh_plan") else { return };
     rig.top = excluding("fh_plan.customers", "EMAIL") + "where = \"id <= 10\"\n";
     let listed = "fh_plan.customers: excluded columns: email; snapshot only where id <= 10\n";
-    let text = expect(&command(&rig, &["check"]), 0, &[listed, "warning: table[0].where limits only the snapshot"]);
+    let text = expect(&rig.command(&["check"]), 0, &[listed, "warning: table[0].where limits only the snapshot"]);
     assert!(text.lines().last().unwrap().starts_with("OK: the pipeline can run"), "{text}");
 
     rig.tables.extend(["!fh_plan.odrers", "!fh_plan.tmp_*", "!fh_plan.old"].map(str::to_owned));
@@ -85,7 +76,7 @@ fn check_lists_what_rules_do_and_warns_about_those_that_do_less_than_expected() 
         "warning: table: no captured table matches \"fh_plan.new*\"",
         "warning: table: no captured table matches \"fh_plan.old\"",
     ];
-    let text = expect(&command(&rig, &["check"]), 0, &warnings);
+    let text = expect(&rig.command(&["check"]), 0, &warnings);
     assert!(!text.contains("tmp_") && !text.contains("excluded columns"), "{text}");
 }
 
@@ -93,7 +84,7 @@ fn check_lists_what_rules_do_and_warns_about_those_that_do_less_than_expected() 
 fn the_output_of_check_ddl_creates_the_tables_that_a_run_creates() {
     let Some((server, mut rig)) = shop("fh_ddl") else { return };
     rig.top = excluding("fh_ddl.customers", "email");
-    let script = command(&rig, &["check", "--ddl"]).stdout;
+    let script = rig.command(&["check", "--ddl"]).stdout;
     assert!(script.lines().last().unwrap().starts_with("-- OK: "), "{script}");
     assert!(rig.table("up_fh_ddl", "orders").is_none());
     let sql = script.lines().filter(|line| !line.starts_with("-- ")).collect::<Vec<_>>().join("\n");
@@ -133,7 +124,7 @@ fn common_mistakes_are_named() {
         (config.replace("\"rig\"", "\"订单同步\""), "ASCII letters"),
         (config.replace("name = ", "name ＝ "), "a full-width equals sign"),
     ] {
-        let text = expect(&rig.home.finish(Some(&config), &["check"], PATIENCE), 2, &[words]);
+        let text = expect(&rig.command_with(&config, &["check"]), 2, &[words]);
         assert!(text.matches("error: ").count() == 1 && text.matches(words).count() == 1, "{text}");
         assert!(!text.contains("DROP") && !text.contains("MYSQL_PASSWORD"), "{text}");
     }
@@ -147,7 +138,7 @@ fn commands_need_no_passwords_name_the_real_file_and_accept_patterns() {
     let file = rig.home.path().join("my shop.toml");
     std::fs::write(&file, rig.config()).unwrap();
     let mut engine = rig.home.spawn(None, &["run", "-c", "my shop.toml", "--log-format", "json"]).unwrap();
-    logged(&mut engine, "every table is live");
+    engine.logs("every table is live");
     let locked =
         rig.config().replace(&rig.source_url, "mysql://u:${FH_UNSET}@db").replace("password = ", "password_file = ");
     for path in [&file, &rig.home.path().join("millstream.toml")] {
@@ -182,7 +173,7 @@ fn commands_need_no_passwords_name_the_real_file_and_accept_patterns() {
     server.sql("SET sql_mode = ''; INSERT INTO fh_status.orders VALUES (2, '2024-00-00'); DELETE FROM fh_status.orders WHERE id = 2");
     until_status(3);
     let advice = "`millstream resync -c 'my shop.toml' fh_status.orders`";
-    logged(&mut engine, advice);
+    engine.logs(advice);
     let text = expect(&bare(&["status", "-c", "my shop.toml"]), 0, &["\ntables   1 live, 1 quarantined\n", advice]);
     assert!(text.find(advice) < text.find("TABLE"), "{text}");
     expect(&bare(&["status", "--json"]), 0, &["`millstream resync -c FILE fh_status.orders`"]);
@@ -205,6 +196,6 @@ fn a_stop_at_a_schema_change_gives_the_same_advice_in_the_error_and_in_status() 
     let advice =
         "Set schema.changes = \"follow\", or resync all tables (`millstream resync -c millstream.toml --all --rebuild`";
     expect(&rig.run(), 3, &[advice]);
-    let text = expect(&command(&rig, &["status"]), 0, &[&format!("\nfix      {advice}")]);
+    let text = expect(&rig.command(&["status"]), 0, &[&format!("\nfix      {advice}")]);
     assert!(text.matches("millstream resync").count() == 1 && !text.contains("binlog_format"), "{text}");
 }

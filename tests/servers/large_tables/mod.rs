@@ -1,11 +1,11 @@
 //! The features of `docs/large-tables.md`, with sizes scaled down. The `large` benchmark runs the real sizes.
 
+mod big_table;
 mod buckets;
 mod bulk;
 mod flexible;
 mod layout;
 mod memory;
-mod pipeline;
 mod scans;
 mod soak;
 mod throttle;

@@ -10,9 +10,10 @@ use std::time::{Duration, Instant};
 use millstream_tests::doris::SimOptions;
 use millstream_tests::engine::Engine;
 use millstream_tests::proxy::Proxy;
+use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Server, ServerOptions};
 
-use super::pipeline::{Pipeline, insert};
+use super::big_table::{big_table_on, insert};
 
 const ROWS: u64 = 500;
 const OUTAGE: Duration = Duration::from_secs(5);
@@ -27,15 +28,16 @@ fn bytes_in(path: &Path) -> u64 {
     }
 }
 
-fn sample(p: &Pipeline<'_>, engine: &Engine) -> Sample {
+fn sample(rig: &Rig, engine: &Engine) -> Sample {
     let status = fs::read_to_string(format!("/proc/{}/status", engine.pid())).unwrap();
     let field = |name| status.split_once(name).unwrap().1.split_whitespace().next().unwrap().parse().unwrap();
     let files = fs::read_dir(format!("/proc/{}/fd", engine.pid())).unwrap().count() as u64;
-    let tables = [&p.up, &p.log].into_iter().flat_map(|db| p.sim().tables(db).into_iter().map(move |name| (db, name)));
+    let tables =
+        [&rig.up, &rig.log].into_iter().flat_map(|db| rig.sim().tables(db).into_iter().map(move |name| (db, name)));
     let rows = Vec::from_iter(
-        tables.filter(|(_, name)| name.starts_with("ms_")).map(|(db, name)| p.sim().row_count(db, &name)),
+        tables.filter(|(_, name)| name.starts_with("ms_")).map(|(db, name)| rig.sim().row_count(db, &name)),
     );
-    let [state, journal] = ["state", "state/load-sums.jsonl"].map(|path| bytes_in(&p.rig.home.path().join(path)) >> 10);
+    let [state, journal] = ["state", "state/load-sums.jsonl"].map(|path| bytes_in(&rig.home.path().join(path)) >> 10);
     assert!(state > 0 && !rows.is_empty());
     Sample::from([
         ("memory KiB", (field("RssAnon:"), 2048)),
@@ -49,7 +51,7 @@ fn sample(p: &Pipeline<'_>, engine: &Engine) -> Sample {
     ])
 }
 
-fn write(p: &Pipeline<'_>, round: u64) {
+fn write(rig: &Rig, round: u64) {
     let step = |n: u64| {
         let id = (round * 20 + n) % ROWS;
         format!(
@@ -60,18 +62,18 @@ fn write(p: &Pipeline<'_>, round: u64) {
             n % 5
         )
     };
-    p.sql(&Vec::from_iter((0..20).map(step)).join(";"));
+    rig.source_sql(&Vec::from_iter((0..20).map(step)).join(";"));
 }
 
-fn run_round(p: &Pipeline<'_>, proxy: &Proxy, round: u64) {
+fn run_round(rig: &Rig, proxy: &Proxy, round: u64) {
     let alters =
         ["ADD extra INT DEFAULT 1", "MODIFY extra BIGINT DEFAULT 1", "RENAME COLUMN extra TO other", "DROP other"];
     let alter = alters[usize::try_from(round % 4).unwrap()];
-    p.sql(&format!(
+    rig.source_sql(&format!(
         "ALTER TABLE altered {alter}; CREATE TABLE t{round} LIKE big; {}",
         insert(&format!("t{round}"), 0..9)
     ));
-    write(p, round);
+    write(rig, round);
     match round % 10 {
         2 => {
             proxy.refuse();
@@ -79,22 +81,24 @@ fn run_round(p: &Pipeline<'_>, proxy: &Proxy, round: u64) {
             sleep(OUTAGE);
             proxy.pass().unwrap();
         }
-        4 => p.sim().restart_fe(),
-        6 => p.sim().restart_be(0),
-        8 => p.sim().set_quota_full(&p.up, true),
+        4 => rig.sim().restart_fe(),
+        6 => rig.sim().restart_be(0),
+        8 => rig.sim().set_quota_full(&rig.up, true),
         _ => {}
     }
-    write(p, round);
-    p.sim().set_quota_full(&p.up, false);
-    p.succeeds(&["wait", "--until", "current", "--timeout", "2m"]);
-    assert_eq!(p.rig.row_count(&p.up, &format!("t{round}")), 9);
-    p.succeeds(&["verify"]);
-    p.sql(&format!("DROP TABLE t{round}; FLUSH BINARY LOGS; PURGE BINARY LOGS BEFORE NOW() - INTERVAL 10 MINUTE"));
-    p.succeeds(&["wait", "--until", "current", "--timeout", "2m"]);
+    write(rig, round);
+    rig.sim().set_quota_full(&rig.up, false);
+    rig.succeeds(&["wait", "--until", "current", "--timeout", "2m"]);
+    assert_eq!(rig.row_count(&rig.up, &format!("t{round}")), 9);
+    rig.succeeds(&["verify"]);
+    rig.source_sql(&format!(
+        "DROP TABLE t{round}; FLUSH BINARY LOGS; PURGE BINARY LOGS BEFORE NOW() - INTERVAL 10 MINUTE"
+    ));
+    rig.succeeds(&["wait", "--until", "current", "--timeout", "2m"]);
     // millstream keeps the target of a dropped table, so drop it as a user would.
-    p.sim().sql(&format!("DROP TABLE {}.t{round}", p.up)).unwrap();
-    p.sim().clear_requests();
-    p.sim().take_statements();
+    rig.sim().sql(&format!("DROP TABLE {}.t{round}", rig.up)).unwrap();
+    rig.sim().clear_requests();
+    rig.sim().take_statements();
 }
 
 #[test]
@@ -103,24 +107,24 @@ fn resources_stay_flat_and_the_data_ends_equal() {
         return millstream_test_runner::skip("it runs in .ci/long soak");
     };
     let Some(server) = server::or_skip(Server::start(ServerOptions::new())) else { return };
-    let Some(mut p) = Pipeline::on(&server, SimOptions::default(), ROWS) else { return };
+    let Some(mut rig) = big_table_on(&server, SimOptions::default(), ROWS) else { return };
     let proxy = Proxy::to_port(server.port()).unwrap();
-    p.rig.source_url = p.rig.source_url.replace(&format!(":{}", server.port()), &format!(":{}", proxy.port()));
-    (p.rig.appends, p.rig.flush, p.rig.sink) = (false, "{}".to_owned(), format!("freshness_database = '{}'", p.up));
-    p.extra = format!("[[route]]\nmatch = '*.big'\nto = '{}.big'\nmode = 'append'\n", p.log);
-    p.sql(&format!("CREATE TABLE altered LIKE big; {}", insert("altered", 0..ROWS)));
+    rig.source_url = rig.source_url.replace(&format!(":{}", server.port()), &format!(":{}", proxy.port()));
+    (rig.appends, rig.flush, rig.sink) = (false, "{}".to_owned(), format!("freshness_database = '{}'", rig.up));
+    rig.tail = format!("[[route]]\nmatch = '*.big'\nto = '{}.big'\nmode = 'append'\n", rig.log);
+    rig.source_sql(&format!("CREATE TABLE altered LIKE big; {}", insert("altered", 0..ROWS)));
 
-    let (mut engine, start, mut samples) = (p.spawn(), Instant::now(), Vec::new());
-    p.wait_until_equal(&mut engine, "altered");
+    let (mut engine, start, mut samples) = (rig.spawn(), Instant::now(), Vec::new());
+    rig.wait_until_equal(&mut engine, "altered");
     while start.elapsed().as_secs() < 60 * minutes.parse::<u64>().unwrap() || samples.len() < 8 {
-        run_round(&p, &proxy, samples.len() as u64);
-        let now = sample(&p, &engine);
+        run_round(&rig, &proxy, samples.len() as u64);
+        let now = sample(&rig, &engine);
         let values = Vec::from_iter(now.iter().map(|(name, (value, _))| format!("{value} {name}")));
         println!("{:5} s: {}", start.elapsed().as_secs(), values.join(", "));
         samples.push(now);
     }
-    p.rig.assert_exact(&server.endpoint(), p.db, &["big"]);
-    p.rig.assert_upsert_equal(&server.endpoint(), p.db, &["altered"]);
+    rig.assert_exact(&server.endpoint(), rig.database, &["big"]);
+    rig.assert_upsert_equal(&server.endpoint(), rig.database, &["altered"]);
 
     // The first quarter is the warm-up. Medians ignore the moments at which a buffer or a connection is in use.
     let quarters = Vec::from_iter(samples.rchunks_exact(samples.len() / 4));

@@ -3,103 +3,103 @@
 use std::thread;
 
 use millstream_tests::doris::SimOptions;
-use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions, or_skip};
 use millstream_tests::{paths, wait};
 
-use super::pipeline::{Pipeline, assert_contains, insert};
+use super::big_table::{BigTable as _, assert_contains, big_table, big_table_on, big_table_on_mysql_8_4, insert};
 
 const THROTTLED: &str = "snapshot.throttle_query returned 1";
 
 /// Throttles reads while the table `busy` has a row.
-fn add_throttle(p: &mut Pipeline<'_>) {
-    p.sql("CREATE TABLE busy (id INT PRIMARY KEY)");
-    p.rig.snapshot = format!("throttle_query = 'SELECT COUNT(*) FROM {}.busy'", p.db);
-    p.rig.appends = false;
+fn add_throttle(rig: &mut Rig) {
+    rig.source_sql("CREATE TABLE busy (id INT PRIMARY KEY)");
+    rig.snapshot = format!("throttle_query = 'SELECT COUNT(*) FROM {}.busy'", rig.database);
+    rig.appends = false;
 }
 
 #[test]
 fn the_throttle_query_pauses_a_rebuild_but_not_the_binlog() {
-    let Some(mut p) = Pipeline::new(50) else { return };
-    add_throttle(&mut p);
-    p.run();
-    p.sql("INSERT INTO busy VALUES (1)");
-    assert_contains(&p.succeeds(&["check"]), THROTTLED);
-    p.sql("SET sql_log_bin = 0; UPDATE big SET n = 1");
-    p.succeeds(&["resync", "--rebuild", &p.big()]);
-    let mut engine = p.spawn();
-    p.wait_for_status(&mut engine, THROTTLED);
-    p.assert_small_table_flows(&mut engine);
-    assert_eq!(p.snapshot_rows(), 0);
-    p.sql("DELETE FROM busy");
-    p.wait_until_equal(&mut engine, "big");
-    engine.wait_until("no throttling in the status", || !p.command(&["status"]).stdout.contains("throttled"));
+    let Some(mut rig) = big_table(50) else { return };
+    add_throttle(&mut rig);
+    rig.run_counting_rows();
+    rig.source_sql("INSERT INTO busy VALUES (1)");
+    assert_contains(&rig.succeeds(&["check"]).text(), THROTTLED);
+    rig.source_sql("SET sql_log_bin = 0; UPDATE big SET n = 1");
+    rig.succeeds(&["resync", "--rebuild", &rig.big()]);
+    let mut engine = rig.spawn();
+    rig.wait_for_status(&mut engine, THROTTLED);
+    rig.assert_small_table_flows(&mut engine);
+    assert_eq!(rig.snapshot_rows(), 0);
+    rig.source_sql("DELETE FROM busy");
+    rig.wait_until_equal(&mut engine, "big");
+    engine.wait_until("no throttling in the status", || !rig.status_text().contains("throttled"));
 }
 
 /// A paused scan would keep its metadata lock. An ALTER would wait for it, and all other queries for the ALTER.
 #[test]
 fn a_full_scan_waits_for_the_throttle_only_before_it_starts() {
-    let Some(mut p) = Pipeline::new(500) else { return };
-    add_throttle(&mut p);
-    p.rig.snapshot += "\nrows_per_second = 10";
-    p.sql(&format!(
-        "ALTER TABLE big DROP PRIMARY KEY, ADD PRIMARY KEY (pad(9), id); INSERT INTO busy VALUES (1); GRANT LOCK TABLES ON {}.* TO repl", p.db
+    let Some(mut rig) = big_table(500) else { return };
+    add_throttle(&mut rig);
+    rig.snapshot += "\nrows_per_second = 10";
+    rig.source_sql(&format!(
+        "ALTER TABLE big DROP PRIMARY KEY, ADD PRIMARY KEY (pad(9), id); INSERT INTO busy VALUES (1); GRANT LOCK TABLES ON {}.* TO repl", rig.database
     ));
-    p.rig.tables = vec![p.big()];
-    let mut engine = p.spawn();
-    p.wait_for_status(&mut engine, THROTTLED);
-    assert_eq!(p.snapshot_rows(), 0);
-    p.sql("DELETE FROM busy");
-    engine.wait_until("the start of the scan", || p.snapshot_rows() > 0);
-    p.sql("INSERT INTO busy VALUES (1)");
-    p.wait_for_status(&mut engine, THROTTLED);
-    p.succeeds(&["set", "rows_per_second=0"]);
-    engine.wait_until("the end of the scan", || p.sim().row_count(&p.up, "big") == 500);
+    rig.tables = vec![rig.big()];
+    let mut engine = rig.spawn();
+    rig.wait_for_status(&mut engine, THROTTLED);
+    assert_eq!(rig.snapshot_rows(), 0);
+    rig.source_sql("DELETE FROM busy");
+    engine.wait_until("the start of the scan", || rig.snapshot_rows() > 0);
+    rig.source_sql("INSERT INTO busy VALUES (1)");
+    rig.wait_for_status(&mut engine, THROTTLED);
+    rig.succeeds(&["set", "rows_per_second=0"]);
+    engine.wait_until("the end of the scan", || rig.sim().row_count(&rig.up, "big") == 500);
 }
 
 #[test]
 fn the_throttle_query_pauses_verify() {
-    let Some(mut p) = Pipeline::new(50) else { return };
-    add_throttle(&mut p);
-    p.run();
-    p.sql("INSERT INTO busy VALUES (1)");
-    let mut engine = p.spawn();
-    p.assert_small_table_flows(&mut engine);
-    let mut verify = p.rig.home.spawn(Some(&p.config()), &["verify", &p.big()]).unwrap();
-    p.wait_for_status(&mut engine, THROTTLED);
-    p.sql("UPDATE big SET n = 1");
-    p.wait_until_equal(&mut engine, "big");
+    let Some(mut rig) = big_table(50) else { return };
+    add_throttle(&mut rig);
+    rig.run_counting_rows();
+    rig.source_sql("INSERT INTO busy VALUES (1)");
+    let mut engine = rig.spawn();
+    rig.assert_small_table_flows(&mut engine);
+    let mut verify = rig.home.spawn(Some(&rig.config()), &["verify", &rig.big()]).unwrap();
+    rig.wait_for_status(&mut engine, THROTTLED);
+    rig.source_sql("UPDATE big SET n = 1");
+    rig.wait_until_equal(&mut engine, "big");
     assert!(verify.try_wait().unwrap().is_none());
-    p.sql("DELETE FROM busy");
+    rig.source_sql("DELETE FROM busy");
     let output = verify.finish(PATIENCE);
     assert!(output.exit.success(), "{output:?}");
 }
 
 #[test]
 fn a_throttled_cascade_survives_a_kill_on_mysql_8_4() {
-    let Some(mut p) = Pipeline::on_mysql_8_4(50) else { return };
-    add_throttle(&mut p);
-    p.sql(
+    let Some(mut rig) = big_table_on_mysql_8_4(50) else { return };
+    add_throttle(&mut rig);
+    rig.source_sql(
         "CREATE TABLE parent (id INT PRIMARY KEY); INSERT INTO parent VALUES (0); \
          ALTER TABLE big ADD FOREIGN KEY (n) REFERENCES parent (id) ON DELETE CASCADE",
     );
-    p.run();
-    p.sql("INSERT INTO busy VALUES (1); DELETE FROM parent");
-    let mut engine = p.spawn();
-    p.wait_for_status(&mut engine, THROTTLED);
-    p.assert_small_table_flows(&mut engine);
-    assert_eq!(p.sim().row_count(&p.up, "big"), 50);
+    rig.run_counting_rows();
+    rig.source_sql("INSERT INTO busy VALUES (1); DELETE FROM parent");
+    let mut engine = rig.spawn();
+    rig.wait_for_status(&mut engine, THROTTLED);
+    rig.assert_small_table_flows(&mut engine);
+    assert_eq!(rig.sim().row_count(&rig.up, "big"), 50);
     engine.kill9().unwrap();
-    p.sql("DELETE FROM busy");
-    p.run();
-    p.assert_exact();
+    rig.source_sql("DELETE FROM busy");
+    rig.run_counting_rows();
+    rig.assert_both_exact();
 }
 
 #[test]
 fn a_snapshot_waits_while_too_many_threads_run() {
     let Some(server) = server::lease() else { return };
-    let Some(mut p) = Pipeline::on(server, SimOptions::default(), 50) else { return };
-    p.rig.snapshot = "max_threads_running = 8".to_owned();
+    let Some(mut rig) = big_table_on(server, SimOptions::default(), 50) else { return };
+    rig.snapshot = "max_threads_running = 8".to_owned();
     thread::scope(|scope| {
         let mut holder = server.session().unwrap();
         holder.sql("DO GET_LOCK('busy', 0)").unwrap();
@@ -108,92 +108,94 @@ fn a_snapshot_waits_while_too_many_threads_run() {
         }
         let waiting = "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User lock'";
         wait::until("8 waiting sessions", || server.value(waiting) == "8");
-        let mut engine = p.spawn();
-        p.wait_for_status(&mut engine, "above snapshot.max_threads_running = 8");
-        assert_eq!(p.snapshot_rows(), 0);
+        let mut engine = rig.spawn();
+        rig.wait_for_status(&mut engine, "above snapshot.max_threads_running = 8");
+        assert_eq!(rig.snapshot_rows(), 0);
         drop(holder);
-        p.wait_until_equal(&mut engine, "big");
+        rig.wait_until_equal(&mut engine, "big");
     });
 }
 
 #[test]
 fn invalid_throttles_fail_the_first_start_but_never_stop_the_binlog() {
-    let Some(mut p) = Pipeline::new(5) else { return };
+    let Some(mut rig) = big_table(5) else { return };
     for (setting, message) in [
         ("max_threads_running = -1", "snapshot.max_threads_running"),
         ("throttle_query = 1", "snapshot.throttle_query"),
         ("throttle_query = 'SELEC 1'", "snapshot.throttle_query failed"),
         ("throttle_query = 'SELECT NOW()'", "must return a number"),
     ] {
-        p.rig.snapshot = setting.to_owned();
-        p.fails(&["run", "--until", "current"], message);
+        rig.snapshot = setting.to_owned();
+        rig.fails(&["run", "--until", "current"], message);
     }
-    p.rig.snapshot = "throttle_query = 'SELECT NULL'".to_owned();
-    p.run();
-    p.rig.snapshot = "throttle_query = 'SELEC 1'".to_owned();
-    p.succeeds(&["resync", "--rebuild", &p.big()]);
-    let mut engine = p.spawn();
-    p.wait_for_status(&mut engine, "snapshot.throttle_query failed");
-    p.assert_small_table_flows(&mut engine);
-    assert_eq!(p.snapshot_rows(), 0);
+    rig.snapshot = "throttle_query = 'SELECT NULL'".to_owned();
+    rig.run_counting_rows();
+    rig.snapshot = "throttle_query = 'SELEC 1'".to_owned();
+    rig.succeeds(&["resync", "--rebuild", &rig.big()]);
+    let mut engine = rig.spawn();
+    rig.wait_for_status(&mut engine, "snapshot.throttle_query failed");
+    rig.assert_small_table_flows(&mut engine);
+    assert_eq!(rig.snapshot_rows(), 0);
 }
 
 #[test]
 fn the_grants_in_the_readme_avoid_row_locks_on_a_default_mysql_8_4() {
     let options = ServerOptions::new().flavor(Flavor::Mysql84).gtid_mode(false).full_row_metadata(false);
     let Some(server) = or_skip(Server::start(options.flag("--performance-schema=ON"))) else { return };
-    let Some(mut p) = Pipeline::on(&server, SimOptions::default(), 50) else { return };
+    let Some(mut rig) = big_table_on(&server, SimOptions::default(), 50) else { return };
     let readme = std::fs::read_to_string(paths::repo_root().join("README.md")).unwrap();
     let grants = readme.split_once("-- MySQL\n").unwrap().1.split_once("-- Doris").unwrap().0;
-    server.sql(&grants.trim().replace("shop.", &format!("{}.", p.db)));
-    p.rig.source_url = format!("mysql://millstream:a%20password@127.0.0.1:{}", server.port());
-    assert_contains(&p.succeeds(&["check"]), "non-locking reads");
+    server.sql(&grants.trim().replace("shop.", &format!("{}.", rig.database)));
+    rig.source_url = format!("mysql://millstream:a%20password@127.0.0.1:{}", server.port());
+    assert_contains(&rig.succeeds(&["check"]).text(), "non-locking reads");
 
     // A locking read would wait for this transaction.
     let mut writer = server.session().unwrap();
-    writer.sql(&format!("BEGIN; UPDATE {} SET n = 1", p.big())).unwrap();
-    assert_eq!(p.run(), 50);
+    writer.sql(&format!("BEGIN; UPDATE {} SET n = 1", rig.big())).unwrap();
+    assert_eq!(rig.run_counting_rows(), 50);
     writer.sql("COMMIT").unwrap();
-    p.run();
-    p.assert_exact();
+    rig.run_counting_rows();
+    rig.assert_both_exact();
 
     server.sql("REVOKE BACKUP_ADMIN ON *.* FROM millstream");
-    assert_contains(&p.succeeds(&["check"]), "GRANT BACKUP_ADMIN");
+    assert_contains(&rig.succeeds(&["check"]).text(), "GRANT BACKUP_ADMIN");
 }
 
 #[test]
 fn check_gives_up_on_a_blocked_throttle_query_and_leaves_none_running() {
-    let Some(mut p) = Pipeline::new(1) else { return };
-    p.sql(&format!("CREATE DATABASE other_{0}; CREATE TABLE other_{0}.busy (id INT)", p.db));
-    p.rig.snapshot = format!("throttle_query = 'SELECT COUNT(*) FROM other_{}.busy'", p.db);
-    let mut blocker = p.server.session().unwrap();
-    blocker.sql(&format!("LOCK TABLES other_{}.busy WRITE", p.db)).unwrap();
-    let output = p.command(&["check"]);
+    let Some(mut rig) = big_table(1) else { return };
+    rig.source_sql(&format!("CREATE DATABASE other_{0}; CREATE TABLE other_{0}.busy (id INT)", rig.database));
+    rig.snapshot = format!("throttle_query = 'SELECT COUNT(*) FROM other_{}.busy'", rig.database);
+    let mut blocker = rig.server.session().unwrap();
+    blocker.sql(&format!("LOCK TABLES other_{}.busy WRITE", rig.database)).unwrap();
+    let output = rig.command(&["check"]);
     assert_eq!(output.exit.code, 2, "{output:?}");
     assert_contains(&(output.stdout + &output.stderr), "snapshot.throttle_query");
     let running = format!(
         "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'repl' AND info LIKE '%{}.busy%'",
-        p.db
+        rig.database
     );
-    wait::until("the end of the query", || p.server.value(&running) == "0");
+    wait::until("the end of the query", || rig.server.value(&running) == "0");
 }
 
 #[test]
 fn rows_deleted_during_a_paused_rebuild_are_kept_with_their_last_values() {
-    let Some(mut p) = Pipeline::new(5) else { return };
-    add_throttle(&mut p);
-    p.configure("keep_deleted = 'id <> 2'");
-    p.run();
-    p.sql("INSERT INTO busy VALUES (1)");
-    p.succeeds(&["resync", "--rebuild", &p.big()]);
-    let mut engine = p.spawn();
-    p.wait_for_status(&mut engine, THROTTLED);
-    p.sql(&format!(
+    let Some(mut rig) = big_table(5) else { return };
+    add_throttle(&mut rig);
+    rig.configure("keep_deleted = 'id <> 2'");
+    rig.run_counting_rows();
+    rig.source_sql("INSERT INTO busy VALUES (1)");
+    rig.succeeds(&["resync", "--rebuild", &rig.big()]);
+    let mut engine = rig.spawn();
+    rig.wait_for_status(&mut engine, THROTTLED);
+    rig.source_sql(&format!(
         "{}; UPDATE big SET n = 7; DELETE FROM big WHERE id IN (1, 2, 9); DELETE FROM busy",
         insert("big", 9..10)
     ));
     engine.wait_for_log("the rebuild", PATIENCE, |log| log.contains("rebuild done"));
-    let marked =
-        p.sim().sql(&format!("SELECT id, n FROM {}.big WHERE _ms_deleted_at IS NOT NULL ORDER BY id", p.up)).unwrap();
+    let marked = rig
+        .sim()
+        .sql(&format!("SELECT id, n FROM {}.big WHERE _ms_deleted_at IS NOT NULL ORDER BY id", rig.up))
+        .unwrap();
     assert_eq!(Vec::from_iter(marked.iter().flatten().flatten()), ["1", "7", "9", "7"]);
 }

@@ -7,31 +7,31 @@ use std::process::Command;
 use millstream_tests::http::request;
 use millstream_tests::paths::repo_root;
 
-use crate::operations::{Shop, logged};
+use super::{Traffic as _, behind_proxies};
 
 #[test]
 fn metrics_health_and_page_agree_with_status() {
-    let Some(mut shop) = Shop::open("ops_http") else { return };
+    let Some(mut rig) = behind_proxies("ops_http") else { return };
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let at = taken.local_addr().unwrap();
-    shop.fill(100);
-    shop.rig.top = format!("http.listen = \"{at}\"");
-    shop.rig.snapshot = "chunk_rows = 100\nrows_per_second = 300".to_owned();
-    shop.source.refuse();
-    let mut engine = shop.rig.spawn();
-    logged(&mut engine, "cannot listen on http.listen");
+    rig.fill(100);
+    rig.top = format!("http.listen = \"{at}\"");
+    rig.snapshot = "chunk_rows = 100\nrows_per_second = 300".to_owned();
+    rig.source_proxy().refuse();
+    let mut engine = rig.spawn();
+    engine.logs("cannot listen on http.listen");
     drop(taken);
-    logged(&mut engine, "status page");
-    shop.status_when(&engine, |s| s["state"] == "waiting");
+    engine.logs("status page");
+    rig.status_when(&engine, |s| s["state"] == "waiting");
     assert_eq!(request(at, "GET /health/live").0, 200);
     assert_eq!(request(at, "GET /health/ready"), (503, "waiting for the source\n".to_owned()));
 
-    shop.source.pass().unwrap();
-    shop.rig.wait_for_rows(&mut engine, "up_ops_http", "a", 1);
-    shop.rig.sql("DROP TABLE up_ops_http.a").unwrap();
-    shop.insert(2);
-    shop.sql("CREATE TABLE `z<img src=x onerror=alert(1)>` (v INT)");
-    shop.status_when(&engine, |s| {
+    rig.source_proxy().pass().unwrap();
+    rig.wait_for_rows(&mut engine, "up_ops_http", "a", 1);
+    rig.sql("DROP TABLE up_ops_http.a").unwrap();
+    rig.insert(2);
+    rig.source_sql("CREATE TABLE `z<img src=x onerror=alert(1)>` (v INT)");
+    rig.status_when(&engine, |s| {
         s["tables"][0]["state"] == "quarantined"
             && s["tables"][2]["state"] == "refused"
             && s["snapshot"]["percent"].is_number()
@@ -39,7 +39,7 @@ fn metrics_health_and_page_agree_with_status() {
     let _idle: Vec<_> = (0..100).map(|_| TcpStream::connect(at).unwrap()).collect();
     assert_eq!(["GET /health/ready", "POST /status", "GET /other"].map(|line| request(at, line).0), [200, 405, 404]);
     let status = request(at, "GET /status").1;
-    assert!(status.contains("E0204") && !status.contains(&shop.rig.cluster.password), "{status}");
+    assert!(status.contains("E0204") && !status.contains(&rig.cluster.password), "{status}");
 
     let metrics = request(at, "GET /metrics").1;
     for sample in [

@@ -5,24 +5,14 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use millstream_tests::doris::{Fault, Knob};
-use millstream_tests::engine::{Engine, Output};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server;
 use millstream_tests::workload::Workload;
 
-/// Runs a command on the pipeline. It does not rewrite the configuration, which a starting engine may be reading.
-fn command(rig: &Rig, args: &[&str]) -> Output {
-    if !rig.home.path().join("millstream.toml").exists() {
-        return rig.home.finish(Some(&rig.config()), args, PATIENCE);
-    }
-    let (first, rest) = args.split_at(1);
-    rig.home.finish(None, &[first, &["-c", "millstream.toml"], rest].concat(), PATIENCE)
-}
-
 /// Runs a command that must succeed, and returns its standard output.
 #[track_caller]
 fn done(rig: &Rig, args: &[&str]) -> String {
-    let output = command(rig, args);
+    let output = rig.control(args);
     assert!(output.exit.success(), "{args:?}: {}", output.stderr);
     output.stdout
 }
@@ -33,14 +23,6 @@ fn states(rig: &Rig) -> BTreeMap<String, String> {
     let status: serde_json::Value = serde_json::from_str(&done(rig, &["status", "--json"])).unwrap();
     let text = |value: &serde_json::Value| value.as_str().unwrap().to_owned();
     status["tables"].as_array().unwrap().iter().map(|t| (text(&t["table"]), text(&t["state"]))).collect()
-}
-
-#[track_caller]
-fn stop(mut engine: Engine) -> String {
-    engine.sigterm().unwrap();
-    let output = engine.finish(PATIENCE);
-    assert!(output.exit.success(), "{}", output.stderr);
-    output.stderr
 }
 
 fn texts(rows: &[&[&str]]) -> Vec<Vec<Option<String>>> {
@@ -119,23 +101,23 @@ fn snapshot_speed_can_be_changed_at_run_time_and_shows_in_status() {
     );
     let mut rig = Rig::new(server, &["any2.*"]);
     rig.snapshot = "chunk_rows = 100\nrows_per_second = 1\nworkers = 1".to_owned();
-    let output = command(&rig, &["status"]);
+    let output = rig.control(&["status"]);
     assert!(output.exit.code == 2 && output.stderr.contains("has not run yet"), "{}", output.stderr);
     let mut engine = rig.spawn();
     // At one row per second, the snapshot would take minutes, so it is still running during the next commands.
     engine.wait_until("a row", || rig.row_count("log_any2", "t") > 0);
     assert_eq!(states(&rig)["any2.t"], "snapshot");
-    let output = command(&rig, &["set", "workers=2", "rows_per_second=7"]);
+    let output = rig.control(&["set", "workers=2", "rows_per_second=7"]);
     assert!(output.stdout.contains("2 readers, at most 7 rows/s"), "{}{}", output.stdout, output.stderr);
     let text = done(&rig, &["status"]);
     assert!(text.contains("pipeline rig: running") && text.contains("readers  2, rows per second: 7"), "{text}");
     done(&rig, &["set", "rows_per_second=0"]);
     engine.wait_until("a live table", || states(&rig)["any2.t"] == "live");
-    stop(engine);
+    engine.stop();
     rig.assert_exact(&endpoint, "any2", &["t"]);
     let text = done(&rig, &["status"]);
     assert!(text.contains("not running; showing the stored state") && text.contains("any2.t  live"), "{text}");
-    let output = command(&rig, &["set", "workers=1"]);
+    let output = rig.control(&["set", "workers=1"]);
     assert!(output.exit.code == 2 && output.stderr.contains("the pipeline is not running"), "{}", output.stderr);
 }
 
@@ -156,7 +138,7 @@ fn resync_works_on_a_running_and_on_a_stopped_pipeline() {
     rig.top = upsert;
     let writers = workload.start(&endpoint, Some(100.0));
     let mut engine = rig.spawn();
-    engine.wait_until("an engine", || command(&rig, &["status"]).stdout.contains("running"));
+    engine.wait_until("an engine", || rig.control(&["status"]).stdout.contains("running"));
     for (args, want) in [
         (&["resync", "any3.orders", "any3.stock"][..], "any3.stock: its append target log_any3.stock"),
         (
@@ -164,7 +146,7 @@ fn resync_works_on_a_running_and_on_a_stopped_pipeline() {
             "any3.order is not captured. The captured tables are: any3.events, any3.orders, any3.stock",
         ),
     ] {
-        let output = command(&rig, args);
+        let output = rig.control(args);
         assert!(output.exit.code == 2 && output.stderr.contains(want), "{}", output.stderr);
     }
     for _ in 0..3 {
@@ -173,7 +155,7 @@ fn resync_works_on_a_running_and_on_a_stopped_pipeline() {
         engine.wait_until("live tables", || states(&rig).values().all(|state| state == "live"));
     }
     writers.stop().0.run(&endpoint, 20).unwrap();
-    stop(engine);
+    engine.stop();
     // While the pipeline is stopped, the request is saved for the next start.
     let text = done(&rig, &["resync", "--truncate", "any3.events"]);
     assert!(text.contains("at the next start"), "{text}");
@@ -193,7 +175,7 @@ fn tables_are_added_and_removed_without_restarting_the_stream() {
     let mut rig = Rig::new(server, &["any4.*", "!any4.tmp_*"]);
     rig.run_well();
     let mut engine = rig.spawn();
-    engine.wait_until("an engine", || command(&rig, &["status"]).stdout.contains("running"));
+    engine.wait_until("an engine", || rig.control(&["status"]).stdout.contains("running"));
     // Suspend the engine, so that all these statements have run before it adds the tables.
     engine.signal("STOP").unwrap();
     server.sql(
@@ -221,7 +203,7 @@ fn tables_are_added_and_removed_without_restarting_the_stream() {
     engine.wait_until("the mended table", || states(&rig).get("any4.nokey").is_some_and(|state| state == "live"));
     let text = done(&rig, &["status"]);
     assert!(text.contains("any4.floats") && text.contains("refused"), "{text}");
-    let log = stop(engine);
+    let log = engine.stop().stderr;
     assert!(!log.contains("any4.gone refused") && log.contains("any4.floats"), "{log}");
 
     // At a restart new tables are added too, and one that cannot be captured does not keep the others from running.
@@ -265,10 +247,10 @@ fn resync_ends_a_quarantine() {
     done(&rig, &["resync", "--truncate", "any6.a"]);
     engine.wait_for_log("the target", PATIENCE, |log| log.contains("released from quarantine"));
     engine.wait_until("live tables", || {
-        let output = command(&rig, &["status"]);
+        let output = rig.control(&["status"]);
         output.exit.success() && output.stdout.contains("any6.a  live") && !output.stdout.contains("quarantined")
     });
-    stop(engine);
+    engine.stop();
     rig.run_well();
     rig.assert_exact(&server.endpoint(), "any6", &["a", "b"]);
 }
@@ -310,7 +292,7 @@ fn kills_while_adding_and_resyncing_tables_lose_nothing() {
             }
         } else {
             // The engine may be starting or dead, so the request may either fail or be saved.
-            command(&rig, &["resync", "--truncate", "any5.stock", "any5.orders"]);
+            rig.control(&["resync", "--truncate", "any5.stock", "any5.orders"]);
             if life == 1 {
                 engine.wait_for_log("an emptied target", PATIENCE, |log| log.contains("emptied"));
             }

@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use millstream_tests::guard::DirGuard;
 use millstream_tests::proxy::Proxy;
+use millstream_tests::rig::Rig;
 use millstream_tests::server::{Server, ServerOptions, fixture, or_skip};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -13,10 +14,10 @@ use rustls::server::WebPkiClientVerifier;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
-use super::pipeline::{Pipeline, is_long_or_skip};
+use super::two_tables::{Recovery as _, on_mysql, two_tables};
 
 /// Starts a TLS proxy that accepts only client certificates that were issued by `ca`.
-fn https(p: &Pipeline<'_>, plain: SocketAddr, ca: &str) -> SocketAddr {
+fn https(rig: &Rig, plain: SocketAddr, ca: &str) -> SocketAddr {
     let certificate = |name| CertificateDer::from_pem_file(fixture(name)).unwrap();
     let mut roots = rustls::RootCertStore::empty();
     roots.add(certificate(ca)).unwrap();
@@ -25,9 +26,9 @@ fn https(p: &Pipeline<'_>, plain: SocketAddr, ca: &str) -> SocketAddr {
         .with_client_cert_verifier(WebPkiClientVerifier::builder(roots.into()).build().unwrap())
         .with_single_cert(vec![certificate("server.pem")], key);
     let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
-    let listener = p.rig.runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+    let listener = rig.runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
     let address = listener.local_addr().unwrap();
-    p.rig.runtime.spawn(async move {
+    rig.runtime.spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(serve(acceptor.clone(), stream, plain));
         }
@@ -52,33 +53,33 @@ enum Replaced {
 }
 
 /// `revoke` makes the server accept only the new certificate, and closes its connections.
-fn survives_renewal(p: &Pipeline<'_>, replaced: Replaced, revoke: impl FnOnce()) {
+fn survives_renewal(rig: &Rig, replaced: Replaced, revoke: impl FnOnce()) {
     let install = |name: &str, extensions: &[&str]| {
         for extension in extensions {
-            fs::copy(fixture(&format!("{name}.{extension}")), p.rig.home.path().join(format!("own.{extension}")))
+            fs::copy(fixture(&format!("{name}.{extension}")), rig.home.path().join(format!("own.{extension}")))
                 .unwrap();
         }
     };
     install("client", &["pem", "key"]);
-    p.go_live();
+    rig.go_live();
     let (early, late) = ["pem", "key"].split_at(match replaced {
         Replaced::Both => 2,
         Replaced::OnlyTheCertificate => 1,
         Replaced::Neither => 0,
     });
-    let logged = p.log().len();
+    let logged = rig.engine_log().len();
     install("renewed", early);
     revoke();
-    p.write(&["a", "b"]);
+    rig.write(&["a", "b"]);
     if !late.is_empty() {
-        p.until("a failed login", || {
-            let reports = p.log().split_off(logged) + &p.status().to_string();
+        rig.until("a failed login", || {
+            let reports = rig.engine_log().split_off(logged) + &rig.status().to_string();
             ["does not match", "Access denied", "UnknownCA"].iter().any(|text| reports.contains(text))
         });
         install("renewed", late);
     }
-    p.until("the new row", || p.query("SELECT id FROM up_$db.a").len() == 3);
-    p.assert_resumed();
+    rig.until("the new row", || rig.query("SELECT id FROM up_$db.a").len() == 3);
+    rig.assert_resumed();
 }
 
 fn renew_for_the_source(replaced: Replaced) {
@@ -91,38 +92,36 @@ fn renew_for_the_source(replaced: Replaced) {
         .flag(format!("--ssl-cert={}", fixture("server.pem").display()))
         .flag(format!("--ssl-key={}", fixture("server.key").display()));
     let Some(server) = or_skip(Server::start(options)) else { return };
-    let Some(mut p) = Pipeline::on(&server) else { return };
+    let Some(mut rig) = two_tables(&server) else { return };
     let link = Proxy::to_port(server.port()).unwrap();
-    p.edits.push((format!("127.0.0.1:{}", server.port()), format!("127.0.0.1:{}", link.port())));
-    p.rig.source = "ssl_cert = \"own.pem\"\nssl_key = \"own.key\"".to_owned();
-    p.sql("ALTER USER repl REQUIRE SUBJECT '/CN=millstream'");
-    survives_renewal(&p, replaced, || {
-        p.sql("ALTER USER repl REQUIRE SUBJECT '/CN=renewed'");
+    rig.edits.push((format!("127.0.0.1:{}", server.port()), format!("127.0.0.1:{}", link.port())));
+    rig.source = "ssl_cert = \"own.pem\"\nssl_key = \"own.key\"".to_owned();
+    rig.source_sql("ALTER USER repl REQUIRE SUBJECT '/CN=millstream'");
+    survives_renewal(&rig, replaced, || {
+        rig.source_sql("ALTER USER repl REQUIRE SUBJECT '/CN=renewed'");
         assert!(link.cut_now() > 0);
     });
 }
 
 fn renew_for_doris(replaced: Replaced) {
-    let Some(mut p) = Pipeline::mysql() else { return };
-    let plain = [p.rig.cluster.fe_url.trim_start_matches("http://").parse().unwrap(), p.rig.sim().be_addrs()[0]];
-    let links = plain.map(|address| Proxy::start(https(&p, address, "client-ca.pem")).unwrap());
+    let Some(mut rig) = on_mysql() else { return };
+    let plain = [rig.cluster.fe_url.trim_start_matches("http://").parse().unwrap(), rig.sim().be_addrs()[0]];
+    let links = plain.map(|address| Proxy::start(https(&rig, address, "client-ca.pem")).unwrap());
     let [fe, be] = links.each_ref().map(|link| format!("https://127.0.0.1:{}", link.port()));
-    p.edits.push((p.rig.cluster.fe_url.clone(), fe));
-    p.rig.sink =
+    rig.edits.push((rig.cluster.fe_url.clone(), fe));
+    rig.sink =
         format!("be = [{be:?}]\ntls_ca = {:?}\ntls_cert = \"own.pem\"\ntls_key = \"own.key\"", fixture("ca.pem"));
-    survives_renewal(&p, replaced, || {
+    survives_renewal(&rig, replaced, || {
         for (link, address) in links.iter().zip(plain) {
-            link.retarget(https(&p, address, "renewed.pem"));
+            link.retarget(https(&rig, address, "renewed.pem"));
             link.cut_now();
         }
     });
 }
 
-#[test]
+#[test(long)]
 fn source_gets_the_renewed_certificate() {
-    if is_long_or_skip() {
-        renew_for_the_source(Replaced::Both);
-    }
+    renew_for_the_source(Replaced::Both);
 }
 
 #[test]
@@ -130,30 +129,22 @@ fn source_login_is_retried_until_the_key_is_replaced_too() {
     renew_for_the_source(Replaced::OnlyTheCertificate);
 }
 
-#[test]
+#[test(long)]
 fn source_login_is_retried_until_a_rejected_certificate_is_replaced() {
-    if is_long_or_skip() {
-        renew_for_the_source(Replaced::Neither);
-    }
+    renew_for_the_source(Replaced::Neither);
 }
 
-#[test]
+#[test(long)]
 fn doris_gets_the_renewed_certificate() {
-    if is_long_or_skip() {
-        renew_for_doris(Replaced::Both);
-    }
+    renew_for_doris(Replaced::Both);
 }
 
-#[test]
+#[test(long)]
 fn doris_login_is_retried_until_the_key_is_replaced_too() {
-    if is_long_or_skip() {
-        renew_for_doris(Replaced::OnlyTheCertificate);
-    }
+    renew_for_doris(Replaced::OnlyTheCertificate);
 }
 
-#[test]
+#[test(long)]
 fn doris_login_is_retried_until_a_rejected_certificate_is_replaced() {
-    if is_long_or_skip() {
-        renew_for_doris(Replaced::Neither);
-    }
+    renew_for_doris(Replaced::Neither);
 }

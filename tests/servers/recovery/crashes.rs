@@ -6,10 +6,10 @@ use std::sync::Arc;
 use millstream_engine::pipeline::RunOptions;
 use millstream_engine::pipeline::hooks::{Action, Point};
 use millstream_tests::doris::{Fault, Op};
-use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::{PATIENCE, Rig};
 
-use super::pipeline::{Pipeline, long, variants};
 use super::resuming::{SMALL_BATCHES, quarantine_for_a_value};
+use super::two_tables::{Recovery as _, long, on_mysql, variants};
 use crate::support::script::{Run, Script};
 
 const POINTS: [Point; 8] = [
@@ -23,88 +23,88 @@ const POINTS: [Point; 8] = [
     Point::AfterMark,
 ];
 
-fn go_live(p: &mut Pipeline<'_>, settings: &str) {
-    p.rig.sink = p.expand(&format!("string_limit = \"2KiB\"\n{settings}"));
-    p.rig.flush = SMALL_BATCHES.to_owned();
-    p.go_live();
+fn go_live(rig: &mut Rig, settings: &str) {
+    rig.sink = rig.expand(&format!("string_limit = \"2KiB\"\n{settings}"));
+    rig.flush = SMALL_BATCHES.to_owned();
+    rig.go_live();
 }
 
 /// Quarantines `table` and resumes it from the binlog. Once it starts loading, crashes the engine at `point` and
 /// restarts.
-fn quarantine_and_crash(p: &mut Pipeline<'_>, table: &str, point: Point) {
+fn quarantine_and_crash(rig: &mut Rig, table: &str, point: Point) {
     eprintln!("crashing at {point:?}");
-    quarantine_for_a_value(p, table);
-    p.write(&[table, "b"]);
-    p.kill();
-    p.clear_faults();
-    p.rig.sink = p.rig.sink.replace("2KiB", "4KiB");
-    p.expect(&format!("retry $db.{table}"), 0, "resumes");
+    quarantine_for_a_value(rig, table);
+    rig.write(&[table, "b"]);
+    rig.kill();
+    rig.clear_faults();
+    rig.sink = rig.sink.replace("2KiB", "4KiB");
+    rig.expect(&format!("retry $db.{table}"), 0, "resumes");
 
     let (script, is_replaying) = (Arc::<Script>::default(), std::cell::Cell::new(false));
     let gate = script.gate(move |seen| {
         is_replaying.update(|before| before || seen.point == Point::BeforeLoad && seen.table != "b");
         is_replaying.get() && seen.point == point && seen.table != "b"
     });
-    let run = Run::scripted(&p.rig, RunOptions::default(), script);
+    let run = Run::scripted(&rig, RunOptions::default(), script);
     run.script.reached(gate);
     run.script.open(gate, Action::Die);
     assert!(run.finish_within(PATIENCE).unwrap().is_err());
-    p.go_live();
+    rig.go_live();
 }
 
 #[test]
 fn quarantine_between_two_commits_repeats_no_row() {
     for point in variants(POINTS) {
-        let Some(mut p) = Pipeline::mysql() else { return };
-        go_live(&mut p, "");
-        p.fault("log_$db.a", Fault::SlowReply { op: Op::Commit, ms: 600_000 });
-        p.sql(
+        let Some(mut rig) = on_mysql() else { return };
+        go_live(&mut rig, "");
+        rig.fault("log_$db.a", Fault::SlowReply { op: Op::Commit, ms: 600_000 });
+        rig.source_sql(
             "SET cte_max_recursion_depth = 3000; INSERT INTO a WITH RECURSIVE s(i) AS \
              (SELECT 2001 UNION SELECT i + 1 FROM s WHERE i < 4500) SELECT i, 0, REPEAT('x', 2000) FROM s",
         );
-        let loaded = || p.query("SELECT id FROM log_$db.a WHERE id > 2000").len();
-        p.until("the first commit", || loaded() > 0);
+        let loaded = || rig.query("SELECT id FROM log_$db.a WHERE id > 2000").len();
+        rig.until("the first commit", || loaded() > 0);
         assert!(loaded() < 2500, "the transaction needs several loads");
-        quarantine_and_crash(&mut p, "a", point);
-        p.assert_resumed();
+        quarantine_and_crash(&mut rig, "a", point);
+        rig.assert_resumed();
     }
 }
 
-#[test]
+#[test(long)]
 fn quarantine_with_an_unanswered_label_load_repeats_no_row() {
     for point in POINTS {
-        let Some(mut p) = long(Pipeline::mysql) else { return };
-        go_live(&mut p, "delivery = \"label\"");
-        p.fault("$db.a", Fault::SlowReply { op: Op::Load, ms: 600_000 });
-        p.write(&["a"]);
-        p.until("two unanswered loads", || p.rig.sim().knobs_fired() >= 2);
-        quarantine_and_crash(&mut p, "a", point);
-        p.assert_resumed();
+        let Some(mut rig) = on_mysql() else { return };
+        go_live(&mut rig, "delivery = \"label\"");
+        rig.fault("$db.a", Fault::SlowReply { op: Op::Load, ms: 600_000 });
+        rig.write(&["a"]);
+        rig.until("two unanswered loads", || rig.sim().knobs_fired() >= 2);
+        quarantine_and_crash(&mut rig, "a", point);
+        rig.assert_resumed();
     }
 }
 
-#[test]
+#[test(long)]
 fn quarantine_with_a_shared_load_in_flight_repeats_no_row() {
     for point in POINTS {
-        let Some(mut p) = long(Pipeline::mysql) else { return };
+        let Some(mut rig) = on_mysql() else { return };
         let shards = ["shard_1", "shard_2"];
-        p.create(&shards);
-        p.rig.appends = false;
+        rig.create_tables(&shards);
+        rig.appends = false;
         go_live(
-            &mut p,
+            &mut rig,
             "[[route]]\nmatch = \"*.shard_*\"\nto = \"log_$db.merged\"\nshard = \"{table}\"\nmode = \"append\"",
         );
-        p.fault("$db.merged", Fault::SlowReply { op: Op::Commit, ms: 600_000 });
-        p.write(&shards);
-        p.until("an unanswered commit", || p.rig.sim().knobs_fired() > 0);
-        quarantine_and_crash(&mut p, "shard_1", point);
+        rig.fault("$db.merged", Fault::SlowReply { op: Op::Commit, ms: 600_000 });
+        rig.write(&shards);
+        rig.until("an unanswered commit", || rig.sim().knobs_fired() > 0);
+        quarantine_and_crash(&mut rig, "shard_1", point);
         let history =
-            |shard| p.query(&format!("SELECT _ms_op, id FROM log_$db.merged WHERE _ms_shard = '{shard}'")).join(", ");
+            |shard| rig.query(&format!("SELECT _ms_op, id FROM log_$db.merged WHERE _ms_shard = '{shard}'")).join(", ");
         assert_eq!(
             history("shard_1"),
             "c -1000, c -1001, c 1000, c 1001, c 3, d -1000, d -1001, r 1, r 2, u 1000, u 1001"
         );
         assert_eq!(history("shard_2"), "c -1000, c 1000, d -1000, r 1, r 2, u 1000");
-        p.expect("verify", 0, "");
+        rig.expect("verify", 0, "");
     }
 }

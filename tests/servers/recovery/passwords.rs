@@ -2,82 +2,85 @@
 
 use millstream_tests::doris::Fault;
 use millstream_tests::guard::DirGuard;
+use millstream_tests::rig::Rig;
 
-use super::pipeline::{Pipeline, assert_in_no_file};
+use super::two_tables::{Recovery as _, assert_in_no_file, on_mariadb, on_mysql};
 
 /// A part of every password in these tests.
 const SECRET: &str = "hunter2";
 
 /// Replaces the configured passwords with the configuration lines `source` and `sink`, and creates a separate source
 /// user for the test.
-fn log_in_with(p: &mut Pipeline<'_>, source: &str, sink: &str) {
-    p.sql("CREATE USER IF NOT EXISTS $db; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO $db");
-    p.rig.source_url = format!("mysql://$db@127.0.0.1:{}", p.server.port());
-    p.edits = vec![
-        (format!("password = \"{}\"", p.rig.cluster.password), sink.to_owned()),
+fn log_in_with(rig: &mut Rig, source: &str, sink: &str) {
+    rig.source_sql("CREATE USER IF NOT EXISTS $db; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO $db");
+    rig.source_url = format!("mysql://$db@127.0.0.1:{}", rig.server.port());
+    rig.edits = vec![
+        (format!("password = \"{}\"", rig.cluster.password), sink.to_owned()),
         ("[source]".to_owned(), format!("[source]\n{source}")),
     ];
 }
 
-fn set_password(p: &Pipeline<'_>, side: &str, password: &str) {
+fn set_password(rig: &Rig, side: &str, password: &str) {
     if side == "sink" {
-        p.rig.sql(&format!("SET PASSWORD FOR '{}' = PASSWORD('{password}')", p.rig.cluster.user)).unwrap();
-        p.rig.sim().restart_fe();
+        rig.sql(&format!("SET PASSWORD FOR '{}' = PASSWORD('{password}')", rig.cluster.user)).unwrap();
+        rig.sim().restart_fe();
         return;
     }
-    p.sql(&format!("ALTER USER $db IDENTIFIED BY '{password}'"));
-    for id in p.server.sql(&p.expand("SELECT id FROM information_schema.processlist WHERE user = '$db'")).concat() {
-        p.server.try_sql(&format!("KILL {id}")).ok();
+    rig.source_sql(&format!("ALTER USER $db IDENTIFIED BY '{password}'"));
+    for id in rig.server.sql(&rig.expand("SELECT id FROM information_schema.processlist WHERE user = '$db'")).concat() {
+        rig.server.leased().try_sql(&format!("KILL {id}")).ok();
     }
 }
 
 /// Tests a password rotation. `setting` is the configuration line, with `PATH` standing for the password file.
-fn survives_rotation(mut p: Pipeline<'_>, setting: &str) {
+fn survives_rotation(mut rig: Rig, setting: &str) {
     let (dir, sides) = (DirGuard::temp().unwrap(), ["source", "sink"]);
     let publish = |side, password: &str| std::fs::write(dir.path().join(side), format!("{password}\n")).unwrap();
     let [source, sink] = sides.map(|side| setting.replace("PATH", dir.path().join(side).to_str().unwrap()));
-    log_in_with(&mut p, &source, &sink);
+    log_in_with(&mut rig, &source, &sink);
     let (old, new) = (format!("old {SECRET}"), format!("new:@{SECRET}"));
     for side in sides {
-        set_password(&p, side, &old);
+        set_password(&rig, side, &old);
         publish(side, &old);
     }
-    p.go_live();
+    rig.go_live();
     for side in sides {
-        let logged = p.log().len();
-        set_password(&p, side, &new);
-        p.write(&["a", "b"]);
-        p.until("a denied login", || (p.log().split_off(logged) + &p.status().to_string()).contains("Access denied"));
+        let logged = rig.engine_log().len();
+        set_password(&rig, side, &new);
+        rig.write(&["a", "b"]);
+        rig.until("a denied login", || {
+            (rig.engine_log().split_off(logged) + &rig.status().to_string()).contains("Access denied")
+        });
         publish(side, &new);
-        p.assert_exact(&["a", "b"]);
+        rig.assert_exact_after_wait(&["a", "b"]);
     }
-    p.sql("ALTER TABLE a ADD w INT");
-    p.assert_resumed();
-    p.kill();
+    rig.source_sql("ALTER TABLE a ADD w INT");
+    rig.assert_resumed();
+    rig.kill();
     for side in sides {
         publish(side, &old);
-        p.expect("run", 2, "Access denied");
+        rig.expect("run", 2, "Access denied");
         publish(side, &new);
     }
-    assert_in_no_file(p.rig.home.path(), SECRET);
+    assert_in_no_file(rig.home.path(), SECRET);
 }
 
 #[test]
 fn password_command_supplies_rotated_passwords() {
-    let Some(p) = Pipeline::mysql() else { return };
-    survives_rotation(p, "password_command = [\"cat\", \"PATH\"]");
+    let Some(rig) = on_mysql() else { return };
+    survives_rotation(rig, "password_command = [\"cat\", \"PATH\"]");
 }
 
 #[test]
 fn password_file_supplies_rotated_passwords_on_mariadb_10_11() {
-    let Some(p) = Pipeline::mariadb() else { return };
-    survives_rotation(p, "password_file = \"PATH\"");
+    let Some(rig) = on_mariadb() else { return };
+    survives_rotation(rig, "password_file = \"PATH\"");
 }
 
 #[test]
 fn wrong_password_command_stops_the_start_without_showing_secrets() {
-    let Some(mut p) = Pipeline::mysql() else { return };
-    let good = format!("password = \"{}\"", p.rig.cluster.password);
+    let Some(mut rig) = on_mysql() else { return };
+    let good = format!("password = \"{}\"", rig.cluster.password);
     for (command, message) in [
         ("[]", "must list a program"),
         ("[\"echo\", \"hunter2\"]\npassword = \"x\"", "only one"),
@@ -87,9 +90,9 @@ fn wrong_password_command_stops_the_start_without_showing_secrets() {
     ] {
         let bad = format!("password_command = {command}");
         for (side, source, sink) in [("source", &*bad, &good), ("sink", "", &bad)] {
-            log_in_with(&mut p, source, sink);
+            log_in_with(&mut rig, source, sink);
             for verb in ["check", "run"] {
-                let output = p.expect(verb, 2, message);
+                let output = rig.expect(verb, 2, message);
                 assert!(output.contains(&format!("{side}.password_command")) && !output.contains(SECRET), "{output}");
             }
         }
@@ -98,33 +101,33 @@ fn wrong_password_command_stops_the_start_without_showing_secrets() {
 
 #[test]
 fn rejected_row_that_quotes_a_denied_login_is_no_outage() {
-    let Some(p) = Pipeline::mysql() else { return };
-    p.go_live();
+    let Some(rig) = on_mysql() else { return };
+    rig.go_live();
     let message = "[DATA_QUALITY_ERROR]too many filtered rows. src line [Access denied for user 'bob']".to_owned();
-    p.fault("$db.a", Fault::LoadFails { message });
-    p.write(&["a"]);
-    let reason = p.quarantined("a", 2)["reason"].to_string();
+    rig.fault("$db.a", Fault::LoadFails { message });
+    rig.write(&["a"]);
+    let reason = rig.quarantined("a", 2)["reason"].to_string();
     assert!(!reason.contains("sink.user"), "{reason}");
 }
 
 #[test]
 fn last_password_is_used_while_its_file_is_missing() {
-    let Some(mut p) = Pipeline::mysql() else { return };
+    let Some(mut rig) = on_mysql() else { return };
     let (dir, sides) = (DirGuard::temp().unwrap(), ["source", "sink"]);
     let file = dir.path().join("password");
     let setting = format!("password_file = {file:?}");
-    log_in_with(&mut p, &setting, &setting);
+    log_in_with(&mut rig, &setting, &setting);
     std::fs::write(&file, "first").unwrap();
-    sides.iter().for_each(|side| set_password(&p, side, "first"));
-    p.go_live();
+    sides.iter().for_each(|side| set_password(&rig, side, "first"));
+    rig.go_live();
     // If the file disappears after a rotation, the engine must not fall back to the password that it read at startup.
     for (column, content) in [("rotated", Some(SECRET)), ("missing", None)] {
         content.map_or_else(|| std::fs::remove_file(&file), |text| std::fs::write(&file, text)).unwrap();
-        sides.iter().for_each(|side| set_password(&p, side, SECRET));
+        sides.iter().for_each(|side| set_password(&rig, side, SECRET));
         // A schema change also needs a login at the SQL port of Doris.
-        p.sql(&format!("ALTER TABLE a ADD {column} INT"));
-        p.assert_resumed();
+        rig.source_sql(&format!("ALTER TABLE a ADD {column} INT"));
+        rig.assert_resumed();
     }
-    p.kill();
-    p.expect("run", 2, "source.password_file");
+    rig.kill();
+    rig.expect("run", 2, "source.password_file");
 }

@@ -2,12 +2,13 @@
 
 use std::time::Instant;
 
+use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Flavor, Server};
 use millstream_tests::wait;
 
 use super::fallbacks::assert_needs_resync;
-use super::pipeline::{Pipeline, own_server};
 use super::slices::stall_in_a_replay;
+use super::two_tables::{Recovery as _, on_mariadb, on_mysql, own_server, two_tables};
 
 /// Retries, because a server keeps a file that a dump reads or that crash recovery needs.
 fn purge_older_files(server: &Server) {
@@ -19,29 +20,31 @@ fn purge_older_files(server: &Server) {
 
 fn rebuilds_only_if_configured(flavor: Flavor) {
     let Some(server) = own_server(flavor) else { return };
-    let Some(mut p) = Pipeline::on(&server) else { return };
+    let Some(mut rig) = two_tables(&server) else { return };
     server.sql("SET GLOBAL binlog_expire_logs_seconds = 864000");
-    let retention = |p: &Pipeline<'_>| p.status()["log_retention_seconds"].as_u64();
-    p.go_live();
-    p.until("the configured retention", || retention(&p) == Some(864_000));
-    p.kill();
+    let retention = |rig: &Rig| rig.status()["log_retention_seconds"].as_u64();
+    rig.go_live();
+    rig.until("the configured retention", || retention(&rig) == Some(864_000));
+    rig.kill();
     let rotated = Instant::now();
-    p.sql("DELETE FROM a WHERE id = 1; ALTER TABLE b ADD w INT DEFAULT 7; FLUSH BINARY LOGS");
+    rig.source_sql("DELETE FROM a WHERE id = 1; ALTER TABLE b ADD w INT DEFAULT 7; FLUSH BINARY LOGS");
     purge_older_files(&server);
-    p.expect("run", 3, "purged");
+    rig.expect("run", 3, "purged");
 
-    p.rig.source += "\non_purged = \"rebuild\"";
-    p.expect("check", 0, "");
-    p.start();
-    p.write(&["a", "b"]);
-    p.expect("wait --timeout 100s up_$db.*", 0, "");
-    p.rig.assert_upsert_equal(&server.endpoint(), p.database, &["a", "b"]);
-    assert_eq!(p.query("SELECT _ms_op, id FROM log_$db.a"), ["r 1", "r 2"]);
-    p.until("the age of the oldest file", || retention(&p).is_some_and(|age| age <= rotated.elapsed().as_secs() + 1));
+    rig.source += "\non_purged = \"rebuild\"";
+    rig.expect("check", 0, "");
+    rig.launch();
+    rig.write(&["a", "b"]);
+    rig.expect("wait --timeout 100s up_$db.*", 0, "");
+    rig.assert_upsert_equal(&server.endpoint(), rig.database, &["a", "b"]);
+    assert_eq!(rig.query("SELECT _ms_op, id FROM log_$db.a"), ["r 1", "r 2"]);
+    rig.until("the age of the oldest file", || {
+        retention(&rig).is_some_and(|age| age <= rotated.elapsed().as_secs() + 1)
+    });
     for table in ["a", "b"] {
-        assert_needs_resync(&p, table, "no longer has those binlogs");
+        assert_needs_resync(&rig, table, "no longer has those binlogs");
     }
-    p.assert_exact(&["a", "b"]);
+    rig.assert_exact_after_wait(&["a", "b"]);
 }
 
 #[test]
@@ -56,29 +59,28 @@ fn purge_shortens_the_retention_and_on_purged_rebuilds_upsert_targets_on_mariadb
 
 #[test]
 fn purged_resume_point_stops_no_other_table_on_mariadb_10_11() {
-    let Some(server) = own_server(Flavor::Mariadb1011) else { return };
-    let Some(p) = Pipeline::on(&server) else { return };
-    p.go_live();
-    p.quarantine(&["a"]);
-    p.sql("FLUSH BINARY LOGS");
-    p.write(&["a", "b"]);
-    p.catch_up(&["b"]);
-    purge_older_files(&server);
-    p.retry();
-    assert_needs_resync(&p, "a", "no longer has those binlogs");
-    p.assert_exact(&["a", "b"]);
+    let Some(rig) = on_mariadb() else { return };
+    rig.go_live();
+    rig.quarantine(&["a"]);
+    rig.source_sql("FLUSH BINARY LOGS");
+    rig.write(&["a", "b"]);
+    rig.catch_up(&["b"]);
+    purge_older_files(rig.server.leased());
+    rig.retry();
+    assert_needs_resync(&rig, "a", "no longer has those binlogs");
+    rig.assert_exact_after_wait(&["a", "b"]);
 }
 
 #[test]
 fn purge_during_a_replay_stops_no_other_table() {
-    let Some(mut p) = server::lease().and_then(Pipeline::on) else { return };
-    stall_in_a_replay(&mut p);
-    p.kill();
-    p.sql("FLUSH BINARY LOGS");
-    purge_older_files(p.server);
-    p.write(&["a", "b"]);
-    p.start();
-    p.assert_exact(&["b"]);
-    assert_needs_resync(&p, "a", "no longer has those binlogs");
-    p.assert_exact(&["a"]);
+    let Some(mut rig) = on_mysql() else { return };
+    stall_in_a_replay(&mut rig);
+    rig.kill();
+    rig.source_sql("FLUSH BINARY LOGS");
+    purge_older_files(rig.server.leased());
+    rig.write(&["a", "b"]);
+    rig.launch();
+    rig.assert_exact_after_wait(&["b"]);
+    assert_needs_resync(&rig, "a", "no longer has those binlogs");
+    rig.assert_exact_after_wait(&["a"]);
 }

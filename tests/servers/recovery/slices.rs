@@ -3,192 +3,193 @@
 
 use millstream_tests::doris::Fault;
 use millstream_tests::engine::Home;
-use millstream_tests::rig::PATIENCE;
-use millstream_tests::server::{self, Flavor};
-use redb::{ReadableDatabase as _, TableDefinition};
-
-use super::gate::Gate;
-use super::pipeline::{Pipeline, REJECTED, long, own_server, replicate, variants, wait_for_replica};
 use millstream_tests::object_store::Store;
+use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::server;
+
+use super::two_tables::{
+    REJECTED, Recovery as _, long, on_mariadb, on_mysql, own_server, replicate, two_tables, variants, wait_for_replica,
+};
+use crate::support::gate::Gate;
+use redb::{ReadableDatabase as _, TableDefinition};
 
 const SHORT_SLICES: &str = "retry_max_delay = \"1s\"";
 
-fn keep_state_in(p: &mut Pipeline<'_>, store: &Store) {
-    p.tail = format!(
+fn keep_state_in(rig: &mut Rig, store: &Store) {
+    rig.tail = format!(
         "url = \"s3://states/shop\"\nendpoint = \"http://127.0.0.1:{}\"\nlease = \"3s\"\n\
          access_key = \"test\"\nsecret_key = \"test-secret\"",
         store.port
     );
 }
 
-pub(super) fn stored_format(p: &Pipeline<'_>) -> String {
-    let state = redb::Database::open(p.rig.home.path().join("state/millstream.redb")).unwrap();
+pub(super) fn stored_format(rig: &Rig) -> String {
+    let state = redb::Database::open(rig.home.path().join("state/millstream.redb")).unwrap();
     let values = state.begin_read().unwrap().open_table(TableDefinition::<&str, &str>::new("values")).unwrap();
     values.get("format").unwrap().unwrap().value().to_owned()
 }
 
 /// Quarantines and resumes `a`, and stalls the pipeline midway through replaying the changes that `a` missed.
-pub(super) fn stall_in_a_replay(p: &mut Pipeline<'_>) {
-    let gate = Gate::insert(p);
-    p.go_live();
-    p.quarantine(&["a"]);
-    gate.stall_replay_here(p);
-    p.write(&["a", "b"]);
-    p.catch_up(&["b"]);
-    p.expect("retry --max-delay 1h $db.a", 0, "resumes");
-    p.until("the first replayed transaction", || {
-        p.query("SELECT id FROM log_$db.a").len() == 6 && gate.remaining() == 0
+pub(super) fn stall_in_a_replay(rig: &mut Rig) {
+    let gate = Gate::insert(rig);
+    rig.go_live();
+    rig.quarantine(&["a"]);
+    gate.stall_replay_here(rig);
+    rig.write(&["a", "b"]);
+    rig.catch_up(&["b"]);
+    rig.expect("retry --max-delay 1h $db.a", 0, "resumes");
+    rig.until("the first replayed transaction", || {
+        rig.query("SELECT id FROM log_$db.a").len() == 6 && gate.remaining() == 0
     });
 }
 
 #[test]
 fn state_of_format_4_opens_and_continues() {
-    let Some(mut p) = Pipeline::mysql() else { return };
-    stall_in_a_replay(&mut p);
-    p.assert_blocked("$db.a", "the binlog has not been read that far");
-    p.kill();
-    assert_eq!(stored_format(&p), "4");
-    assert!(p.table_status("a").is_object());
-    p.expect("check", 0, "");
-    p.create(&["added"]);
-    p.write(&["added"]);
-    p.expect("run --until current", 0, "");
-    assert_eq!(stored_format(&p), "3");
-    p.start();
-    p.assert_resumed();
-    p.assert_exact(&["added"]);
+    let Some(mut rig) = on_mysql() else { return };
+    stall_in_a_replay(&mut rig);
+    rig.assert_blocked("$db.a", "the binlog has not been read that far");
+    rig.kill();
+    assert_eq!(stored_format(&rig), "4");
+    assert!(rig.table_status("a").is_object());
+    rig.expect("check", 0, "");
+    rig.create_tables(&["added"]);
+    rig.write(&["added"]);
+    rig.expect("run --until current", 0, "");
+    assert_eq!(stored_format(&rig), "3");
+    rig.launch();
+    rig.assert_resumed();
+    rig.assert_exact_after_wait(&["added"]);
 }
 
 #[test]
 fn settings_that_change_during_a_replay_are_applied_on_mariadb_10_11() {
-    let Some(mut p) = Pipeline::mariadb() else { return };
-    stall_in_a_replay(&mut p);
-    p.tail =
+    let Some(mut rig) = on_mariadb() else { return };
+    stall_in_a_replay(&mut rig);
+    rig.tail =
         "[[table]]\nmatch = \"$db.b\"\ncolumns.twice = \"id * 2\"\n[[route]]\nmatch = \"$db.a\"\nto = \"up_$db.copy\""
             .to_owned();
-    p.start();
-    p.assert_exact(&["a", "b"]);
-    assert_eq!(p.query("SELECT twice FROM up_$db.b WHERE id = 2"), ["4"]);
-    assert_eq!(p.query("SELECT id, n FROM up_$db.copy"), p.query("SELECT id, n FROM up_$db.a"));
+    rig.launch();
+    rig.assert_exact_after_wait(&["a", "b"]);
+    assert_eq!(rig.query("SELECT twice FROM up_$db.b WHERE id = 2"), ["4"]);
+    assert_eq!(rig.query("SELECT id, n FROM up_$db.copy"), rig.query("SELECT id, n FROM up_$db.a"));
 }
 
 /// Tests XA transactions that are prepared in one part of the binlog and committed in a later one, for each pair of
 /// parts.
 ///
 /// The four parts are: before the replayed range, the two time slices of the replay, and after the replayed range.
-fn xa_transactions_arrive_once(mut p: Pipeline<'_>) {
-    p.rig.sink = SHORT_SLICES.to_owned();
-    let gate = Gate::insert(&mut p);
+fn xa_transactions_arrive_once(mut rig: Rig) {
+    rig.sink = SHORT_SLICES.to_owned();
+    let gate = Gate::insert(&mut rig);
     let stage = |now: u32| {
         for earlier in 1..now {
-            p.sql(&format!("XA COMMIT '$db {earlier}{now}'"));
+            rig.source_sql(&format!("XA COMMIT '$db {earlier}{now}'"));
         }
         for id in (now + 1..=4).map(|later| now * 10 + later) {
             let changes = format!("INSERT INTO $db.a (id) VALUES ({id}); INSERT INTO $db.b (id) VALUES ({id})");
-            p.server.prepare_xa(
-                &p.expand(&format!("XA START '$db {id}'; {changes}; XA END '$db {id}'; XA PREPARE '$db {id}'")),
+            rig.server.leased().prepare_xa(
+                &rig.expand(&format!("XA START '$db {id}'; {changes}; XA END '$db {id}'; XA PREPARE '$db {id}'")),
             );
         }
     };
-    p.go_live();
+    rig.go_live();
     stage(1);
-    p.catch_up(&[]);
-    p.quarantine(&["a"]);
+    rig.catch_up(&[]);
+    rig.quarantine(&["a"]);
     stage(2);
-    gate.stall_replay_here(&p);
+    gate.stall_replay_here(&rig);
     stage(3);
-    p.catch_up(&["b"]);
-    p.retry();
-    p.logs("is paused, so that the other tables can catch up");
+    rig.catch_up(&["b"]);
+    rig.retry();
+    rig.logs("is paused, so that the other tables can catch up");
     stage(4);
-    p.assert_resumed();
+    rig.assert_resumed();
 }
 
 #[test]
 fn xa_transactions_span_the_resume_point_a_slice_and_the_head() {
-    let Some(p) = server::lease().and_then(Pipeline::on) else { return };
-    xa_transactions_arrive_once(p);
+    let Some(rig) = on_mysql() else { return };
+    xa_transactions_arrive_once(rig);
 }
 
 #[test]
 fn xa_transactions_span_the_resume_point_a_slice_and_the_head_on_mariadb_10_11() {
-    let Some(server) = own_server(Flavor::Mariadb1011) else { return };
-    let Some(p) = Pipeline::on(&server) else { return };
-    xa_transactions_arrive_once(p);
+    let Some(rig) = on_mariadb() else { return };
+    xa_transactions_arrive_once(rig);
 }
 
 #[test]
 fn five_slices_let_other_tables_advance_and_survive_a_takeover_and_a_failover() {
     let (Some(primary), Some(replica)) = (own_server(server::mysql()), own_server(server::mysql())) else { return };
     replicate(&replica, primary.port());
-    let (Some(mut p), store) = (Pipeline::on(&primary), Store::start()) else { return };
-    let gate = Gate::insert(&mut p);
-    p.rig.source_url += &format!(",127.0.0.1:{}", replica.port());
-    p.rig.sink = SHORT_SLICES.to_owned();
-    keep_state_in(&mut p, &store);
-    p.go_live();
-    p.quarantine(&["a"]);
+    let (Some(mut rig), store) = (two_tables(&primary), Store::start()) else { return };
+    let gate = Gate::insert(&mut rig);
+    rig.source_url += &format!(",127.0.0.1:{}", replica.port());
+    rig.sink = SHORT_SLICES.to_owned();
+    keep_state_in(&mut rig, &store);
+    rig.go_live();
+    rig.quarantine(&["a"]);
     for _ in 0..4 {
-        gate.stall_replay_here(&p);
-        p.write(&["a", "b"]);
+        gate.stall_replay_here(&rig);
+        rig.write(&["a", "b"]);
     }
-    p.catch_up(&["b"]);
-    p.retry();
-    p.until("the first slice", || gate.remaining() < 4);
-    p.write(&["a", "b"]);
-    p.until("the new row of b", || p.query("SELECT id FROM up_$db.b WHERE id = 1005") == ["1005"]);
-    assert_ne!(p.query("SELECT id FROM up_$db.a WHERE id = 1004"), ["1004"], "b has waited for the whole replay");
+    rig.catch_up(&["b"]);
+    rig.retry();
+    rig.until("the first slice", || gate.remaining() < 4);
+    rig.write(&["a", "b"]);
+    rig.until("the new row of b", || rig.query("SELECT id FROM up_$db.b WHERE id = 1005") == ["1005"]);
+    assert_ne!(rig.query("SELECT id FROM up_$db.a WHERE id = 1004"), ["1004"], "b has waited for the whole replay");
 
-    p.until("the second slice", || gate.remaining() < 3);
-    p.kill();
-    p.rig.home = Home::new().unwrap();
-    p.start();
+    rig.until("the second slice", || gate.remaining() < 3);
+    rig.kill();
+    rig.home = Home::new().unwrap();
+    rig.launch();
     wait_for_replica(&replica, &primary);
-    p.until("the fourth slice", || gate.remaining() == 0);
+    rig.until("the fourth slice", || gate.remaining() == 0);
     primary.kill().unwrap();
     replica.sql("STOP REPLICA; RESET REPLICA ALL");
-    p.server = &replica;
-    p.assert_resumed();
+    rig.server = (&replica).into();
+    rig.assert_resumed();
 }
 
 #[test]
 fn advised_longer_delay_is_accepted_during_a_slice() {
-    let Some(mut p) = Pipeline::mysql() else { return };
-    let gate = Gate::insert(&mut p);
-    p.go_live();
-    p.quarantine(&["a"]);
-    (0..3).for_each(|_| gate.stall_replay_here(&p));
+    let Some(mut rig) = on_mysql() else { return };
+    let gate = Gate::insert(&mut rig);
+    rig.go_live();
+    rig.quarantine(&["a"]);
+    (0..3).for_each(|_| gate.stall_replay_here(&rig));
     // The replay runs for `--max-delay` at a time, and then pauses for as long, rounded down.
-    p.expect("retry --max-delay 2s $db.a", 0, "resumes");
-    let advice = p.advice("a", "--max-delay");
-    p.until("the next slice", || gate.remaining() < 2 && p.table_status("a")["state"] == "live");
-    let answer = p.follow(&advice, "retry");
+    rig.expect("retry --max-delay 2s $db.a", 0, "resumes");
+    let advice = rig.advice("a", "--max-delay");
+    rig.until("the next slice", || gate.remaining() < 2 && rig.table_status("a")["state"] == "live");
+    let answer = rig.follow(&advice, "retry");
     assert!(!answer.contains("No target"), "{answer}");
 }
 
 #[test]
 fn cascade_in_the_gap_is_repaired_after_the_last_slice_on_mariadb_10_11() {
     for (has_sibling, slices) in variants([(true, 2), (false, 2), (true, 1), (false, 1)]) {
-        let Some(mut p) = Pipeline::mariadb() else { return };
-        (p.rig.appends, p.rig.sink) = (has_sibling, SHORT_SLICES.to_owned());
-        let gate = Gate::insert(&mut p);
-        p.sql("ALTER TABLE a ADD parent INT, ADD FOREIGN KEY (parent) REFERENCES b (id) ON DELETE CASCADE");
-        p.sql("UPDATE a SET parent = id");
-        p.go_live();
-        p.fault("up_$db.a", REJECTED);
-        p.write(&["a"]);
-        p.quarantined("a", 1);
-        p.clear_faults();
-        p.start();
-        (1..slices).for_each(|_| gate.stall_replay_here(&p));
-        p.sql("DELETE FROM b WHERE id = 1");
-        p.catch_up(&["b"]);
+        let Some(mut rig) = on_mariadb() else { return };
+        (rig.appends, rig.sink) = (has_sibling, SHORT_SLICES.to_owned());
+        let gate = Gate::insert(&mut rig);
+        rig.source_sql("ALTER TABLE a ADD parent INT, ADD FOREIGN KEY (parent) REFERENCES b (id) ON DELETE CASCADE");
+        rig.source_sql("UPDATE a SET parent = id");
+        rig.go_live();
+        rig.fault("up_$db.a", REJECTED);
+        rig.write(&["a"]);
+        rig.quarantined("a", 1);
+        rig.clear_faults();
+        rig.launch();
+        (1..slices).for_each(|_| gate.stall_replay_here(&rig));
+        rig.source_sql("DELETE FROM b WHERE id = 1");
+        rig.catch_up(&["b"]);
         // A run with `--until` processes all pending cascades before it exits, so none is left for the retry.
-        p.kill();
-        p.spawn("run --until current").finish(PATIENCE);
-        p.retry();
-        p.go_live();
-        p.rig.assert_upsert_equal(&p.server.endpoint(), p.database, &["a", "b"]);
+        rig.kill();
+        rig.spawn_command("run --until current").finish(PATIENCE);
+        rig.retry();
+        rig.go_live();
+        rig.assert_tables_equal(&["a", "b"]);
     }
 }
 
@@ -197,115 +198,115 @@ fn schema_changes_in_the_gap_span_slices_and_a_kill() {
     for change in
         variants(["RENAME COLUMN v TO u", "MODIFY id BIGINT", "DROP v", "MODIFY n BIGINT", "MODIFY v MEDIUMTEXT"])
     {
-        let Some(mut p) = Pipeline::mysql() else { return };
-        p.rig.sink = SHORT_SLICES.to_owned();
-        let gate = Gate::insert(&mut p);
-        p.go_live();
-        p.quarantine(&["a"]);
+        let Some(mut rig) = on_mysql() else { return };
+        rig.sink = SHORT_SLICES.to_owned();
+        let gate = Gate::insert(&mut rig);
+        rig.go_live();
+        rig.quarantine(&["a"]);
         for statements in
             ["ALTER TABLE a ADD w INT FIRST; ALTER TABLE b ADD w INT FIRST", &format!("ALTER TABLE a {change}")]
         {
-            p.sql(statements);
-            p.write(&["a", "b"]);
-            gate.stall_replay_here(&p);
+            rig.source_sql(statements);
+            rig.write(&["a", "b"]);
+            gate.stall_replay_here(&rig);
         }
-        p.sql("ALTER TABLE a ADD x INT; ALTER TABLE b DROP w");
-        p.write(&["a", "b"]);
-        p.catch_up(&["b"]);
-        p.retry();
-        p.until("the second slice", || gate.remaining() == 0);
-        p.start();
-        p.write(&["a", "b"]);
-        p.assert_exact(&["a", "b"]);
+        rig.source_sql("ALTER TABLE a ADD x INT; ALTER TABLE b DROP w");
+        rig.write(&["a", "b"]);
+        rig.catch_up(&["b"]);
+        rig.retry();
+        rig.until("the second slice", || gate.remaining() == 0);
+        rig.launch();
+        rig.write(&["a", "b"]);
+        rig.assert_exact_after_wait(&["a", "b"]);
     }
 }
 
 #[test]
 fn state_keeps_format_4_through_other_writes_until_the_replay_ends() {
-    let Some(mut p) = Pipeline::mysql() else { return };
-    let gate = Gate::insert(&mut p);
-    p.go_live();
-    p.quarantine(&["a"]);
-    gate.stall_replay_here(&p);
-    p.sql("ALTER TABLE a ADD w INT");
-    p.write(&["a"]);
-    p.sql("UPDATE b SET v = 'second stall' WHERE id = 1");
-    p.write(&["a", "b"]);
-    p.catch_up(&["b"]);
-    p.kill();
+    let Some(mut rig) = on_mysql() else { return };
+    let gate = Gate::insert(&mut rig);
+    rig.go_live();
+    rig.quarantine(&["a"]);
+    gate.stall_replay_here(&rig);
+    rig.source_sql("ALTER TABLE a ADD w INT");
+    rig.write(&["a"]);
+    rig.source_sql("UPDATE b SET v = 'second stall' WHERE id = 1");
+    rig.write(&["a", "b"]);
+    rig.catch_up(&["b"]);
+    rig.kill();
     gate.stall_after("second stall".to_owned());
-    p.expect("retry --max-delay 1h $db.a", 0, "resumes");
-    assert_ne!(stored_format(&p), "4");
+    rig.expect("retry --max-delay 1h $db.a", 0, "resumes");
+    assert_ne!(stored_format(&rig), "4");
     for (stalls, rows) in [(1, 6), (0, 10)] {
-        p.start();
-        p.until("the stall", || gate.remaining() == stalls && p.query("SELECT id FROM log_$db.a").len() == rows);
-        p.kill();
-        assert_eq!(stored_format(&p), "4");
-        p.expect("resync --rebuild $db.b", 0, "");
-        assert_eq!(stored_format(&p), "4");
+        rig.launch();
+        rig.until("the stall", || gate.remaining() == stalls && rig.query("SELECT id FROM log_$db.a").len() == rows);
+        rig.kill();
+        assert_eq!(stored_format(&rig), "4");
+        rig.expect("resync --rebuild $db.b", 0, "");
+        assert_eq!(stored_format(&rig), "4");
     }
-    p.expect("run --until current", 0, "");
-    assert_eq!(stored_format(&p), "3");
-    p.rig.assert_exact(&p.server.endpoint(), p.database, &["a", "b"]);
+    rig.expect("run --until current", 0, "");
+    assert_eq!(stored_format(&rig), "3");
+    rig.assert_tables_exact(&["a", "b"]);
 }
 
 /// Checks that a replay pauses after `max_delay` despite `fault`.
 ///
 /// The stream is stalled at several positions, because the pipeline reconnects after a long silence and so gets past
 /// one stall.
-fn slice_ends_despite(mut p: Pipeline<'_>, fault: Fault, max_delay: &str) {
-    let gate = Gate::insert(&mut p);
-    p.go_live();
-    p.quarantine(&["a"]);
-    (0..5).for_each(|_| gate.stall_replay_here(&p));
-    p.fault("$db.a", fault);
-    p.expect(&format!("retry --max-delay {max_delay} $db.a"), 0, "resumes");
-    p.until("the first stall", || gate.remaining() < 5);
-    p.write(&["a", "b"]);
-    p.assert_exact(&["b"]);
+fn slice_ends_despite(mut rig: Rig, fault: Fault, max_delay: &str) {
+    let gate = Gate::insert(&mut rig);
+    rig.go_live();
+    rig.quarantine(&["a"]);
+    (0..5).for_each(|_| gate.stall_replay_here(&rig));
+    rig.fault("$db.a", fault);
+    rig.expect(&format!("retry --max-delay {max_delay} $db.a"), 0, "resumes");
+    rig.until("the first stall", || gate.remaining() < 5);
+    rig.write(&["a", "b"]);
+    rig.assert_exact_after_wait(&["b"]);
     assert!(gate.remaining() > 0, "b has waited for the whole replay");
     gate.remove_stalls();
-    p.clear_faults();
-    p.expect("retry $db.a", 0, "");
-    p.assert_resumed();
+    rig.clear_faults();
+    rig.expect("retry $db.a", 0, "");
+    rig.assert_resumed();
 }
 
-#[test]
+#[test(long)]
 fn rejected_load_ends_a_slice_early() {
-    let Some(p) = long(Pipeline::mysql) else { return };
-    slice_ends_despite(p, REJECTED, "1h");
+    let Some(rig) = on_mysql() else { return };
+    slice_ends_despite(rig, REJECTED, "1h");
 }
 
-#[test]
+#[test(long)]
 fn slice_ends_although_its_load_is_stuck() {
-    let Some(p) = long(Pipeline::mysql) else { return };
-    slice_ends_despite(p, Fault::TabletError { err: -235, above_rows: 0 }, "1s");
+    let Some(rig) = on_mysql() else { return };
+    slice_ends_despite(rig, Fault::TabletError { err: -235, above_rows: 0 }, "1s");
 }
 
-#[test]
+#[test(long)]
 fn slice_ends_although_its_load_is_not_published() {
-    let Some(p) = long(Pipeline::mysql) else { return };
-    slice_ends_despite(p, Fault::PublishDelay { ms: None }, "1s");
+    let Some(rig) = on_mysql() else { return };
+    slice_ends_despite(rig, Fault::PublishDelay { ms: None }, "1s");
 }
 
-#[test]
+#[test(long)]
 fn standby_finishes_the_replay_of_a_frozen_process_after_a_failover() {
-    let Some(primary) = long(|| own_server(server::mysql())) else { return };
+    let Some(primary) = own_server(server::mysql()) else { return };
     let Some(replica) = own_server(server::mysql()) else { return };
     replicate(&replica, primary.port());
-    let (Some(mut p), store) = (Pipeline::on(&primary), Store::start()) else { return };
-    p.rig.source_url += &format!(",127.0.0.1:{}", replica.port());
-    keep_state_in(&mut p, &store);
-    stall_in_a_replay(&mut p);
-    let (mut frozen, _its_home) = (p.detach(), std::mem::replace(&mut p.rig.home, Home::new().unwrap()));
+    let (Some(mut rig), store) = (two_tables(&primary), Store::start()) else { return };
+    rig.source_url += &format!(",127.0.0.1:{}", replica.port());
+    keep_state_in(&mut rig, &store);
+    stall_in_a_replay(&mut rig);
+    let (mut frozen, _its_home) = (rig.detach(), std::mem::replace(&mut rig.home, Home::new().unwrap()));
     frozen.signal("STOP").unwrap();
     wait_for_replica(&replica, &primary);
     primary.kill().unwrap();
     replica.sql("STOP REPLICA; RESET REPLICA ALL");
-    p.server = &replica;
-    p.start();
+    rig.server = (&replica).into();
+    rig.launch();
     let logged = frozen.stderr().len();
     frozen.signal("CONT").unwrap();
     frozen.wait_for_log("the lost lease", PATIENCE, |log| log.split_at(logged).1.contains("standby"));
-    p.assert_resumed();
+    rig.assert_resumed();
 }

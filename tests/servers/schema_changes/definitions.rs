@@ -1,9 +1,9 @@
 //! Targets that users have created keep their definitions through ALTER, TRUNCATE and rebuilds.
 
+use millstream_test_runner::is_long;
 use millstream_tests::doris::{Profile, SimOptions};
+use millstream_tests::rig::{Rig, assert_says, rigs};
 use millstream_tests::server;
-
-use crate::schema_changes::bed::{Bed, assert_says, beds, is_long};
 
 const COLUMNS: &str = "id INT NOT NULL, s VARCHAR(40) NOT NULL, v VARCHAR(80) NULL, n INT NULL";
 
@@ -21,22 +21,22 @@ fn sources(tables: &[&str]) -> String {
 /// A user's upsert target: its name, columns, clauses after the key, and further properties.
 type Target<'a> = (&'a str, &'a str, &'a str, &'a str);
 
-fn create(bed: &Bed<'_>, (table, columns, clauses, properties): Target<'_>) {
-    bed.rig.sim().create_database(&bed.up);
+fn create(rig: &Rig, (table, columns, clauses, properties): Target<'_>) {
+    rig.sim().create_database(&rig.up);
     let sql = format!(
         "CREATE TABLE {}.{table} ({columns}) UNIQUE KEY(id, s) {clauses} DISTRIBUTED BY HASH(id) BUCKETS 2 \
          PROPERTIES ('replication_num' = '1', 'function_column.sequence_type' = 'bigint'{properties})",
-        bed.up
+        rig.up
     );
-    bed.rig.sql(&sql).unwrap();
+    rig.sql(&sql).unwrap();
 }
 
-fn shown(bed: &Bed<'_>, table: &str) -> String {
-    bed.rig.sql(&format!("SHOW CREATE TABLE {}.{table}", bed.up)).unwrap().1[0][1].clone().unwrap()
+fn shown(rig: &Rig, table: &str) -> String {
+    rig.sql(&format!("SHOW CREATE TABLE {}.{table}", rig.up)).unwrap().1[0][1].clone().unwrap()
 }
 
-fn bed_like(profile: Profile, database: &str, tables: &str) -> Option<Bed<'static>> {
-    Bed::with(server::lease()?, database, tables, SimOptions::profile(profile))
+fn rig_like(profile: Profile, database: &str, tables: &str) -> Option<Rig> {
+    Rig::create_with(server::lease()?, database, tables, SimOptions::profile(profile))
 }
 
 /// Doris versions differ in how they quote text in SHOW CREATE TABLE.
@@ -60,19 +60,19 @@ fn text_that_doris_prints_as_invalid_sql_survives_truncate_and_rebuild() {
     let tables = targets.map(|target| target.0);
     let profiles = [(Profile::V4_0, "df_text"), (Profile::V3_0, "df_text3")];
     for (profile, database) in profiles.into_iter().take(if is_long() { 2 } else { 1 }) {
-        let Some(bed) = bed_like(profile, database, &sources(&tables)) else { return };
-        targets.into_iter().for_each(|target| create(&bed, target));
-        bed.rig.run_well();
-        let before = tables.map(|table| shown(&bed, table));
+        let Some(rig) = rig_like(profile, database, &sources(&tables)) else { return };
+        targets.into_iter().for_each(|target| create(&rig, target));
+        rig.run_well();
+        let before = tables.map(|table| shown(&rig, table));
         for t in tables {
-            bed.sql(&format!(
+            rig.source_sql(&format!(
                 "TRUNCATE {t}; INSERT INTO {t} VALUES (2, '5\" disk', 'x', 2); ALTER TABLE {t} MODIFY n DECIMAL(9,1)"
             ));
         }
-        let log = bed.ends_equal(&tables).stderr;
+        let log = rig.ends_equal(&tables).stderr;
         assert!(!log.contains("using TRUNCATE") && !log.contains("cannot keep"), "{log}");
         assert_eq!(
-            tables.map(|table| shown(&bed, table)),
+            tables.map(|table| shown(&rig, table)),
             before.map(|text| text.replace("`n` int", "`n` decimal(9,1)"))
         );
     }
@@ -118,22 +118,22 @@ fn a_rebuild_logs_what_the_new_columns_cannot_have_and_keeps_the_rest() {
     let tables = cases.map(|(target, ..)| target.0);
     let sources =
         sources(&tables).replace(" stored ", " `stored` ") + "ALTER TABLE required MODIFY v VARCHAR(20) NOT NULL";
-    for mut bed in beds("df_lost", &sources) {
-        bed.rig.top = "[schema]\ndrops = \"follow\"".to_owned();
-        cases.iter().for_each(|(target, ..)| create(&bed, *target));
-        bed.rig.sql("ALTER TABLE up_df_lost.required ADD CONSTRAINT pk PRIMARY KEY (id, s)").unwrap();
-        bed.rig.run_well();
+    for mut rig in rigs("df_lost", &sources) {
+        rig.top = "[schema]\ndrops = \"follow\"".to_owned();
+        cases.iter().for_each(|(target, ..)| create(&rig, *target));
+        rig.sql("ALTER TABLE up_df_lost.required ADD CONSTRAINT pk PRIMARY KEY (id, s)").unwrap();
+        rig.run_well();
         for ((table, ..), change, ..) in cases {
-            bed.sql(&format!("ALTER TABLE `{table}` {}", change.replace(" stored", " `stored`")));
+            rig.source_sql(&format!("ALTER TABLE `{table}` {}", change.replace(" stored", " `stored`")));
         }
         // The comparison cannot read a column with a backtick in its name.
-        let log = bed.ends_equal(&Vec::from_iter(tables.into_iter().filter(|table| *table != "stored"))).stderr;
-        assert_eq!(bed.rig.row_count(&bed.up, "stored"), 0);
+        let log = rig.ends_equal(&Vec::from_iter(tables.into_iter().filter(|table| *table != "stored"))).stderr;
+        assert_eq!(rig.row_count(&rig.up, "stored"), 0);
         for ((table, ..), _, lost, kept) in cases {
             let line =
                 log.lines().find(|line| line.contains("cannot keep") && line.contains(&format!("up_df_lost.{table}")));
             assert!(line.map_or(lost.is_empty(), |line| !lost.is_empty() && line.contains(lost)), "{table}: {log}");
-            assert_says(&shown(&bed, &format!("`{table}`")), &[kept]);
+            assert_says(&shown(&rig, &format!("`{table}`")), &[kept]);
         }
     }
 }
@@ -141,28 +141,30 @@ fn a_rebuild_logs_what_the_new_columns_cannot_have_and_keeps_the_rest() {
 /// Before 4.0, a DOUBLE cannot have an inverted index.
 #[test]
 fn a_rebuild_that_doris_rejects_is_tried_without_the_indexes_of_changed_columns() {
-    let Some(bed) = bed_like(Profile::V3_0, server::database(), &sources(&["t"])) else { return };
-    create(&bed, ("t", &format!("{COLUMNS}, INDEX i (n) USING INVERTED, INDEX j (v) USING INVERTED"), "", ""));
-    bed.rig.run_well();
-    bed.sql("ALTER TABLE t MODIFY n DOUBLE");
-    assert_says(&bed.ends_equal(&["t"]).stderr, &["the index `i`"]);
-    assert_says(&shown(&bed, "t"), &["INDEX j"]);
+    let Some(rig) = rig_like(Profile::V3_0, server::database(), &sources(&["t"])) else { return };
+    create(&rig, ("t", &format!("{COLUMNS}, INDEX i (n) USING INVERTED, INDEX j (v) USING INVERTED"), "", ""));
+    rig.run_well();
+    rig.source_sql("ALTER TABLE t MODIFY n DOUBLE");
+    assert_says(&rig.ends_equal(&["t"]).stderr, &["the index `i`"]);
+    assert_says(&shown(&rig, "t"), &["INDEX j"]);
 }
 
 #[test]
 fn a_widened_column_keeps_its_comment_and_default_without_a_rebuild() {
     let source = sources(&["t"]) + "ALTER TABLE t ADD u DATETIME";
-    for bed in beds(server::database(), &source) {
+    for rig in rigs(server::database(), &source) {
         let columns = "id INT NOT NULL, s VARCHAR(40) NOT NULL, v VARCHAR(80) NULL DEFAULT 'it''s', \
                        n INT NULL COMMENT \"it's \\\"n\\\"\", u DATETIME NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP";
-        create(&bed, ("t", columns, "", ""));
-        bed.rig.run_well();
-        let before = shown(&bed, "t");
-        bed.sql("ALTER TABLE t MODIFY v VARCHAR(30), MODIFY n BIGINT, MODIFY u DATETIME(3), ADD f FLOAT DEFAULT 0.1");
-        let log = bed.ends_equal(&["t"]).stderr;
+        create(&rig, ("t", columns, "", ""));
+        rig.run_well();
+        let before = shown(&rig, "t");
+        rig.source_sql(
+            "ALTER TABLE t MODIFY v VARCHAR(30), MODIFY n BIGINT, MODIFY u DATETIME(3), ADD f FLOAT DEFAULT 0.1",
+        );
+        let log = rig.ends_equal(&["t"]).stderr;
         assert!(!log.contains("rebuil"), "{log}");
         let wider = before.replace("(80)", "(120)").replace("`n` int", "`n` bigint").replace("datetime", "datetime(3)");
-        assert_eq!(shown(&bed, "t"), wider.replace("\n) ENGINE", ",\n  `f` float NULL\n) ENGINE"));
+        assert_eq!(shown(&rig, "t"), wider.replace("\n) ENGINE", ",\n  `f` float NULL\n) ENGINE"));
     }
 }
 
@@ -170,20 +172,20 @@ fn a_widened_column_keeps_its_comment_and_default_without_a_rebuild() {
 /// escapes in such values.
 #[test]
 fn a_target_that_cannot_be_copied_stops_no_other_and_the_advice_works() {
-    let Some(bed) = bed_like(Profile::V2_1, "df_stuck", &sources(&["t", "other"])) else { return };
-    create(&bed, ("t", COLUMNS, "PARTITION BY LIST(s) (PARTITION p VALUES IN ('5\" disk', 'a\"b\\'c'))", ""));
-    bed.rig.run_well();
-    bed.sql("TRUNCATE t; INSERT INTO t VALUES (2, '5\" disk', 'x', 2)");
-    assert_says(&bed.ends_equal(&["t"]).stderr, &["using TRUNCATE"]);
+    let Some(rig) = rig_like(Profile::V2_1, "df_stuck", &sources(&["t", "other"])) else { return };
+    create(&rig, ("t", COLUMNS, "PARTITION BY LIST(s) (PARTITION p VALUES IN ('5\" disk', 'a\"b\\'c'))", ""));
+    rig.run_well();
+    rig.source_sql("TRUNCATE t; INSERT INTO t VALUES (2, '5\" disk', 'x', 2)");
+    assert_says(&rig.ends_equal(&["t"]).stderr, &["using TRUNCATE"]);
 
-    bed.sql("ALTER TABLE t MODIFY n DOUBLE");
+    rig.source_sql("ALTER TABLE t MODIFY n DOUBLE");
     for id in 2..4 {
-        bed.sql(&format!("INSERT INTO other (id, s) VALUES ({id}, '')"));
-        let output = bed.rig.run();
-        assert!(output.exit.code == 1 && bed.differences("other").is_empty(), "{}", output.stderr);
-        assert_says(&bed.status(), &["definition of up_df_stuck.t in Doris. Or rename that table"]);
-        bed.follow_advice("t");
+        rig.source_sql(&format!("INSERT INTO other (id, s) VALUES ({id}, '')"));
+        let output = rig.run();
+        assert!(output.exit.code == 1 && rig.differences("other").is_empty(), "{}", output.stderr);
+        assert_says(&rig.status_text(), &["definition of up_df_stuck.t in Doris. Or rename that table"]);
+        rig.follow_advice("t");
     }
-    bed.rig.sql("ALTER TABLE up_df_stuck.t RENAME aside").unwrap();
-    bed.ends_equal(&["t", "other"]);
+    rig.sql("ALTER TABLE up_df_stuck.t RENAME aside").unwrap();
+    rig.ends_equal(&["t", "other"]);
 }

@@ -4,7 +4,6 @@
 //! `MILLSTREAM_LONG` (`.ci/long schema`) adds servers, statements and tables. Crashes and races at failpoints are in
 //! `hooks/schema.rs`; docs/internals/schema-changes.md explains the rules.
 
-pub(crate) mod bed;
 mod columns;
 mod definitions;
 mod differential;

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use millstream_doris_sink::{ClientOptions, DorisClient};
 use millstream_tests::doris::{Fault, Knob, Profile, SimOptions, TableCase};
+use millstream_tests::rig::{Rig, plain, rigs};
 use millstream_tests::server;
-
-use crate::schema_changes::bed::{Bed, beds, plain};
 
 #[test]
 fn a_table_is_widened_under_the_name_that_doris_stores() {
@@ -14,55 +13,56 @@ fn a_table_is_widened_under_the_name_that_doris_stores() {
         [(TableCase::Lower, "nm_lower", "orders"), (TableCase::Insensitive, "nm_any", "ORDERS")]
     {
         let options = SimOptions { table_case, ..SimOptions::profile(Profile::V4_0) };
-        let Some(bed) = server::lease().and_then(|s| Bed::with(s, database, &plain(&["Orders"]), options)) else {
+        let Some(rig) = server::lease().and_then(|s| Rig::create_with(s, database, &plain(&["Orders"]), options))
+        else {
             return;
         };
-        let sim = bed.rig.sim();
-        sim.create_database(&bed.up);
+        let sim = rig.sim();
+        sim.create_database(&rig.up);
         let create = format!(
             "CREATE TABLE {}.ORDERS (id INT NOT NULL, v INT, w INT) UNIQUE KEY(id) DISTRIBUTED BY HASH(id) BUCKETS 1 \
              PROPERTIES ('replication_num' = '1', 'function_column.sequence_type' = 'bigint')",
-            bed.up
+            rig.up
         );
-        bed.rig.sql(&create).unwrap();
-        let mut engine = bed.start();
-        bed.rig.wait_for_rows(&mut engine, &bed.log, "Orders", 2);
-        assert_eq!(sim.tables(&bed.up).iter().filter(|table| *table == stored).count(), 1);
+        rig.sql(&create).unwrap();
+        let mut engine = rig.start();
+        rig.wait_for_rows(&mut engine, &rig.log, "Orders", 2);
+        assert_eq!(sim.tables(&rig.up).iter().filter(|table| *table == stored).count(), 1);
         sim.set(Knob::always(Fault::HeavyJob { ms: 300_000 }));
-        bed.sql("ALTER TABLE Orders MODIFY v BIGINT; INSERT INTO Orders VALUES (3, 1 << 40, 3)");
-        for database in [&bed.up, &bed.log] {
+        rig.source_sql("ALTER TABLE Orders MODIFY v BIGINT; INSERT INTO Orders VALUES (3, 1 << 40, 3)");
+        for database in [&rig.up, &rig.log] {
             let jobs = format!("SHOW ALTER TABLE COLUMN FROM {database} WHERE State = 'RUNNING'");
             engine.wait_until("job", || !sim.sql(&jobs).unwrap().is_empty());
         }
         sim.advance(Duration::from_secs(301));
-        bed.rig.wait_for_rows(&mut engine, &bed.log, "Orders", 3);
-        let log = bed.stop_when_equal(engine, &["Orders"]).stderr;
-        assert!(!log.contains("rebuil") && bed.history("Orders") == "r1 r2 c3", "{log}");
+        rig.wait_for_rows(&mut engine, &rig.log, "Orders", 3);
+        let log = rig.stop_when_equal(engine, &["Orders"]).stderr;
+        assert!(!log.contains("rebuil") && rig.history("Orders") == "r1 r2 c3", "{log}");
 
         // The column check finds the table without describing it separately.
-        let cluster = &bed.rig.cluster;
+        let cluster = &rig.cluster;
         let options =
             ClientOptions::new(vec![cluster.fe_url.clone()], &*cluster.sql_addr, &*cluster.user, &*cluster.password);
         let client = DorisClient::new(options).unwrap();
-        bed.rig.runtime.block_on(async {
-            client.describe_table(&bed.up, "Orders").await.unwrap();
-            assert!(client.name_sums(&[(&bed.up, "Orders")]).await.unwrap()[0].is_some());
+        rig.runtime.block_on(async {
+            client.describe_table(&rig.up, "Orders").await.unwrap();
+            assert!(client.name_sums(&[(&rig.up, "Orders")]).await.unwrap()[0].is_some());
         });
     }
 }
 
 #[test]
 fn the_column_check_describes_only_the_tables_of_the_epoch() {
-    for bed in beds("nm_check", &plain(&["busy", "too", "idle", "`odd(1)`"])) {
-        bed.rig.run_well();
-        let mut engine = bed.start();
-        bed.rig.sim().take_described_tables();
-        bed.sql("BEGIN; INSERT INTO busy (id) VALUES (3); INSERT INTO too (id) VALUES (3); INSERT INTO `odd(1)` (id) VALUES (3); COMMIT");
+    for rig in rigs("nm_check", &plain(&["busy", "too", "idle", "`odd(1)`"])) {
+        rig.run_well();
+        let mut engine = rig.start();
+        rig.sim().take_described_tables();
+        rig.source_sql("BEGIN; INSERT INTO busy (id) VALUES (3); INSERT INTO too (id) VALUES (3); INSERT INTO `odd(1)` (id) VALUES (3); COMMIT");
         for table in ["busy", "too", "odd(1)"] {
-            bed.rig.wait_for_rows(&mut engine, &bed.log, table, 3);
+            rig.wait_for_rows(&mut engine, &rig.log, table, 3);
         }
-        bed.stop_when_equal(engine, &["busy", "too"]);
-        let described = bed.rig.sim().take_described_tables().into_keys().filter(|table| !table.contains(".ms_mark_"));
+        rig.stop_when_equal(engine, &["busy", "too"]);
+        let described = rig.sim().take_described_tables().into_keys().filter(|table| !table.contains(".ms_mark_"));
         let expected = ["log_nm_check.busy", "log_nm_check.too", "up_nm_check.busy", "up_nm_check.too"];
         assert_eq!(described.collect::<Vec<_>>(), expected);
     }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use fastrand::Rng;
+use millstream_test_runner::is_long;
+use millstream_tests::rig::{Rig, plain, servers};
 use millstream_tests::server::{self, Server, ServerOptions};
-
-use crate::schema_changes::bed::{Bed, is_long, plain, servers};
 
 /// A column's name and type index.
 #[derive(Clone)]
@@ -146,27 +146,27 @@ enum Kind {
     PartialRows,
 }
 
-fn bed<'s>(server: &'s Server, kind: Kind, tables: &[Table]) -> Option<Bed<'s>> {
+fn set_up(server: &Server, kind: Kind, tables: &[Table]) -> Option<Rig> {
     let rows: Vec<String> =
         (0..if kind == Kind::Reading { 1000 } else { 20 }).map(|id| format!("({id}, {id})")).collect();
     let create = |t: &Table| {
         format!("CREATE TABLE {0} (id INT PRIMARY KEY, v INT); INSERT INTO {0} VALUES {1};", t.name, rows.join(","))
     };
-    let mut bed = Bed::new(
+    let mut rig = Rig::create(
         server,
         &format!("sc_{kind:?}").to_lowercase(),
         &(plain(&["mark"]) + &tables.iter().map(create).collect::<String>()),
     )?;
-    bed.rig.top = "[schema]\ndrops = \"follow\"\n[[table]]\nmatch = \"*.t0\"\ndrops = \"keep\"\n".to_owned();
+    rig.top = "[schema]\ndrops = \"follow\"\n[[table]]\nmatch = \"*.t0\"\ndrops = \"keep\"\n".to_owned();
     if kind == Kind::PartialRows {
-        bed.rig.top += "[[table]]\nmatch = \"*.*\"\nmode = \"upsert\"";
+        rig.top += "[[table]]\nmatch = \"*.*\"\nmode = \"upsert\"";
     }
     if kind == Kind::Reading {
-        bed.rig.snapshot = "chunk_rows = 50\nrows_per_second = 1000\nworkers = 4".to_owned();
+        rig.snapshot = "chunk_rows = 50\nrows_per_second = 1000\nworkers = 4".to_owned();
     } else {
-        bed.rig.run_well();
+        rig.run_well();
     }
-    Some(bed)
+    Some(rig)
 }
 
 /// Runs random DDL between row changes, and kills the engine at random.
@@ -182,15 +182,15 @@ fn statements(server: &Server, kind: Kind) {
         may_rebuild: i > 0,
         changes: 0,
     });
-    let Some(bed) = bed(server, kind, &tables) else { return };
+    let Some(rig) = set_up(server, kind, &tables) else { return };
     let mut session = server.session().unwrap();
     let image = if kind == Kind::PartialRows { "MINIMAL" } else { "FULL" };
-    session.sql(&format!("SET binlog_row_image = {image}; USE {}", bed.database)).unwrap();
-    let mut engine = bed.start();
+    session.sql(&format!("SET binlog_row_image = {image}; USE {}", rig.database)).unwrap();
+    let mut engine = rig.start();
     for round in 0..if is_long() { 200 } else { 30 } {
         session.sql(&format!("INSERT INTO mark (id) VALUES ({round} + 3)")).unwrap();
         // The engine stays within ten statements of the source, so that kills are spread over all of them on a slow machine too.
-        bed.rig.wait_for_rows(&mut engine, &bed.up, "mark", u64::saturating_sub(round, 8));
+        rig.wait_for_rows(&mut engine, &rig.up, "mark", u64::saturating_sub(round, 8));
         for _ in 0..rng.usize(..6) {
             let table = &mut tables[rng.usize(..3)];
             let changed = session.sql(&format!("{}; SELECT ROW_COUNT()", table.change(&mut rng))).unwrap();
@@ -203,18 +203,18 @@ fn statements(server: &Server, kind: Kind) {
         std::thread::sleep(Duration::from_millis(rng.u64(..120)));
         if rng.u8(..10) == 0 {
             assert_eq!(engine.kill9().unwrap().code, 137, "{}", engine.stderr());
-            engine = bed.start();
+            engine = rig.start();
         }
     }
     assert_eq!(engine.kill9().unwrap().code, 137, "{}", engine.stderr());
-    bed.ends_equal(&["t0", "t1", "t2"]);
-    tables.iter().filter(|_| kind != Kind::PartialRows).for_each(|table| check_history(&bed, table, kind));
+    rig.ends_equal(&["t0", "t1", "t2"]);
+    tables.iter().filter(|_| kind != Kind::PartialRows).for_each(|table| check_history(&rig, table, kind));
 }
 
 /// Checks that no change is duplicated or missing. It compares counts, or keys if the snapshot has absorbed some
 /// changes.
-fn check_history(bed: &Bed<'_>, table: &Table, kind: Kind) {
-    let rows = bed.history_of(&table.name, &["_ms_op", "id", "_ms_file", "_ms_pos", "_ms_row"]);
+fn check_history(rig: &Rig, table: &Table, kind: Kind) {
+    let rows = rig.history_of(&table.name, &["_ms_op", "id", "_ms_file", "_ms_pos", "_ms_row"]);
     let changes: Vec<_> = rows.iter().filter(|row| row[0].as_deref() != Some("r")).collect();
     assert_eq!(changes.iter().collect::<BTreeSet<_>>().len(), changes.len(), "{}", table.name);
     if kind == Kind::Live {
@@ -222,7 +222,7 @@ fn check_history(bed: &Bed<'_>, table: &Table, kind: Kind) {
     }
     let keys: BTreeSet<&String> = rows.iter().filter_map(|row| row[1].as_ref()).collect();
     assert!(
-        bed.sql(&format!("SELECT id FROM {}", table.name)).iter().all(|row| keys.contains(&row[0])),
+        rig.source_sql(&format!("SELECT id FROM {}", table.name)).iter().all(|row| keys.contains(&row[0])),
         "{}",
         table.name
     );

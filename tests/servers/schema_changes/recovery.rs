@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
-use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::{PATIENCE, Rig, assert_says, plain, report, rigs};
 use millstream_tests::server;
-
-use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report};
 
 const DATED: &str =
     "CREATE TABLE t (id INT PRIMARY KEY, v INT, w INT, d DATE); INSERT INTO t (id, v, w) VALUES (1, 1, 1), (2, 2, 2);";
@@ -14,10 +12,10 @@ const BAD_ROW: &str = "SET sql_mode = ''; INSERT INTO t (id, d) VALUES (9, '2024
 
 #[test]
 fn quarantine_at_the_end_of_a_run_reports_the_committed_position() {
-    for bed in beds(server::database(), &(plain(&["other"]) + DATED)) {
-        let before = report(&bed.rig.run_well())["gtids"].as_str().unwrap().to_owned();
-        bed.sql(&format!("UPDATE t SET v = 5; {BAD_ROW}"));
-        let output = bed.rig.run();
+    for rig in rigs(server::database(), &(plain(&["other"]) + DATED)) {
+        let before = report(&rig.run_well())["gtids"].as_str().unwrap().to_owned();
+        rig.source_sql(&format!("UPDATE t SET v = 5; {BAD_ROW}"));
+        let output = rig.run();
         let ended = report(&output);
         assert!(!output.exit.success() && ended["quarantined"].as_array().unwrap().len() == 2, "{}", output.stderr);
         let number = |set: &str| set.rsplit(['-', ':']).next().unwrap().parse::<u64>().ok();
@@ -31,69 +29,69 @@ fn quarantine_at_the_end_of_a_run_reports_the_committed_position() {
 #[test]
 fn quarantine_recovery_ends_equal_without_a_restart() {
     let rows = "INSERT INTO bag WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500) SELECT i FROM n";
-    for mut bed in beds("rc_equal", &(plain(&["other"]) + DATED)) {
-        bed.rig.top = "[[table]]\nmatch = \"rc_equal.bag\"\nmode = \"append\"".to_owned();
-        bed.rig.run_well();
-        bed.sql(BAD_ROW);
-        assert!(!bed.rig.run().exit.success());
-        bed.sql(
+    for mut rig in rigs("rc_equal", &(plain(&["other"]) + DATED)) {
+        rig.top = "[[table]]\nmatch = \"rc_equal.bag\"\nmode = \"append\"".to_owned();
+        rig.run_well();
+        rig.source_sql(BAD_ROW);
+        assert!(!rig.run().exit.success());
+        rig.source_sql(
             "DELETE FROM t WHERE id IN (1, 9); ALTER TABLE t RENAME COLUMN v TO w, RENAME COLUMN w TO v, ADD z ENUM('paid', 'gone');
              UPDATE t SET v = 7, z = 'gone'",
         );
-        bed.sql(&format!("GRANT LOCK TABLES ON rc_equal.* TO repl@'%'; CREATE TABLE bag (i INT); {rows}"));
-        bed.rig.snapshot = "rows_per_second = 5".to_owned();
-        let mut engine = bed.start();
+        rig.source_sql(&format!("GRANT LOCK TABLES ON rc_equal.* TO repl@'%'; CREATE TABLE bag (i INT); {rows}"));
+        rig.snapshot = "rows_per_second = 5".to_owned();
+        let mut engine = rig.start();
         engine.wait_for_log("a full scan", PATIENCE, |log| log.contains("starting a full table scan"));
-        assert_eq!(bed.follow_advice("t"), ["resync rc_equal.t"]);
+        assert_eq!(rig.follow_advice("t"), ["resync rc_equal.t"]);
         engine.wait_for_log("the recovery", PATIENCE, |log| log.contains("released from quarantine"));
-        bed.command(&["set", "rows_per_second=0"]);
+        rig.succeeds(&["set", "rows_per_second=0"]);
         engine.wait_for_log("both swaps", PATIENCE, |log| log.matches("rebuild done").count() == 2);
-        bed.sql("INSERT INTO t (id, z) VALUES (3, 'paid')");
-        bed.rig.wait_for_rows(&mut engine, &bed.log, "t", 2);
-        let output = bed.stop_when_equal(engine, &["t"]);
+        rig.source_sql("INSERT INTO t (id, z) VALUES (3, 'paid')");
+        rig.wait_for_rows(&mut engine, &rig.log, "t", 2);
+        let output = rig.stop_when_equal(engine, &["t"]);
         assert_eq!(
             (report(&output)["restarts"].as_u64(), output.stderr.matches("starting a full table scan").count()),
             (Some(0), 1)
         );
-        assert_eq!(bed.history("t"), "r2 c3");
-        let [history] = &bed.old_tables(&bed.log, "t")[..] else { panic!("the old history is not kept") };
-        assert_eq!(bed.history(history), "r1 r2");
+        assert_eq!(rig.history("t"), "r2 c3");
+        let [history] = &rig.old_tables(&rig.log, "t")[..] else { panic!("the old history is not kept") };
+        assert_eq!(rig.history(history), "r1 r2");
     }
 }
 
 #[test]
 fn a_new_table_that_may_not_be_locked_stops_no_other() {
-    for mut bed in beds("rc_lock", &plain(&["other"])) {
-        bed.rig.top = "[[table]]\nmatch = \"rc_lock.bag\"\nmode = \"append\"".to_owned();
-        bed.rig.run_well();
-        bed.sql("CREATE TABLE bag (i INT); INSERT INTO bag VALUES (1); DELETE FROM other WHERE id = 1");
-        let output = bed.rig.run();
-        assert!(output.exit.code == 1 && bed.differences("other").is_empty(), "{}", output.stderr);
-        assert_says(&bed.status(), &["GRANT LOCK TABLES"]);
-        bed.sql("GRANT LOCK TABLES ON rc_lock.* TO repl@'%'");
-        bed.follow_advice("bag");
-        bed.rig.run_well();
-        assert_eq!(bed.rig.row_count(&bed.log, "bag"), 1);
+    for mut rig in rigs("rc_lock", &plain(&["other"])) {
+        rig.top = "[[table]]\nmatch = \"rc_lock.bag\"\nmode = \"append\"".to_owned();
+        rig.run_well();
+        rig.source_sql("CREATE TABLE bag (i INT); INSERT INTO bag VALUES (1); DELETE FROM other WHERE id = 1");
+        let output = rig.run();
+        assert!(output.exit.code == 1 && rig.differences("other").is_empty(), "{}", output.stderr);
+        assert_says(&rig.status_text(), &["GRANT LOCK TABLES"]);
+        rig.source_sql("GRANT LOCK TABLES ON rc_lock.* TO repl@'%'");
+        rig.follow_advice("bag");
+        rig.run_well();
+        assert_eq!(rig.row_count(&rig.log, "bag"), 1);
     }
 }
 
 #[test]
 fn a_request_survives_a_kill_and_a_dropped_table_leaves_no_rebuild_behind() {
-    for bed in beds("rc_gone", &plain(&["t", "dropped", "other"])) {
-        bed.rig.run_well();
-        let mut engine = bed.start();
-        bed.command(&["pause", "snapshots"]);
-        bed.sql("ALTER TABLE dropped MODIFY id BIGINT");
-        let has_rebuild = || bed.rig.sim().tables(&bed.up).iter().any(|table| table.starts_with("ms_new_"));
+    for rig in rigs("rc_gone", &plain(&["t", "dropped", "other"])) {
+        rig.run_well();
+        let mut engine = rig.start();
+        rig.succeeds(&["pause", "snapshots"]);
+        rig.source_sql("ALTER TABLE dropped MODIFY id BIGINT");
+        let has_rebuild = || rig.sim().tables(&rig.up).iter().any(|table| table.starts_with("ms_new_"));
         engine.wait_until("rebuild", has_rebuild);
-        bed.sql("DROP TABLE dropped; DELETE FROM t WHERE id = 1");
+        rig.source_sql("DROP TABLE dropped; DELETE FROM t WHERE id = 1");
         engine.wait_until("end of the rebuild", || !has_rebuild());
-        bed.command(&["pause"]);
-        bed.command(&["resync", "--truncate", "rc_gone.t"]);
+        rig.succeeds(&["pause"]);
+        rig.succeeds(&["resync", "--truncate", "rc_gone.t"]);
         engine.kill9().unwrap();
-        bed.ends_equal(&["t"]);
-        assert_eq!(bed.history("t"), "r2");
-        assert!(!bed.status().contains("dropped"));
+        rig.ends_equal(&["t"]);
+        assert_eq!(rig.history("t"), "r2");
+        assert!(!rig.status_text().contains("dropped"));
     }
 }
 
@@ -106,31 +104,34 @@ fn altered_table_blocks_no_other_after_a_restart() {
         )
     };
     let tables = plain(&["t", "big", "other"]) + "ALTER TABLE t ADD pad TEXT; ALTER TABLE big ADD pad TEXT";
-    for mut bed in beds("rc_retry", &tables) {
-        bed.rig.top = "memory = \"16MiB\"".to_owned();
-        bed.rig.run_well();
-        bed.rig.sim().set(Knob::always(Fault::TabletError { err: -238, above_rows: 15 }).table("up_rc_retry.big"));
-        bed.rig.sim().set(Knob::always(Fault::HeavyJob { ms: 300_000 }).table("rc_retry.t"));
-        let mut engine = bed.start();
-        bed.sql(&wide("big", 30));
-        bed.rig.wait_for_rows(&mut engine, &bed.up, "big", 23);
+    for mut rig in rigs("rc_retry", &tables) {
+        rig.top = "memory = \"16MiB\"".to_owned();
+        rig.run_well();
+        rig.sim().set(Knob::always(Fault::TabletError { err: -238, above_rows: 15 }).table("up_rc_retry.big"));
+        rig.sim().set(Knob::always(Fault::HeavyJob { ms: 300_000 }).table("rc_retry.t"));
+        let mut engine = rig.start();
+        rig.source_sql(&wide("big", 30));
+        rig.wait_for_rows(&mut engine, &rig.up, "big", 23);
         // The rows that wait for the schema change exceed the memory budget.
-        bed.sql(&format!("ALTER TABLE t MODIFY v BIGINT; {}; INSERT INTO other (id) VALUES (3)", wide("t", 500)));
-        bed.rig.wait_for_rows(&mut engine, &bed.up, "other", 3);
-        assert_says(&bed.status(), &["is being changed"]);
-        bed.rig.sim().advance(Duration::from_secs(301));
-        assert!(report(&bed.stop_when_equal(engine, &["t"]))["restarts"].as_u64() > Some(0));
+        rig.source_sql(&format!(
+            "ALTER TABLE t MODIFY v BIGINT; {}; INSERT INTO other (id) VALUES (3)",
+            wide("t", 500)
+        ));
+        rig.wait_for_rows(&mut engine, &rig.up, "other", 3);
+        assert_says(&rig.status_text(), &["is being changed"]);
+        rig.sim().advance(Duration::from_secs(301));
+        assert!(report(&rig.stop_when_equal(engine, &["t"]))["restarts"].as_u64() > Some(0));
     }
 }
 
 #[test]
 fn append_target_gets_a_new_column_for_an_incompatible_type_in_a_recreated_table() {
-    for bed in beds(server::database(), "CREATE TABLE t (id BIGINT PRIMARY KEY, d DATETIME, n DECIMAL(9,2))") {
-        bed.rig.run_well();
-        bed.sql("DROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY, d DATE, n INT); INSERT INTO t VALUES (1, '2026-03-15', 7)");
-        bed.ends_equal(&["t"]);
+    for rig in rigs(server::database(), "CREATE TABLE t (id BIGINT PRIMARY KEY, d DATETIME, n DECIMAL(9,2))") {
+        rig.run_well();
+        rig.source_sql("DROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY, d DATE, n INT); INSERT INTO t VALUES (1, '2026-03-15', 7)");
+        rig.ends_equal(&["t"]);
         assert_eq!(
-            bed.history_of("t", &["id", "d", "n", "d_until_1"]),
+            rig.history_of("t", &["id", "d", "n", "d_until_1"]),
             [[Some("1"), Some("2026-03-15"), Some("7"), None].map(|v| v.map(str::to_owned))]
         );
     }
@@ -138,17 +139,18 @@ fn append_target_gets_a_new_column_for_an_incompatible_type_in_a_recreated_table
 
 #[test]
 fn reused_column_name_is_handled_automatically_without_rename_support() {
-    let bed = server::lease().and_then(|s| Bed::with(s, "rc_old", &plain(&["t"]), SimOptions::profile(Profile::V2_1)));
-    let Some(mut bed) = bed else { return };
-    bed.rig.top = "[[table]]\nmatch = \"rc_old.t\"\nmode = \"upsert\"".to_owned();
-    bed.rig.run_well();
+    let rig =
+        server::lease().and_then(|s| Rig::create_with(s, "rc_old", &plain(&["t"]), SimOptions::profile(Profile::V2_1)));
+    let Some(mut rig) = rig else { return };
+    rig.top = "[[table]]\nmatch = \"rc_old.t\"\nmode = \"upsert\"".to_owned();
+    rig.run_well();
     for statement in ["DROP v, ADD v VARCHAR(5)", "RENAME COLUMN w TO x", "RENAME COLUMN x TO y, DROP v"] {
-        bed.sql(&format!("ALTER TABLE t {statement}"));
-        bed.rig.run();
+        rig.source_sql(&format!("ALTER TABLE t {statement}"));
+        rig.run();
         assert!(
-            bed.differences("t").is_empty() && !bed.status().contains("quarantined up_rc_old"),
+            rig.differences("t").is_empty() && !rig.status_text().contains("quarantined up_rc_old"),
             "{statement}: {}",
-            bed.status()
+            rig.status_text()
         );
     }
 }

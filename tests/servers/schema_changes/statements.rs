@@ -1,8 +1,8 @@
 //! Forty kinds of DDL, each on its own table. Checks the action taken and the contents of both targets.
 
+use millstream_test_runner::is_long;
+use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
-
-use crate::schema_changes::bed::{Bed, is_long};
 
 /// The initial table. `$` stands for its name.
 const TABLE: &str = "CREATE TABLE $ (id INT UNSIGNED NOT NULL AUTO_INCREMENT PRIMARY KEY, shop INT NOT NULL DEFAULT 1, total DECIMAL(10,2), \
@@ -121,21 +121,21 @@ impl Case {
         )
     }
 
-    fn faults(&self, bed: &Bed<'_>, table: &str, log: &str) -> Vec<String> {
-        let mut faults = bed.differences(table);
+    fn faults(&self, rig: &Rig, table: &str, log: &str) -> Vec<String> {
+        let mut faults = rig.differences(table);
         if faults.iter().filter(|fault| fault.ends_with("is too much")).count() == self.kept {
             faults.retain(|fault| !fault.ends_with("is too much"));
         } else {
             faults.push(format!("{} rows are to be kept", self.kept));
         }
-        if log.contains(&format!("{}.{table} {}", bed.up, self.done)) == (self.done == SILENT) {
+        if log.contains(&format!("{}.{table} {}", rig.up, self.done)) == (self.done == SILENT) {
             faults.push(format!("the log does not say {:?}", self.done));
         }
-        if bed.history(table) != self.history || !bed.history_ends_true(table) {
-            faults.push(format!("the history is {:?}", bed.rig.table(&bed.log, table)));
+        if rig.history(table) != self.history || !rig.history_ends_true(table) {
+            faults.push(format!("the history is {:?}", rig.table(&rig.log, table)));
         }
         if self.sql.contains("$_v2") {
-            faults.extend(bed.differences(&format!("{table}_v2")));
+            faults.extend(rig.differences(&format!("{table}_v2")));
         }
         faults.iter().map(|fault| format!("{table} {}: {fault}", self.sql)).collect()
     }
@@ -146,16 +146,16 @@ fn all_statements(server: &Server) {
     let cases: Vec<(String, &Case)> = cases.map(|(n, case)| (format!("t{n:02}"), case)).collect();
     let each =
         |sql: fn(&Case) -> String| cases.iter().map(|(table, case)| sql(case).replace('$', table)).collect::<String>();
-    let Some(bed) = Bed::new(server, server::database(), &each(|case| format!("{TABLE} {};", case.before))) else {
+    let Some(rig) = Rig::create(server, server::database(), &each(|case| format!("{TABLE} {};", case.before))) else {
         return;
     };
-    bed.rig.run_well();
-    bed.sql(&each(Case::script));
-    let log = bed.rig.run_well().stderr;
-    let faults: Vec<String> = cases.iter().flat_map(|(table, case)| case.faults(&bed, table, &log)).collect();
+    rig.run_well();
+    rig.source_sql(&each(Case::script));
+    let log = rig.run_well().stderr;
+    let faults: Vec<String> = cases.iter().flat_map(|(table, case)| case.faults(&rig, table, &log)).collect();
     assert!(faults.is_empty() && !log.contains("reloading the table's schema"), "{}\n{log}", faults.join("\n"));
     // A restart must find that every target matches its stored schema.
-    bed.ends_equal(&[]);
+    rig.ends_equal(&[]);
 }
 
 /// Runs the cases on a dedicated server, with FULL or MINIMAL row metadata.

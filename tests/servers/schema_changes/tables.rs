@@ -1,18 +1,17 @@
 //! Tables and partitions that are truncated, dropped, recreated or swapped.
 
+use millstream_test_runner::is_long;
 use millstream_tests::engine::Home;
-use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::{PATIENCE, assert_says, plain, report, rigs};
 use millstream_tests::server;
-
-use crate::schema_changes::bed::{assert_says, beds, is_long, plain, report};
 
 #[test]
 fn a_restored_dump_ends_equal() {
     let names: Vec<String> = (0..if is_long() { 50 } else { 6 }).map(|i| format!("t{i}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    for bed in beds(server::database(), &plain(&names)) {
-        bed.rig.run_well();
-        let engine = bed.start();
+    for rig in rigs(server::database(), &plain(&names)) {
+        rig.run_well();
+        let engine = rig.start();
         let restore = |t: &&str| {
             format!(
                 "DROP TABLE IF EXISTS {t}; CREATE TABLE {t} (id INT PRIMARY KEY, v INT, w INT); LOCK TABLES {t} WRITE;
@@ -20,50 +19,50 @@ fn a_restored_dump_ends_equal() {
                  UNLOCK TABLES;"
             )
         };
-        bed.sql(&names.iter().map(restore).collect::<String>());
-        bed.stop_when_equal(engine, &names);
-        bed.sql("DELETE FROM t3 WHERE id = 1");
-        bed.ends_equal(&["t3"]);
-        assert_eq!(bed.history("t3").replace('c', "r"), "r1 r2 r1 r5 d1");
+        rig.source_sql(&names.iter().map(restore).collect::<String>());
+        rig.stop_when_equal(engine, &names);
+        rig.source_sql("DELETE FROM t3 WHERE id = 1");
+        rig.ends_equal(&["t3"]);
+        assert_eq!(rig.history("t3").replace('c', "r"), "r1 r2 r1 r5 d1");
     }
 }
 
 #[test]
 fn a_table_that_comes_back_ends_equal() {
-    for mut bed in beds(server::database(), &plain(&["away", "gone"])) {
-        bed.rig.run_well();
-        bed.sql(
+    for mut rig in rigs(server::database(), &plain(&["away", "gone"])) {
+        rig.run_well();
+        rig.source_sql(
             "RENAME TABLE away TO other; DELETE FROM other WHERE id = 1; RENAME TABLE other TO away; DROP TABLE gone",
         );
-        bed.ends_equal(&["away"]);
-        assert_eq!(bed.rig.row_count(&bed.up, "gone"), 2);
+        rig.ends_equal(&["away"]);
+        assert_eq!(rig.row_count(&rig.up, "gone"), 2);
         // Even with snapshots disabled, the rebuild must copy the rows instead of swapping in an empty table.
-        bed.rig.snapshot = "mode = \"never\"".to_owned();
-        bed.sql("CREATE TABLE gone (id INT PRIMARY KEY); INSERT INTO gone VALUES (7)");
-        bed.ends_equal(&["gone"]);
+        rig.snapshot = "mode = \"never\"".to_owned();
+        rig.source_sql("CREATE TABLE gone (id INT PRIMARY KEY); INSERT INTO gone VALUES (7)");
+        rig.ends_equal(&["gone"]);
     }
 }
 
 #[test]
 fn an_interrupted_full_scan_keeps_the_history_of_the_table_before() {
-    for mut bed in beds("sc_history", &(plain(&["other"]) + "CREATE TABLE t (id INT); INSERT INTO t VALUES (1)")) {
-        bed.sql("GRANT LOCK TABLES ON sc_history.* TO repl@'%'");
-        bed.rig.top = "[[table]]\nmatch = \"*.t\"\nmode = \"append\"".to_owned();
-        bed.rig.snapshot = "chunk_rows = 10\nrows_per_second = 20".to_owned();
-        let mut engine = bed.start();
-        bed.rig.wait_for_rows(&mut engine, &bed.log, "t", 1);
-        bed.sql(&format!(
+    for mut rig in rigs("sc_history", &(plain(&["other"]) + "CREATE TABLE t (id INT); INSERT INTO t VALUES (1)")) {
+        rig.source_sql("GRANT LOCK TABLES ON sc_history.* TO repl@'%'");
+        rig.top = "[[table]]\nmatch = \"*.t\"\nmode = \"append\"".to_owned();
+        rig.snapshot = "chunk_rows = 10\nrows_per_second = 20".to_owned();
+        let mut engine = rig.start();
+        rig.wait_for_rows(&mut engine, &rig.log, "t", 1);
+        rig.source_sql(&format!(
             "INSERT INTO t VALUES (2); DROP TABLE t; CREATE TABLE t (id INT) SELECT 3 AS id{}",
             " UNION ALL SELECT 3".repeat(999)
         ));
-        bed.rig.wait_for_rows(&mut engine, &bed.log, "t", 3);
+        rig.wait_for_rows(&mut engine, &rig.log, "t", 3);
         engine.kill9().unwrap();
-        bed.rig.snapshot.clear();
-        assert_says(&bed.ends_equal(&[]).stderr, &["emptied the table, except for the history"]);
-        assert_eq!(bed.history("t"), format!("r1 c2{}", " r3".repeat(1000)));
-        bed.command(&["resync", "--truncate", "sc_history.t"]);
-        bed.ends_equal(&[]);
-        assert_eq!(bed.rig.row_count(&bed.log, "t"), 1000);
+        rig.snapshot.clear();
+        assert_says(&rig.ends_equal(&[]).stderr, &["emptied the table, except for the history"]);
+        assert_eq!(rig.history("t"), format!("r1 c2{}", " r3".repeat(1000)));
+        rig.succeeds(&["resync", "--truncate", "sc_history.t"]);
+        rig.ends_equal(&[]);
+        assert_eq!(rig.row_count(&rig.log, "t"), 1000);
     }
 }
 
@@ -71,27 +70,27 @@ fn an_interrupted_full_scan_keeps_the_history_of_the_table_before() {
 fn partitions_come_and_go() {
     let tables = "CREATE TABLE k (id INT PRIMARY KEY) PARTITION BY RANGE (id) (PARTITION p1 VALUES LESS THAN (10)); CREATE TABLE f LIKE k;
                   INSERT INTO k VALUES (1); INSERT INTO f VALUES (1)";
-    for mut bed in beds("sc_parts", tables) {
-        bed.rig.top = "[[table]]\nmatch = \"sc_parts.f\"\ndrops = \"follow\"".to_owned();
-        bed.rig.run_well();
+    for mut rig in rigs("sc_parts", tables) {
+        rig.top = "[[table]]\nmatch = \"sc_parts.f\"\ndrops = \"follow\"".to_owned();
+        rig.run_well();
         let rotate = |t: &str| {
             for (old, new) in [(1, 2), (2, 3), (3, 4)] {
-                bed.sql(&format!(
+                rig.source_sql(&format!(
                     "ALTER TABLE {t} ADD PARTITION (PARTITION p{new} VALUES LESS THAN ({new}0)); INSERT INTO {t} VALUES ({old}1);
                      ALTER TABLE {t} DROP PARTITION p{old}"
                 ));
             }
         };
         rotate("k");
-        assert_eq!(report(&bed.ends_equal(&[]))["chunks"], 0);
-        assert_eq!(bed.rig.row_count(&bed.up, "k"), 4);
+        assert_eq!(report(&rig.ends_equal(&[]))["chunks"], 0);
+        assert_eq!(rig.row_count(&rig.up, "k"), 4);
         rotate("f");
-        bed.ends_equal(&["f"]);
-        bed.sql("CREATE TABLE x (id INT PRIMARY KEY); INSERT INTO x VALUES (35); ALTER TABLE f EXCHANGE PARTITION p4 WITH TABLE x");
-        bed.ends_equal(&["f", "x"]);
-        assert_eq!(bed.history("f"), "r1 c11 c21 c31");
+        rig.ends_equal(&["f"]);
+        rig.source_sql("CREATE TABLE x (id INT PRIMARY KEY); INSERT INTO x VALUES (35); ALTER TABLE f EXCHANGE PARTITION p4 WITH TABLE x");
+        rig.ends_equal(&["f", "x"]);
+        assert_eq!(rig.history("f"), "r1 c11 c21 c31");
         assert_says(
-            &bed.status(),
+            &rig.status_text(),
             &["keep rows that are not in the source", "lack rows that EXCHANGE PARTITION added"],
         );
     }
@@ -99,12 +98,12 @@ fn partitions_come_and_go() {
 
 #[test]
 fn jsonl_output_has_ddl_events_in_order() {
-    for bed in beds("sc_lines", &plain(&["t"])) {
+    for rig in rigs("sc_lines", &plain(&["t"])) {
         let home = Home::new().unwrap();
         let config = format!(
             "name = \"lines\"\n[source]\nurl = {:?}\ntables = [\"sc_lines.*\"]\n[schema]\nevents = true\n[sink]\ntype = \"jsonl\"\npath = \"out\"\n\
              [state]\ndir = \"state\"",
-            bed.server.url("repl")
+            rig.server.leased().url("repl")
         );
         let run = || {
             let output = home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
@@ -112,7 +111,7 @@ fn jsonl_output_has_ddl_events_in_order() {
         };
         run();
         let alter = format!("ALTER TABLE t ADD z INT COMMENT '{}'", "long ".repeat(100));
-        bed.sql(&format!(
+        rig.source_sql(&format!(
             "INSERT INTO t VALUES (4, 4, 4); {alter}; INSERT INTO t VALUES (5, 5, 5, 5); TRUNCATE t; DROP TABLE t"
         ));
         run();

@@ -2,10 +2,9 @@
 
 use std::process::Command;
 
-use millstream_tests::rig::PATIENCE;
+use millstream_test_runner::is_long;
+use millstream_tests::rig::{PATIENCE, assert_says, plain, report, rigs};
 use millstream_tests::server;
-
-use crate::schema_changes::bed::{assert_says, beds, is_long, plain, report};
 
 /// The statements that gh-ost runs before it copies rows.
 fn begin(table: &str, alter: &str) -> String {
@@ -25,17 +24,17 @@ fn finish(table: &str) -> String {
 
 #[test]
 fn a_migration_outlives_a_restart_and_a_second_try() {
-    for bed in beds("sc_ghost", &plain(&["t"])) {
-        bed.rig.run_well();
-        bed.sql(&(begin("t", "drop w") + &begin("t", "add z int default 7")));
-        assert_says(&bed.rig.run_well().stderr, &["table skipped", "sc_ghost._t_gho"]);
-        assert_says(&bed.status(), &["sc_ghost._t_ghc, sc_ghost._t_gho"]);
-        bed.sql(&finish("t"));
-        let output = bed.ends_equal(&["t"]);
+    for rig in rigs("sc_ghost", &plain(&["t"])) {
+        rig.run_well();
+        rig.source_sql(&(begin("t", "drop w") + &begin("t", "add z int default 7")));
+        assert_says(&rig.run_well().stderr, &["table skipped", "sc_ghost._t_gho"]);
+        assert_says(&rig.status_text(), &["sc_ghost._t_ghc, sc_ghost._t_gho"]);
+        rig.source_sql(&finish("t"));
+        let output = rig.ends_equal(&["t"]);
         assert_eq!(report(&output)["chunks"], 0);
         assert_says(&output.stderr, &["Doris equals the source", "repaired=0"]);
-        assert!(!bed.rig.sim().tables(&bed.up).iter().any(|table| table.starts_with("_t_")));
-        assert_eq!(bed.history("t"), "r1 r2 c9");
+        assert!(!rig.sim().tables(&rig.up).iter().any(|table| table.starts_with("_t_")));
+        assert_eq!(rig.history("t"), "r1 r2 c9");
     }
 }
 
@@ -44,13 +43,13 @@ fn migrations_that_may_have_lost_rows_are_rebuilds() {
     let tables = plain(&["seen", "early", "hand"])
         + "UPDATE seen SET v = 1; UPDATE early SET v = 1;"
         + &begin("early", "add z int, add unique (v)");
-    for bed in beds(server::database(), &tables) {
-        bed.rig.run_well();
-        bed.sql(&(begin("seen", "add unique (v)") + &finish("seen") + &finish("early")));
-        bed.sql("CREATE TABLE _hand_new LIKE hand; INSERT INTO _hand_new VALUES (5, 5, 5); RENAME TABLE hand TO _hand_old, _hand_new TO hand");
-        bed.ends_equal(&["seen", "early", "hand"]);
-        assert!(bed.rig.table(&bed.up, "_early_gho").is_none());
-        assert_eq!(bed.history("early"), "r1 r2 c9");
+    for rig in rigs(server::database(), &tables) {
+        rig.run_well();
+        rig.source_sql(&(begin("seen", "add unique (v)") + &finish("seen") + &finish("early")));
+        rig.source_sql("CREATE TABLE _hand_new LIKE hand; INSERT INTO _hand_new VALUES (5, 5, 5); RENAME TABLE hand TO _hand_old, _hand_new TO hand");
+        rig.ends_equal(&["seen", "early", "hand"]);
+        assert!(rig.table(&rig.up, "_early_gho").is_none());
+        assert_eq!(rig.history("early"), "r1 r2 c9");
     }
 }
 
@@ -71,50 +70,50 @@ fn many_rows(table: &str) -> String {
 #[test]
 fn a_copy_is_not_trusted_by_its_name() {
     let labeled = "CREATE TABLE labels (id INT PRIMARY KEY, e ENUM('a','b')); INSERT INTO labels VALUES (1, 'a');";
-    for mut bed in beds("sc_copy", &(plain(&["few", "many"]) + &many_rows("many") + labeled)) {
-        bed.rig.appends = false;
-        bed.rig.run_well();
-        bed.sql(&swap("few", "INSERT INTO _$_new VALUES (2, 20, 7), (3, 3, 3)"));
-        let output = bed.ends_equal(&["few"]);
+    for mut rig in rigs("sc_copy", &(plain(&["few", "many"]) + &many_rows("many") + labeled)) {
+        rig.appends = false;
+        rig.run_well();
+        rig.source_sql(&swap("few", "INSERT INTO _$_new VALUES (2, 20, 7), (3, 3, 3)"));
+        let output = rig.ends_equal(&["few"]);
         assert_says(&output.stderr, &["repaired=3"]);
         assert_eq!(report(&output)["chunks"], 0);
 
-        bed.sql(&swap("many", "INSERT INTO _$_new SELECT * FROM $ WHERE id < 9"));
-        bed.sql(
+        rig.source_sql(&swap("many", "INSERT INTO _$_new SELECT * FROM $ WHERE id < 9"));
+        rig.source_sql(
             "CREATE TABLE _labels_new (id INT PRIMARY KEY, e ENUM('b','a')); ALTER TABLE _labels_new ADD INDEX (e);
              INSERT INTO _labels_new SELECT * FROM labels; RENAME TABLE labels TO _labels_old, _labels_new TO labels",
         );
-        assert_says(&bed.ends_equal(&["many", "labels"]).stderr, &["too many rows differ to repair", "ENUM('b','a')"]);
-        assert!(!bed.status().contains("being compared"), "{}", bed.status());
+        assert_says(&rig.ends_equal(&["many", "labels"]).stderr, &["too many rows differ to repair", "ENUM('b','a')"]);
+        assert!(!rig.status_text().contains("being compared"), "{}", rig.status_text());
     }
 }
 
 #[test]
 fn the_comparison_of_a_copy_outlives_a_crash_and_respects_reread_ask() {
-    for mut bed in beds(server::database(), &(plain(&["t"]) + &many_rows("t"))) {
-        bed.rig.run_well();
-        bed.rig.sink = "[schema]\nreread = \"ask\"".to_owned();
-        let unthrottled = std::mem::replace(&mut bed.rig.snapshot, "rows_per_second = 1".to_owned());
-        let mut engine = bed.start();
-        bed.sql(&swap("t", "INSERT INTO _$_new SELECT * FROM $ WHERE id < 150"));
+    for mut rig in rigs(server::database(), &(plain(&["t"]) + &many_rows("t"))) {
+        rig.run_well();
+        rig.sink = "[schema]\nreread = \"ask\"".to_owned();
+        let unthrottled = std::mem::replace(&mut rig.snapshot, "rows_per_second = 1".to_owned());
+        let mut engine = rig.start();
+        rig.source_sql(&swap("t", "INSERT INTO _$_new SELECT * FROM $ WHERE id < 150"));
         engine.wait_for_log("the comparison", PATIENCE, |log| log.contains("comparing the table with Doris"));
-        assert_says(&bed.status(), &["being compared with the source"]);
+        assert_says(&rig.status_text(), &["being compared with the source"]);
         engine.kill9().unwrap();
-        bed.rig.snapshot = unthrottled;
-        assert_says(&bed.rig.run().stderr, &["quarantined", "too many rows differ to repair"]);
-        bed.follow_advice("t");
-        bed.ends_equal(&["t"]);
+        rig.snapshot = unthrottled;
+        assert_says(&rig.run().stderr, &["quarantined", "too many rows differ to repair"]);
+        rig.follow_advice("t");
+        rig.ends_equal(&["t"]);
     }
 }
 
 #[test]
 fn a_captured_table_with_a_tools_name_stays_captured() {
-    for bed in beds(server::database(), &plain(&["_t_new"])) {
-        bed.rig.run_well();
-        bed.sql(&plain(&["t"]));
-        bed.rig.run_well();
-        bed.sql("ALTER TABLE _t_new ADD z INT; UPDATE _t_new SET z = 1");
-        bed.ends_equal(&["t", "_t_new"]);
+    for rig in rigs(server::database(), &plain(&["_t_new"])) {
+        rig.run_well();
+        rig.source_sql(&plain(&["t"]));
+        rig.run_well();
+        rig.source_sql("ALTER TABLE _t_new ADD z INT; UPDATE _t_new SET z = 1");
+        rig.ends_equal(&["t", "_t_new"]);
     }
 }
 
@@ -124,20 +123,20 @@ fn pt_online_schema_change_under_load() {
     if !is_long() {
         return millstream_test_runner::skip("needs pt-online-schema-change: run `.ci/long schema`");
     }
-    for bed in beds("sc_pt", &plain(&["t"])) {
+    for rig in rigs("sc_pt", &plain(&["t"])) {
         let migrate = |alter: &str| {
-            let table = format!("S={},u=root,D=sc_pt,t=t", bed.server.socket().display());
+            let table = format!("S={},u=root,D=sc_pt,t=t", rig.server.leased().socket().display());
             let alone = ["--no-version-check", "--recursion-method=none", "--no-check-unique-key-change", "--execute"];
             let ran =
                 Command::new("pt-online-schema-change").args(alone).args(["--alter", alter, &table]).output().unwrap();
             assert!(ran.status.success(), "{ran:?}");
         };
         let output =
-            bed.under_load("t", |_| ["ADD a INT NOT NULL DEFAULT 7", "ADD b VARCHAR(9)"].into_iter().for_each(migrate));
+            rig.under_load("t", |_| ["ADD a INT NOT NULL DEFAULT 7", "ADD b VARCHAR(9)"].into_iter().for_each(migrate));
         assert_eq!(report(&output)["chunks"], 0, "{}", output.stderr);
-        assert!(!bed.rig.sim().tables(&bed.up).iter().any(|table| table.starts_with("_t_")));
+        assert!(!rig.sim().tables(&rig.up).iter().any(|table| table.starts_with("_t_")));
         migrate("ADD UNIQUE (a)");
-        bed.ends_equal(&["t"]);
-        assert_eq!(bed.rig.row_count(&bed.up, "t"), 1);
+        rig.ends_equal(&["t"]);
+        assert_eq!(rig.row_count(&rig.up, "t"), 1);
     }
 }

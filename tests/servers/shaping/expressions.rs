@@ -2,6 +2,7 @@
 
 mod generator;
 
+use millstream_test_runner::is_long;
 use millstream_tests::server;
 
 use super::{configure, rows, run_and_verify, selected, shaped};
@@ -54,11 +55,11 @@ fn every_type_gives_the_same_value_by_snapshot_and_by_stream() {
     for format in ["csv", "json"] {
         let (database, sections) =
             (format!("sh_types_{format}"), format!("format = \"{format}\"\ntime_zone = \"+08:00\"\n{keys}"));
-        for bed in shaped(&database, &tables, &sections) {
-            bed.rig.run_well();
-            bed.sql(&format!("INSERT INTO t VALUES (2, {values}); INSERT INTO t (id) VALUES (3)"));
-            run_and_verify(&bed);
-            let (names, mut all) = bed.rig.table(&bed.up, "t").unwrap();
+        for rig in shaped(&database, &tables, &sections) {
+            rig.run_well();
+            rig.source_sql(&format!("INSERT INTO t VALUES (2, {values}); INSERT INTO t (id) VALUES (3)"));
+            run_and_verify(&rig);
+            let (names, mut all) = rig.table(&rig.up, "t").unwrap();
             all.sort();
             assert_eq!(all[0][1..], all[1][1..]);
             let of = |name: &str| all[0][names.iter().position(|n| n == name).unwrap()].clone().unwrap();
@@ -78,29 +79,29 @@ fn every_type_gives_the_same_value_by_snapshot_and_by_stream() {
 #[test]
 fn random_expressions_agree_with_mysql() {
     const PER_TABLE: usize = 500;
-    let is_long = crate::schema_changes::bed::is_long();
+    let is_long = is_long();
     let count =
         std::env::var("EXPRESSIONS").map_or(if is_long { 20_000 } else { 1_000 }, |count| count.parse().unwrap());
     let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap());
-    let beds = shaped(server::database(), "CREATE TABLE t (id INT PRIMARY KEY)", "");
-    for mut bed in beds.filter(|bed| !bed.server.flavor().is_mariadb()) {
-        let rounds_early = bed.sql("SELECT 1 / 3 * 3")[0][0] == "0.9999";
+    let rigs = shaped(server::database(), "CREATE TABLE t (id INT PRIMARY KEY)", "");
+    for mut rig in rigs.filter(|rig| !rig.server.flavor().is_mariadb()) {
+        let rounds_early = rig.source_sql("SELECT 1 / 3 * 3")[0][0] == "0.9999";
         let all = generator::expressions(seed, count, rounds_early);
         let tables = || all.chunks(PER_TABLE).enumerate().map(|(i, batch)| (format!("t{i}"), batch));
         let mut sections = String::new();
         for (table, batch) in tables() {
-            bed.sql(&generator::table(&table));
+            rig.source_sql(&generator::table(&table));
             sections += &format!("[[table]]\nmatch = \"DB.{table}\"\n[table.columns]\n");
             sections.extend(batch.iter().enumerate().map(|(i, e)| format!("x{i:03} = \"{}\"\n", e.text)));
         }
-        configure(&mut bed, &sections);
-        bed.rig.appends = false;
-        bed.rig.sink.insert_str(0, "on_invalid_date = 'null'\n");
-        bed.rig.run_well();
+        configure(&mut rig, &sections);
+        rig.appends = false;
+        rig.sink.insert_str(0, "on_invalid_date = 'null'\n");
+        rig.run_well();
         for (table, batch) in tables() {
             let list: Vec<&str> = batch.iter().map(|e| e.text.as_str()).collect();
             let query = format!("{}; SELECT id, {} FROM {table}", generator::SESSION, list.join(", "));
-            let (ours, theirs) = (rows(&bed, &table), selected(&bed, &query));
+            let (ours, theirs) = (rows(&rig, &table), selected(&rig, &query));
             assert_eq!([ours.len(), theirs.len()], [generator::ROWS; 2]);
             for (id, (ours, theirs)) in ours.iter().zip(&theirs).enumerate() {
                 let ours: Vec<&str> = ours.split('|').skip(1 + generator::COLUMNS.len()).collect();

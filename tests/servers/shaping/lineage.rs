@@ -1,8 +1,7 @@
 //! Masks, exclusions and filters still apply after renames and copies, and are cumulative.
 
+use millstream_tests::rig::{Rig, assert_says};
 use millstream_tests::server;
-
-use crate::schema_changes::bed::{Bed, assert_says};
 
 const USERS: &str = "CREATE TABLE other (n INT PRIMARY KEY);
     CREATE TABLE users (id INT PRIMARY KEY, v INT, phone VARCHAR(20), ssn VARCHAR(20), note VARCHAR(20));
@@ -10,67 +9,67 @@ const USERS: &str = "CREATE TABLE other (n INT PRIMARY KEY);
 const PROTECTED: &str =
     "[[table]]\nmatch = 'DB.users'\nfilter = 'v > 0'\nexclude = ['ssn']\ncolumns.phone = 'mask(phone, 1, 1)'";
 
-fn configure(bed: &mut Bed<'_>, sections: &str) {
-    bed.rig.sink = sections.replace("DB", &bed.database).replace("UP", &bed.up);
+fn configure(rig: &mut Rig, sections: &str) {
+    rig.sink = sections.replace("DB", rig.database).replace("UP", &rig.up);
 }
 
-fn loaded(sections: &str) -> Option<Bed<'static>> {
-    let mut bed = Bed::new(server::lease()?, server::database(), USERS)?;
-    bed.rig.appends = false;
-    configure(&mut bed, sections);
-    bed.rig.run_well();
-    Some(bed)
+fn loaded(sections: &str) -> Option<Rig> {
+    let mut rig = Rig::create(server::lease()?, server::database(), USERS)?;
+    rig.appends = false;
+    configure(&mut rig, sections);
+    rig.run_well();
+    Some(rig)
 }
 
-fn select(bed: &Bed<'_>, columns: &str, table: &str) -> String {
-    let (_, rows) = bed.rig.sql(&format!("SELECT {columns} FROM {}.{table}", bed.up)).unwrap();
+fn select(rig: &Rig, columns: &str, table: &str) -> String {
+    let (_, rows) = rig.sql(&format!("SELECT {columns} FROM {}.{table}", rig.up)).unwrap();
     Vec::from_iter(rows.into_iter().flatten().flatten()).join(" ")
 }
 
-fn leaks(bed: &Bed<'_>) -> Vec<String> {
-    let (_, tables) = bed.rig.sql(&format!("SHOW TABLES FROM {}", bed.up)).unwrap();
-    tables.into_iter().flatten().flatten().filter(|table| select(bed, "*", table).contains("SECRET")).collect()
+fn leaks(rig: &Rig) -> Vec<String> {
+    let (_, tables) = rig.sql(&format!("SHOW TABLES FROM {}", rig.up)).unwrap();
+    tables.into_iter().flatten().flatten().filter(|table| select(rig, "*", table).contains("SECRET")).collect()
 }
 
 #[test]
 fn settings_follow_renames_and_copies_until_explicitly_removed() {
-    let Some(mut bed) = loaded(PROTECTED) else { return };
-    bed.sql(
+    let Some(mut rig) = loaded(PROTECTED) else { return };
+    rig.source_sql(
         "CREATE TABLE twin LIKE users; INSERT INTO twin SELECT * FROM users; RENAME TABLE users TO passing;
          ALTER TABLE passing CHANGE phone tel VARCHAR(20), RENAME COLUMN ssn TO tax, RENAME COLUMN v TO w, RENAME TO members",
     );
-    bed.rig.run_well();
-    bed.sql("INSERT INTO twin (id, v) VALUES (3, 0); RENAME TABLE members TO people");
-    bed.command(&["run", "--until", "current", "--verify"]);
-    assert_eq!(["twin", "people"].map(|table| select(&bed, "*", table)), ["1 1 1******1 a"; 2]);
-    assert_says(&bed.status_json(), &["keeps the masks, exclusions and filters of"]);
+    rig.run_well();
+    rig.source_sql("INSERT INTO twin (id, v) VALUES (3, 0); RENAME TABLE members TO people");
+    rig.succeeds(&["run", "--until", "current", "--verify"]);
+    assert_eq!(["twin", "people"].map(|table| select(&rig, "*", table)), ["1 1 1******1 a"; 2]);
+    assert_says(&rig.command(&["status", "--json"]).stdout, &["keeps the masks, exclusions and filters of"]);
 
-    configure(&mut bed, &format!("{PROTECTED}\n[[table]]\nmatch = 'DB.twin'\ninherit = false"));
-    assert_eq!((bed.rig.run().exit.code, leaks(&bed)), (1, Vec::new()));
-    bed.follow_advice("twin");
-    bed.rig.run_well();
-    assert_eq!(leaks(&bed), ["twin"]);
+    configure(&mut rig, &format!("{PROTECTED}\n[[table]]\nmatch = 'DB.twin'\ninherit = false"));
+    assert_eq!((rig.run().exit.code, leaks(&rig)), (1, Vec::new()));
+    rig.follow_advice("twin");
+    rig.run_well();
+    assert_eq!(leaks(&rig), ["twin"]);
 }
 
 #[test]
 fn a_reused_name_and_its_retired_column_are_both_protected() {
     for is_quarantined in [false, true] {
-        let Some(bed) = loaded(PROTECTED) else { return };
+        let Some(rig) = loaded(PROTECTED) else { return };
         if is_quarantined {
-            bed.sql("SET binlog_format = STATEMENT; UPDATE users SET v = v + 0");
+            rig.source_sql("SET binlog_format = STATEMENT; UPDATE users SET v = v + 0");
         }
-        bed.sql(
+        rig.source_sql(
             "ALTER TABLE users RENAME COLUMN phone TO tel, RENAME COLUMN ssn TO tax, RENAME COLUMN v TO w,
                  ADD phone VARCHAR(20), ADD ssn VARCHAR(20), ADD v INT;
              INSERT INTO users (id, v, tel, phone, tax, ssn) VALUES (3, 1, '3SECRET3', '4SECRET4', 'SECRET', 'SECRET')",
         );
         if is_quarantined {
-            assert_eq!(bed.rig.run().exit.code, 1);
-            bed.follow_advice("users");
+            assert_eq!(rig.run().exit.code, 1);
+            rig.follow_advice("users");
         }
-        bed.command(&["run", "--until", "current", "--verify"]);
+        rig.succeeds(&["run", "--until", "current", "--verify"]);
         assert_eq!(
-            (select(&bed, "id, tel, phone", "users"), leaks(&bed)),
+            (select(&rig, "id, tel, phone", "users"), leaks(&rig)),
             ("3 3******3 4******4".to_owned(), Vec::new())
         );
     }
@@ -79,74 +78,76 @@ fn a_reused_name_and_its_retired_column_are_both_protected() {
 #[test]
 fn a_possibly_protected_column_is_withheld_after_a_binlog_gap() {
     for how in ["--rebuild", "--truncate"] {
-        let Some(bed) = loaded(PROTECTED) else { return };
-        bed.sql(
+        let Some(rig) = loaded(PROTECTED) else { return };
+        rig.source_sql(
             "CREATE TABLE members LIKE users; INSERT INTO members SELECT * FROM users;
              ALTER TABLE members RENAME COLUMN phone TO tel;
              ALTER TABLE users RENAME COLUMN phone TO tel, ADD phone VARCHAR(20), RENAME COLUMN ssn TO tax, ADD ssn INT",
         );
-        bed.command(&["resync", "--all", how]);
-        bed.rig.run_well();
-        assert_eq!((select(&bed, "id, note", "members"), leaks(&bed)), ("1 a".to_owned(), Vec::new()), "{how}");
-        assert_says(&bed.status_json(), &["withheld in its place: tax, tel"]);
+        rig.succeeds(&["resync", "--all", how]);
+        rig.run_well();
+        assert_eq!((select(&rig, "id, note", "members"), leaks(&rig)), ("1 a".to_owned(), Vec::new()), "{how}");
+        assert_says(&rig.command(&["status", "--json"]).stdout, &["withheld in its place: tax, tel"]);
     }
 }
 
 #[test]
 fn only_a_resync_confirms_that_a_mask_was_removed() {
-    let Some(mut bed) = loaded(PROTECTED) else { return };
-    configure(&mut bed, "");
-    bed.sql("CREATE TABLE b LIKE users; INSERT INTO b SELECT * FROM users; RENAME TABLE users TO a, b TO users");
-    assert_eq!((bed.rig.run().exit.code, leaks(&bed)), (1, Vec::new()));
-    bed.command(&["resync", &format!("{}.*", bed.database)]);
-    bed.rig.run_well();
-    assert_eq!(leaks(&bed), ["a", "users"]);
+    let Some(mut rig) = loaded(PROTECTED) else { return };
+    configure(&mut rig, "");
+    rig.source_sql("CREATE TABLE b LIKE users; INSERT INTO b SELECT * FROM users; RENAME TABLE users TO a, b TO users");
+    assert_eq!((rig.run().exit.code, leaks(&rig)), (1, Vec::new()));
+    rig.succeeds(&["resync", &format!("{}.*", rig.database)]);
+    rig.run_well();
+    assert_eq!(leaks(&rig), ["a", "users"]);
 }
 
 #[test]
 fn status_reports_earlier_clear_text_until_its_advice_is_followed() {
     const MERGED: &str = "[[route]]\nmatch = 'DB.t_*'\nto = 'UP.merged'\nshard = '{table}'\nlast = true";
-    let Some(mut bed) = loaded(MERGED) else { return };
-    bed.sql("CREATE TABLE t_0 LIKE users; CREATE TABLE t_1 LIKE users; INSERT INTO t_0 SELECT * FROM users");
-    bed.rig.run_well();
-    bed.sql("DELETE FROM users WHERE id = 2; DROP TABLE t_0; ALTER TABLE users DROP note");
-    bed.rig.run_well();
-    configure(&mut bed, &format!("{MERGED}\n{}", PROTECTED.replace("users'\nfilter = 'v > 0'", "*'")));
+    let Some(mut rig) = loaded(MERGED) else { return };
+    rig.source_sql("CREATE TABLE t_0 LIKE users; CREATE TABLE t_1 LIKE users; INSERT INTO t_0 SELECT * FROM users");
+    rig.run_well();
+    rig.source_sql("DELETE FROM users WHERE id = 2; DROP TABLE t_0; ALTER TABLE users DROP note");
+    rig.run_well();
+    configure(&mut rig, &format!("{MERGED}\n{}", PROTECTED.replace("users'\nfilter = 'v > 0'", "*'")));
     let problems = || {
-        bed.rig.run_well();
-        let status: serde_json::Value = serde_json::from_str(&bed.status_json()).unwrap();
+        rig.run_well();
+        let status: serde_json::Value = serde_json::from_str(&rig.command(&["status", "--json"]).stdout).unwrap();
         status["clear_text"].as_array().cloned().unwrap_or_default()
     };
     let found = problems();
-    assert_eq!(leaks(&bed).len(), 2);
+    assert_eq!(leaks(&rig).len(), 2);
     for problem in found {
-        bed.rig.sql(problem["way_out"].as_str().unwrap().split_once("in Doris: ").unwrap().1).unwrap();
+        rig.sql(problem["way_out"].as_str().unwrap().split_once("in Doris: ").unwrap().1).unwrap();
     }
-    assert_eq!((problems(), leaks(&bed)), (Vec::new(), Vec::new()));
+    assert_eq!((problems(), leaks(&rig)), (Vec::new(), Vec::new()));
 }
 
 #[test]
 fn route_settings_add_to_table_settings_and_include_omits_new_columns() {
     let route = "[[route]]\nmatch = 'DB.users'\nto = 'UP.users'\nlast = true\nfilter = 'id < 4'\n\
                  columns.phone = 'left(phone, 3)'\ninclude = ['id', 'phone']";
-    let Some(bed) = loaded(&format!("{PROTECTED}\n[[table]]\nmatch = 'DB.u*'\nfilter = 'v = 9'\n{route}")) else {
+    let Some(rig) = loaded(&format!("{PROTECTED}\n[[table]]\nmatch = 'DB.u*'\nfilter = 'v = 9'\n{route}")) else {
         return;
     };
-    bed.sql("ALTER TABLE users ADD card VARCHAR(9) DEFAULT 'SECRET'; INSERT INTO users (id, v) VALUES (3, 1), (4, 1)");
-    assert_says(&bed.rig.run_well().stderr, &["table[1].filter never takes effect"]);
-    assert_eq!(select(&bed, "*", "users ORDER BY id"), "1 1** 3");
+    rig.source_sql(
+        "ALTER TABLE users ADD card VARCHAR(9) DEFAULT 'SECRET'; INSERT INTO users (id, v) VALUES (3, 1), (4, 1)",
+    );
+    assert_says(&rig.run_well().stderr, &["table[1].filter never takes effect"]);
+    assert_eq!(select(&rig, "*", "users ORDER BY id"), "1 1** 3");
 }
 
 #[test]
 fn rows_are_not_decoded_with_a_later_definition_from_the_catalog() {
-    let Some(bed) = loaded(&format!("{PROTECTED}\n[[route]]\nmatch = 'DB.users'\nto = 'UP.log'\nmode = 'append'"))
+    let Some(rig) = loaded(&format!("{PROTECTED}\n[[route]]\nmatch = 'DB.users'\nto = 'UP.log'\nmode = 'append'"))
     else {
         return;
     };
-    bed.sql(
+    rig.source_sql(
         "ALTER TABLE users ADD e ENUM('a', '中') CHARSET latin1; INSERT INTO users (id, v, phone) VALUES (7, 1, '7SECRET7');
          ALTER TABLE users MODIFY note VARCHAR(20) AFTER v",
     );
-    assert_eq!((bed.rig.run().exit.code, leaks(&bed)), (1, Vec::new()));
-    assert_eq!(select(&bed, "phone", "users WHERE id = 7"), "7******7");
+    assert_eq!((rig.run().exit.code, leaks(&rig)), (1, Vec::new()));
+    assert_eq!(select(&rig, "phone", "users WHERE id = 7"), "7******7");
 }

@@ -10,21 +10,19 @@ mod values;
 
 use std::collections::BTreeMap;
 
-use millstream_tests::engine::{Engine, Output};
-use millstream_tests::rig::PATIENCE;
-
-use crate::schema_changes::bed::{Bed, beds};
+use millstream_tests::engine::Engine;
+use millstream_tests::rig::{Rig, rigs};
 
 /// Test fixtures whose configuration ends with `sections`, in which `DB` stands for the database.
-fn shaped<'a>(database: &'a str, tables: &'a str, sections: &'a str) -> impl Iterator<Item = Bed<'static>> + 'a {
-    beds(database, tables).map(move |mut bed| {
-        configure(&mut bed, sections);
-        bed
+fn shaped<'a>(database: &'a str, tables: &'a str, sections: &'a str) -> impl Iterator<Item = Rig> + 'a {
+    rigs(database, tables).map(move |mut rig| {
+        configure(&mut rig, sections);
+        rig
     })
 }
 
-fn configure(bed: &mut Bed<'_>, sections: &str) {
-    bed.rig.sink = format!("hash_key = \"k\"\n{}", sections.replace("DB.", &format!("{}.", bed.database)));
+fn configure(rig: &mut Rig, sections: &str) {
+    rig.sink = format!("hash_key = \"k\"\n{}", sections.replace("DB.", &format!("{}.", rig.database)));
 }
 
 fn line(row: impl IntoIterator<Item = Option<String>>) -> String {
@@ -38,20 +36,20 @@ fn sorted(lines: impl IntoIterator<Item = String>) -> Vec<String> {
 }
 
 /// The rows of an upsert target, such as `1|a|NULL`.
-fn rows(bed: &Bed<'_>, table: &str) -> Vec<String> {
-    sorted(bed.rig.rows(&bed.up, table).into_iter().map(line))
+fn rows(rig: &Rig, table: &str) -> Vec<String> {
+    sorted(rig.rows(&rig.up, table).into_iter().map(line))
 }
 
 /// The rows of a query on the source, in the same format as `rows`.
-fn selected(bed: &Bed<'_>, query: &str) -> Vec<String> {
-    sorted(bed.sql(query).into_iter().map(|row| row.join("|")))
+fn selected(rig: &Rig, query: &str) -> Vec<String> {
+    sorted(rig.source_sql(query).into_iter().map(|row| row.join("|")))
 }
 
 /// Replays an append target and returns the final rows. Fails if a change is inconsistent with the previous one.
-fn replayed(bed: &Bed<'_>, table: &str) -> Vec<String> {
-    let columns = format!("_ms_op {}", bed.columns(table));
+fn replayed(rig: &Rig, table: &str) -> Vec<String> {
+    let columns = format!("_ms_op {}", rig.columns(table));
     let mut state = BTreeMap::new();
-    for row in bed.history_of(table, &columns.split(' ').collect::<Vec<_>>()) {
+    for row in rig.history_of(table, &columns.split(' ').collect::<Vec<_>>()) {
         let (op, old) = (row[0].as_deref().unwrap(), state.remove(&row[1]));
         assert_eq!(old.is_some(), matches!(op, "u" | "d"), "{row:?} after {old:?}");
         if op != "d" {
@@ -61,19 +59,14 @@ fn replayed(bed: &Bed<'_>, table: &str) -> Vec<String> {
     sorted(state.into_values())
 }
 
-/// Runs a command that may fail.
-fn attempt(bed: &Bed<'_>, args: &[&str]) -> Output {
-    bed.rig.home.finish(Some(&bed.rig.config()), args, PATIENCE)
-}
-
 /// Runs to the end of the binlog, and fails unless `verify` then finds every target equal.
 #[track_caller]
-fn run_and_verify(bed: &Bed<'_>) -> String {
-    bed.command(&["run", "--until", "current", "--verify"])
+fn run_and_verify(rig: &Rig) -> String {
+    rig.succeeds(&["run", "--until", "current", "--verify"]).stdout
 }
 
 #[track_caller]
-fn wait_for(bed: &Bed<'_>, engine: &mut Engine, table: &str, query: &str) {
-    let expected = selected(bed, query);
-    engine.wait_until(&format!("equal {table}"), || rows(bed, table) == expected);
+fn wait_for(rig: &Rig, engine: &mut Engine, table: &str, query: &str) {
+    let expected = selected(rig, query);
+    engine.wait_until(&format!("equal {table}"), || rows(rig, table) == expected);
 }

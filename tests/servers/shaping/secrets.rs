@@ -3,11 +3,10 @@
 use std::path::Path;
 
 use millstream_tests::doris::Damage;
-use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::{Rig, assert_says};
 use millstream_tests::server;
 
-use super::{attempt, rows, run_and_verify, shaped, wait_for};
-use crate::schema_changes::bed::{Bed, assert_says};
+use super::{rows, run_and_verify, shaped, wait_for};
 
 const SECRET: &str = "S3CRET";
 
@@ -23,15 +22,15 @@ fn files(dir: &Path) -> Vec<(String, Vec<u8>)> {
 }
 
 #[track_caller]
-fn assert_never_clear(bed: &Bed<'_>) {
-    for (name, bytes) in files(bed.rig.home.path()) {
+fn assert_never_clear(rig: &Rig) {
+    for (name, bytes) in files(rig.home.path()) {
         assert!(!String::from_utf8_lossy(&bytes).contains(SECRET), "{name}");
     }
-    let requests = format!("{:?} {:?}", bed.rig.sim().requests(), bed.rig.sim().journal());
+    let requests = format!("{:?} {:?}", rig.sim().requests(), rig.sim().journal());
     assert!(!requests.contains(SECRET) && requests.contains("CREATE TABLE") && requests.contains("body: "));
-    for database in [&bed.up, &bed.log] {
-        for table in bed.rig.sim().tables(database) {
-            assert!(!format!("{:?}", bed.rig.sim().rows(database, &table)).contains(SECRET), "{database}.{table}");
+    for database in [&rig.up, &rig.log] {
+        for table in rig.sim().tables(database) {
+            assert!(!format!("{:?}", rig.sim().rows(database, &table)).contains(SECRET), "{database}.{table}");
         }
     }
 }
@@ -47,42 +46,40 @@ fn a_masked_value_appears_in_no_target_file_or_output() {
         [[table]]
         match = "DB.*"
         columns.secret = "sha256(secret)""#;
-    for mut bed in shaped("sh_secret", tables, sections) {
-        bed.rig.sim().start_journal();
-        bed.rig.top = "log_values = true\nmemory = \"16MiB\"".to_owned();
+    for mut rig in shaped("sh_secret", tables, sections) {
+        rig.sim().start_journal();
+        rig.top = "log_values = true\nmemory = \"16MiB\"".to_owned();
         let expected = "SELECT id, SHA2(secret, 256), n FROM t";
-        let mut engine = bed.start();
-        wait_for(&bed, &mut engine, "t", expected);
-        bed.sql(
+        let mut engine = rig.start();
+        wait_for(&rig, &mut engine, "t", expected);
+        rig.source_sql(
             "UPDATE t SET secret = 'S3CRET new' WHERE id = 1; DELETE FROM t WHERE id = 2;
              INSERT INTO t VALUES (3, REPEAT('S3CRET', 800000), 3); INSERT INTO poison VALUES (7, 'S3CRET');",
         );
-        bed.sql("XA START 'shape'; INSERT INTO t VALUES (4, REPEAT('S3CRET', 700000), 4); XA END 'shape'; XA PREPARE 'shape'");
-        let is_spilled = || {
-            files(bed.rig.home.path()).iter().any(|(name, bytes)| name.ends_with(".rows") && bytes.len() > 4_000_000)
-        };
+        rig.source_sql("XA START 'shape'; INSERT INTO t VALUES (4, REPEAT('S3CRET', 700000), 4); XA END 'shape'; XA PREPARE 'shape'");
+        let is_spilled =
+            || files(rig.home.path()).iter().any(|(name, bytes)| name.ends_with(".rows") && bytes.len() > 4_000_000);
         engine.wait_until("the file of the XA transaction", is_spilled);
-        assert_never_clear(&bed);
-        bed.sql("XA COMMIT 'shape'");
-        wait_for(&bed, &mut engine, "t", expected);
-        engine.wait_until("the quarantine", || bed.status().contains("row with id=7"));
+        assert_never_clear(&rig);
+        rig.source_sql("XA COMMIT 'shape'");
+        wait_for(&rig, &mut engine, "t", expected);
+        engine.wait_until("the quarantine", || rig.status_text().contains("row with id=7"));
 
-        bed.rig.sim().damage(&bed.up, "t", "id = 1", &Damage::alter("secret", "wrong")).unwrap();
-        assert_says(&attempt(&bed, &["verify", "--repair", "--show-values", "up_sh_secret.t"]).stdout, &["wrong"]);
-        wait_for(&bed, &mut engine, "t", expected);
+        rig.sim().damage(&rig.up, "t", "id = 1", &Damage::alter("secret", "wrong")).unwrap();
+        assert_says(&rig.command(&["verify", "--repair", "--show-values", "up_sh_secret.t"]).stdout, &["wrong"]);
+        wait_for(&rig, &mut engine, "t", expected);
         engine.kill9().unwrap();
 
         let config = format!(
             "name = 'lines'\nlog_values = true\nsource = {{ url = '{}', tables = ['sh_secret.t'] }}\nsink.type = 'jsonl'\n\
              state.dir = 'lines'\n[[table]]\nmatch = '*.*'\ncolumns.secret = 'md5(secret)'",
-            bed.rig.source_url
+            rig.source_url
         );
-        let lines =
-            || bed.rig.home.finish(Some(&config), &["run", "--until", "current"], PATIENCE).stdout.lines().count();
+        let lines = || rig.command_with(&config, &["run", "--until", "current"]).stdout.lines().count();
         assert_eq!(lines(), 3);
-        bed.sql("UPDATE t SET n = 0 WHERE id = 1; DELETE FROM t WHERE id = 3");
+        rig.source_sql("UPDATE t SET n = 0 WHERE id = 1; DELETE FROM t WHERE id = 3");
         assert_eq!(lines(), 2);
-        assert_never_clear(&bed);
+        assert_never_clear(&rig);
     }
 }
 
@@ -92,11 +89,11 @@ fn a_masked_column_is_never_exposed_under_another_name() {
         |t| format!("CREATE TABLE {t} (id INT PRIMARY KEY, phone VARCHAR(20)); INSERT INTO {t} VALUES (1, 'S3CRET');");
     let tables = ["altered", "migrated", "restored"].map(create).concat()
         + "CREATE TABLE later (id INT PRIMARY KEY); INSERT INTO later VALUES (1)";
-    for bed in shaped(server::database(), &tables, "[[table]]\nmatch = \"DB.*\"\ncolumns.phone = \"mask(phone, 1, 0)\"")
+    for rig in shaped(server::database(), &tables, "[[table]]\nmatch = \"DB.*\"\ncolumns.phone = \"mask(phone, 1, 0)\"")
     {
-        bed.rig.sim().start_journal();
-        bed.rig.run_well();
-        bed.sql(
+        rig.sim().start_journal();
+        rig.run_well();
+        rig.source_sql(
             "ALTER TABLE altered CHANGE phone tel VARCHAR(20); INSERT INTO altered VALUES (2, 'S3CRET');
              CREATE TABLE _migrated_gho LIKE migrated; ALTER TABLE _migrated_gho CHANGE phone tel VARCHAR(20);
              INSERT INTO _migrated_gho SELECT * FROM migrated;
@@ -106,20 +103,20 @@ fn a_masked_column_is_never_exposed_under_another_name() {
              INSERT INTO restored VALUES (1, 'S3CRET'), (2, 'S3CRET');
              ALTER TABLE later ADD phone VARCHAR(20) DEFAULT 'S3cret'; INSERT INTO later VALUES (2, 'S3CRET')",
         );
-        run_and_verify(&bed);
+        run_and_verify(&rig);
         for table in ["altered", "migrated"] {
             assert_eq!(
-                (bed.columns(table), rows(&bed, table).join(" ")),
+                (rig.columns(table), rows(&rig, table).join(" ")),
                 ("id tel".to_owned(), "1|S***** 2|S*****".to_owned())
             );
         }
-        assert_eq!(rows(&bed, "later"), ["1|S*****", "2|S*****"]);
-        assert!(!bed.columns("restored").contains("tel") && rows(&bed, "restored").len() == 2);
-        assert_says(&bed.status(), &["phone (now tel)", "withheld in its place: tel"]);
+        assert_eq!(rows(&rig, "later"), ["1|S*****", "2|S*****"]);
+        assert!(!rig.columns("restored").contains("tel") && rows(&rig, "restored").len() == 2);
+        assert_says(&rig.status_text(), &["phone (now tel)", "withheld in its place: tel"]);
 
         // Renamed columns stay masked after a full resync, which reads the tables from the catalog again.
-        bed.rig.begin_anew();
-        run_and_verify(&bed);
-        assert_never_clear(&bed);
+        rig.begin_anew();
+        run_and_verify(&rig);
+        assert_never_clear(&rig);
     }
 }

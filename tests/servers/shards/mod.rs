@@ -1,7 +1,7 @@
 //! Merged tables: many source tables in one Doris table.
 
-mod bed;
 mod claims;
 mod delivery;
 mod lifecycle;
+mod merged_table;
 mod schema;

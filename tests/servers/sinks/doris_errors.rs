@@ -5,7 +5,7 @@ use millstream_tests::engine::Engine;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server};
 
-use crate::schema_changes::bed::{assert_says, beds};
+use millstream_tests::rig::{assert_says, rigs};
 
 /// The tables `a` and `b` in `database`, each with one row that is replicated.
 fn two_tables(database: &str, sink: &str) -> Option<(&'static Server, Rig)> {
@@ -27,7 +27,7 @@ fn running(rig: &Rig) -> Engine {
 }
 
 fn status(rig: &Rig) -> String {
-    rig.home.finish(Some(&rig.config()), &["status", "--json"], PATIENCE).stdout
+    rig.command(&["status", "--json"]).stdout
 }
 
 /// Tests a non-ASCII database name, more than 8 KB of column names, and a FLOAT whose shortest text is subject to
@@ -147,23 +147,26 @@ fn documents_that_variant_changes_or_rejects_quarantine_their_tables() {
     let tables =
         "CREATE TABLE good (id INT PRIMARY KEY, doc JSON); CREATE TABLE big LIKE good; CREATE TABLE twice LIKE good;
                   CREATE TABLE two_rows LIKE good; INSERT INTO good VALUES (1, '{\"a\": 9223372036854775807}')";
-    let Some(mut bed) = beds("de_variant", tables).next() else { return };
-    (bed.rig.appends, bed.rig.sink) = (false, "types = { json = \"variant\" }".to_owned());
-    assert_says(&bed.rig.run_well().stderr, &["VARIANT normalizes", "up_de_variant.good.doc"]);
-    let mut engine = bed.start();
-    bed.sql(
+    let Some(mut rig) = rigs("de_variant", tables).next() else { return };
+    (rig.appends, rig.sink) = (false, "types = { json = \"variant\" }".to_owned());
+    assert_says(&rig.run_well().stderr, &["VARIANT normalizes", "up_de_variant.good.doc"]);
+    let mut engine = rig.start();
+    rig.source_sql(
         r#"INSERT INTO big VALUES (1, '{"a": 9223372036854775808}'); INSERT INTO twice VALUES (1, '{"x.y": 1, "x": {"y": 2}}');
            INSERT INTO two_rows VALUES (1, '{"x.y": 1}'), (2, '{"x": {"y": 2}}')"#,
     );
     engine.wait_for_log("three quarantines", PATIENCE, |log| log.matches("quarantined:").count() == 3);
-    assert_says(&bed.status_json(), &["VARIANT would change", "the same path", "conflicting member names"]);
-    assert_eq!(bed.rig.row_count(&bed.up, "big"), 0);
-    assert_says(&bed.command(&["verify", "de_variant.good"]), &["columns not compared: doc"]);
+    assert_says(
+        &rig.command(&["status", "--json"]).stdout,
+        &["VARIANT would change", "the same path", "conflicting member names"],
+    );
+    assert_eq!(rig.row_count(&rig.up, "big"), 0);
+    assert_says(&rig.succeeds(&["verify", "de_variant.good"]).stdout, &["columns not compared: doc"]);
 }
 
 #[test]
 fn check_finds_layouts_that_doris_rejects_or_that_lose_rows() {
-    let Some(mut bed) = beds("de_layout", "CREATE TABLE t (id INT PRIMARY KEY, paid DATE)").next() else { return };
+    let Some(mut rig) = rigs("de_layout", "CREATE TABLE t (id INT PRIMARY KEY, paid DATE)").next() else { return };
     let retained =
         "columns.day = \"coalesce(date(paid), '1970-01-01')\"\npartition = { by = \"day\", every = \"month\" }
                     properties = { \"partition.retention_count\" = \"1\" }";
@@ -175,8 +178,8 @@ fn check_finds_layouts_that_doris_rejects_or_that_lose_rows() {
         ("indexes = [\"INDEX i (id) USING INVERTED PROPERTIES('parser' = 'english')\"]", 2, "does not support the INT"),
         (retained, 0, "'9999-01-01'"),
     ] {
-        bed.rig.sink = format!("[[table]]\nmatch = \"de_layout.t\"\n{setting}");
-        let output = bed.rig.home.finish(Some(&bed.rig.config()), &["check"], PATIENCE);
+        rig.sink = format!("[[table]]\nmatch = \"de_layout.t\"\n{setting}");
+        let output = rig.command(&["check"]);
         assert_eq!(output.exit.code, code, "{output:?}");
         assert_says(&(output.stdout + &output.stderr), &[words]);
     }
@@ -187,14 +190,14 @@ fn many_partitions_are_logged_and_a_truncate_frees_them() {
     let table = "CREATE TABLE t (id INT PRIMARY KEY, day DATE NOT NULL); SET cte_max_recursion_depth = 2000;
                  INSERT INTO t WITH RECURSIVE r (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM r WHERE i < 1600)
                  SELECT i, '2020-01-01' + INTERVAL i DAY FROM r";
-    let Some(mut bed) = beds("de_days", table).next() else { return };
-    bed.rig.sink = "[[table]]\nmatch = \"de_days.t\"\npartition = { by = \"day\", every = \"day\" }".to_owned();
-    bed.rig.appends = false;
-    bed.rig.run_well();
-    let mut engine = bed.start();
-    bed.sql("DELETE FROM t WHERE id = 1");
+    let Some(mut rig) = rigs("de_days", table).next() else { return };
+    rig.sink = "[[table]]\nmatch = \"de_days.t\"\npartition = { by = \"day\", every = \"day\" }".to_owned();
+    rig.appends = false;
+    rig.run_well();
+    let mut engine = rig.start();
+    rig.source_sql("DELETE FROM t WHERE id = 1");
     engine.wait_for_log("the warning", PATIENCE, |log| log.contains("up_de_days.t has 1600 partitions"));
-    bed.sql("TRUNCATE t; INSERT INTO t VALUES (1, '2030-01-01')");
-    engine.wait_until("the new row", || bed.differences("t").is_empty());
-    assert_eq!(bed.rig.sim().sql("SHOW PARTITIONS FROM up_de_days.t").unwrap().len(), 1);
+    rig.source_sql("TRUNCATE t; INSERT INTO t VALUES (1, '2030-01-01')");
+    engine.wait_until("the new row", || rig.differences("t").is_empty());
+    assert_eq!(rig.sim().sql("SHOW PARTITIONS FROM up_de_days.t").unwrap().len(), 1);
 }

@@ -183,7 +183,7 @@ fn password_is_never_printed_at_any_log_level() {
     let output = rig.run_well();
     assert!(output.stderr.contains("TRACE"), "the lowest level is on");
     clean("a run", &output);
-    let output = rig.home.finish(Some(&rig.config()), &["check"], PATIENCE);
+    let output = rig.command(&["check"]);
     clean("check", &output);
     // Check the process list. Wait for the start first, because the command line is empty during exec.
     let mut engine = rig.spawn();

@@ -46,7 +46,7 @@ fn compressed(server: &Server, database: &str, compression: &str, profile: Profi
     assert_eq!(rig.sim().knobs_fired(), 1);
     // CSV cannot represent this byte, so the load is sent as JSON.
     server.sql(&format!("UPDATE {database}.t SET c = CHAR(1) WHERE id < 200; DELETE FROM {database}.t WHERE id = 7"));
-    let output = rig.home.finish(Some(&rig.config()), &["run", "--until", "current", "--verify"], PATIENCE);
+    let output = rig.command(&["run", "--until", "current", "--verify"]);
     assert!(output.exit.success(), "{}{}", output.stdout, output.stderr);
     rig.assert_exact(&server.endpoint(), database, &["t"]);
 

@@ -25,7 +25,7 @@ fn upsert(rig: &Rig) -> String {
 }
 
 fn run(rig: &Rig, config: &str) -> Output {
-    rig.home.finish(Some(config), &["run", "--until", "current", "--json"], PATIENCE)
+    rig.command_with(config, &["run", "--until", "current", "--json"])
 }
 
 #[track_caller]

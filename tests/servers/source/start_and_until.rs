@@ -5,21 +5,15 @@ use std::time::{Duration, Instant};
 
 use millstream_tests::doris::{DorisSim, TxnState};
 use millstream_tests::engine::Output;
-use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::rig::{PATIENCE, Rig, report};
 use millstream_tests::server::{self, Server};
 use millstream_tests::workload::Workload;
 
 /// Time limit for `--until` on an idle source. The goal is 5 s; the rest is slack for busy machines.
 const SOON: Duration = Duration::from_secs(15);
 
-/// The counts that `--json` prints at the end.
-fn report(output: &Output) -> serde_json::Value {
-    let line = output.stdout.lines().last().unwrap_or_default();
-    serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line:?}\n{}", output.stderr))
-}
-
 fn run_until(rig: &Rig, until: &str) -> Output {
-    let output = rig.home.finish(Some(&rig.config()), &["run", "--until", until, "--json"], PATIENCE);
+    let output = rig.command(&["run", "--until", until, "--json"]);
     assert!(output.exit.success(), "{until}: {:?}\n{}", output.exit, output.stderr);
     output
 }
@@ -72,7 +66,7 @@ fn snapshot_mode_only_exits_after_the_snapshot_and_a_later_run_resumes() {
     table(server, "su_only");
     let Some(mut rig) = Rig::simulated(server, &["su_only.*"]) else { return };
     rig.snapshot = "mode = \"only\"".to_owned();
-    let output = rig.home.finish(Some(&rig.config()), &["run", "--json"], PATIENCE);
+    let output = rig.command(&["run", "--json"]);
     assert!(output.exit.success(), "{}", output.stderr);
     assert_eq!(report(&output)["snapshot_rows"], 2);
     assert_eq!(ops(&log(rig.sim(), "log_su_only", "t")), ["r 1 10", "r 2 20"]);
@@ -100,7 +94,7 @@ fn snapshot_mode_never_begins_at_source_start() {
     let all = ["c 1 10", "c 2 20", "u 1 11"];
     for (start, want) in [("current", &all[3..]), ("earliest", &all[..]), (&*set, &all[2..]), (&*position, &all[2..])] {
         let Some((rig, config)) = from(start) else { return };
-        let output = rig.home.finish(Some(&config), &["run", "--until", "current", "--json"], PATIENCE);
+        let output = rig.command_with(&config, &["run", "--until", "current", "--json"]);
         assert!(output.exit.success(), "{start}: {}", output.stderr);
         assert_eq!(ops(&log(rig.sim(), "log_su_never", "t")), want, "{start}");
         assert_eq!(report(&output)["snapshot_rows"], 0, "{start}");
@@ -109,7 +103,7 @@ fn snapshot_mode_never_begins_at_source_start() {
     let Some((rig, config)) = from("current") else { return };
     for (v, want) in [(12, &[][..]), (13, &["u 1 13"][..]), (14, &["u 1 13", "u 1 14"][..])] {
         server.sql(&format!("UPDATE su_never.t SET v = {v} WHERE id = 1"));
-        let output = rig.home.finish(Some(&config), &["run", "--until", "current", "--json"], PATIENCE);
+        let output = rig.command_with(&config, &["run", "--until", "current", "--json"]);
         assert!(output.exit.success(), "{}", output.stderr);
         assert_eq!(ops(&log(rig.sim(), "log_su_never", "t")), want);
     }
@@ -123,7 +117,7 @@ fn start_position_outside_the_binlog_is_rejected() {
         let Some(mut rig) = Rig::simulated(server, &["su_nowhere.t"]) else { return };
         rig.snapshot = "mode = \"never\"".to_owned();
         let config = rig.config().replace("[snapshot]", &format!("start = \"{start}\"\n[snapshot]"));
-        let output = rig.home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
+        let output = rig.command_with(&config, &["run", "--until", "current"]);
         assert_eq!(output.exit.code, 2, "{start}: {}", output.stderr);
         assert!(output.stderr.contains("source.start") && output.stderr.contains(want), "{}", output.stderr);
     }

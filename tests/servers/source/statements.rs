@@ -67,7 +67,7 @@ fn disallowed_schema_change_quarantines_its_table_until_a_resync() {
     assert_eq!(rig.row_count("up_st_ddl", "t"), 2, "all of what came before is there");
     rig.assert_exact(&endpoint, "st_ddl", &["log"]);
     // Apply the suggested fix.
-    let asked = rig.home.finish(Some(&rig.config()), &["resync", "--truncate", "st_ddl.t"], PATIENCE);
+    let asked = rig.command(&["resync", "--truncate", "st_ddl.t"]);
     assert!(asked.exit.success(), "{}", asked.stderr);
     rig.run_well();
     server.sql("UPDATE st_ddl.t SET v = 4");
@@ -230,7 +230,7 @@ fn matching_tables_that_are_not_replicated_are_reported() {
     assert!(reason_of("st_seen.hidden").unwrap().contains("GRANT SELECT"), "{not_followed:?}");
     assert!(reason_of("st_seen.kept").is_some() && not_followed.len() == 2, "{not_followed:?}");
     // `status` and the next run report it too.
-    let status = rig.home.finish(Some(&rig.config()), &["status"], PATIENCE);
+    let status = rig.command(&["status"]);
     assert!(status.stdout.contains("st_seen.hidden  refused"), "{}", status.stdout);
     assert!(rig.run().stderr.contains("GRANT SELECT ON `st_seen`.`hidden`"));
     server.sql("GRANT SELECT ON st_seen.hidden TO st_seen@'%'");

@@ -1,4 +1,5 @@
-//! Shared test code that needs the engine crate. All other shared code is in `millstream_tests`.
+//! Code that steers or inspects the engine for several topics. The fixture is [`millstream_tests::rig::Rig`].
 
+pub(crate) mod gate;
 pub(crate) mod script;
 pub(crate) mod stored;

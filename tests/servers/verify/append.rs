@@ -1,11 +1,10 @@
 //! Append targets: the journal of loads stays accurate through schema changes and restarted snapshots.
 
 use millstream_tests::doris::Damage;
-use millstream_tests::rig::PATIENCE;
 use millstream_tests::wait;
 
-use crate::verify::bed::{Bed, fill};
 use crate::verify::command::rig;
+use crate::verify::running::{Verify as _, after_snapshot, during_snapshot, fill};
 
 #[test]
 fn reused_column_name_causes_no_false_difference() {
@@ -19,12 +18,12 @@ fn reused_column_name_causes_no_false_difference() {
          INSERT INTO t VALUES (5, 'w5', 'v5'); ALTER TABLE t DROP v, ADD v VARCHAR(40) NOT NULL DEFAULT '';
          INSERT INTO t VALUES (6, 'w6', 'v6')",
     );
-    let bed = Bed::start(rig, "");
-    let results = bed.verify("log_reused.t", 0);
+    let rig = after_snapshot(rig, "");
+    let results = rig.verify("log_reused.t", 0);
     assert_eq!(["only_counted", "equal"].map(|count| results.target("log_reused.t")[count].clone()), [5, 1]);
     // Loads after the last statement are still compared by value.
-    bed.damage("log_reused.t", "id = 6", &Damage::alter("v", "other"));
-    assert_eq!(bed.verify("log_reused.t", 3).ids(), ["- changed"]);
+    rig.damage("log_reused.t", "id = 6", &Damage::alter("v", "other"));
+    assert_eq!(rig.verify("log_reused.t", 3).ids(), ["- changed"]);
 }
 
 #[test]
@@ -33,15 +32,15 @@ fn loads_of_an_interrupted_full_scan_are_not_reported_missing() {
     server.sql(&format!("CREATE TABLE rescanned.bag (id INT, v VARCHAR(40)); {}", fill("rescanned.bag", 5000)));
     server.sql("GRANT LOCK TABLES ON rescanned.* TO repl@'%'");
     rig.snapshot = "rows_per_second = 20".to_owned();
-    let mut bed = Bed::running(rig, "[[table]]\nmatch = \"rescanned.bag\"\nmode = \"append\"\n");
-    wait::until("partial scan", || bed.rig.row_count("log_rescanned", "bag") > 0);
-    bed.says("resync --truncate rescanned.bag", 0);
-    bed.engine.wait_for_log("the second scan", PATIENCE, |log| log.contains("emptied"));
-    bed.says("set rows_per_second=0", 0);
-    bed.wait_until_live("rescanned.bag");
-    assert_eq!(bed.verify("log_rescanned.bag", 0).target("log_rescanned.bag")["equal"], 5000);
-    bed.damage("log_rescanned.bag", "id > 0", &Damage::Lose);
-    bed.verify("log_rescanned.bag", 3);
+    let rig = during_snapshot(rig, "[[table]]\nmatch = \"rescanned.bag\"\nmode = \"append\"\n");
+    wait::until("partial scan", || rig.row_count("log_rescanned", "bag") > 0);
+    rig.says("resync --truncate rescanned.bag", 0);
+    rig.until("the second scan", || rig.engine_log().contains("emptied"));
+    rig.says("set rows_per_second=0", 0);
+    rig.wait_until_live("rescanned.bag");
+    assert_eq!(rig.verify("log_rescanned.bag", 0).target("log_rescanned.bag")["equal"], 5000);
+    rig.damage("log_rescanned.bag", "id > 0", &Damage::Lose);
+    rig.verify("log_rescanned.bag", 3);
 }
 
 #[test]
@@ -50,8 +49,8 @@ fn a_history_that_was_emptied_for_an_empty_table_is_equal_at_once() {
     rig.flush = "{ interval = \"5m\" }".to_owned();
     rig.run_well();
     server.sql("DELETE FROM nothing_left.t");
-    let bed = Bed::start(rig, "");
-    bed.says("resync --truncate nothing_left.t", 0);
-    bed.wait_until_live("nothing_left.t");
-    assert_eq!(bed.verify("", 0).target("log_nothing_left.t")["rows"], 0);
+    let rig = after_snapshot(rig, "");
+    rig.says("resync --truncate nothing_left.t", 0);
+    rig.wait_until_live("nothing_left.t");
+    assert_eq!(rig.verify("", 0).target("log_nothing_left.t")["rows"], 0);
 }

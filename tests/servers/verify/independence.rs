@@ -2,11 +2,10 @@
 
 use millstream_binlog::Charset;
 use millstream_engine::checkpoint::StoredTable;
-use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::rig::{PATIENCE, Rig, assert_says};
 use millstream_tests::server;
 
 use crate::support::stored::{edit_table, set_labels};
-use crate::verify::bed::assert_has;
 
 fn finish(rig: &Rig, command: &str) -> (i32, String) {
     let output = rig.home.finish(Some(&rig.config()), &command.split(' ').collect::<Vec<_>>(), PATIENCE);
@@ -49,7 +48,7 @@ fn wrong_metadata_is_a_difference() {
     for (table, _, expected) in cases {
         let (_, result) =
             said.split_once(&format!("corrupt.{table} -> up_corrupt.{table} ")).unwrap_or_else(|| panic!("{said}"));
-        assert_has(result.split("\ncorrupt.").next().unwrap(), &[expected]);
+        assert_says(result.split("\ncorrupt.").next().unwrap(), &[expected]);
     }
 }
 
@@ -64,5 +63,5 @@ fn source_rows_that_become_one_key_are_a_difference() {
     rig.sink = "on_invalid_date = \"epoch\"".to_owned();
     let (code, said) = finish(&rig, "run --until current --verify");
     assert_eq!(code, 3, "{said}");
-    assert_has(&said, &["1 key differs, of 3 rows", "2 source rows become this key"]);
+    assert_says(&said, &["1 key differs, of 3 rows", "2 source rows become this key"]);
 }

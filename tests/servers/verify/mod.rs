@@ -2,14 +2,10 @@
 //! Doris.
 
 mod append;
-mod bed;
 mod command;
 mod independence;
+mod running;
 mod schema;
 mod settings;
 mod torture;
 mod types;
-
-fn is_long() -> bool {
-    std::env::var_os("MILLSTREAM_LONG").is_some()
-}

@@ -1,55 +1,55 @@
 //! The stored schema is compared with the source's catalog.
 
-use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::rig::{PATIENCE, Rig, assert_says};
 use millstream_tests::server::{Flavor, Server, ServerOptions, or_skip};
 use millstream_tests::wait;
 
-use crate::verify::bed::{Bed, Results, assert_has};
 use crate::verify::command::rig;
+use crate::verify::running::{Results, Verify as _, after_snapshot};
 
 #[test]
 fn an_unlogged_schema_change_is_a_difference() {
     let Some((server, rig)) = rig("unlogged", 300) else { return };
     let sql = |statement: &str| server.sql(&format!("SET sql_log_bin = 0; ALTER TABLE unlogged.t {statement}"));
     sql("ADD a INT, ADD b INT, ADD e ENUM('new', 'paid'), ADD hidden INT");
-    let bed = Bed::start(rig, "[[table]]\nmatch = \"unlogged.t\"\nexclude = [\"hidden\"]\n");
+    let rig = after_snapshot(rig, "[[table]]\nmatch = \"unlogged.t\"\nexclude = [\"hidden\"]\n");
     for (change, undo, expected) in [
         ("ADD c INT", "DROP c", "has a column `c`"),
         ("MODIFY a INT AFTER b", "MODIFY b INT AFTER a", "`a` is at position 4"),
         ("MODIFY a INT UNSIGNED", "MODIFY a INT", "INT UNSIGNED at the source"),
         ("MODIFY e ENUM('new', 'cancelled', 'paid')", "MODIFY e ENUM('new', 'paid')", "'cancelled'"),
     ] {
-        bed.verify("", 0);
+        rig.verify("", 0);
         sql(change);
-        let results = bed.verify("--repair", 3);
+        let results = rig.verify("--repair", 3);
         for target in ["up_unlogged.t", "log_unlogged.t"].map(|name| results.target(name)) {
             assert_eq!(target["result"], "different", "{change}");
-            assert_has(target["reason"].as_str().unwrap(), &[expected]);
+            assert_says(target["reason"].as_str().unwrap(), &[expected]);
         }
-        assert!(bed.status_of("unlogged.t")["verified"]["proved_since"].is_null(), "{change}");
-        assert_has(&bed.says("verify", 3), &["the schema differs", "resync -c millstream.toml --rebuild unlogged.t`"]);
+        assert!(rig.status_of("unlogged.t")["verified"]["proved_since"].is_null(), "{change}");
+        assert_says(&rig.says("verify", 3), &["the schema differs", "resync -c millstream.toml --rebuild unlogged.t`"]);
         sql(undo);
     }
     sql("MODIFY hidden BIGINT");
-    bed.verify("", 0);
+    rig.verify("", 0);
 
-    let mut sweep = bed.spawn("verify up_unlogged.t --rows-per-second 1");
+    let mut sweep = rig.spawn_client("verify up_unlogged.t --rows-per-second 1");
     sweep.wait_for_log("progress", PATIENCE, |log| log.contains("0 differ"));
     sql("ADD c INT");
-    bed.says("verify up_unlogged.t --detach", 0);
-    assert_has(&bed.ends(sweep, 3).stdout, &["has a column `c`"]);
+    rig.says("verify up_unlogged.t --detach", 0);
+    assert_says(&rig.ends(sweep, 3).stdout, &["has a column `c`"]);
 }
 
 #[test]
 fn a_stream_that_is_behind_an_alter_is_waited_for() {
     let Some((server, rig)) = rig("lagging", 3) else { return };
-    let bed = Bed::start(rig, "");
-    bed.says("pause", 0);
+    let rig = after_snapshot(rig, "");
+    rig.says("pause", 0);
     server.sql("SET NAMES utf8mb4; ALTER TABLE lagging.t DROP v, ADD e ENUM('a', '🌱') FIRST");
-    let mut sweep = bed.spawn("verify --json");
+    let mut sweep = rig.spawn_client("verify --json");
     sweep.wait_for_log("the wait", PATIENCE, |log| log.contains("waiting: replication is lagging"));
-    bed.says("resume", 0);
-    assert_eq!(Results::of(&bed.ends(sweep, 0)).target("up_lagging.t")["equal"], 3);
+    rig.says("resume", 0);
+    assert_eq!(Results::of(&rig.ends(sweep, 0)).target("up_lagging.t")["equal"], 3);
 }
 
 /// millstream predicts the schema after an ALTER from its text, so the prediction must agree with the catalog.
@@ -83,13 +83,13 @@ fn logged_schema_changes_and_hidden_columns_are_no_difference() {
             ));
         }
         let Some(rig) = Rig::simulated(&server, &["predicted.*"]) else { return };
-        let bed = Bed::start(rig, "");
+        let rig = after_snapshot(rig, "");
         for (n, alter) in alters() {
             server.sql(&format!("ALTER TABLE predicted.t{n} {alter}"));
         }
         // Retry, because some of the tables are resynced first.
         wait::until("verification", || {
-            let output = bed.spawn("verify --json").finish(PATIENCE);
+            let output = rig.spawn_client("verify --json").finish(PATIENCE);
             assert_ne!(
                 output.exit.code,
                 3,

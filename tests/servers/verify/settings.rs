@@ -1,27 +1,29 @@
 //! `verify` with settings that omit or keep rows, and with every delivery mode.
 
 use millstream_tests::doris::Damage;
-use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::{PATIENCE, assert_says};
 use millstream_tests::wait;
 
-use crate::verify::bed::{Bed, Results, assert_has};
 use crate::verify::command::rig;
+use crate::verify::running::{Results, Verify as _, after_snapshot};
 
 #[test]
 fn rows_outside_of_where_are_no_difference_and_those_inside_are() {
     let Some((server, rig)) = rig("filtered", 1000) else { return };
     server.sql("ALTER TABLE filtered.t ADD hidden INT DEFAULT 1");
-    let bed =
-        Bed::start(rig, "[[table]]\nmatch = \"filtered.t\"\nwhere = \"id % 2 = 0 -- even\"\nexclude = [\"hidden\"]\n");
+    let rig = after_snapshot(
+        rig,
+        "[[table]]\nmatch = \"filtered.t\"\nwhere = \"id % 2 = 0 -- even\"\nexclude = [\"hidden\"]\n",
+    );
     server.sql("UPDATE filtered.t SET v = 'came later' WHERE id = 1");
-    assert_has(
-        &bed.says("verify --repair", 0),
+    assert_says(
+        &rig.says("verify --repair", 0),
         &["equal: 501 rows", "499 rows missing in Doris, as expected", "column hidden"],
     );
-    bed.damage("up_filtered.t", "id = 1", &Damage::alter("v", "x"));
-    bed.damage("up_filtered.t", "id = 2", &Damage::Lose);
-    assert_eq!(bed.verify("--repair", 3).ids(), ["1 changed", "2 missing"]);
-    assert_eq!(bed.rig.row_count("up_filtered", "t"), 501);
+    rig.damage("up_filtered.t", "id = 1", &Damage::alter("v", "x"));
+    rig.damage("up_filtered.t", "id = 2", &Damage::Lose);
+    assert_eq!(rig.verify("--repair", 3).ids(), ["1 changed", "2 missing"]);
+    assert_eq!(rig.row_count("up_filtered", "t"), 501);
 }
 
 #[test]
@@ -31,13 +33,13 @@ fn verify_accepts_preexisting_rows_but_finds_a_lost_delete() {
     std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
     server.sql("DELETE FROM earlier.t WHERE id > 90");
     rig.sink = "on_existing = \"keep\"".to_owned();
-    let bed = Bed::start(rig, "");
+    let rig = after_snapshot(rig, "");
     server.sql("DELETE FROM earlier.t WHERE id = 4");
-    let results = bed.verify("", 0);
+    let results = rig.verify("", 0);
     assert_eq!(["up_earlier.t", "log_earlier.t"].map(|name| results.target(name)["kept"].clone()), [10, 100]);
-    bed.damage("up_earlier.t", "id = 4", &Damage::Age);
-    assert_eq!(bed.verify("--repair", 3).ids(), ["4 extra"]);
-    assert_eq!(bed.rig.row_count("up_earlier", "t"), 99);
+    rig.damage("up_earlier.t", "id = 4", &Damage::Age);
+    assert_eq!(rig.verify("--repair", 3).ids(), ["4 extra"]);
+    assert_eq!(rig.row_count("up_earlier", "t"), 99);
 }
 
 #[test]
@@ -47,15 +49,15 @@ fn kept_columns_and_partitions_are_no_difference() {
         "ALTER TABLE dropped.t ADD old INT DEFAULT 1 PARTITION BY RANGE (id) \
          (PARTITION a VALUES LESS THAN (31), PARTITION b VALUES LESS THAN MAXVALUE)",
     );
-    let bed = Bed::start(rig, "");
+    let rig = after_snapshot(rig, "");
     server.sql("ALTER TABLE dropped.t DROP PARTITION a; ALTER TABLE dropped.t DROP old; INSERT INTO dropped.t VALUES (101, '')");
-    assert_has(
-        &bed.says("verify --repair", 0),
+    assert_says(
+        &rig.says("verify --repair", 0),
         &["equal except for 30 rows only in Doris: 71 rows", "30 rows kept in Doris", "column old is not compared"],
     );
-    bed.damage("up_dropped.t", "id = 101", &Damage::add("id", "102"));
-    assert_eq!(bed.verify("--repair", 3).ids(), ["102 extra"]);
-    assert_eq!(bed.rig.row_count("up_dropped", "t"), 101);
+    rig.damage("up_dropped.t", "id = 101", &Damage::add("id", "102"));
+    assert_eq!(rig.verify("--repair", 3).ids(), ["102 extra"]);
+    assert_eq!(rig.row_count("up_dropped", "t"), 101);
 }
 
 #[test]
@@ -64,9 +66,9 @@ fn table_in_its_snapshot_cannot_be_verified() {
     rig.snapshot = "rows_per_second = 1".to_owned();
     let mut engine = rig.spawn();
     engine.wait_for_log("its start", PATIENCE, |log| log.contains("running tables"));
-    let output = rig.home.finish(Some(&rig.config()), &["verify"], PATIENCE);
+    let output = rig.command(&["verify"]);
     assert_eq!(output.exit.code, 2);
-    assert_has(&output.stderr, &["unread.t", "its snapshot is not complete"]);
+    assert_says(&output.stderr, &["unread.t", "its snapshot is not complete"]);
 }
 
 #[test]
@@ -78,12 +80,14 @@ fn every_delivery_is_verified_without_waiting_for_its_interval() {
     ] {
         let Some((server, mut rig)) = rig(database, 100) else { return };
         (rig.sink, rig.flush) = (sink.to_owned(), "{ interval = \"5m\" }".to_owned());
-        let bed =
-            Bed::start(rig, if sink.is_empty() { "[[database]]\nname = \"up_together\"\natomic = true\n" } else { "" });
+        let rig = after_snapshot(
+            rig,
+            if sink.is_empty() { "[[database]]\nname = \"up_together\"\natomic = true\n" } else { "" },
+        );
         server.sql(&format!("UPDATE {database}.t SET v = 'new' WHERE id < 9"));
-        bed.damage(&format!("up_{database}.t"), "id = 50", &Damage::Lose);
-        assert_eq!(bed.verify(&format!("--repair {names}"), 3).ids(), ["50 missing"], "{database}");
-        bed.verify(names, 0);
+        rig.damage(&format!("up_{database}.t"), "id = 50", &Damage::Lose);
+        assert_eq!(rig.verify(&format!("--repair {names}"), 3).ids(), ["50 missing"], "{database}");
+        rig.verify(names, 0);
     }
 }
 
@@ -91,12 +95,12 @@ fn every_delivery_is_verified_without_waiting_for_its_interval() {
 fn tables_that_are_not_replicated_are_named_and_the_copy_is_not_called_equal() {
     let Some((server, rig)) = rig("partly", 10) else { return };
     server.sql("CREATE TABLE partly.bad (id INT PRIMARY KEY, d DATE)");
-    let bed = Bed::start(rig, "");
+    let rig = after_snapshot(rig, "");
     server
         .sql("USE partly; CREATE TABLE odd (id DOUBLE PRIMARY KEY); SET sql_mode = ''; INSERT INTO bad VALUES (1, '2024-00-00')");
-    let verify = || bed.spawn("verify partly.odd partly.bad").finish(PATIENCE).stderr;
+    let verify = || rig.spawn_client("verify partly.odd partly.bad").finish(PATIENCE).stderr;
     wait::until("refusal", || ["it is not replicated", "it is quarantined"].iter().all(|why| verify().contains(why)));
-    let results = bed.verify("", 1);
+    let results = rig.verify("", 1);
     assert_eq!(
         ["partly.odd", "up_partly.bad", "up_partly.t"].map(|name| results.target(name)["result"].clone()),
         ["refused", "refused", "equal"]
@@ -107,23 +111,23 @@ fn tables_that_are_not_replicated_are_named_and_the_copy_is_not_called_equal() {
 fn quarantine_clears_the_verified_status_and_fails_a_sweep_that_had_passed_the_table() {
     let Some((server, rig)) = rig("spoiled", 600) else { return };
     server.sql("CREATE TABLE spoiled.a (id INT PRIMARY KEY, d DATE); INSERT INTO spoiled.a VALUES (1, NULL)");
-    let mut bed = Bed::start(rig, "");
-    bed.verify("", 0);
-    assert!(!bed.status_of("spoiled.a")["verified"]["proved_since"].is_null());
+    let rig = after_snapshot(rig, "");
+    rig.verify("", 0);
+    assert!(!rig.status_of("spoiled.a")["verified"]["proved_since"].is_null());
 
-    let mut sweep = bed.spawn("verify --json --rows-per-second 2");
+    let mut sweep = rig.spawn_client("verify --json --rows-per-second 2");
     sweep.wait_for_log("the second table", PATIENCE, |log| log.contains("(target 3 of 4)"));
     server
         .sql("USE spoiled; CREATE TABLE odd (id DOUBLE PRIMARY KEY); SET sql_mode = ''; UPDATE a SET d = '2024-00-00'");
-    wait::until("quarantine", || bed.status_of("spoiled.a")["state"] == "quarantined");
-    wait::until("refusal", || bed.status_of("spoiled.odd")["state"] == "refused");
-    bed.says("verify --detach", 0);
-    let results = Results::of(&bed.ends(sweep, 1));
+    wait::until("quarantine", || rig.status_of("spoiled.a")["state"] == "quarantined");
+    wait::until("refusal", || rig.status_of("spoiled.odd")["state"] == "refused");
+    rig.says("verify --detach", 0);
+    let results = Results::of(&rig.ends(sweep, 1));
     assert_eq!(
         ["up_spoiled.a", "spoiled.odd", "up_spoiled.t"].map(|name| results.target(name)["result"].clone()),
         ["unfinished", "refused", "equal"]
     );
-    bed.engine.kill9().unwrap();
-    assert!(bed.status_of("spoiled.a")["verified"].is_null());
-    assert!(!bed.status_of("spoiled.t")["verified"]["proved_since"].is_null());
+    rig.kill();
+    assert!(rig.status_of("spoiled.a")["verified"].is_null());
+    assert!(!rig.status_of("spoiled.t")["verified"]["proved_since"].is_null());
 }

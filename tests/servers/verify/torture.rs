@@ -9,22 +9,23 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use fastrand::Rng;
+use millstream_test_runner::is_long;
 use millstream_tests::doris::{Damage, Fault, Knob};
 use millstream_tests::engine;
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, REPL_PASSWORD, Server, ServerOptions};
-use serde_json::Value;
-
-use crate::verify::bed::{Bed, Results, fill};
 use millstream_tests::torture::tables::{TABLES, Table};
 use millstream_tests::torture::writer::{Writer, Writers};
+use serde_json::Value;
+
+use crate::verify::running::{Results, Verify as _, after_snapshot, fill};
 
 /// Pairs of a target's name and a key in JSON.
 type Keys = BTreeSet<(String, String)>;
 
 fn rng() -> Rng {
-    let usual = if crate::verify::is_long() { fastrand::u64(..1 << 32) } else { 22 };
+    let usual = if is_long() { fastrand::u64(..1 << 32) } else { 22 };
     let seed = std::env::var("TORTURE_SEED").map_or(usual, |seed| seed.parse().unwrap());
     println!("TORTURE_SEED={seed}");
     // Build the binary before the writers start.
@@ -43,7 +44,7 @@ fn make_late(rig: &Rig, rng: &mut Rng) {
         .set(Knob::always(Fault::SlowSelect { before_ms: rng.u64(..20), after_ms: rng.u64(..20) }).label("IFNULL"));
 }
 
-fn bed(server: &Server, url: String, rng: &mut Rng) -> Option<Bed> {
+fn set_up(server: &Server, url: String, rng: &mut Rng) -> Option<Rig> {
     server.sql("CREATE DATABASE hot; GRANT LOCK TABLES ON hot.* TO repl@'%'");
     TABLES.iter().for_each(|table| drop(server.sql(&table.create("hot", server.flavor()))));
     let (mut first, mut session) = (Writer::new("hot", rng.u64(..), 0), None);
@@ -52,9 +53,9 @@ fn bed(server: &Server, url: String, rng: &mut Rng) -> Option<Bed> {
     rig.source_url = url;
     rig.snapshot = format!("chunk_rows = {}", rng.u8(5..12));
     rig.flush = "{ interval = \"100ms\", bytes = \"64KiB\" }".to_owned();
-    let bed = Bed::start(rig, "");
-    make_late(&bed.rig, rng);
-    Some(bed)
+    let rig = after_snapshot(rig, "");
+    make_late(&rig, rng);
+    Some(rig)
 }
 
 /// All upsert targets, and only two append targets, because those keep growing during the sweeps.
@@ -64,17 +65,17 @@ fn targets() -> String {
 }
 
 /// A sweep during which the engine is killed.
-fn killed_sweep(bed: &mut Bed, args: &str, rng: &mut Rng) -> Results {
+fn killed_sweep(rig: &Rig, args: &str, rng: &mut Rng) -> Results {
     let args = format!("{args} {}", targets());
-    bed.ends(bed.spawn(&format!("verify --detach {args}")), 0);
+    rig.ends(rig.spawn_client(&format!("verify --detach {args}")), 0);
     for _ in 0..rng.u8(1..3) {
         std::thread::sleep(Duration::from_millis(rng.u64(..900)));
-        bed.kill_and_start();
+        rig.kill_and_start();
     }
-    let output = bed.spawn(&format!("verify --json {args}")).finish(PATIENCE * 3);
+    let output = rig.spawn_client(&format!("verify --json {args}")).finish(PATIENCE * 3);
     let results = Results::of(&output);
     let is_whole = results.0.len() >= TABLES.len() + 2 && results.0.iter().all(|line| line["reason"].is_null());
-    assert!(is_whole, "{}{}\n{}", output.stdout, output.stderr, bed.engine.stderr());
+    assert!(is_whole, "{}{}\n{}", output.stdout, output.stderr, rig.engine_log());
     results
 }
 
@@ -83,8 +84,8 @@ fn reported(results: &Results) -> Keys {
 }
 
 /// Every copy of each row of a target, by key.
-fn stored(bed: &Bed, table: &Table) -> BTreeMap<String, Vec<Vec<Option<String>>>> {
-    let (columns, rows) = bed.rig.table("up_hot", table.name).unwrap();
+fn stored(rig: &Rig, table: &Table) -> BTreeMap<String, Vec<Vec<Option<String>>>> {
+    let (columns, rows) = rig.table("up_hot", table.name).unwrap();
     let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for row in rows {
         let key = Value::from_iter(columns.iter().cloned().zip(row.iter().cloned()).take(table.key.len()));
@@ -94,47 +95,47 @@ fn stored(bed: &Bed, table: &Table) -> BTreeMap<String, Vec<Vec<Option<String>>>
 }
 
 /// Applies every kind of damage to every table while no loads run. Returns the changed keys.
-fn damage(bed: &Bed, rng: &mut Rng) -> Keys {
-    bed.rig.sim().clear_knobs();
+fn damage(rig: &Rig, rng: &mut Rng) -> Keys {
+    rig.sim().clear_knobs();
     let mut keys = Keys::new();
     for table in TABLES {
-        let before = stored(bed, table);
+        let before = stored(rig, table);
         let added = Damage::add(table.key[table.key.len() - 1].0, "77");
         for how in [Damage::Age, added, Damage::alter("n", "-1"), Damage::Double, Damage::Lose] {
             // This fails if the row has no older version or the table is empty.
             let which = format!("TRUE LIMIT 1 OFFSET {}", rng.usize(..before.len().max(1)));
-            bed.rig.sim().damage("up_hot", table.name, &which, &how).ok();
+            rig.sim().damage("up_hot", table.name, &which, &how).ok();
         }
-        let after = stored(bed, table);
+        let after = stored(rig, table);
         let changed = before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key));
         keys.extend(changed.map(|key| (format!("up_hot.{}", table.name), key.clone())));
     }
     assert!(keys.len() > TABLES.len());
-    make_late(&bed.rig, rng);
+    make_late(&rig, rng);
     keys
 }
 
 /// `cut` breaks the connections to the source.
-fn round(bed: &mut Bed, server: &Server, rng: &mut Rng, cut: impl Fn()) {
+fn round(rig: &Rig, server: &Server, rng: &mut Rng, cut: impl Fn()) {
     let writers = Writers::start(&server.endpoint(), "hot", rng.u64(..), 1);
-    let undamaged = killed_sweep(bed, "", rng);
+    let undamaged = killed_sweep(rig, "", rng);
     assert_eq!(reported(&undamaged), Keys::new(), "{undamaged:?}");
     // The checksums track every change, so only the table with a full scan may need recounts.
     assert!(undamaged.0.iter().all(|line| line["recounted"] == 0 || line["table"] == "hot.begun"), "{undamaged:?}");
     let mut commits = writers.stop();
-    bed.verify(&targets(), 0);
-    let damaged = damage(bed, rng);
-    let sweep = bed.spawn(&format!("verify --json {}", targets()));
+    rig.verify(&targets(), 0);
+    let damaged = damage(rig, rng);
+    let sweep = rig.spawn_client(&format!("verify --json {}", targets()));
     std::thread::sleep(Duration::from_millis(rng.u64(..500)));
     cut();
-    assert_eq!(reported(&Results::of(&bed.ends(sweep, 3))), damaged);
+    assert_eq!(reported(&Results::of(&rig.ends(sweep, 3))), damaged);
     let writers = Writers::start(&server.endpoint(), "hot", rng.u64(..), 1);
-    let repaired = killed_sweep(bed, "--repair", rng);
+    let repaired = killed_sweep(rig, "--repair", rng);
     assert!(reported(&repaired).is_subset(&damaged), "{repaired:?}");
     commits += writers.stop();
-    bed.rig.sim().clear_knobs();
-    bed.verify("", 0);
-    bed.rig.assert_exact(&server.endpoint(), "hot", &TABLES.iter().map(|table| table.name).collect::<Vec<_>>());
+    rig.sim().clear_knobs();
+    rig.verify("", 0);
+    rig.assert_exact(&server.endpoint(), "hot", &TABLES.iter().map(|table| table.name).collect::<Vec<_>>());
     println!(
         "{commits} commits, {} keys damaged, {} repaired beside writers",
         damaged.len(),
@@ -148,7 +149,7 @@ fn sweeps_are_accurate_with_hot_rows_kills_and_a_failover() {
     if only.is_none() {
         with_a_failover(rng());
     }
-    if only.is_some() || crate::verify::is_long() {
+    if only.is_some() || is_long() {
         on_other_servers(only.as_deref(), &mut rng());
     }
 }
@@ -160,21 +161,21 @@ fn with_a_failover(mut rng: Rng) {
          SOURCE_PASSWORD = '{REPL_PASSWORD}', SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1; START REPLICA",
         first.port()
     ));
-    let Some(mut bed) = bed(&first, format!("{},127.0.0.1:{}", first.url("repl"), second.port()), &mut rng) else {
+    let Some(rig) = set_up(&first, format!("{},127.0.0.1:{}", first.url("repl"), second.port()), &mut rng) else {
         return;
     };
     let writers = Writers::start(&first.endpoint(), "hot", rng.u64(..), 2);
-    let mut slow = bed.spawn("verify --json --rows-per-second 4");
+    let mut slow = rig.spawn_client("verify --json --rows-per-second 4");
     slow.wait_for_log("progress", PATIENCE, |log| log.contains("0 differ"));
     writers.stop();
     let executed = first.value("SELECT @@GLOBAL.gtid_executed").replace('\n', "");
     assert_eq!(second.value(&format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', 100)")), "0");
     first.kill().unwrap();
     second.sql("STOP REPLICA; RESET REPLICA ALL");
-    bed.engine.wait_for_log("the failover", PATIENCE, |log| log.matches("running tables").count() > 1);
-    bed.says("verify --detach", 0);
-    bed.ends(slow, 0);
-    round(&mut bed, &second, &mut rng, || ());
+    rig.until("the failover", || rig.engine_log().matches("running tables").count() > 1);
+    rig.says("verify --detach", 0);
+    rig.ends(slow, 0);
+    round(&rig, &second, &mut rng, || ());
 }
 
 fn on_other_servers(only: Option<&str>, rng: &mut Rng) {
@@ -194,8 +195,8 @@ fn on_other_servers(only: Option<&str>, rng: &mut Rng) {
         let Some(server) = start(options) else { continue };
         let proxy = Proxy::to_port(server.port()).unwrap();
         let url = server.url("repl").replace(&format!(":{}", server.port()), &format!(":{}", proxy.port()));
-        let Some(mut bed) = bed(&server, url, rng) else { return };
-        round(&mut bed, &server, rng, || {
+        let Some(rig) = set_up(&server, url, rng) else { return };
+        round(&rig, &server, rng, || {
             proxy.cut_now();
         });
     }
@@ -212,9 +213,9 @@ fn damage_in_rows_with_constant_partial_updates_is_found_and_repaired() {
     ));
     let Some(mut rig) = Rig::simulated(server, &["parts.*"]) else { return };
     rig.flush = "{ interval = \"100ms\" }".to_owned();
-    let bed = Bed::start(rig, "[[table]]\nmatch = \"parts.t\"\nmode = \"upsert\"\n");
-    bed.damage("up_parts.t", "id = 3", &Damage::alter("v", "wrong"));
-    make_late(&bed.rig, &mut rng);
+    let rig = after_snapshot(rig, "[[table]]\nmatch = \"parts.t\"\nmode = \"upsert\"\n");
+    rig.damage("up_parts.t", "id = 3", &Damage::alter("v", "wrong"));
+    make_late(&rig, &mut rng);
     let (stop, mut session) = (AtomicBool::new(false), server.endpoint().session().unwrap());
     let output = std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -223,13 +224,13 @@ fn damage_in_rows_with_constant_partial_updates_is_found_and_repaired() {
                 session.sql("XA START 'p'; UPDATE parts.t SET n = n + 1; XA END 'p'; XA PREPARE 'p'; XA COMMIT 'p'; DO SLEEP(0.005)").unwrap();
             }
         });
-        let mut sweep = bed.spawn("verify --json --repair");
+        let mut sweep = rig.spawn_client("verify --json --repair");
         sweep.wait(PATIENCE).ok();
         stop.store(true, Ordering::Relaxed);
-        bed.ends(sweep, 3)
+        rig.ends(sweep, 3)
     });
     assert_eq!(Results::of(&output).ids(), ["3 changed"]);
-    bed.verify("", 0);
-    bed.rig.sim().clear_knobs();
-    bed.rig.assert_upsert_equal(&server.endpoint(), "parts", &["t"]);
+    rig.verify("", 0);
+    rig.sim().clear_knobs();
+    rig.assert_upsert_equal(&server.endpoint(), "parts", &["t"]);
 }

@@ -5,7 +5,7 @@ use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 use serde_json::json;
 
-use crate::verify::bed::Bed;
+use crate::verify::running::{Verify as _, after_snapshot};
 
 /// A type, whether it can be a key, sample values, and a wrong Doris value that is close to the first sample.
 type Case = (&'static str, bool, &'static [&'static str], &'static str);
@@ -79,23 +79,23 @@ fn as_values(server: &Server, cases: &[Case], database: &str, like: &str, sink: 
     let options = SimOptions::profile(Profile::parse(like).unwrap());
     let Some(mut rig) = Rig::simulated_with(server, &[&format!("{database}.*")], options) else { return };
     rig.sink = sink.to_owned();
-    let (bed, target) = (Bed::start(rig, ""), format!("up_{database}.t"));
+    let (rig, target) = (after_snapshot(rig, ""), format!("up_{database}.t"));
     server.sql(&insert(4..8));
-    let results = bed.verify("--show-values", 0);
+    let results = rig.verify("--show-values", 0);
     assert_eq!(results.target(&format!("log_{database}.t"))["equal"], 8);
     let upsert = results.target(&target);
     assert_eq!(json!([upsert["equal"], upsert["recounted"], upsert["columns_left_out"]]), json!([8, 0, []]));
     let mut changed: Vec<_> = cases.iter().enumerate().map(|(i, case)| (format!("c{i}"), case.3)).collect();
     changed.push(("nothing".to_owned(), ""));
-    changed.iter().for_each(|(column, text)| bed.damage(&target, "id = 0", &Damage::alter(column, text)));
-    bed.damage(&target, "id = 1", &Damage::add("id", "9"));
-    let results = bed.verify("--repair", 3);
+    changed.iter().for_each(|(column, text)| rig.damage(&target, "id = 0", &Damage::alter(column, text)));
+    rig.damage(&target, "id = 1", &Damage::add("id", "9"));
+    let results = rig.verify("--repair", 3);
     assert_eq!(results.ids(), ["0 changed", "9 extra"]);
     assert_eq!(
         results.differences().next().unwrap()["columns"],
         json!(changed.iter().map(|c| &c.0).collect::<Vec<_>>())
     );
-    bed.verify("", 0);
+    rig.verify("", 0);
 }
 
 /// Checks that a changed row is found for each key type. A key that only Doris has is deleted, even if the source type
@@ -112,13 +112,13 @@ fn as_keys(server: &Server, cases: &[Case], database: &str) {
     let Some(mut rig) = Rig::simulated(server, &[&format!("{database}.*")]) else { return };
     (rig.sink, rig.snapshot) = ("on_invalid_date = \"epoch\"".to_owned(), "chunk_rows = 1".to_owned());
     rig.flush = "{ interval = \"100ms\" }".to_owned();
-    let (bed, target) = (Bed::start(rig, ""), |i| format!("up_{database}.t{i}"));
-    assert!(bed.verify("", 0).0.iter().all(|line| line["recounted"] == 0));
+    let (rig, target) = (after_snapshot(rig, ""), |i| format!("up_{database}.t{i}"));
+    assert!(rig.verify("", 0).0.iter().all(|line| line["recounted"] == 0));
     for (i, case) in cases.iter().enumerate() {
-        bed.damage(&target(i), "TRUE", &Damage::alter("v", "1"));
-        bed.damage(&target(i), "TRUE LIMIT 1", &Damage::add("k", case.3));
+        rig.damage(&target(i), "TRUE", &Damage::alter("v", "1"));
+        rig.damage(&target(i), "TRUE LIMIT 1", &Damage::add("k", case.3));
     }
-    let results = bed.verify("--repair", 3);
+    let results = rig.verify("--repair", 3);
     for (i, (ty, _, values, _)) in cases.iter().enumerate() {
         let of_kind = |kind| {
             results
@@ -128,7 +128,7 @@ fn as_keys(server: &Server, cases: &[Case], database: &str) {
         };
         assert_eq!((of_kind("changed"), of_kind("extra")), (values.len(), 1), "{ty}: {}", results.target(&target(i)));
     }
-    bed.verify("", 0);
+    rig.verify("", 0);
 }
 
 #[test]

@@ -11,13 +11,17 @@ use crate::wait;
 pub struct Background(Mutex<Option<Engine>>);
 
 impl Background {
-fn engine(&self) -> MutexGuard<'_, Option<Engine>> { self.0.lock().unwrap_or_else(PoisonError::into_inner) }
+    fn engine(&self) -> MutexGuard<'_, Option<Engine>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Drop for Background {
-fn drop(&mut self) {
-if let Some(engine) = self.engine().as_ref().filter(|_| std::thread::panicking()) { eprintln!("{}", engine.stderr()); }
-}
+    fn drop(&mut self) {
+        if let Some(engine) = self.engine().as_ref().filter(|_| std::thread::panicking()) {
+            eprintln!("{}", engine.stderr());
+        }
+    }
 }
 
 impl Rig {
@@ -28,7 +32,7 @@ impl Rig {
         self.logs("running");
     }
 
-/// Takes over a process that the test has started.
+    /// Takes over a process that the test has started.
     pub fn adopt(&self, engine: Engine) {
         self.background.engine().replace(engine);
     }
@@ -39,7 +43,7 @@ impl Rig {
         self.catch_up(&[]);
     }
 
-/// Kills the process, if there is one. Fails if it has already exited.
+    /// Kills the process, if there is one. Fails if it has already exited.
     pub fn kill(&self) {
         if let Some(mut engine) = self.background.engine().take() {
             assert_eq!(engine.kill9().unwrap().code, 137, "{}", engine.stderr());
@@ -51,7 +55,7 @@ impl Rig {
         self.background.engine().take().unwrap()
     }
 
-/// The log of the process so far.
+    /// The log of the process so far.
     pub fn engine_log(&self) -> String {
         self.background.engine().as_ref().map(Engine::stderr).unwrap_or_default()
     }
@@ -66,7 +70,7 @@ impl Rig {
         });
     }
 
-/// Waits until the log contains `text`.
+    /// Waits until the log contains `text`.
     #[track_caller]
     pub fn logs(&self, text: &str) {
         self.until(text, || self.engine_log().contains(text));
@@ -78,5 +82,4 @@ impl Rig {
         let names = String::from_iter(tables.iter().map(|table| format!(" $db.{table}")));
         self.expect(&format!("wait --timeout 100s{names}"), 0, "Complete");
     }
-
 }

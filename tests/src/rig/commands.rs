@@ -7,36 +7,44 @@ use crate::engine::{Engine, Output};
 use crate::wait;
 
 impl Rig {
-/// Writes the configuration, and runs a command that may fail.
-#[track_caller]
-pub fn command(&self, args: &[&str]) -> Output { self.command_with(&self.config(), args) }
+    /// Writes the configuration, and runs a command that may fail.
+    #[track_caller]
+    pub fn command(&self, args: &[&str]) -> Output {
+        self.command_with(&self.config(), args)
+    }
 
-/// Like [`Self::command`], with another configuration.
-#[track_caller]
-pub fn command_with(&self, config: &str, args: &[&str]) -> Output { self.home.finish(Some(config), args, self.timeout) }
+    /// Like [`Self::command`], with another configuration.
+    #[track_caller]
+    pub fn command_with(&self, config: &str, args: &[&str]) -> Output {
+        self.home.finish(Some(config), args, self.timeout)
+    }
 
-/// Like [`Self::command`], but keeps the configuration file of an earlier command.
-#[track_caller]
-pub fn control(&self, args: &[&str]) -> Output {
-if !self.home.path().join("millstream.toml").exists() { return self.command(args); }
-let (first, rest) = args.split_at(1);
-self.home.finish(None, &[first, &["-c", "millstream.toml"], rest].concat(), self.timeout)
-}
+    /// Like [`Self::command`], but keeps the configuration file of an earlier command.
+    #[track_caller]
+    pub fn control(&self, args: &[&str]) -> Output {
+        if !self.home.path().join("millstream.toml").exists() {
+            return self.command(args);
+        }
+        let (first, rest) = args.split_at(1);
+        self.home.finish(None, &[first, &["-c", "millstream.toml"], rest].concat(), self.timeout)
+    }
 
-/// Runs a command that must succeed.
-#[track_caller]
-pub fn succeeds(&self, args: &[&str]) -> Output { self.command(args).expect(0, &[]) }
+    /// Runs a command that must succeed.
+    #[track_caller]
+    pub fn succeeds(&self, args: &[&str]) -> Output {
+        self.command(args).expect(0, &[])
+    }
 
-/// Starts a command whose arguments are separated by spaces.
-pub fn spawn_command(&self, line: &str) -> Engine {
-self.home.spawn(Some(&self.config()), &Vec::from_iter(self.expand(line).split_whitespace())).unwrap()
-}
+    /// Starts a command whose arguments are separated by spaces.
+    pub fn spawn_command(&self, line: &str) -> Engine {
+        self.home.spawn(Some(&self.config()), &Vec::from_iter(self.expand(line).split_whitespace())).unwrap()
+    }
 
-/// Runs a command line, and asserts its exit code and a part of its output. Returns both output streams.
-#[track_caller]
-pub fn expect(&self, line: &str, code: i32, text: &str) -> String {
-self.spawn_command(line).finish(self.timeout).expect(code, &[&self.expand(text)]).text()
-}
+    /// Runs a command line, and asserts its exit code and a part of its output. Returns both output streams.
+    #[track_caller]
+    pub fn expect(&self, line: &str, code: i32, text: &str) -> String {
+        self.spawn_command(line).finish(self.timeout).expect(code, &[&self.expand(text)]).text()
+    }
 
     /// Runs millstream until everything committed in the source so far is visible in Doris.
     pub fn run(&self) -> Output {
@@ -71,26 +79,33 @@ self.spawn_command(line).finish(self.timeout).expect(code, &[&self.expand(text)]
         engine
     }
 
-/// The output of `status --json`, or null if there is none.
-pub fn status(&self) -> Value { self.command(&["status", "--json"]).json() }
+    /// The output of `status --json`, or null if there is none.
+    pub fn status(&self) -> Value {
+        self.command(&["status", "--json"]).json()
+    }
 
-/// The output of `status`.
-pub fn status_text(&self) -> String { self.command(&["status"]).stdout }
+    /// The output of `status`.
+    pub fn status_text(&self) -> String {
+        self.command(&["status"]).stdout
+    }
 
-/// The entry in [`Self::status`] for a table of the source database, or null.
+    /// The entry in [`Self::status`] for a table of the source database, or null.
     pub fn table_status(&self, table: &str) -> Value {
         let (status, name) = (self.status(), format!("{}.{table}", self.database));
         status["tables"].as_array().into_iter().flatten().find(|it| it["table"] == name).cloned().unwrap_or_default()
     }
 
-/// Polls the status until `wanted` returns true.
-#[track_caller]
-pub fn status_when(&self, engine: &Engine, wanted: impl Fn(&Value) -> bool) -> Value {
-let mut status = Value::Null;
-let is_reached = wait::within(PATIENCE, || { status = self.status(); wanted(&status) });
-assert!(is_reached, "{status:#}\n{}", engine.stderr());
-status
-}
+    /// Polls the status until `wanted` returns true.
+    #[track_caller]
+    pub fn status_when(&self, engine: &Engine, wanted: impl Fn(&Value) -> bool) -> Value {
+        let mut status = Value::Null;
+        let is_reached = wait::within(PATIENCE, || {
+            status = self.status();
+            wanted(&status)
+        });
+        assert!(is_reached, "{status:#}\n{}", engine.stderr());
+        status
+    }
 }
 
 /// The last line of `run --json`.

@@ -162,7 +162,7 @@ impl Rig {
         }
     }
 
-/// [`Self::upsert_differences`] for a table of the source database. A missing target is a difference.
+    /// [`Self::upsert_differences`] for a table of the source database. A missing target is a difference.
     pub fn differences(&self, table: &str) -> Vec<String> {
         if self.table(&self.up, table).is_none() {
             return vec![format!("{table} is missing")];
@@ -179,21 +179,27 @@ impl Rig {
         source.read(&self.server.endpoint()).unwrap().contains(&last)
     }
 
-/// [`Self::assert_exact`] for tables of the source database.
-#[track_caller]
-pub fn assert_tables_exact(&self, tables: &[&str]) { self.assert_exact(&self.server.endpoint(), self.database, tables); }
+    /// [`Self::assert_exact`] for tables of the source database.
+    #[track_caller]
+    pub fn assert_tables_exact(&self, tables: &[&str]) {
+        self.assert_exact(&self.server.endpoint(), self.database, tables);
+    }
 
-/// [`Self::assert_upsert_equal`] for tables of the source database.
-#[track_caller]
-pub fn assert_tables_equal(&self, tables: &[&str]) { self.assert_upsert_equal(&self.server.endpoint(), self.database, tables); }
+    /// [`Self::assert_upsert_equal`] for tables of the source database.
+    #[track_caller]
+    pub fn assert_tables_equal(&self, tables: &[&str]) {
+        self.assert_upsert_equal(&self.server.endpoint(), self.database, tables);
+    }
 
-/// Asserts exact targets and no open transactions. With at-least-once delivery, compares only the upsert targets.
-#[track_caller]
-pub fn assert_delivered(&self, tables: &[&str]) {
-if self.sink.contains("at-least-once") { return self.assert_tables_equal(tables); }
-self.assert_tables_exact(tables);
-let mut open = self.transactions();
-open.retain(|txn| matches!(txn.state, TxnState::Prepare | TxnState::PreCommitted));
-assert!(open.is_empty(), "{open:?}");
-}
+    /// Asserts exact targets and no open transactions. With at-least-once delivery, compares only the upsert targets.
+    #[track_caller]
+    pub fn assert_delivered(&self, tables: &[&str]) {
+        if self.sink.contains("at-least-once") {
+            return self.assert_tables_equal(tables);
+        }
+        self.assert_tables_exact(tables);
+        let mut open = self.transactions();
+        open.retain(|txn| matches!(txn.state, TxnState::Prepare | TxnState::PreCommitted));
+        assert!(open.is_empty(), "{open:?}");
+    }
 }

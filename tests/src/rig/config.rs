@@ -7,7 +7,7 @@ impl Rig {
     /// The configuration. By default, every table goes to `up_DB.TABLE` (upsert) and to `log_DB.TABLE` (append).
     pub fn config(&self) -> String {
         let tables: Vec<String> = self.tables.iter().map(|t| format!("{t:?}")).collect();
-let text = format!(
+        let text = format!(
             r#"
 name = "{name}"
 {top}
@@ -30,8 +30,8 @@ flush = {flush}
 dir = "state"
 "#,
             name = self.name,
-routes = self.all_routes(),
-top = self.top,
+            routes = self.all_routes(),
+            top = self.top,
             source = self.source,
             url = self.source_url,
             snapshot = self.snapshot,
@@ -45,49 +45,53 @@ top = self.top,
             sql = self.cluster.sql_addr,
             user = self.cluster.user,
             password = self.cluster.password,
-);
-let edited = self.edits.iter().fold(text, |text, (from, to)| text.replacen(from, to, 1));
-self.expand(&(edited + &self.tail))
-}
+        );
+        let edited = self.edits.iter().fold(text, |text, (from, to)| text.replacen(from, to, 1));
+        self.expand(&(edited + &self.tail))
+    }
 
-fn all_routes(&self) -> String {
-let modes = [self.upserts.then_some(("up", "upsert")), self.appends.then_some(("log", "append"))];
-let mut routes = self.routes.clone();
-if !self.shard.is_empty() {
-for (prefix, mode) in modes.iter().flatten() {
-routes += "[[route]]\nregex = '.*\\.(?<name>[a-z]+)_\\d+'\n";
-routes += &format!("to = \"{prefix}_{{db}}.{{name}}\"\nshard = \"{}\"\n", self.shard);
-routes += &format!("mode = \"{mode}\"\n{}\n", self.shard_settings);
-}
-routes += "last = true\n";
-}
-for (prefix, mode) in modes.iter().flatten() {
-routes += &format!("[[route]]\nmatch = \"*.*\"\nto = \"{prefix}_{{db}}.{{table}}\"\nmode = \"{mode}\"\n");
-}
-routes
-}
+    fn all_routes(&self) -> String {
+        let modes = [self.upserts.then_some(("up", "upsert")), self.appends.then_some(("log", "append"))];
+        let mut routes = self.routes.clone();
+        if !self.shard.is_empty() {
+            for (prefix, mode) in modes.iter().flatten() {
+                routes += "[[route]]\nregex = '.*\\.(?<name>[a-z]+)_\\d+'\n";
+                routes += &format!("to = \"{prefix}_{{db}}.{{name}}\"\nshard = \"{}\"\n", self.shard);
+                routes += &format!("mode = \"{mode}\"\n{}\n", self.shard_settings);
+            }
+            routes += "last = true\n";
+        }
+        for (prefix, mode) in modes.iter().flatten() {
+            routes += &format!("[[route]]\nmatch = \"*.*\"\nto = \"{prefix}_{{db}}.{{table}}\"\nmode = \"{mode}\"\n");
+        }
+        routes
+    }
 
-/// Replaces `$db` with the source database.
+    /// Replaces `$db` with the source database.
     pub fn expand(&self, text: &str) -> String {
         text.replace("$db", self.database)
     }
 
-/// Makes the pipeline connect to the source through a proxy.
-pub fn add_source_proxy(&mut self) {
-let proxy = self.source_proxy.insert(Proxy::to_port(self.server.port()).unwrap());
-self.source_url = self.source_url.replace(&format!(":{}", self.server.port()), &format!(":{}", proxy.port()));
-}
+    /// Makes the pipeline connect to the source through a proxy.
+    pub fn add_source_proxy(&mut self) {
+        let proxy = self.source_proxy.insert(Proxy::to_port(self.server.port()).unwrap());
+        self.source_url = self.source_url.replace(&format!(":{}", self.server.port()), &format!(":{}", proxy.port()));
+    }
 
-/// The proxy of [`Self::add_source_proxy`].
-pub fn source_proxy(&self) -> &Proxy { self.source_proxy.as_ref().expect("a source proxy") }
+    /// The proxy of [`Self::add_source_proxy`].
+    pub fn source_proxy(&self) -> &Proxy {
+        self.source_proxy.as_ref().expect("a source proxy")
+    }
 
-/// Makes the pipeline connect to the FE's HTTP port through a proxy.
-pub fn add_fe_proxy(&mut self) {
-let port = self.cluster.fe_url.rsplit(':').next().unwrap().parse().unwrap();
-let proxy = self.fe_proxy.insert(Proxy::to_port(port).unwrap());
-self.cluster.fe_url = format!("http://127.0.0.1:{}", proxy.port());
-}
+    /// Makes the pipeline connect to the FE's HTTP port through a proxy.
+    pub fn add_fe_proxy(&mut self) {
+        let port = self.cluster.fe_url.rsplit(':').next().unwrap().parse().unwrap();
+        let proxy = self.fe_proxy.insert(Proxy::to_port(port).unwrap());
+        self.cluster.fe_url = format!("http://127.0.0.1:{}", proxy.port());
+    }
 
-/// The proxy of [`Self::add_fe_proxy`].
-pub fn fe_proxy(&self) -> &Proxy { self.fe_proxy.as_ref().expect("an FE proxy") }
+    /// The proxy of [`Self::add_fe_proxy`].
+    pub fn fe_proxy(&self) -> &Proxy {
+        self.fe_proxy.as_ref().expect("an FE proxy")
+    }
 }

@@ -33,25 +33,25 @@ pub const PATIENCE: Duration = crate::wait::TIMEOUT;
 /// In the configuration, in source statements and in command lines, `$db` stands for the source database.
 #[derive(Debug)]
 pub struct Rig {
-/// The process of [`Self::launch`]. Declared first, so that it is killed before its directory is removed.
-pub background: Background,
-/// The source server.
-pub server: SourceServer,
-/// The source database: that of the first table pattern.
-pub database: &'static str,
-/// The database of its upsert targets.
-pub up: String,
-/// The database of its append targets.
-pub log: String,
+    /// The process of [`Self::launch`]. Declared first, so that it is killed before its directory is removed.
+    pub background: Background,
+    /// The source server.
+    pub server: SourceServer,
+    /// The source database: that of the first table pattern.
+    pub database: &'static str,
+    /// The database of its upsert targets.
+    pub up: String,
+    /// The database of its append targets.
+    pub log: String,
     /// Keeps the cluster's tasks running.
     pub runtime: tokio::runtime::Runtime,
     /// The cluster.
     pub cluster: DorisTarget,
     /// Where the engine runs; its state is in `state`.
     pub home: Home,
-/// The name of the pipeline.
-pub name: String,
-/// The value of `source.url`.
+    /// The name of the pipeline.
+    pub name: String,
+    /// The value of `source.url`.
     pub source_url: String,
     /// Patterns of `source.tables`.
     pub tables: Vec<String>,
@@ -65,28 +65,28 @@ pub name: String,
     pub flush: String,
     /// Lines added to `[sink]`.
     pub sink: String,
-/// Whether tables get an upsert target.
-pub upserts: bool,
-/// Whether tables get an append target.
-pub appends: bool,
-/// `[[route]]` sections that precede the default routes.
-pub routes: String,
-/// Unless this is empty, the tables `NAME_NUMBER` are merged into the targets `NAME`, with this value of `shard`.
-pub shard: String,
-/// Lines added to the routes of these merged targets.
-pub shard_settings: String,
-/// Text replacements in the generated configuration. Each applies to its first match.
-pub edits: Vec<(String, String)>,
-/// Text appended to the configuration, whose last section is `[state]`.
-pub tail: String,
-/// How long a command may take.
-pub timeout: Duration,
-/// See [`Self::add_source_proxy`].
-pub source_proxy: Option<Proxy>,
-/// See [`Self::add_fe_proxy`].
-pub fe_proxy: Option<Proxy>,
-/// See [`Self::next_number`].
-pub counter: AtomicU32,
+    /// Whether tables get an upsert target.
+    pub upserts: bool,
+    /// Whether tables get an append target.
+    pub appends: bool,
+    /// `[[route]]` sections that precede the default routes.
+    pub routes: String,
+    /// Unless this is empty, the tables `NAME_NUMBER` are merged into the targets `NAME`, with this value of `shard`.
+    pub shard: String,
+    /// Lines added to the routes of these merged targets.
+    pub shard_settings: String,
+    /// Text replacements in the generated configuration. Each applies to its first match.
+    pub edits: Vec<(String, String)>,
+    /// Text appended to the configuration, whose last section is `[state]`.
+    pub tail: String,
+    /// How long a command may take.
+    pub timeout: Duration,
+    /// See [`Self::add_source_proxy`].
+    pub source_proxy: Option<Proxy>,
+    /// See [`Self::add_fe_proxy`].
+    pub fe_proxy: Option<Proxy>,
+    /// See [`Self::next_number`].
+    pub counter: AtomicU32,
 }
 
 /// The target databases for these table patterns, or `None` if a database name is not a plain identifier.
@@ -113,10 +113,14 @@ impl Rig {
         let databases = targets(tables);
         let options = SimOptions { databases: databases.clone().unwrap_or_default(), ..options };
         let cluster = runtime.block_on(DorisTarget::from_env_or_sim_with(options)).unwrap();
-let database = tables.first().and_then(|pattern| pattern.split('.').next()).unwrap_or_default();
-let rig = Self {
-background: Background::default(), server: server.into(), database: database.to_owned().leak(),
-up: format!("up_{database}"), log: format!("log_{database}"), name: "rig".to_owned(),
+        let database = tables.first().and_then(|pattern| pattern.split('.').next()).unwrap_or_default();
+        let rig = Self {
+            background: Background::default(),
+            server: server.into(),
+            database: database.to_owned().leak(),
+            up: format!("up_{database}"),
+            log: format!("log_{database}"),
+            name: "rig".to_owned(),
             runtime,
             cluster,
             home: Home::new().unwrap(),
@@ -127,8 +131,17 @@ up: format!("up_{database}"), log: format!("log_{database}"), name: "rig".to_own
             snapshot: "chunk_rows = 500".to_owned(),
             flush: "{ interval = \"200ms\" }".to_owned(),
             sink: String::new(),
-            upserts: true, appends: true, routes: String::new(), shard: String::new(), shard_settings: String::new(),
-edits: Vec::new(), tail: String::new(), timeout: PATIENCE, source_proxy: None, fe_proxy: None, counter: AtomicU32::new(0),
+            upserts: true,
+            appends: true,
+            routes: String::new(),
+            shard: String::new(),
+            shard_settings: String::new(),
+            edits: Vec::new(),
+            tail: String::new(),
+            timeout: PATIENCE,
+            source_proxy: None,
+            fe_proxy: None,
+            counter: AtomicU32::new(0),
         };
         if rig.cluster.is_real() {
             // Drop leftovers of an earlier test run.
@@ -151,21 +164,21 @@ edits: Vec::new(), tail: String::new(), timeout: PATIENCE, source_proxy: None, f
         rig.cluster.sim_or_skip(&tables.join(", ")).is_some().then_some(rig)
     }
 
-/// Creates `database`, runs the statements `tables` in it, and returns a fixture that replicates it to a simulated
-/// Doris 4.0.
-pub fn create(server: &Server, database: &str, tables: &str) -> Option<Self> {
-Self::create_with(server, database, tables, SimOptions::profile(Profile::V4_0))
-}
+    /// Creates `database`, runs the statements `tables` in it, and returns a fixture that replicates it to a simulated
+    /// Doris 4.0.
+    pub fn create(server: &Server, database: &str, tables: &str) -> Option<Self> {
+        Self::create_with(server, database, tables, SimOptions::profile(Profile::V4_0))
+    }
 
-/// Like [`Self::create`], with options for the simulator.
-pub fn create_with(server: &Server, database: &str, tables: &str, options: SimOptions) -> Option<Self> {
-println!("{database} on {}", server.flavor());
-server.sql(&format!("CREATE DATABASE {database} CHARACTER SET utf8mb4; USE {database}; {tables}"));
-Self::simulated_with(server, &[&format!("{database}.*")], options)
-}
+    /// Like [`Self::create`], with options for the simulator.
+    pub fn create_with(server: &Server, database: &str, tables: &str, options: SimOptions) -> Option<Self> {
+        println!("{database} on {}", server.flavor());
+        server.sql(&format!("CREATE DATABASE {database} CHARACTER SET utf8mb4; USE {database}; {tables}"));
+        Self::simulated_with(server, &[&format!("{database}.*")], options)
+    }
 }
 
 /// [`Rig::create`] on each of [`servers`].
 pub fn rigs<'a>(database: &'a str, tables: &'a str) -> impl Iterator<Item = Rig> + 'a {
-servers().filter_map(move |server| Rig::create(server, database, tables))
+    servers().filter_map(move |server| Rig::create(server, database, tables))
 }

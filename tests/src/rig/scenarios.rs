@@ -6,11 +6,11 @@ use super::{PATIENCE, Rig, assert_says, report};
 use crate::engine::{Engine, Output};
 
 impl Rig {
-/// Waits until an upsert target equals the source.
-#[track_caller]
-pub fn wait_until_equal(&self, engine: &mut Engine, table: &str) {
-engine.wait_until(&format!("equal rows in {table}"), || self.differences(table).is_empty());
-}
+    /// Waits until an upsert target equals the source.
+    #[track_caller]
+    pub fn wait_until_equal(&self, engine: &mut Engine, table: &str) {
+        engine.wait_until(&format!("equal rows in {table}"), || self.differences(table).is_empty());
+    }
 
     /// Runs until caught up. Asserts that there are no quarantined targets or leftover tables, and that these upsert
     /// targets equal the source.
@@ -94,14 +94,14 @@ engine.wait_until(&format!("equal rows in {table}"), || self.differences(table).
         output
     }
 
-/// Waits until `status` reports a table as a problem, with this reason.
-#[track_caller]
-pub fn await_delay(&self, engine: &mut Engine, table: &str, reason: &str) {
-    engine.wait_until(&format!("delay of {table}"), || {
-        self.table_status(table)["delayed"]["reason"].as_str().is_some_and(|text| text.contains(reason))
-    });
-    let status = self.home.finish(None, &["status", "--exit-code"], PATIENCE);
-    assert_says(&status.stdout, &[&format!("{}.{table} is delayed for", self.database)]);
-    assert!(!status.exit.success() && status.stdout.lines().next().unwrap().contains("problem"), "{status:?}");
-}
+    /// Waits until `status` reports a table as a problem, with this reason.
+    #[track_caller]
+    pub fn await_delay(&self, engine: &mut Engine, table: &str, reason: &str) {
+        engine.wait_until(&format!("delay of {table}"), || {
+            self.table_status(table)["delayed"]["reason"].as_str().is_some_and(|text| text.contains(reason))
+        });
+        let status = self.home.finish(None, &["status", "--exit-code"], PATIENCE);
+        assert_says(&status.stdout, &[&format!("{}.{table} is delayed for", self.database)]);
+        assert!(!status.exit.success() && status.stdout.lines().next().unwrap().contains("problem"), "{status:?}");
+    }
 }

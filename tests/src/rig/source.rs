@@ -25,52 +25,69 @@ pub fn plain(tables: &[&str]) -> String {
 
 /// A handle to a [`Server`] that does not borrow it.
 #[derive(Clone, Debug)]
-pub struct SourceServer { endpoint: Endpoint, port: u16 }
+pub struct SourceServer {
+    endpoint: Endpoint,
+    port: u16,
+}
 
 impl From<&Server> for SourceServer {
-fn from(server: &Server) -> Self { Self { endpoint: server.endpoint(), port: server.port() } }
+    fn from(server: &Server) -> Self {
+        Self { endpoint: server.endpoint(), port: server.port() }
+    }
 }
 
 impl SourceServer {
-/// See [`Server::endpoint`].
-pub fn endpoint(&self) -> Endpoint { self.endpoint.clone() }
+    /// See [`Server::endpoint`].
+    pub fn endpoint(&self) -> Endpoint {
+        self.endpoint.clone()
+    }
 
-/// See [`Server::port`].
-pub fn port(&self) -> u16 { self.port }
+    /// See [`Server::port`].
+    pub fn port(&self) -> u16 {
+        self.port
+    }
 
-/// See [`Server::flavor`].
-pub fn flavor(&self) -> Flavor { self.endpoint.flavor() }
+    /// See [`Server::flavor`].
+    pub fn flavor(&self) -> Flavor {
+        self.endpoint.flavor()
+    }
 
-/// See [`Server::session`].
-pub fn session(&self) -> Result<Session, SessionError> { self.endpoint.session() }
+    /// See [`Server::session`].
+    pub fn session(&self) -> Result<Session, SessionError> {
+        self.endpoint.session()
+    }
 
-/// See [`Server::sql`].
-#[track_caller]
-pub fn sql(&self, statements: &str) -> Vec<Vec<String>> {
-match self.session().and_then(|mut session| session.sql(statements)) {
-Ok(rows) => rows,
-Err(message) => panic!("{message}\nin: {statements}"),
-}
-}
+    /// See [`Server::sql`].
+    #[track_caller]
+    pub fn sql(&self, statements: &str) -> Vec<Vec<String>> {
+        match self.session().and_then(|mut session| session.sql(statements)) {
+            Ok(rows) => rows,
+            Err(message) => panic!("{message}\nin: {statements}"),
+        }
+    }
 
-/// See [`Server::value`].
-#[track_caller]
-pub fn value(&self, query: &str) -> String { self.sql(query).into_iter().flatten().next().expect(query) }
+    /// See [`Server::value`].
+    #[track_caller]
+    pub fn value(&self, query: &str) -> String {
+        self.sql(query).into_iter().flatten().next().expect(query)
+    }
 
-/// The server itself. Panics unless it came from [`server::lease`] or [`server::lease_of`].
-#[track_caller]
-pub fn leased(&self) -> &'static Server {
-server::lease_of(self.flavor()).filter(|server| server.port() == self.port).expect("a leased server")
-}
+    /// The server itself. Panics unless it came from [`server::lease`] or [`server::lease_of`].
+    #[track_caller]
+    pub fn leased(&self) -> &'static Server {
+        server::lease_of(self.flavor()).filter(|server| server.port() == self.port).expect("a leased server")
+    }
 }
 
 impl Rig {
-/// Runs statements in the source database.
-#[track_caller]
-pub fn source_sql(&self, statements: &str) -> Vec<Vec<String>> {
-self.server.sql(&self.expand(&format!("USE $db; {statements}")))
-}
+    /// Runs statements in the source database.
+    #[track_caller]
+    pub fn source_sql(&self, statements: &str) -> Vec<Vec<String>> {
+        self.server.sql(&self.expand(&format!("USE $db; {statements}")))
+    }
 
-/// Returns 0, 1, 2 and so on, for the keys of new rows.
-pub fn next_number(&self) -> u32 { self.counter.fetch_add(1, Ordering::Relaxed) }
+    /// Returns 0, 1, 2 and so on, for the keys of new rows.
+    pub fn next_number(&self) -> u32 {
+        self.counter.fetch_add(1, Ordering::Relaxed)
+    }
 }

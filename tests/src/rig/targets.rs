@@ -142,16 +142,11 @@ impl Rig {
 
     /// The old tables that rebuilds of a target have kept.
     pub fn old_tables(&self, database: &str, table: &str) -> Vec<String> {
-        self
-            .sim()
-            .tables(database)
-            .into_iter()
-            .filter(|name| name.starts_with(&format!("{table}_until_")))
-            .collect()
+        self.sim().tables(database).into_iter().filter(|name| name.starts_with(&format!("{table}_until_"))).collect()
     }
 
-/// The transactions in the databases of the upsert and append targets.
-pub fn transactions(&self) -> Vec<Txn> {
-[&self.up, &self.log].into_iter().flat_map(|database| self.sim().transactions(database)).collect()
-}
+    /// The transactions in the databases of the upsert and append targets.
+    pub fn transactions(&self) -> Vec<Txn> {
+        [&self.up, &self.log].into_iter().flat_map(|database| self.sim().transactions(database)).collect()
+    }
 }

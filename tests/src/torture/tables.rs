@@ -4,13 +4,13 @@
 
 use std::fmt::Write;
 
-use fastrand::Rng;
 use crate::server::Flavor;
+use fastrand::Rng;
 
 /// A table: its key columns, then `n` (unique for each statement) and `body`.
 #[derive(Debug)]
 pub struct Table {
-/// The name of the table.
+    /// The name of the table.
     pub name: &'static str,
     /// Columns of the key with their types. `{ci}` is the flavor's usual collation for text.
     pub key: &'static [(&'static str, &'static str)],
@@ -137,7 +137,7 @@ pub const TABLES: &[Table] = &[
 ];
 
 impl Table {
-/// Its CREATE TABLE statement.
+    /// Its CREATE TABLE statement.
     pub fn create(&self, database: &str, flavor: Flavor) -> String {
         let ci = match flavor {
             _ if flavor.is_mysql_since((8, 0)) => "utf8mb4_0900_ai_ci",

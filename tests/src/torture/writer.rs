@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use fastrand::Rng;
 use crate::server::{Endpoint, Session, SessionError};
+use fastrand::Rng;
 
 use super::tables::TABLES;
 
@@ -18,7 +18,7 @@ pub struct Writers {
 }
 
 impl Writers {
-/// Starts `count` writers, each in its own thread.
+    /// Starts `count` writers, each in its own thread.
     pub fn start(endpoint: &Endpoint, database: &str, seed: u64, count: u64) -> Self {
         let (stop, commits) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let threads = (0..count).map(|lane| {
@@ -62,7 +62,7 @@ pub struct Writer {
 }
 
 impl Writer {
-/// Creates a writer. Concurrent writers need different values of `lane`.
+    /// Creates a writer. Concurrent writers need different values of `lane`.
     pub fn new(database: &str, seed: u64, lane: u64) -> Self {
         // Make the change numbers unique across writers and rounds.
         let next = (Rng::with_seed(seed).u64(..1 << 20) << 40) | (lane << 36);

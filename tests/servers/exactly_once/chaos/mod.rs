@@ -50,6 +50,7 @@ mod writes;
 use std::time::Duration;
 
 use fastrand::Rng;
+use millstream_test_runner::is_long;
 use millstream_tests::engine;
 
 /// What the engine did wrong.
@@ -100,7 +101,7 @@ impl<F> Mix<F> {
 
 #[test]
 fn at_rest_every_target_is_equal_or_named() {
-    let long = std::env::var_os("MILLSTREAM_LONG").is_some();
+    let long = is_long();
     let first = number("CHAOS_SEED").unwrap_or_else(|| if long { fastrand::u64(..1 << 32) } else { CI_SEED });
     let seeds = number("CHAOS_SEEDS").unwrap_or(if long { 20 } else { 1 });
     let rounds = number("CHAOS_ROUNDS").unwrap_or(if long { 8 } else { 3 });

@@ -32,7 +32,6 @@ mod kind;
 mod large;
 mod lists;
 mod oracle;
-mod pipeline;
 mod planted;
 mod prediction;
 mod recovery;
@@ -40,6 +39,7 @@ mod report;
 mod run;
 mod secrets;
 mod settle;
+mod supervisor;
 mod table;
 
 use std::process::Command;

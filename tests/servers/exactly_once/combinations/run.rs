@@ -16,8 +16,8 @@ use super::config::{self, BYSTANDER, Shared};
 use super::events::{Action, Restart};
 use super::kept;
 use super::kind::Feature;
-use super::pipeline::{Pipeline, error_in};
 use super::settle::Goal;
+use super::supervisor::{Supervisor, error_in};
 use super::table::{ASIDE, DATABASE, QUIET_ROW, Step};
 use crate::exactly_once::chaos::advice::resyncs_in;
 use crate::exactly_once::chaos::passwords::Passwords;
@@ -26,7 +26,7 @@ use crate::exactly_once::chaos::passwords::Passwords;
 const FIRST_START: &str = "--on-existing replace";
 
 pub(super) struct Run<'s> {
-    pub(super) pipeline: Pipeline,
+    pub(super) pipeline: Supervisor,
     pub(super) cells: Vec<Cell>,
     pub(super) server: &'s Server,
     pub(super) source: Session,
@@ -63,7 +63,7 @@ impl<'s> Run<'s> {
             has_freshness: matches!(event.action, Action::Wait),
         };
         let mut run = Self {
-            pipeline: Pipeline::new(),
+            pipeline: Supervisor::new(),
             cells: combinations.iter().enumerate().map(|(number, it)| Cell::new(number, *it)).collect(),
             server,
             source: server.session().unwrap(),

@@ -11,8 +11,8 @@ use super::cell::{Cell, DORIS_DATABASE};
 use super::config::BYSTANDER;
 use super::kind::Feature;
 use super::oracle::{self, Row};
-use super::pipeline::error_in;
 use super::run::Run;
+use super::supervisor::error_in;
 use super::table::DATABASE;
 use crate::exactly_once::chaos::advice::Advice;
 

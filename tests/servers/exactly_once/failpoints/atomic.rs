@@ -26,42 +26,31 @@ struct Writer {
     rng: fastrand::Rng,
 }
 
-struct Bank {
-    rig: Rig,
-    writer: Writer,
+/// Creates two tables of accounts, with targets in `up_DATABASE` and `log_DATABASE`. `atomic` selects which of
+/// these databases is atomic, if any.
+fn accounts(database: &'static str, atomic: &str) -> Option<(Rig, Writer)> {
+    let server = server::lease()?;
+    server.sql(&format!("CREATE DATABASE {database}"));
+    for table in TABLES {
+        let rows: Vec<String> = (1..=ACCOUNTS).map(|id| format!("({id}, {BALANCE})")).collect();
+        server.sql(&format!(
+            "CREATE TABLE {database}.{table} (id INT PRIMARY KEY, balance BIGINT NOT NULL); \
+             INSERT INTO {database}.{table} VALUES {}",
+            rows.join(", ")
+        ));
+    }
+    let mut rig = Rig::with(server, &[&format!("{database}.*")], SimOptions::profile(Profile::V3_0));
+    rig.cluster.sim_or_skip("a reader of two tables at one look")?;
+    if !atomic.is_empty() {
+        rig.top = format!("[[database]]\nname = \"{atomic}\"\natomic = true");
+    }
+    rig.flush = "{ interval = \"30ms\" }".to_owned();
+    Some((rig, Writer { server, database, rng: fastrand::Rng::with_seed(7) }))
 }
 
-impl Bank {
-    /// Creates two tables of accounts, with targets in `up_DATABASE` and `log_DATABASE`. `atomic` selects which of
-    /// these databases is atomic, if any.
-    fn open(database: &'static str, atomic: &str) -> Option<Self> {
-        let server = server::lease()?;
-        server.sql(&format!("CREATE DATABASE {database}"));
-        for table in TABLES {
-            let rows: Vec<String> = (1..=ACCOUNTS).map(|id| format!("({id}, {BALANCE})")).collect();
-            server.sql(&format!(
-                "CREATE TABLE {database}.{table} (id INT PRIMARY KEY, balance BIGINT NOT NULL); \
-                 INSERT INTO {database}.{table} VALUES {}",
-                rows.join(", ")
-            ));
-        }
-        let mut rig = Rig::with(server, &[&format!("{database}.*")], SimOptions::profile(Profile::V3_0));
-        rig.cluster.sim_or_skip("a reader of two tables at one look")?;
-        if !atomic.is_empty() {
-            rig.top = format!("[[database]]\nname = \"{atomic}\"\natomic = true");
-        }
-        rig.flush = "{ interval = \"30ms\" }".to_owned();
-        Some(Self { rig, writer: Writer { server, database, rng: fastrand::Rng::with_seed(7) } })
-    }
-
-    fn sim(&self) -> &DorisSim {
-        self.rig.sim()
-    }
-
-    fn exact(&self) {
-        Run::start(&self.rig).finish().unwrap();
-        self.rig.assert_exact(&self.writer.server.endpoint(), self.writer.database, &TABLES);
-    }
+fn exact(rig: &Rig) {
+    Run::start(rig).finish().unwrap();
+    rig.assert_tables_exact(&TABLES);
 }
 
 impl Writer {
@@ -146,9 +135,8 @@ const FAILPOINTS: [Point; 9] = [
 ];
 
 /// Crashes the engine at every failpoint of an epoch, then loses replies, then kills the process.
-fn run_with_faults(bank: &mut Bank, look: impl Fn(&DorisSim) -> Result<(), String> + Sync) {
-    bank.exact();
-    let Bank { rig, writer } = bank;
+fn run_with_faults(rig: &Rig, writer: &mut Writer, look: impl Fn(&DorisSim) -> Result<(), String> + Sync) {
+    exact(rig);
     let sim = rig.sim();
     let looks = watched(sim, look, || {
         for point in FAILPOINTS {
@@ -190,26 +178,26 @@ fn run_with_faults(bank: &mut Bank, look: impl Fn(&DorisSim) -> Result<(), Strin
         }
     });
     assert!(looks > 100, "{looks} looks");
-    bank.exact();
+    exact(rig);
 }
 
 #[test]
 fn an_atomic_database_never_shows_half_a_transfer() {
-    let Some(mut bank) = Bank::open("atomic_up", "up_atomic_up") else { return };
-    run_with_faults(&mut bank, |sim| match sum(sim, "atomic_up") {
+    let Some((rig, mut writer)) = accounts("atomic_up", "up_atomic_up") else { return };
+    run_with_faults(&rig, &mut writer, |sim| match sum(sim, "atomic_up") {
         TOTAL => Ok(()),
         sum => Err(format!("{sim:p}: the sum is {sum} instead of {TOTAL}")),
     });
-    let staging: Vec<String> = bank.sim().tables("up_atomic_up");
+    let staging: Vec<String> = rig.sim().tables("up_atomic_up");
     assert_eq!(staging.iter().filter(|t| t.starts_with("ms_stage_")).count(), 2, "{staging:?}");
-    let shown = bank.sim().sql("SELECT epoch, place FROM up_atomic_up.ms_positions").unwrap();
+    let shown = rig.sim().sql("SELECT epoch, place FROM up_atomic_up.ms_positions").unwrap();
     assert!(shown.len() == 1 && shown[0][1].as_deref().unwrap().contains(':'), "{shown:?}");
 }
 
 #[test]
 fn an_atomic_database_of_append_tables_has_whole_transactions() {
-    let Some(mut bank) = Bank::open("atomic_log", "log_atomic_log") else { return };
-    run_with_faults(&mut bank, |sim| match halves(sim, "atomic_log").as_slice() {
+    let Some((rig, mut writer)) = accounts("atomic_log", "log_atomic_log") else { return };
+    run_with_faults(&rig, &mut writer, |sim| match halves(sim, "atomic_log").as_slice() {
         [] => Ok(()),
         halves => Err(format!("halves: {halves:?}")),
     });
@@ -218,36 +206,36 @@ fn an_atomic_database_of_append_tables_has_whole_transactions() {
 /// Staging tables do not grow indefinitely.
 #[test]
 fn staged_rows_are_deleted_after_commit() {
-    let Some(mut bank) = Bank::open("atomic_gone", "up_atomic_gone") else { return };
-    let mut engine = bank.rig.spawn();
+    let Some((rig, mut writer)) = accounts("atomic_gone", "up_atomic_gone") else { return };
+    let mut engine = rig.spawn();
     let staged = |sim: &DorisSim| -> u64 {
         let tables = sim.tables("up_atomic_gone");
         tables.iter().filter(|t| t.starts_with("ms_stage_")).map(|t| sim.row_count("up_atomic_gone", t)).sum()
     };
     let (mut most, deadline) = (0, Instant::now() + Duration::from_secs(60));
-    while staged(bank.rig.sim()) >= most {
-        most = staged(bank.rig.sim());
+    while staged(rig.sim()) >= most {
+        most = staged(rig.sim());
         assert!(Instant::now() < deadline, "{most} rows are there\n{}", engine.stderr());
-        bank.writer.transfer(1);
+        writer.transfer(1);
     }
     engine.kill9().unwrap();
-    bank.exact();
+    exact(&rig);
 }
 
 /// Control test: without `atomic`, the reader can see half a transfer.
 #[test]
 fn non_atomic_database_can_show_half_a_transfer() {
-    let Some(mut bank) = Bank::open("atomic_not", "") else { return };
-    bank.exact();
-    bank.writer.transfer(1);
-    let run = Run::start(&bank.rig);
+    let Some((rig, mut writer)) = accounts("atomic_not", "") else { return };
+    exact(&rig);
+    writer.transfer(1);
+    let run = Run::start(&rig);
     let is_b = |seen: &crate::support::script::Seen| seen.table == "b" && seen.point == Point::BeforeCommit;
     let gates = [run.script.gate(is_b), run.script.gate(is_b)];
     for gate in gates {
         run.script.reached(gate);
     }
     let deadline = Instant::now() + Duration::from_secs(30);
-    while sum(bank.sim(), "atomic_not") == TOTAL {
+    while sum(rig.sim(), "atomic_not") == TOTAL {
         assert!(Instant::now() < deadline, "the commit of the other table does not come");
         std::thread::sleep(Duration::from_millis(2));
     }
@@ -255,29 +243,29 @@ fn non_atomic_database_can_show_half_a_transfer() {
         run.script.open(gate, Action::GoOn);
     }
     run.finish().unwrap();
-    assert_eq!(sum(bank.sim(), "atomic_not"), TOTAL);
+    assert_eq!(sum(rig.sim(), "atomic_not"), TOTAL);
 }
 
 /// The commits of an epoch do not wait for each other's answers.
 #[test]
 fn commits_of_an_epoch_are_issued_back_to_back() {
-    let Some(mut bank) = Bank::open("atomic_row", "") else { return };
-    bank.exact();
-    bank.writer.transfer(1);
-    let before: BTreeSet<i64> = ids(bank.sim());
-    bank.sim().set(Knob::always(Fault::SlowReply { op: Op::Commit, ms: 600_000 }));
-    let run = Run::start(&bank.rig);
+    let Some((rig, mut writer)) = accounts("atomic_row", "") else { return };
+    exact(&rig);
+    writer.transfer(1);
+    let before: BTreeSet<i64> = ids(rig.sim());
+    rig.sim().set(Knob::always(Fault::SlowReply { op: Op::Commit, ms: 600_000 }));
+    let run = Run::start(&rig);
     let deadline = Instant::now() + Duration::from_secs(30);
     // Wait for four commits: each of the two tables has an upsert and an append target.
-    while ids(bank.sim()).difference(&before).count() < 4 {
-        assert!(Instant::now() < deadline, "only {:?} are committed", ids(bank.sim()).difference(&before));
+    while ids(rig.sim()).difference(&before).count() < 4 {
+        assert!(Instant::now() < deadline, "only {:?} are committed", ids(rig.sim()).difference(&before));
         std::thread::sleep(Duration::from_millis(2));
     }
     // No reply has arrived yet, because the simulator's clock has not advanced.
-    bank.sim().clear_knobs();
-    bank.sim().advance(Duration::from_secs(600));
+    rig.sim().clear_knobs();
+    rig.sim().advance(Duration::from_secs(600));
     run.finish().unwrap();
-    bank.exact();
+    exact(&rig);
 }
 
 /// Transactions that are committed.

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 use millstream_engine::pipeline::RunErrorKind;
 use millstream_engine::pipeline::hooks::{Action, Point};
 use millstream_tests::rig::Rig;
-use millstream_tests::server::{self, Endpoint};
+use millstream_tests::server;
 use millstream_tests::workload::Workload;
 
 use crate::support::script::{GateId, Run};
@@ -43,93 +43,85 @@ fn gate(run: &Run, point: Point, skip: usize) -> GateId {
     })
 }
 
-struct Fixture {
-    rig: Rig,
-    workload: Workload,
-    endpoint: Endpoint,
+fn with_workload(database: &str, seed: u64) -> Option<(Rig, Workload)> {
+    let server = server::lease()?;
+    let endpoint = server.endpoint();
+    let mut workload = Workload::new(database, seed, 2);
+    workload.create(&endpoint).unwrap();
+    workload.load(&endpoint, 2400, &AtomicU64::new(0)).unwrap();
+    let mut rig = Rig::new(server, &[&format!("{database}.*")]);
+    rig.snapshot = "chunk_rows = 10\nworkers = 2".to_owned();
+    rig.flush = "{ interval = \"50ms\" }".to_owned();
+    Some((rig, workload))
 }
 
-impl Fixture {
-    fn new(database: &str, seed: u64) -> Option<Self> {
-        let server = server::lease()?;
-        let endpoint = server.endpoint();
-        let mut workload = Workload::new(database, seed, 2);
-        workload.create(&endpoint).unwrap();
-        workload.load(&endpoint, 2400, &AtomicU64::new(0)).unwrap();
-        let mut rig = Rig::new(server, &[&format!("{database}.*")]);
-        rig.snapshot = "chunk_rows = 10\nworkers = 2".to_owned();
-        rig.flush = "{ interval = \"50ms\" }".to_owned();
-        Some(Self { rig, workload, endpoint })
-    }
+/// Writes to the source until the run reaches the gate, and occasionally allows more chunks to be read.
+fn trickle_until(rig: &Rig, workload: &mut Workload, run: &Run, gate: GateId) {
+    let mut times = 0;
+    run.script.reached_by(gate, || {
+        if times % 8 == 0 {
+            run.script.read_at_most(2);
+        }
+        times += 1;
+        workload.run(&rig.server.endpoint(), 1).unwrap();
+    });
+}
 
-    /// Writes to the source until the run reaches the gate, and occasionally allows more chunks to be read.
-    fn trickle_until(&mut self, run: &Run, gate: GateId) {
-        let mut times = 0;
-        run.script.reached_by(gate, || {
-            if times % 8 == 0 {
-                run.script.read_at_most(2);
-            }
-            times += 1;
-            self.workload.run(&self.endpoint, 1).unwrap();
-        });
-    }
-
-    fn exact(&self) {
-        Run::start(&self.rig).finish().unwrap();
-        self.rig.assert_exact(&self.endpoint, self.workload.database(), &Workload::TABLES);
-    }
+fn exact(rig: &Rig) {
+    Run::start(rig).finish().unwrap();
+    rig.assert_tables_exact(&Workload::TABLES);
 }
 
 #[test]
 fn targets_are_exact_after_a_crash_at_every_failpoint() {
-    let Some(mut life) = Fixture::new(server::database(), 51) else { return };
+    let Some((rig, mut workload)) = with_workload(server::database(), 51) else { return };
     let mut died: BTreeMap<Point, u32> = BTreeMap::new();
-    let mut die = |life: &mut Fixture, point: Point, skip: usize| {
-        life.workload.run(&life.endpoint, 10).unwrap();
-        let run = Run::start(&life.rig);
+    let mut die = |point: Point, skip: usize| {
+        workload.run(&rig.server.endpoint(), 10).unwrap();
+        let run = Run::start(&rig);
         let at = gate(&run, point, skip);
-        life.trickle_until(&run, at);
-        life.workload.run(&life.endpoint, 10).unwrap();
+        trickle_until(&rig, &mut workload, &run, at);
+        workload.run(&rig.server.endpoint(), 10).unwrap();
         run.script.open(at, Action::Die);
         assert_eq!(run.finish().unwrap_err().kind(), RunErrorKind::Stopped);
         *died.entry(point).or_default() += 1;
     };
     // Crash during the snapshot. Epoch failpoints are also tested in a later epoch.
     for (point, n) in CHUNKS.into_iter().zip(0..) {
-        die(&mut life, point, n % 3);
+        die(point, n % 3);
     }
     for (point, n) in EPOCHS.into_iter().zip(0..) {
-        die(&mut life, point, n % 2);
-        die(&mut life, point, 2 + n % 2);
+        die(point, n % 2);
+        die(point, 2 + n % 2);
     }
     // Crash while all tables are live.
-    life.exact();
+    exact(&rig);
     for point in EPOCHS {
-        die(&mut life, point, 0);
+        die(point, 0);
     }
-    life.exact();
+    exact(&rig);
     assert_eq!(died.values().sum::<u32>(), 33, "{died:?}");
 }
 
 #[test]
 fn targets_are_exact_after_an_error_at_every_failpoint() {
-    let Some(mut life) = Fixture::new(server::database(), 52) else { return };
-    let mut run = Run::start(&life.rig);
+    let Some((rig, mut workload)) = with_workload(server::database(), 52) else { return };
+    let mut run = Run::start(&rig);
     for (point, n) in CHUNKS.into_iter().chain(EPOCHS).zip(0..) {
         let at = gate(&run, point, n % 3);
-        life.trickle_until(&run, at);
-        life.workload.run(&life.endpoint, 5).unwrap();
+        trickle_until(&rig, &mut workload, &run, at);
+        workload.run(&rig.server.endpoint(), 5).unwrap();
         run.script.open(at, Action::Fail);
         // A failure to write the state ends the run. All other failures are retried.
         if matches!(point, Point::BeforeRecord | Point::AfterRecord | Point::BeforeMark | Point::AfterMark) {
             let error = run.finish().unwrap_err();
             assert!(error.to_string().contains(&format!("{point:?}")), "{error}");
-            life.workload.run(&life.endpoint, 5).unwrap();
-            run = Run::start(&life.rig);
+            workload.run(&rig.server.endpoint(), 5).unwrap();
+            run = Run::start(&rig);
         }
     }
     run.script.read_all();
     let report = run.finish().unwrap();
     assert!(report.balances(), "{report:?}");
-    life.exact();
+    exact(&rig);
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use millstream_engine::merge::{Broken, Rules};
 use millstream_engine::pipeline::RunOptions;
 use millstream_engine::pipeline::hooks::{Action, Point};
+use millstream_test_runner::is_long;
 use millstream_tests::doris::{Profile, SimOptions};
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Flavor, Server};
@@ -26,78 +27,78 @@ const ALTERS: [&str; 4] = [
 
 const SWAP: &str = "RENAME COLUMN a TO b, RENAME COLUMN b TO a";
 
-struct Tables<'s> {
-    rig: Rig,
-    server: &'s Server,
-    database: String,
-    count: AtomicUsize,
+fn live_tables(server: &Server, database: &str, count: usize) -> Option<Rig> {
+    let mut sql = format!("CREATE DATABASE {database}; USE {database};");
+    for i in 0..count {
+        sql.push_str(&format!(
+            "CREATE TABLE t{i} (id INT PRIMARY KEY, a INT NOT NULL, b INT, c INT); INSERT INTO t{i} VALUES (1, 10, 20, 30), (2, 11, 21, 31);"
+        ));
+    }
+    server.sql(&sql);
+    let rig = Rig::simulated_with(server, &[&format!("{database}.*")], SimOptions::profile(Profile::V4_0))?;
+    rig.run_well();
+    Some(rig)
 }
 
-impl<'s> Tables<'s> {
-    fn new(server: &'s Server, database: &str, count: usize) -> Option<Self> {
-        let mut sql = format!("CREATE DATABASE {database}; USE {database};");
-        for i in 0..count {
-            sql.push_str(&format!(
-                "CREATE TABLE t{i} (id INT PRIMARY KEY, a INT NOT NULL, b INT, c INT); INSERT INTO t{i} VALUES (1, 10, 20, 30), (2, 11, 21, 31);"
-            ));
-        }
-        server.sql(&sql);
-        let rig = Rig::simulated_with(server, &[&format!("{database}.*")], SimOptions::profile(Profile::V4_0))?;
-        rig.run_well();
-        Some(Self { rig, server, database: database.to_owned(), count: AtomicUsize::new(0) })
+/// Alters the next table and crashes at `point`, after skipping it `skip` times. Returns whether the crash
+/// happened, and whether the next run ends equal to the source.
+fn dies(rig: &Rig, alter: &str, point: Point, skip: usize, rules: Rules) -> (bool, bool) {
+    let table = format!("t{}", rig.next_number());
+    let alter = alter.replace("{table}", &table);
+    rig.server.sql(&format!(
+        "USE {}; INSERT INTO {table} VALUES (3, 12, 22, 32); ALTER TABLE {table} {alter}; UPDATE {table} SET a = 77 WHERE id = 1;
+         INSERT INTO {table} (id, a, b) VALUES (4, 13, 23)",
+        rig.database
+    ));
+    let options = || RunOptions { rules, ..RunOptions::default() };
+    let script = Arc::new(Script::default());
+    let left = AtomicUsize::new(skip);
+    let step = matches!(point, Point::BeforeStep | Point::AfterStep);
+    let gate = script.gate(move |seen| {
+        let here = seen.point == point && (!step || seen.table.starts_with('t') || seen.table.starts_with("ms_new"));
+        here && left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_err()
+    });
+    script.open(gate, Action::Die);
+    let run = Run::scripted(rig, options(), script);
+    let patience = Duration::from_secs(60);
+    let died = run.finish_within(patience).is_none_or(|ended| ended.is_err());
+    let ended = Run::with(rig, options()).finish_within(patience);
+    let differences = rig.upsert_differences(&rig.server.endpoint(), rig.database, &table);
+    if !differences.is_empty() || !matches!(ended, Some(Ok(_))) {
+        println!("{table} {alter} at {point:?} {skip}: {differences:?} {ended:?}");
     }
+    let well = matches!(ended, Some(Ok(report)) if report.quarantined.is_empty());
+    // The append target has one row less after TRUNCATE, where the UPDATE matches nothing. It has one more with the
+    // new primary key, where the UPDATE becomes a delete and an insert.
+    let changes = 5 - u64::from(alter.contains("TRUNCATE")) + u64::from(alter.contains("PRIMARY"));
+    (died, well && differences.is_empty() && rig.row_count(&format!("log_{}", rig.database), &table) == changes)
+}
 
-    /// Alters the next table and crashes at `point`, after skipping it `skip` times. Returns whether the crash
-    /// happened, and whether the next run ends equal to the source.
-    fn dies(&self, alter: &str, point: Point, skip: usize, rules: Rules) -> (bool, bool) {
-        let table = format!("t{}", self.count.fetch_add(1, Ordering::SeqCst));
-        let alter = alter.replace("{table}", &table);
-        self.server.sql(&format!(
-            "USE {}; INSERT INTO {table} VALUES (3, 12, 22, 32); ALTER TABLE {table} {alter}; UPDATE {table} SET a = 77 WHERE id = 1;
-             INSERT INTO {table} (id, a, b) VALUES (4, 13, 23)",
-            self.database
-        ));
-        let options = || RunOptions { rules, ..RunOptions::default() };
-        let script = Arc::new(Script::default());
-        let left = AtomicUsize::new(skip);
-        let step = matches!(point, Point::BeforeStep | Point::AfterStep);
-        let gate = script.gate(move |seen| {
-            let here =
-                seen.point == point && (!step || seen.table.starts_with('t') || seen.table.starts_with("ms_new"));
-            here && left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_err()
-        });
-        script.open(gate, Action::Die);
-        let run = Run::scripted(&self.rig, options(), script);
-        let patience = Duration::from_secs(60);
-        let died = run.finish_within(patience).is_none_or(|ended| ended.is_err());
-        let ended = Run::with(&self.rig, options()).finish_within(patience);
-        let differences = self.rig.upsert_differences(&self.server.endpoint(), &self.database, &table);
-        if !differences.is_empty() || !matches!(ended, Some(Ok(_))) {
-            println!("{table} {alter} at {point:?} {skip}: {differences:?} {ended:?}");
-        }
-        let well = matches!(ended, Some(Ok(report)) if report.quarantined.is_empty());
-        // The append target has one row less after TRUNCATE, where the UPDATE matches nothing. It has one more with the
-        // new primary key, where the UPDATE becomes a delete and an insert.
-        let changes = 5 - u64::from(alter.contains("TRUNCATE")) + u64::from(alter.contains("PRIMARY"));
-        (
-            died,
-            well && differences.is_empty() && self.rig.row_count(&format!("log_{}", self.database), &table) == changes,
-        )
-    }
+/// Starts a run that performs `action` the first time it reaches `point`.
+fn run_with(rig: &Rig, point: Point, action: Action) -> Run {
+    let script = Arc::new(Script::default());
+    script.open(script.gate(move |seen| seen.point == point), action);
+    Run::scripted(rig, RunOptions::default(), script)
+}
+
+#[track_caller]
+fn ends_equal(rig: &Rig) {
+    let log = rig.run_well().stderr;
+    assert_eq!(rig.differences("t0"), [""; 0], "{}\n{log}", rig.database);
 }
 
 #[test]
 fn a_crash_at_every_step_of_a_schema_change() {
     let Some(server) = server::lease() else { return };
     // Each of the two targets has at most six schema change steps.
-    let most = if std::env::var_os("MILLSTREAM_LONG").is_some() { 12 } else { 1 };
+    let most = if is_long() { 12 } else { 1 };
     let mut deaths = 0;
     for (n, alter) in ALTERS.into_iter().enumerate() {
         for point in POINTS {
             let times = if matches!(point, Point::BeforeStep | Point::AfterStep) { most } else { 1 };
-            let Some(tables) = Tables::new(server, &format!("hooks_schema_{n}_{point:?}"), times) else { return };
+            let Some(rig) = live_tables(server, &format!("hooks_schema_{n}_{point:?}"), times) else { return };
             for skip in 0..times {
-                let (died, equal) = tables.dies(alter, point, skip, Rules::default());
+                let (died, equal) = dies(&rig, alter, point, skip, Rules::default());
                 assert!(equal, "{alter}: {point:?} {skip}");
                 deaths += usize::from(died);
                 if !died {
@@ -117,35 +118,12 @@ fn a_broken_rule_of_schema_changes_is_noticed() {
         (Broken::SchemaSteps, SWAP, Point::AfterStep),
         (Broken::SchemaIntent, ALTERS[1], Point::AfterSchemaChange),
     ] {
-        let Some(tables) = Tables::new(server, &format!("hooks_{rule:?}"), 8) else { return };
+        let Some(rig) = live_tables(server, &format!("hooks_{rule:?}"), 8) else { return };
         // Which crash exposes the mutant depends on which target is altered first.
         let noticed = (0..8)
             .map(|n| if point == Point::AfterStep { 7 - n } else { 0 })
-            .any(|skip| !tables.dies(alter, point, skip, Rules::without(rule)).1);
+            .any(|skip| !dies(&rig, alter, point, skip, Rules::without(rule)).1);
         assert!(noticed, "{rule:?} is not noticed");
-    }
-}
-
-impl Tables<'_> {
-    fn sql(&self, statements: &str) {
-        self.server.sql(&format!("USE {}; {statements}", self.database));
-    }
-
-    /// Starts a run that performs `action` the first time it reaches `point`.
-    fn run_with(&self, point: Point, action: Action) -> Run {
-        let script = Arc::new(Script::default());
-        script.open(script.gate(move |seen| seen.point == point), action);
-        Run::scripted(&self.rig, RunOptions::default(), script)
-    }
-
-    fn differences(&self) -> Vec<String> {
-        self.rig.upsert_differences(&self.server.endpoint(), &self.database, "t0")
-    }
-
-    #[track_caller]
-    fn ends_equal(&self) {
-        let log = self.rig.run_well().stderr;
-        assert_eq!(self.differences(), [""; 0], "{}\n{log}", self.database);
     }
 }
 
@@ -155,25 +133,25 @@ impl Tables<'_> {
 fn no_load_goes_out_before_the_last_step() {
     let Some(server) = server::lease() else { return };
     for (rules, holds) in [(Rules::default(), true), (Rules::without(Broken::SchemaHolds), false)] {
-        let Some(tables) = Tables::new(server, &format!("hooks_holds_{holds}"), 2) else { return };
-        tables.sql(&format!("ALTER TABLE t0 {SWAP}; UPDATE t0 SET a = 77; UPDATE t1 SET a = 77"));
+        let Some(rig) = live_tables(server, &format!("hooks_holds_{holds}"), 2) else { return };
+        rig.source_sql(&format!("ALTER TABLE t0 {SWAP}; UPDATE t0 SET a = 77; UPDATE t1 SET a = 77"));
         let script = Arc::new(Script::default());
         let steps = [0, 1].map(|_| script.gate(|seen| seen.point == Point::BeforeStep));
         let commit = script.gate(|seen| seen.point == Point::BeforeCommit && seen.table == "t1");
-        let run = Run::scripted(&tables.rig, RunOptions { rules, ..RunOptions::default() }, Arc::clone(&script));
+        let run = Run::scripted(&rig, RunOptions { rules, ..RunOptions::default() }, Arc::clone(&script));
         script.reached(commit);
         steps.into_iter().chain([commit]).for_each(|gate| script.open(gate, Action::GoOn));
         run.finish().unwrap();
-        assert_eq!(tables.differences().is_empty(), holds);
+        assert_eq!(rig.differences("t0").is_empty(), holds);
     }
 }
 
 #[test]
 fn every_answer_to_a_step_may_be_lost() {
-    let Some(tables) = server::lease().and_then(|server| Tables::new(server, server::database(), 1)) else {
+    let Some(rig) = server::lease().and_then(|server| live_tables(server, server::database(), 1)) else {
         return;
     };
-    tables.sql(&format!(
+    rig.source_sql(&format!(
         "TRUNCATE t0; INSERT INTO t0 VALUES (3, 12, 22, 32); ALTER TABLE t0 {SWAP}; ALTER TABLE t0 {}",
         ALTERS[2]
     ));
@@ -182,8 +160,8 @@ fn every_answer_to_a_step_may_be_lost() {
     for action in [Action::Fail, Action::GoOn].repeat(7) {
         script.open(script.gate(|seen| seen.point == Point::AfterStep && seen.database.starts_with("up_")), action);
     }
-    Run::scripted(&tables.rig, RunOptions::default(), script).finish().unwrap();
-    tables.ends_equal();
+    Run::scripted(&rig, RunOptions::default(), script).finish().unwrap();
+    ends_equal(&rig);
 }
 
 /// Also covers label delivery, where saved loads are resent with their old columns.
@@ -193,25 +171,25 @@ fn the_epoch_before_a_statement_is_committed_in_part() {
     for (n, (sink, point)) in
         [("", Point::AfterCommit), ("delivery = \"label\"", Point::AfterRecord)].into_iter().enumerate()
     {
-        let Some(mut tables) = Tables::new(server, &format!("hooks_part_{n}"), 1) else { return };
-        (tables.rig.sink, tables.rig.flush) = (sink.to_owned(), "{ interval = \"1m\" }".to_owned());
-        tables.sql(&format!(
+        let Some(mut rig) = live_tables(server, &format!("hooks_part_{n}"), 1) else { return };
+        (rig.sink, rig.flush) = (sink.to_owned(), "{ interval = \"1m\" }".to_owned());
+        rig.source_sql(&format!(
             "INSERT INTO t0 VALUES (3, 12, 22, 32); ALTER TABLE t0 MODIFY c INT FIRST; INSERT INTO t0 VALUES (33, 4, 13, 23);
              ALTER TABLE t0 {SWAP}; INSERT INTO t0 VALUES (34, 5, 14, 24)"
         ));
-        tables.run_with(point, Action::Die).finish().unwrap_err();
-        tables.ends_equal();
-        tables.rig.assert_exact(&server.endpoint(), &tables.database, &["t0"]);
+        run_with(&rig, point, Action::Die).finish().unwrap_err();
+        ends_equal(&rig);
+        rig.assert_exact(&server.endpoint(), rig.database, &["t0"]);
     }
 }
 
 #[test]
 fn statements_that_need_nothing_of_doris_make_no_pause() {
-    let Some(tables) = server::lease().and_then(|server| Tables::new(server, server::database(), 1)) else {
+    let Some(rig) = server::lease().and_then(|server| live_tables(server, server::database(), 1)) else {
         return;
     };
-    tables.sql("ALTER TABLE t0 ADD e ENUM('x','y'), ADD s VARCHAR(9) CHARACTER SET latin1");
-    tables.rig.run_well();
+    rig.source_sql("ALTER TABLE t0 ADD e ENUM('x','y'), ADD s VARCHAR(9) CHARACTER SET latin1");
+    rig.run_well();
     let alters = [
         "MODIFY e ENUM('x','y','z')",
         "MODIFY e ENUM('z','y','x')",
@@ -223,33 +201,35 @@ fn statements_that_need_nothing_of_doris_make_no_pause() {
         "REORGANIZE PARTITION p INTO (PARTITION q VALUES LESS THAN (5), PARTITION p VALUES LESS THAN MAXVALUE)",
     ];
     for (id, alter) in (3..).zip(alters) {
-        tables.sql(&format!("ALTER TABLE t0 {alter}; INSERT INTO t0 (id, a, c, e, s) VALUES ({id}, 1, 2, 'x', 'é')"));
+        rig.source_sql(&format!(
+            "ALTER TABLE t0 {alter}; INSERT INTO t0 (id, a, c, e, s) VALUES ({id}, 1, 2, 'x', 'é')"
+        ));
     }
     // The first run saves the new schema but no position, so the second replays every statement.
-    tables.run_with(Point::BeforeRecord, Action::Die).finish().unwrap_err();
-    let report = tables.run_with(Point::BeforeSchemaChange, Action::Die).finish().unwrap();
+    run_with(&rig, Point::BeforeRecord, Action::Die).finish().unwrap_err();
+    let report = run_with(&rig, Point::BeforeSchemaChange, Action::Die).finish().unwrap();
     assert_eq!((report.restarts, report.chunks), (0, 0));
-    tables.rig.assert_exact(&tables.server.endpoint(), &tables.database, &["t0"]);
+    rig.assert_tables_exact(&["t0"]);
 }
 
 /// Runs `statement` when a chunk reaches `point`, while the stream is held before that statement.
 fn chunk_across(server: &Server, database: &str, backfill: &str, point: Point, statement: &str) {
-    let Some(mut tables) = Tables::new(server, database, 1) else { return };
-    tables.rig.snapshot = format!("workers = 1\n{backfill}");
-    tables.rig.begin_anew();
+    let Some(mut rig) = live_tables(server, database, 1) else { return };
+    rig.snapshot = format!("workers = 1\n{backfill}");
+    rig.begin_anew();
     let script = Arc::new(Script::default());
     let gate = script.gate(move |seen| seen.point == point);
-    let run = Run::scripted(&tables.rig, RunOptions::default(), Arc::clone(&script));
+    let run = Run::scripted(&rig, RunOptions::default(), Arc::clone(&script));
     script.reached(gate);
     script.hold_stream();
-    tables.sql(statement);
+    rig.source_sql(statement);
     let read = script.gate(|seen| seen.point == Point::Read);
     script.open(read, Action::GoOn);
     script.open(gate, Action::GoOn);
     script.reached(read);
     script.release_stream();
     run.finish().unwrap();
-    tables.ends_equal();
+    ends_equal(&rig);
 }
 
 #[test]

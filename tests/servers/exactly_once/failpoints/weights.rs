@@ -7,7 +7,7 @@ use std::time::Duration;
 use millstream_engine::checkpoint::{Backend as _, FileBackend};
 use millstream_engine::pipeline::RunErrorKind;
 use millstream_engine::pipeline::hooks::{Action, Point};
-use millstream_tests::proxy::{Direction, Proxy};
+use millstream_tests::proxy::Direction;
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Server, ServerOptions};
 
@@ -16,54 +16,44 @@ use crate::support::script::{GateId, Run};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A table whose key order depends on collation weights from the server. The engine connects through a proxy.
-struct Fixture {
-    server: &'static Server,
-    database: &'static str,
-    rig: Rig,
-    proxy: Proxy,
+fn collated_table(database: &'static str) -> Option<Rig> {
+    let server = server::lease()?;
+    server.sql(&format!(
+        "CREATE DATABASE {database};
+         CREATE TABLE {database}.t (k VARCHAR(40) COLLATE utf8mb4_0900_ai_ci PRIMARY KEY, v INT NOT NULL);
+         INSERT INTO {database}.t WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < 200) \
+         SELECT CONCAT(IF(n % 2, 'Key ', 'k\u{e9}y '), LPAD(n, 4, '0')), n FROM r"
+    ));
+    let mut rig = Rig::new(server, &[&format!("{database}.*")]);
+    rig.add_source_proxy();
+    rig.snapshot = "chunk_rows = 20\nworkers = 1".to_owned();
+    rig.flush = "{ interval = \"50ms\" }".to_owned();
+    Some(rig)
 }
 
-impl Fixture {
-    fn new(database: &'static str) -> Option<Self> {
-        let server = server::lease()?;
-        server.sql(&format!(
-            "CREATE DATABASE {database};
-             CREATE TABLE {database}.t (k VARCHAR(40) COLLATE utf8mb4_0900_ai_ci PRIMARY KEY, v INT NOT NULL);
-             INSERT INTO {database}.t WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < 200) \
-             SELECT CONCAT(IF(n % 2, 'Key ', 'k\u{e9}y '), LPAD(n, 4, '0')), n FROM r"
-        ));
-        let proxy = Proxy::to_port(server.port()).unwrap();
-        let mut rig = Rig::new(server, &[&format!("{database}.*")]);
-        rig.source_url = rig.source_url.replace(&format!(":{}", server.port()), &format!(":{}", proxy.port()));
-        rig.snapshot = "chunk_rows = 20\nworkers = 1".to_owned();
-        rig.flush = "{ interval = \"50ms\" }".to_owned();
-        Some(Self { server, database, rig, proxy })
-    }
+/// Pauses a chunk after its SELECT, and changes rows below, in and above it until a binlog event waits for
+/// collation weights. The chunk then continues.
+fn wait_for_weights(rig: &Rig, run: &Run, round: u32) -> GateId {
+    let chunk = run.script.gate(|seen| seen.point == Point::AfterSelect && seen.range.lo.is_some());
+    run.script.reached(chunk);
+    let weights = weights(run);
+    let keys: Vec<String> = (0..20).map(|n| format!("('KEY {:04}x{round}', {})", n * 10, 1000 + round)).collect();
+    rig.server.sql(&format!(
+        "USE {}; INSERT INTO t VALUES {}; UPDATE t SET k = CONCAT(k, ' moved'), v = v + 1 WHERE v % 50 = {round};
+         DELETE FROM t WHERE v % 50 = {}",
+        rig.database,
+        keys.join(", "),
+        round + 10,
+    ));
+    run.script.reached(weights);
+    run.script.open(chunk, Action::GoOn);
+    weights
+}
 
-    /// Pauses a chunk after its SELECT, and changes rows below, in and above it until a binlog event waits for
-    /// collation weights. The chunk then continues.
-    fn wait_for_weights(&self, run: &Run, round: u32) -> GateId {
-        let chunk = run.script.gate(|seen| seen.point == Point::AfterSelect && seen.range.lo.is_some());
-        run.script.reached(chunk);
-        let weights = weights(run);
-        let keys: Vec<String> = (0..20).map(|n| format!("('KEY {:04}x{round}', {})", n * 10, 1000 + round)).collect();
-        self.server.sql(&format!(
-            "USE {}; INSERT INTO t VALUES {}; UPDATE t SET k = CONCAT(k, ' moved'), v = v + 1 WHERE v % 50 = {round};
-             DELETE FROM t WHERE v % 50 = {}",
-            self.database,
-            keys.join(", "),
-            round + 10,
-        ));
-        run.script.reached(weights);
-        run.script.open(chunk, Action::GoOn);
-        weights
-    }
-
-    fn exact(&self) {
-        self.proxy.pass().unwrap();
-        Run::start(&self.rig).finish().unwrap();
-        self.rig.assert_exact(&self.server.endpoint(), self.database, &["t"]);
-    }
+fn exact(rig: &Rig) {
+    rig.source_proxy().pass().unwrap();
+    Run::start(rig).finish().unwrap();
+    rig.assert_tables_exact(&["t"]);
 }
 
 /// Pauses the run at its next request for collation weights.
@@ -73,90 +63,90 @@ fn weights(run: &Run) -> GateId {
 
 #[test]
 fn weights_request_survives_a_disconnect_at_any_stage() {
-    let Some(weighed) = Fixture::new(server::database()) else { return };
-    let run = Run::start(&weighed.rig);
-    let mut at = weighed.wait_for_weights(&run, 1);
+    let Some(rig) = collated_table(server::database()) else { return };
+    let run = Run::start(&rig);
+    let mut at = wait_for_weights(&rig, &run, 1);
     // Cut during the greeting, the login, the session setup and the reply.
     for bytes in [1, 80, 150, 300, 600, 900] {
-        let cuts = weighed.proxy.stats().cut;
-        weighed.proxy.cut_each_after(Direction::ToClient, bytes);
+        let cuts = rig.source_proxy().stats().cut;
+        rig.source_proxy().cut_each_after(Direction::ToClient, bytes);
         let again = weights(&run);
         run.script.open(at, Action::GoOn);
         run.script.reached(again);
         // There may be several cuts, because the connection that queries table sizes uses the proxy too.
-        assert!(weighed.proxy.stats().cut > cuts, "cut after {bytes} bytes");
+        assert!(rig.source_proxy().stats().cut > cuts, "cut after {bytes} bytes");
         at = again;
     }
-    weighed.proxy.pass().unwrap();
+    rig.source_proxy().pass().unwrap();
     run.script.open(at, Action::GoOn);
     let report = run.finish().unwrap();
     assert_eq!((report.restarts, report.balances()), (0, true), "{report:?}");
-    weighed.exact();
+    exact(&rig);
 }
 
 #[test]
 fn weights_reply_after_a_stream_disconnect_is_harmless() {
-    let Some(weighed) = Fixture::new(server::database()) else { return };
-    let run = Run::start(&weighed.rig);
-    let at = weighed.wait_for_weights(&run, 1);
+    let Some(rig) = collated_table(server::database()) else { return };
+    let run = Run::start(&rig);
+    let at = wait_for_weights(&rig, &run, 1);
     // The weights connection hangs in its login. Then all connections are cut, which discards the waiting event.
-    let accepted = weighed.proxy.stats().accepted;
-    weighed.proxy.freeze();
+    let accepted = rig.source_proxy().stats().accepted;
+    rig.source_proxy().freeze();
     run.script.open(at, Action::GoOn);
-    assert!(weighed.proxy.wait_for(PATIENCE, |stats| stats.accepted > accepted));
-    weighed.proxy.cut_now();
-    weighed.proxy.thaw();
+    assert!(rig.source_proxy().wait_for(PATIENCE, |stats| stats.accepted > accepted));
+    rig.source_proxy().cut_now();
+    rig.source_proxy().thaw();
     // This time the request is pending when the stream disconnects, so its reply is for a discarded event.
-    let at = weighed.wait_for_weights(&run, 2);
-    let cut = weighed.proxy.stats().cut;
-    weighed.proxy.cut_now();
-    assert!(weighed.proxy.stats().cut > cut);
+    let at = wait_for_weights(&rig, &run, 2);
+    let cut = rig.source_proxy().stats().cut;
+    rig.source_proxy().cut_now();
+    assert!(rig.source_proxy().stats().cut > cut);
     run.script.open(at, Action::GoOn);
     assert!(run.finish().unwrap().balances());
-    weighed.exact();
+    exact(&rig);
 }
 
 #[test]
 fn weights_from_another_server_are_not_used() {
-    let Some(weighed) = Fixture::new(server::database()) else { return };
+    let Some(rig) = collated_table(server::database()) else { return };
     let Some(other) = server::or_skip(Server::start(ServerOptions::new())) else { return };
-    let run = Run::start(&weighed.rig);
-    let at = weighed.wait_for_weights(&run, 1);
-    let accepted = weighed.proxy.stats().accepted;
-    weighed.proxy.freeze();
-    weighed.proxy.retarget(SocketAddr::from(([127, 0, 0, 1], other.port())));
+    let run = Run::start(&rig);
+    let at = wait_for_weights(&rig, &run, 1);
+    let accepted = rig.source_proxy().stats().accepted;
+    rig.source_proxy().freeze();
+    rig.source_proxy().retarget(SocketAddr::from(([127, 0, 0, 1], other.port())));
     run.script.open(at, Action::GoOn);
-    assert!(weighed.proxy.wait_for(PATIENCE, |stats| stats.accepted > accepted));
-    weighed.proxy.retarget(SocketAddr::from(([127, 0, 0, 1], weighed.server.port())));
-    weighed.proxy.thaw();
+    assert!(rig.source_proxy().wait_for(PATIENCE, |stats| stats.accepted > accepted));
+    rig.source_proxy().retarget(SocketAddr::from(([127, 0, 0, 1], rig.server.port())));
+    rig.source_proxy().thaw();
     let report = run.finish().unwrap();
     assert_eq!(report.restarts, 1, "{report:?}");
-    weighed.exact();
+    exact(&rig);
 }
 
 #[test]
 fn rejected_weights_login_is_retried_and_loses_nothing() {
-    let Some(mut weighed) = Fixture::new("weigh_lock") else { return };
-    weighed.server.sql(
+    let Some(mut rig) = collated_table("weigh_lock") else { return };
+    rig.server.sql(
         "CREATE USER weigh_lock IDENTIFIED BY 'w'; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO weigh_lock",
     );
-    weighed.rig.source_url = format!("mysql://weigh_lock:w@127.0.0.1:{}", weighed.proxy.port());
-    let run = Run::start(&weighed.rig);
-    let at = weighed.wait_for_weights(&run, 1);
-    let denied = || weighed.server.sql("SHOW GLOBAL STATUS LIKE 'Locked_connects'");
+    rig.source_url = format!("mysql://weigh_lock:w@127.0.0.1:{}", rig.source_proxy().port());
+    let run = Run::start(&rig);
+    let at = wait_for_weights(&rig, &run, 1);
+    let denied = || rig.server.sql("SHOW GLOBAL STATUS LIKE 'Locked_connects'");
     let before = denied();
-    weighed.server.sql("ALTER USER weigh_lock ACCOUNT LOCK");
+    rig.server.sql("ALTER USER weigh_lock ACCOUNT LOCK");
     run.script.open(at, Action::GoOn);
     millstream_tests::wait::until("a denied login", || denied() != before);
-    weighed.server.sql("ALTER USER weigh_lock ACCOUNT UNLOCK");
+    rig.server.sql("ALTER USER weigh_lock ACCOUNT UNLOCK");
     assert!(run.finish().unwrap().balances());
-    weighed.exact();
+    exact(&rig);
 }
 
 #[test]
 fn changed_weights_of_stored_bounds_stop_the_run() {
-    let Some(weighed) = Fixture::new("weigh_bounds") else { return };
-    let run = Run::start(&weighed.rig);
+    let Some(rig) = collated_table("weigh_bounds") else { return };
+    let run = Run::start(&rig);
     // Crash after an epoch with some chunks is durable.
     let fifth = run.script.gate({
         let left = std::sync::Mutex::new(4);
@@ -172,7 +162,7 @@ fn changed_weights_of_stored_bounds_stop_the_run() {
     run.script.open(marked, Action::Die);
     run.finish().unwrap_err();
     // The server's collation cannot be changed, so change the stored weights instead.
-    let mut store = FileBackend::open(&weighed.rig.home.path().join("state")).unwrap();
+    let mut store = FileBackend::open(&rig.home.path().join("state")).unwrap();
     let before: Vec<(String, String)> =
         store.read().unwrap().into_iter().filter(|(key, _)| key.starts_with("target/")).collect();
     let heavier = |text: &str| {
@@ -186,11 +176,11 @@ fn changed_weights_of_stored_bounds_stop_the_run() {
     assert!(before.len() == 2 && before.iter().zip(&changed).all(|(a, b)| a != b), "{before:?}");
     store.write(&changed).unwrap();
     drop(store);
-    let error = Run::start(&weighed.rig).finish().unwrap_err();
+    let error = Run::start(&rig).finish().unwrap_err();
     assert_eq!(error.kind(), RunErrorKind::Stopped);
     let text = error.to_string();
     assert!(text.contains("weigh_bounds.t") && text.contains("sorts the key"), "{text}");
     // With the original state restored, the bounds are accepted.
-    FileBackend::open(&weighed.rig.home.path().join("state")).unwrap().write(&before).unwrap();
-    weighed.exact();
+    FileBackend::open(&rig.home.path().join("state")).unwrap().write(&before).unwrap();
+    exact(&rig);
 }

@@ -8,12 +8,12 @@ use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
+use millstream_test_runner::is_long;
 use millstream_tests::doris::{DorisSim, Fault, Knob, LostAt, Op, TxnState};
 use millstream_tests::engine::{self, Engine};
 use millstream_tests::proxy::{Direction, Proxy};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
-
 use millstream_tests::torture::tables::TABLES;
 use millstream_tests::torture::writer::{Writer, Writers};
 
@@ -69,7 +69,7 @@ impl Drop for SeedReporter {
 
 #[test]
 fn targets_are_exact_after_random_writes_kills_and_faults() {
-    let long = number("MILLSTREAM_LONG").is_some();
+    let long = is_long();
     let usual = if long { fastrand::u64(..1 << 32) } else { 20_261_201 };
     let seed = number("TORTURE_SEED").unwrap_or(usual);
     let only = std::env::var("TORTURE_SERVER").ok();

@@ -64,7 +64,7 @@ fn cascades_are_reported(server: &Server) {
          CREATE TABLE c (id INT PRIMARY KEY, CONSTRAINT of_p FOREIGN KEY (id) REFERENCES p (id) ON DELETE CASCADE)",
     );
     let rig = Rig::new(server, &["e2e_keys.*"]);
-    let output = rig.home.finish(Some(&rig.config()), &["check"], PATIENCE);
+    let output = rig.command(&["check"]);
     let want = "the foreign key of_p of e2e_keys.c is ON DELETE CASCADE. This server does not write cascaded changes";
     assert!(output.stdout.contains(want), "{output:?}");
 }
@@ -240,7 +240,7 @@ fn mariadb_11_8() {
     // This version omits generated columns from UPDATE row images, and only the server can compute them.
     let mut rig = generated(server, "e2e_generated");
     let exclude = r#"[[table]] match = "e2e_generated.g", exclude = ["v", "s"]"#;
-    let check = |rig: &Rig| rig.home.finish(Some(&rig.config()), &["check"], PATIENCE).stdout;
+    let check = |rig: &Rig| rig.command(&["check"]).stdout;
     assert!(check(&rig).contains(exclude), "{}", check(&rig));
     server.sql("UPDATE e2e_generated.g SET a = a + 1 WHERE id < 3");
     let output = rig.run();

@@ -13,7 +13,6 @@ use millstream_engine::pipeline::RunOptions;
 use millstream_engine::pipeline::hooks::{Action, Point};
 use millstream_engine::snapshot::dialect::ChunkReadMode;
 use millstream_engine::snapshot::{fence, reader};
-use millstream_tests::rig::PATIENCE;
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Flavor, Server, ServerOptions, Session};
 use millstream_wire::Connection;
@@ -220,14 +219,14 @@ fn mysql_8_0_early_lists_xa_before_it_is_visible() {
     let Some(server) = server::or_skip(Server::start(options.durable(true))) else { return };
     server.sql("INSTALL PLUGIN rpl_semi_sync_master SONAME 'semisync_master.so'");
     let rig = table(&server, "unseen");
-    let check = rig.home.finish(Some(&rig.config()), &["check"], PATIENCE);
+    let check = rig.command(&["check"]);
     for words in
         ["can read tables such as unseen.t, but cannot lock their rows", "GRANT XA_RECOVER_ADMIN ON *.* TO 'repl'@'%'"]
     {
         assert!(check.stderr.contains(words), "{words}: {check:?}");
     }
     server.sql("GRANT LOCK TABLES ON *.* TO 'repl'@'%'");
-    let check = rig.home.finish(Some(&rig.config()), &["check"], PATIENCE);
+    let check = rig.command(&["check"]);
     for words in ["locking reads (shared", "take shared row locks", "GRANT XA_RECOVER_ADMIN ON *.* TO 'repl'@'%'"] {
         assert!(check.stdout.contains(words) || check.stderr.contains(words), "{words}: {check:?}");
     }

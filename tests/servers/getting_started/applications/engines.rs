@@ -2,15 +2,15 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use millstream_tests::rig::PATIENCE;
+use millstream_test_runner::is_long;
+use millstream_tests::rig::{PATIENCE, Rig, plain, report, rigs};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
 use super::{VERIFY, expect, grant_locks};
-use crate::schema_changes::bed::{Bed, beds, is_long, plain, report};
 
-fn allow(bed: &mut Bed<'_>) {
-    grant_locks(bed);
-    bed.rig.sink = format!("[[table]]\nmatch = \"{}.*\"\nallow_read_lock = true", bed.database);
+fn allow(rig: &mut Rig) {
+    grant_locks(rig);
+    rig.sink = format!("[[table]]\nmatch = \"{}.*\"\nallow_read_lock = true", rig.database);
 }
 
 fn table(name: &str, engine: &str) -> String {
@@ -24,38 +24,38 @@ fn flavors(usual: Flavor, others: &[Flavor]) -> Vec<Flavor> {
 
 #[test]
 fn a_myisam_table_is_copied_exactly_under_writes() {
-    for mut bed in beds("app_myisam", &format!("{}{}", plain(&["t"]), table("m", "MyISAM"))) {
+    for mut rig in rigs("app_myisam", &format!("{}{}", plain(&["t"]), table("m", "MyISAM"))) {
         for round in 1..13 {
-            bed.sql(&format!("INSERT INTO m SELECT id + {}, v, w FROM m", 1 << round));
+            rig.source_sql(&format!("INSERT INTO m SELECT id + {}, v, w FROM m", 1 << round));
         }
-        expect(&bed, &["check"], 2, &["app_myisam.m uses the storage engine MyISAM", "allow_read_lock = true"]);
-        allow(&mut bed);
-        expect(&bed, &["check"], 0, &["writers wait: app_myisam.m under 1 s (MyISAM, 8,192 rows"]);
+        expect(&rig, &["check"], 2, &["app_myisam.m uses the storage engine MyISAM", "allow_read_lock = true"]);
+        allow(&mut rig);
+        expect(&rig, &["check"], 0, &["writers wait: app_myisam.m under 1 s (MyISAM, 8,192 rows"]);
 
         // The snapshot delivers one row per second. Writers on the source must not have to wait for it.
-        bed.rig.snapshot = "rows_per_second = 1".to_owned();
-        let mut engine = bed.start();
+        rig.snapshot = "rows_per_second = 1".to_owned();
+        let mut engine = rig.start();
         engine.wait_for_log("the scan", PATIENCE, |log| log.contains("starting a full table scan"));
-        bed.sql("SET lock_wait_timeout = 100; DELETE FROM m WHERE id = 8000");
+        rig.source_sql("SET lock_wait_timeout = 100; DELETE FROM m WHERE id = 8000");
         engine.kill9().unwrap();
 
-        bed.rig.snapshot.clear();
+        rig.snapshot.clear();
         let done = AtomicBool::new(false);
         std::thread::scope(|scope| {
             scope.spawn(|| {
-                let mut session = bed.server.session().unwrap();
+                let mut session = rig.server.session().unwrap();
                 for id in (1..7000).take_while(|_| !done.load(Ordering::SeqCst)) {
                     let changes = format!("DELETE FROM m WHERE id = {id}; INSERT INTO m VALUES (-{id}, 0, 0)");
                     session.sql(&format!("USE app_myisam; {changes}; DO SLEEP(0.005)")).unwrap();
                 }
             });
-            let output = bed.rig.run();
+            let output = rig.run();
             done.store(true, Ordering::SeqCst);
             assert!(output.exit.success(), "{}", output.stderr);
         });
-        bed.sql("ALTER TABLE t ENGINE = MyISAM; UPDATE t SET v = 7; ALTER TABLE m ADD x INT; UPDATE m SET x = 1 WHERE id = -1");
-        expect(&bed, VERIFY, 0, &[]);
-        bed.rig.assert_exact(&bed.server.endpoint(), "app_myisam", &["m", "t"]);
+        rig.source_sql("ALTER TABLE t ENGINE = MyISAM; UPDATE t SET v = 7; ALTER TABLE m ADD x INT; UPDATE m SET x = 1 WHERE id = -1");
+        expect(&rig, VERIFY, 0, &[]);
+        rig.assert_exact(&rig.server.endpoint(), "app_myisam", &["m", "t"]);
     }
 }
 
@@ -64,13 +64,15 @@ fn rows_that_were_rolled_back_do_not_arrive() {
     let others = [Flavor::Mariadb105, Flavor::Mariadb118, Flavor::Mysql56, Flavor::Mysql57, Flavor::Mysql84];
     for server in flavors(Flavor::Mariadb1011, &others).into_iter().filter_map(server::lease_of) {
         let engine = if server.flavor().is_mariadb() { "Aria" } else { "MyISAM" };
-        let Some(mut bed) =
-            Bed::new(server, "app_undo", &format!("{}{}{}", plain(&["t"]), table("m", "MyISAM"), table("a", engine)))
-        else {
+        let Some(mut rig) = Rig::create(
+            server,
+            "app_undo",
+            &format!("{}{}{}", plain(&["t"]), table("m", "MyISAM"), table("a", engine)),
+        ) else {
             return;
         };
-        allow(&mut bed);
-        bed.rig.run_well();
+        allow(&mut rig);
+        rig.run_well();
         // With GTIDs, MySQL requires a transaction to change its non-transactional table before any InnoDB table.
         let mixed = |n: u32| format!("BEGIN; INSERT INTO m (id) VALUES ({n}); INSERT INTO t (id) VALUES ({n});");
         let insert = |n: u32| format!("INSERT INTO t (id) VALUES ({n});");
@@ -100,12 +102,12 @@ fn rows_that_were_rolled_back_do_not_arrive() {
                     insert(base + 20)
                 ),
             ];
-            bed.sql(&if round < 2 { kinds[round].clone() } else { kinds.concat() });
-            let output = bed.rig.run_well();
-            bed.rig.assert_exact(&server.endpoint(), "app_undo", &["t", "m", "a"]);
+            rig.source_sql(&if round < 2 { kinds[round].clone() } else { kinds.concat() });
+            let output = rig.run_well();
+            rig.assert_exact(&server.endpoint(), "app_undo", &["t", "m", "a"]);
             assert!(report(&output)["restarts"].as_u64().unwrap() <= 1, "{}", output.stderr);
         }
-        expect(&bed, VERIFY, 0, &[]);
+        expect(&rig, VERIFY, 0, &[]);
     }
 }
 
@@ -116,24 +118,24 @@ fn memory_table_target_is_emptied_after_a_server_restart() {
         &[Flavor::Mysql56, Flavor::Mysql84, Flavor::Mysql9, Flavor::Mariadb105, Flavor::Mariadb118],
     ) {
         let Some(server) = server::or_skip(Server::start(ServerOptions::new().flavor(flavor))) else { continue };
-        let Some(mut bed) = Bed::new(&server, "app_memory", &format!("{}{}", plain(&["t"]), table("h", "MEMORY")))
+        let Some(mut rig) = Rig::create(&server, "app_memory", &format!("{}{}", plain(&["t"]), table("h", "MEMORY")))
         else {
             return;
         };
-        allow(&mut bed);
-        let mut engine = bed.start();
-        bed.rig.wait_for_rows(&mut engine, &bed.up, "h", 2);
+        allow(&mut rig);
+        let mut engine = rig.start();
+        rig.wait_for_rows(&mut engine, &rig.up, "h", 2);
         server.restart().unwrap();
         if flavor.is_mysql_since((8, 0)) {
             // Monitoring tools run queries like this one. After it, MySQL 8 never logs that the restart has emptied the
             // MEMORY table.
-            bed.sql("SELECT SUM(TABLE_ROWS) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'app_memory'");
+            rig.source_sql("SELECT SUM(TABLE_ROWS) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'app_memory'");
         }
-        engine.wait_until("empty target", || bed.rig.table(&bed.up, "h").is_some_and(|(_, rows)| rows.is_empty()));
-        bed.sql("INSERT INTO h VALUES (5, 5, 5)");
-        bed.stop_when_equal(engine, &["h"]);
+        engine.wait_until("empty target", || rig.table(&rig.up, "h").is_some_and(|(_, rows)| rows.is_empty()));
+        rig.source_sql("INSERT INTO h VALUES (5, 5, 5)");
+        rig.stop_when_equal(engine, &["h"]);
         server.restart().unwrap();
-        expect(&bed, VERIFY, 0, &[]);
-        assert_eq!(bed.rig.row_count(&bed.up, "h"), 0);
+        expect(&rig, VERIFY, 0, &[]);
+        assert_eq!(rig.row_count(&rig.up, "h"), 0);
     }
 }

@@ -2,12 +2,11 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use millstream_test_runner::is_long;
 use millstream_tests::doris::{Profile, SimOptions};
 use millstream_tests::engine::{Home, Output};
-use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::rig::{PATIENCE, Rig, assert_says};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
-
-use crate::schema_changes::bed::{assert_says, is_long};
 
 const PASSWORD: &str = "p@ss \"${word}";
 

@@ -12,8 +12,8 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 use std::process::Command;
 
-use millstream_tests::engine::{self, Output};
-use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::engine;
+use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Server};
 
 const RUN: &[&str] = &["run", "--until", "current"];
@@ -48,13 +48,7 @@ fn to_file(rig: &Rig, path: &str) -> String {
 /// Runs a command, and asserts its exit code and that its output contains all `words`. Returns the output.
 #[track_caller]
 fn says(rig: &Rig, config: &str, command: &[&str], code: i32, words: &[&str]) -> String {
-    let Output { exit, stdout, stderr, .. } = rig.home.finish(Some(config), command, PATIENCE);
-    let said = stdout + &stderr;
-    assert_eq!(exit.code, code, "{command:?}: {said}");
-    for word in words {
-        assert!(said.contains(word), "{command:?} does not say {word:?}: {said}");
-    }
-    said
+    rig.command_with(config, command).expect(code, words).text()
 }
 
 /// Asserts that both `check` and `run` reject the configuration.

@@ -9,7 +9,7 @@ use millstream_tests::rig::PATIENCE;
 use millstream_tests::server;
 use millstream_tests::wait;
 
-use crate::operations::standby::{Machine, Site, port};
+use crate::operations::standby::{Member, StandbyGroup, port};
 
 /// A proxy to `port` that withholds statements containing `words` and sends them to the test.
 fn intercept(port: u16, words: &'static str) -> (u16, mpsc::Receiver<String>) {
@@ -38,12 +38,12 @@ fn intercept(port: u16, words: &'static str) -> (u16, mpsc::Receiver<String>) {
 }
 
 /// Calls `cause`, and kills the engine while the resulting statement is in flight. Returns that statement.
-fn killed_at(site: &Site<'_>, machine: &mut Machine, words: &'static str, cause: impl FnOnce(&Machine)) -> String {
-    let (config, sql) = (machine.config.clone(), &site.rig.cluster.sql_addr);
+fn killed_at(group: &StandbyGroup, machine: &mut Member, words: &'static str, cause: impl FnOnce(&Member)) -> String {
+    let (config, sql) = (machine.config.clone(), &group.rig.cluster.sql_addr);
     let (port, held) = intercept(port(sql), words);
     machine.config = config.replace(&format!("{sql}\""), &format!("127.0.0.1:{port}\"\nsql_ssl_mode = \"disabled\""));
     machine.start();
-    site.flows();
+    group.flows();
     cause(machine);
     let statement = held.recv_timeout(PATIENCE).unwrap();
     machine.engine().kill9().unwrap();
@@ -56,36 +56,38 @@ fn delayed_truncate_or_rebuild_statement_removes_no_row() {
     for (database, is_remote, rebuilds) in
         [("sb_late_dir", false, false), ("sb_late_url", true, false), ("sb_late_new", true, true)]
     {
-        let Some(site) = Site::open(database) else { return };
-        let mut machine = site.machine();
+        let Some(group) = StandbyGroup::open(database) else { return };
+        let mut machine = group.machine();
         if !is_remote {
-            machine.config = site.rig.config();
+            machine.config = group.rig.config();
         }
-        let late = killed_at(&site, &mut machine, "REPLACE WITH", |machine| match rebuilds {
-            true => site.sql("ALTER TABLE t MODIFY id BIGINT AUTO_INCREMENT"),
+        let late = killed_at(&group, &mut machine, "REPLACE WITH", |machine| match rebuilds {
+            true => drop(group.rig.source_sql("ALTER TABLE t MODIFY id BIGINT AUTO_INCREMENT")),
             false => drop(machine.says(&["resync", "--all", "--truncate"], 0, "emptied")),
         });
-        let successor = if is_remote { site.machine() } else { machine };
-        site.sql("INSERT INTO t (v) VALUES (9)");
-        site.ends_exact(&successor);
-        let refusal = site.rig.sim().sql(&late).unwrap_err();
+        let successor = if is_remote { group.machine() } else { machine };
+        group.rig.source_sql("INSERT INTO t (v) VALUES (9)");
+        group.ends_exact(&successor);
+        let refusal = group.rig.sim().sql(&late).unwrap_err();
         assert!(refusal.contains("ms_") && !refusal.contains("yntax"), "{refusal}");
-        site.ends_exact(&successor);
+        group.ends_exact(&successor);
     }
 }
 
 #[test]
 fn column_is_readded_only_after_an_unanswered_drop_expires() {
-    let Some(mut site) = Site::open(server::database()) else { return };
-    (site.lease, site.rig.top) = ("1s", "schema.drops = \"follow\"".to_owned());
-    site.sql("ALTER TABLE t ADD c INT");
-    let late = killed_at(&site, &mut site.machine(), "DROP COLUMN `c`", |_| site.sql("ALTER TABLE t DROP c"));
-    site.sql("ALTER TABLE t ADD c INT; UPDATE t SET c = id");
-    let mut successor = site.machine();
+    let Some(mut group) = StandbyGroup::open(server::database()) else { return };
+    (group.lease, group.rig.top) = ("1s", "schema.drops = \"follow\"".to_owned());
+    group.rig.source_sql("ALTER TABLE t ADD c INT");
+    let late = killed_at(&group, &mut group.machine(), "DROP COLUMN `c`", |_| {
+        drop(group.rig.source_sql("ALTER TABLE t DROP c"))
+    });
+    group.rig.source_sql("ALTER TABLE t ADD c INT; UPDATE t SET c = id");
+    let mut successor = group.machine();
     successor.start();
     wait::until("the wait", || successor.status().to_string().contains("an earlier ALTER of c got no answer"));
-    site.rig.sim().sql(&late).unwrap_err();
-    site.flows();
+    group.rig.sim().sql(&late).unwrap_err();
+    group.flows();
     successor.stop();
-    site.ends_exact(&successor);
+    group.ends_exact(&successor);
 }

@@ -2,29 +2,30 @@
 
 use std::time::Instant;
 
+use millstream_test_runner::is_long;
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::PATIENCE;
 use millstream_tests::server;
 
-use crate::operations::standby::{Machine, Site, is_long};
+use crate::operations::standby::{Member, StandbyGroup};
 
 #[test]
 fn a_standby_takes_over_after_each_failure_and_the_old_owner_becomes_standby() {
-    type Act = fn(&mut Machine);
+    type Act = fn(&mut Member);
     fn cut(proxy: &Proxy) {
         proxy.refuse();
         proxy.cut_now();
     }
-    let Some(mut site) = Site::open(server::database()) else { return };
-    site.lease = if is_long() { "15s" } else { "3s" };
-    let [mut owner, mut standby] = [site.machine(), site.machine()];
+    let Some(mut group) = StandbyGroup::open(server::database()) else { return };
+    group.lease = if is_long() { "15s" } else { "3s" };
+    let [mut owner, mut standby] = [group.machine(), group.machine()];
     owner.start();
     owner.becomes("alone", "running");
     owner.says(&["status"], 0, "standby  none");
     standby.start();
     let losses: [(&str, Act, Act); 8] = [
-        ("SIGTERM", Machine::stop, Machine::start),
-        ("kill -9", |m| drop(m.engine().kill9()), Machine::start),
+        ("SIGTERM", |member| member.stop(), |member| member.start()),
+        ("kill -9", |m| drop(m.engine().kill9()), |member| member.start()),
         ("SIGSTOP", |m| m.engine().signal("STOP").unwrap(), |m| m.engine().signal("CONT").unwrap()),
         ("a silent store", |m| m.store.freeze(), |m| m.store.thaw()),
         ("no source", |m| cut(&m.source), |m| m.source.pass().unwrap()),
@@ -34,10 +35,10 @@ fn a_standby_takes_over_after_each_failure_and_the_old_owner_becomes_standby() {
     ];
     for (loss, strike, mend) in losses.into_iter().take(if is_long() { 8 } else { 6 }) {
         owner.becomes("active", "running");
-        site.flows();
+        group.flows();
         let began = Instant::now();
         strike(&mut owner);
-        site.flows();
+        group.flows();
         println!("{loss}: {:.1} s", began.elapsed().as_secs_f32());
         standby.becomes("alone", "running");
         mend(&mut owner);
@@ -47,14 +48,14 @@ fn a_standby_takes_over_after_each_failure_and_the_old_owner_becomes_standby() {
     owner.says(&["verify"], 0, "equal");
     standby.stop();
     owner.stop();
-    site.ends_exact(&standby);
+    group.ends_exact(&standby);
 }
 
 #[test]
 fn a_takeover_ends_the_verify_command_of_the_old_owner() {
-    let Some(site) = Site::open(server::database()) else { return };
-    site.sql(&format!("INSERT INTO t (v) VALUES (0){}", ", (0)".repeat(1000)));
-    let [mut owner, mut standby] = [site.machine(), site.machine()];
+    let Some(group) = StandbyGroup::open(server::database()) else { return };
+    group.rig.source_sql(&format!("INSERT INTO t (v) VALUES (0){}", ", (0)".repeat(1000)));
+    let [mut owner, mut standby] = [group.machine(), group.machine()];
     owner.says(&["run", "--until", "current"], 0, "");
     owner.start();
     owner.becomes("alone", "running");
@@ -70,19 +71,19 @@ fn a_takeover_ends_the_verify_command_of_the_old_owner() {
 
 #[test]
 fn commands_name_the_owner_and_restarts_skip_needless_lease_waits() {
-    let Some(mut site) = Site::open(server::database()) else { return };
-    site.lease = "10m";
-    let [mut owner, mut standby, elsewhere] = [site.machine(), site.machine(), site.machine()];
+    let Some(mut group) = StandbyGroup::open(server::database()) else { return };
+    group.lease = "10m";
+    let [mut owner, mut standby, elsewhere] = [group.machine(), group.machine(), group.machine()];
     elsewhere.says(&["status"], 2, "has not run yet");
     owner.start();
-    site.flows();
+    group.flows();
     // The directory lock proves that the previous engine has exited, so there is no wait for the lease.
     owner.engine().kill9().unwrap();
     owner.start();
-    site.flows();
+    group.flows();
     let name = format!("(pid {})", owner.engine().pid());
     standby.start();
-    standby.logs(&format!("{name} runs this pipeline"));
+    standby.engine().logs(&format!("{name} runs this pipeline"));
     for command in [&["pause"][..], &["set", "workers=1"], &["resync", "--all", "--truncate"], &["verify"]] {
         standby.says(command, 2, &name);
     }
@@ -93,33 +94,33 @@ fn commands_name_the_owner_and_restarts_skip_needless_lease_waits() {
     // Start a second engine with the same state directory. It takes over when the first one stops.
     let mut first = owner.engine.take().unwrap();
     owner.start();
-    owner.logs("runs this pipeline");
+    owner.engine().logs("runs this pipeline");
     first.sigterm().unwrap();
-    owner.logs("which released its lease");
+    owner.engine().logs("which released its lease");
     owner.becomes("alone", "running");
     owner.stop();
     elsewhere.says(&["resync", "--all", "--truncate"], 0, "at the next start");
-    site.ends_exact(&elsewhere);
+    group.ends_exact(&elsewhere);
 }
 
 #[test]
 fn store_outage_pauses_commits_without_ending_the_run() {
-    let Some(site) = Site::open("sb_outage") else { return };
-    let mut owner = site.machine();
+    let Some(group) = StandbyGroup::open("sb_outage") else { return };
+    let mut owner = group.machine();
     owner.start();
-    site.flows();
+    group.flows();
     owner.store.refuse();
     owner.store.cut_now();
-    site.sql("INSERT INTO t (v) VALUES (8)");
-    owner.logs("the state store is unavailable");
+    group.rig.source_sql("INSERT INTO t (v) VALUES (8)");
+    owner.engine().logs("the state store is unavailable");
     assert_eq!(owner.status()["store"]["state"], "away");
-    assert_eq!(site.rig.row_count("up_sb_outage", "t"), 3);
+    assert_eq!(group.rig.row_count("up_sb_outage", "t"), 3);
     owner.store.pass().unwrap();
-    site.flows();
-    let objects = std::mem::take(&mut site.store.inside().objects);
-    owner.logs("the state object was deleted");
-    site.store.inside().objects = objects;
-    site.flows();
+    group.flows();
+    let objects = std::mem::take(&mut group.store.inside().objects);
+    owner.engine().logs("the state object was deleted");
+    group.store.inside().objects = objects;
+    group.flows();
     owner.stop();
-    site.ends_exact(&owner);
+    group.ends_exact(&owner);
 }

@@ -3,43 +3,43 @@
 use millstream_tests::rig::PATIENCE;
 use millstream_tests::wait;
 
-use super::Site;
+use super::StandbyGroup;
 
 #[test]
 fn a_standby_with_outdated_shape_settings_exits() {
-    let Some(mut site) = Site::open("sb_shapes") else { return };
-    site.rig.appends = false;
-    let mut old = site.machine();
+    let Some(mut group) = StandbyGroup::open("sb_shapes") else { return };
+    group.rig.appends = false;
+    let mut old = group.machine();
     old.start();
-    site.flows();
-    site.rig.top = "[[table]]\nmatch = \"sb_shapes.t\"\nfilter = \"v > 0\"".to_owned();
-    let mut new = site.machine();
+    group.flows();
+    group.rig.top = "[[table]]\nmatch = \"sb_shapes.t\"\nfilter = \"v > 0\"".to_owned();
+    let mut new = group.machine();
     new.start();
     new.becomes("waiting", "standby");
 
     // Suspend the old process, so that it is still alive after the new one has taken over.
     old.engine().signal("STOP").unwrap();
-    site.flows();
+    group.flows();
     old.engine().signal("CONT").unwrap();
     let output = old.engine.take().unwrap().finish(PATIENCE);
     assert!(output.exit.code == 2 && output.stderr.contains("configuration is out of date"), "{}", output.stderr);
-    site.flows();
+    group.flows();
     new.stop();
 }
 
 #[test]
 fn a_replaced_value_does_not_reach_the_object_store() {
-    let Some(mut site) = Site::open("sb_secret") else { return };
-    site.sql("ALTER TABLE t ADD phone VARCHAR(20); UPDATE t SET phone = 'S3CRET'");
-    site.rig.top =
+    let Some(mut group) = StandbyGroup::open("sb_secret") else { return };
+    group.rig.source_sql("ALTER TABLE t ADD phone VARCHAR(20); UPDATE t SET phone = 'S3CRET'");
+    group.rig.top =
         "log_values = true\n[[table]]\nmatch = \"sb_secret.t\"\ncolumns.phone = \"mask(phone, 1, 0)\"".to_owned();
     // Label delivery saves each load in the object store until Doris has committed it.
-    site.rig.sink = "delivery = \"label\"".to_owned();
-    let mut machine = site.machine();
+    group.rig.sink = "delivery = \"label\"".to_owned();
+    let mut machine = group.machine();
     machine.says(&["run", "--until", "current"], 0, "");
-    site.sql("UPDATE t SET phone = 'S3CRET 2' WHERE id = 1; DELETE FROM t WHERE id = 2");
+    group.rig.source_sql("UPDATE t SET phone = 'S3CRET 2' WHERE id = 1; DELETE FROM t WHERE id = 2");
     machine.start();
-    wait::until("the changes", || site.rig.row_count("log_sb_secret", "t") == 4);
+    wait::until("the changes", || group.rig.row_count("log_sb_secret", "t") == 4);
     machine.stop();
     // A state object is one line followed by compressed frames.
     let opened = |body: &Vec<u8>| {
@@ -48,7 +48,7 @@ fn a_replaced_value_does_not_reach_the_object_store() {
         text[..length].to_vec()
     };
     let written: Vec<u8> =
-        site.store.inside().written.iter().flat_map(|body| [body.clone(), opened(body)].concat()).collect();
+        group.store.inside().written.iter().flat_map(|body| [body.clone(), opened(body)].concat()).collect();
     let has = |text: &str| written.windows(text.len()).any(|bytes| bytes == text.as_bytes());
     assert!(has("S*******") && has("mask(") && !has("S3CRET"));
 }

@@ -3,53 +3,53 @@
 use millstream_tests::engine::Home;
 use millstream_tests::server::{self, Seaweed, or_skip};
 
-use crate::operations::standby::Site;
+use crate::operations::standby::StandbyGroup;
 use millstream_tests::object_store::Habit;
 
 #[test]
 fn real_store_with_broken_conditional_writes_is_rejected_and_its_fixed_version_works() {
-    let Some(mut site) = Site::open(server::database()) else { return };
-    site.rig.sink = "delivery = \"label\"".to_owned();
+    let Some(mut group) = StandbyGroup::open(server::database()) else { return };
+    group.rig.sink = "delivery = \"label\"".to_owned();
     let Some(bad) = or_skip(Seaweed::start("4.09")) else { return };
     // In its first seconds SeaweedFS may leave racing writers without an answer for 15 s; the timeout grows with the
     // lease.
-    (site.store.port, site.lease) = (bad.port(), "60s");
+    (group.store.port, group.lease) = (bad.port(), "60s");
     for command in ["check", "run"] {
-        site.machine().says(&[command], 2, "does not enforce conditional writes");
+        group.machine().says(&[command], 2, "does not enforce conditional writes");
     }
     drop(bad);
     let Some(good) = or_skip(Seaweed::start("4.18")) else { return };
-    site.store.port = good.port();
-    site.machine().says(&["check"], 0, "verified in 16 concurrent tests");
-    site.lease = "5s";
-    let mut machine = site.machine();
+    group.store.port = good.port();
+    group.machine().says(&["check"], 0, "verified in 16 concurrent tests");
+    group.lease = "5s";
+    let mut machine = group.machine();
     machine.start();
-    site.flows();
+    group.flows();
     machine.engine().kill9().unwrap();
-    site.sql("UPDATE t SET v = v + 1");
-    site.ends_exact(&site.machine());
+    group.rig.source_sql("UPDATE t SET v = v + 1");
+    group.ends_exact(&group.machine());
     machine.config += "access_key = \"millstream\"\nsecret_key = \"wrong\"";
     machine.says(&["run"], 2, "403 SignatureDoesNotMatch; check the credentials");
 }
 
 #[test]
 fn google_and_azure_use_their_own_conditional_writes() {
-    let Some(site) = Site::open(server::database()) else { return };
+    let Some(group) = StandbyGroup::open(server::database()) else { return };
     let google = r#"secret_key = '{"private_key":"","private_key_id":"","client_email":"","disable_oauth":true}'"#;
     for (scheme, keys) in [("gs://", google), ("az://", "access_key = \"account\"\nsecret_key = \"a2V5\"")] {
-        let mut machine = site.machine();
+        let mut machine = group.machine();
         machine.config = machine.config.replace("s3://", scheme) + keys;
-        site.sql("UPDATE t SET v = v + 1");
-        site.ends_exact(&machine);
+        group.rig.source_sql("UPDATE t SET v = v + 1");
+        group.ends_exact(&machine);
     }
 }
 
 #[test]
 fn unusable_stores_and_settings_are_rejected() {
-    let Some(site) = Site::open(server::database()) else { return };
-    let mut machine = site.machine();
-    site.ends_exact(&machine);
-    assert!(!site.store.inside().objects.keys().any(|path| path.contains("check")));
+    let Some(group) = StandbyGroup::open(server::database()) else { return };
+    let mut machine = group.machine();
+    group.ends_exact(&machine);
+    assert!(!group.store.inside().objects.keys().any(|path| path.contains("check")));
     let config = machine.config.clone();
     for (from, to, words) in [
         ("s3://states", "s3://others", "create the bucket"),
@@ -64,15 +64,15 @@ fn unusable_stores_and_settings_are_rejected() {
         machine.says(&["run"], 2, words);
     }
     machine.config = config;
-    site.store.inside().habit = Habit::IgnoresConditions;
+    group.store.inside().habit = Habit::IgnoresConditions;
     machine.says(&["run"], 2, "does not enforce conditional writes");
-    site.store.inside().habit = Habit::Denies;
+    group.store.inside().habit = Habit::Denies;
     assert!(!machine.says(&["run"], 2, "check the credentials").contains("Credential="));
-    site.store.inside().habit = Habit::Good;
+    group.store.inside().habit = Habit::Good;
     for (body, words) in
         [(r#"{"version":"9.1.0","oldest_version":"9.0.0"}"#, "only 9.0.0 or later may take over"), ("", "damaged")]
     {
-        site.store.inside().objects.insert("/states/shop/state".to_owned(), (1, body.into()));
+        group.store.inside().objects.insert("/states/shop/state".to_owned(), (1, body.into()));
         machine.says(&["run"], 2, words);
     }
     machine.store.refuse();

@@ -10,12 +10,12 @@ mod source;
 
 use std::time::{Duration, Instant};
 
+use millstream_test_runner::is_long;
 use millstream_tests::engine::Engine;
-use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server};
 use millstream_tests::source::TextRow;
 
-use crate::schema_changes::bed::{Bed, is_long};
 use source::{Contents, Source, Table, normalize};
 
 /// How many ALTERs a table gets in each round. More than one means that millstream is stopped meanwhile.
@@ -26,13 +26,12 @@ fn setting(name: &str) -> Option<u64> {
 }
 
 /// How an upsert target differs from the source.
-fn difference(bed: &Bed<'_>, table: &Table, source: &Contents) -> Option<String> {
+fn difference(rig: &Rig, table: &Table, source: &Contents) -> Option<String> {
     let list: Vec<String> = source.columns.iter().map(|(name, _)| format!("`{name}`")).collect();
-    let rows =
-        match bed.rig.sim().sql(&format!("SELECT {} FROM {}.{} ORDER BY id", list.join(", "), bed.up, table.name)) {
-            Ok(rows) => rows,
-            Err(error) => return Some(error),
-        };
+    let rows = match rig.sim().sql(&format!("SELECT {} FROM {}.{} ORDER BY id", list.join(", "), rig.up, table.name)) {
+        Ok(rows) => rows,
+        Err(error) => return Some(error),
+    };
     let value = |(value, (_, ty)): (Option<String>, &(String, String))| Some(normalize(ty, value?));
     let rows: Vec<TextRow> =
         rows.into_iter().map(|row| row.into_iter().zip(&source.columns).map(value).collect()).collect();
@@ -42,8 +41,8 @@ fn difference(bed: &Bed<'_>, table: &Table, source: &Contents) -> Option<String>
 
 /// Finds an inserted row whose values the append target lacks. Columns may have other names by now, so a value may
 /// match in any column.
-fn history_fault(bed: &Bed<'_>, table: &Table) -> Option<String> {
-    let (names, rows) = bed.rig.table(&bed.log, &table.name).unwrap();
+fn history_fault(rig: &Rig, table: &Table) -> Option<String> {
+    let (names, rows) = rig.table(&rig.log, &table.name).unwrap();
     let (id, first) =
         (names.iter().position(|name| name == "id").unwrap(), names.iter().filter(|n| n.starts_with("_ms_")).count());
     let is_among = |value: &String, row: &TextRow| {
@@ -57,22 +56,22 @@ fn history_fault(bed: &Bed<'_>, table: &Table) -> Option<String> {
     Some(format!("the history lacks {missing:?}; it has {:?}", rows.iter().find(|row| row[id] == missing[0])))
 }
 
-struct Episode<'s> {
-    bed: Bed<'s>,
+struct Episode {
+    rig: Rig,
     source: Source,
     tables: Vec<Table>,
     log: String,
     faults: Vec<String>,
 }
 
-impl Episode<'_> {
+impl Episode {
     /// Records a failure for each table in which `fault` finds a problem, and stops using those tables.
-    fn check(&mut self, mut fault: impl FnMut(&Bed<'_>, &Table) -> Option<String>) {
-        let Self { bed, tables, log, faults, .. } = self;
+    fn check(&mut self, mut fault: impl FnMut(&Rig, &Table) -> Option<String>) {
+        let Self { rig, tables, log, faults, .. } = self;
         tables.retain(|table| {
-            let Some(fault) = fault(bed, table) else { return true };
+            let Some(fault) = fault(rig, table) else { return true };
             let said: Vec<&str> =
-                log.lines().filter(|line| line.contains(&format!("{}.{}", bed.database, table.name))).collect();
+                log.lines().filter(|line| line.contains(&format!("{}.{}", rig.database, table.name))).collect();
             let last = &said[said.len().saturating_sub(4)..];
             faults.push(format!("{}: {fault}\n{}\n{}\n", table.name, table.trace.join("\n"), last.join("\n")));
             false
@@ -84,9 +83,9 @@ impl Episode<'_> {
         let began = Instant::now();
         let mut waiting: Vec<_> = self.tables.iter().zip(contents).collect();
         for poll in 1_u32.. {
-            while waiting.pop_if(|(table, contents)| difference(&self.bed, table, contents).is_none()).is_some() {}
+            while waiting.pop_if(|(table, contents)| difference(&self.rig, table, contents).is_none()).is_some() {}
             let is_over = engine.try_wait().unwrap().is_some() || began.elapsed() > PATIENCE * 3;
-            if waiting.is_empty() || is_over || poll.is_multiple_of(50) && is_idle(&self.bed) {
+            if waiting.is_empty() || is_over || poll.is_multiple_of(50) && is_idle(&self.rig) {
                 break;
             }
             std::thread::sleep(Duration::from_millis(200));
@@ -102,22 +101,22 @@ impl Episode<'_> {
         for table in &mut self.tables {
             (0..alters).for_each(|_| self.source.alter(table, is_live));
         }
-        let running = engine.get_or_insert_with(|| self.bed.start());
+        let running = engine.get_or_insert_with(|| self.rig.start());
         let contents: Vec<Contents> = self.tables.iter().map(|table| self.source.read(table, "TRUE")).collect();
         self.settle(running, &contents);
         let (before, mut contents) = (self.log.len(), contents.into_iter());
         self.log += &running.stderr();
-        self.check(|bed, table| difference(bed, table, &contents.next().unwrap()));
+        self.check(|rig, table| difference(rig, table, &contents.next().unwrap()));
         assert!(running.try_wait().unwrap().is_none(), "millstream has stopped:\n{}", self.faults.join("\n"));
         self.log.truncate(before);
     }
 }
 
-fn is_idle(bed: &Bed<'_>) -> bool {
-    let status: serde_json::Value = serde_json::from_str(&bed.status_json()).unwrap_or_default();
+fn is_idle(rig: &Rig) -> bool {
+    let status = rig.status();
     let is_settled =
         |table: &serde_json::Value| matches!(table["state"].as_str(), Some("live" | "quarantined" | "refused"));
-    let (file, offset) = bed.server.position();
+    let (file, offset) = rig.server.leased().position();
     status["position"] == format!("{file}:{offset}")
         && status["lag_seconds"] == 0.0
         && status["tables"].as_array().is_some_and(|tables| tables.iter().all(is_settled))
@@ -125,27 +124,26 @@ fn is_idle(bed: &Bed<'_>) -> bool {
 
 /// Returns millstream's log, and the faults.
 fn episode(server: &Server, seed: u64, tables: usize) -> Option<(String, Vec<String>)> {
-    let mut bed = Bed::new(server, &format!("sc_diff{seed}"), "DO 0")?;
-    bed.rig.flush = "{ interval = \"50ms\" }".to_owned();
-    bed.rig.sink = "on_invalid_date = \"null\"\nloads_per_minute = 0\n[schema]\ndrops = \"follow\"".to_owned();
-    let mut source = Source::open(server, &bed.database, seed);
+    let mut rig = Rig::create(server, &format!("sc_diff{seed}"), "DO 0")?;
+    rig.flush = "{ interval = \"50ms\" }".to_owned();
+    rig.sink = "on_invalid_date = \"null\"\nloads_per_minute = 0\n[schema]\ndrops = \"follow\"".to_owned();
+    let mut source = Source::open(server, rig.database, seed);
     let tables = (0..tables).map(|n| source.create(format!("t{n:02}"))).collect();
-    let first = bed.rig.run();
-    let mut episode = Episode { bed, source, tables, log: first.stderr, faults: Vec::new() };
+    let first = rig.run();
+    let mut episode = Episode { rig, source, tables, log: first.stderr, faults: Vec::new() };
     assert!(first.exit.success(), "{}", episode.log);
-    let mut engine = Some(episode.bed.start());
+    let mut engine = Some(episode.rig.start());
     ROUNDS.into_iter().for_each(|alters| episode.round(alters, &mut engine));
     let mut engine = engine?;
     engine.sigterm().unwrap();
     episode.log += &engine.finish(PATIENCE).stderr;
-    let Bed { rig, .. } = &episode.bed;
-    let verified = rig.home.finish(Some(&rig.config()), &["run", "--until", "current", "--verify"], PATIENCE);
+    let verified = episode.rig.command(&["run", "--until", "current", "--verify"]);
     episode.check(history_fault);
     if episode.faults.is_empty() && !verified.exit.success() {
         let lines = verified.stdout.lines().filter(|line| !line.contains("equal: ") && !line.contains("not compared"));
         episode.faults.push(format!("verify does not agree:\n{}", lines.collect::<Vec<_>>().join("\n")));
     }
-    episode.bed.sql(&format!("DROP DATABASE {}", episode.bed.database));
+    episode.rig.source_sql(&format!("DROP DATABASE {}", episode.rig.database));
     Some((episode.log, episode.faults))
 }
 

@@ -1,10 +1,10 @@
 //! Tests of `sink.time_zone`.
 
 use millstream_tests::engine::Home;
+use millstream_tests::rig::{Rig, assert_says, rigs};
 use millstream_tests::server::{self, Server, ServerOptions, or_skip};
 
 use super::{lose_and_repair, rows, verify};
-use crate::schema_changes::bed::{Bed, assert_says, beds};
 
 #[test]
 fn timestamps_are_local_times_across_clock_changes() {
@@ -22,49 +22,49 @@ fn timestamps_are_local_times_across_clock_changes() {
         format!("SET time_zone = '+00:00'; INSERT INTO t VALUES {}", rows.join(", "))
     };
     let tables = format!("CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMP(3) NULL, at DATETIME(3)); {}", insert(0));
-    let Some(mut bed) = Bed::new(&server, "val_zone", &tables) else { return };
-    bed.rig.home = Home::new().unwrap().env("TZ", "Asia/Tokyo");
-    assert_says(&bed.command(&["check"]), &["the source's time zone is +03:00"]);
-    bed.rig.sink = "time_zone = \"America/New_York\"".to_owned();
-    assert!(!bed.command(&["check"]).contains("the source's time zone"));
-    bed.rig.run_well();
-    bed.sql(&insert(5));
-    bed.sql("ALTER TABLE t ADD later TIMESTAMP NULL DEFAULT '2024-07-01 15:00:00'");
-    bed.rig.run_well();
+    let Some(mut rig) = Rig::create(&server, "val_zone", &tables) else { return };
+    rig.home = Home::new().unwrap().env("TZ", "Asia/Tokyo");
+    assert_says(&rig.succeeds(&["check"]).stdout, &["the source's time zone is +03:00"]);
+    rig.sink = "time_zone = \"America/New_York\"".to_owned();
+    assert!(!rig.succeeds(&["check"]).stdout.contains("the source's time zone"));
+    rig.run_well();
+    rig.source_sql(&insert(5));
+    rig.source_sql("ALTER TABLE t ADD later TIMESTAMP NULL DEFAULT '2024-07-01 15:00:00'");
+    rig.run_well();
     let expected = moments.iter().cycle().zip(0..10);
     let expected: Vec<_> =
         expected.map(|((utc, local), id)| format!("{id}|{local}|{utc}|2024-07-01 08:00:00")).collect();
-    assert_eq!(rows(&bed, "t"), expected);
-    verify(&bed);
-    lose_and_repair(&bed, "t", "id > 6");
+    assert_eq!(rows(&rig, "t"), expected);
+    verify(&rig);
+    lose_and_repair(&rig, "t", "id > 6");
 
     // As a DATETIME, the column keeps its UTC digits and is no longer converted.
-    bed.sql("SET time_zone = '+00:00'; ALTER TABLE t MODIFY ts DATETIME(3)");
-    bed.rig.run_well();
-    assert_eq!(rows(&bed, "t")[1], format!("1|{0}|{0}|2024-07-01 08:00:00", moments[1].0));
-    verify(&bed);
+    rig.source_sql("SET time_zone = '+00:00'; ALTER TABLE t MODIFY ts DATETIME(3)");
+    rig.run_well();
+    assert_eq!(rows(&rig, "t")[1], format!("1|{0}|{0}|2024-07-01 08:00:00", moments[1].0));
+    verify(&rig);
 }
 
 #[test]
 fn a_timestamp_key_needs_a_fixed_offset() {
     let tables = "SET time_zone = '+00:00'; CREATE TABLE t (ts TIMESTAMP(1) PRIMARY KEY, v INT);
         INSERT INTO t VALUES ('1991-09-14 16:30:00.5', 1), ('1991-09-14 17:30:00.5', 2)";
-    for mut bed in beds(server::database(), tables) {
-        bed.rig.sink = "time_zone = \"CST\"".to_owned();
-        assert_says(&bed.rig.run().stderr, &["sink.time_zone", "is not a time zone"]);
-        bed.rig.sink = "time_zone = \"Asia/Shanghai\"".to_owned();
-        assert_says(&bed.rig.run().stderr, &["`ts`: it is a TIMESTAMP in the key", "sink.time_zone = \"+08:00\""]);
-        bed.rig.sink = "time_zone = \"+08:00\"".to_owned();
-        bed.rig.run_well();
-        let now = || bed.sql("SELECT CONVERT_TZ(UTC_TIMESTAMP(6), '+00:00', '+08:00')").concat().concat();
+    for mut rig in rigs(server::database(), tables) {
+        rig.sink = "time_zone = \"CST\"".to_owned();
+        assert_says(&rig.run().stderr, &["sink.time_zone", "is not a time zone"]);
+        rig.sink = "time_zone = \"Asia/Shanghai\"".to_owned();
+        assert_says(&rig.run().stderr, &["`ts`: it is a TIMESTAMP in the key", "sink.time_zone = \"+08:00\""]);
+        rig.sink = "time_zone = \"+08:00\"".to_owned();
+        rig.run_well();
+        let now = || rig.source_sql("SELECT CONVERT_TZ(UTC_TIMESTAMP(6), '+00:00', '+08:00')").concat().concat();
         let before = now();
-        bed.sql("UPDATE t SET v = 3 WHERE v = 2");
+        rig.source_sql("UPDATE t SET v = 3 WHERE v = 2");
         let after = now();
-        bed.rig.run_well();
-        assert_eq!(rows(&bed, "t"), ["1991-09-15 00:30:00.5|1", "1991-09-15 01:30:00.5|3"]);
-        let committed = bed.history_of("t", &["_ms_ts"]).concat().pop().flatten().unwrap();
+        rig.run_well();
+        assert_eq!(rows(&rig, "t"), ["1991-09-15 00:30:00.5|1", "1991-09-15 01:30:00.5|3"]);
+        let committed = rig.history_of("t", &["_ms_ts"]).concat().pop().flatten().unwrap();
         assert!(before.get(..19) <= committed.get(..19) && committed <= after, "{before} {committed} {after}");
-        verify(&bed);
-        lose_and_repair(&bed, "t", "v = 1");
+        verify(&rig);
+        lose_and_repair(&rig, "t", "v = 1");
     }
 }

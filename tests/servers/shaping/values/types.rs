@@ -1,9 +1,9 @@
 //! Tests of the `types` setting.
 
+use millstream_tests::rig::{Rig, assert_says, plain, report, rigs};
 use millstream_tests::server;
 
 use super::{lose_and_repair, rows, verify};
-use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report};
 
 #[test]
 fn mapped_types_handle_their_boundary_values() {
@@ -15,27 +15,27 @@ fn mapped_types_handle_their_boundary_values() {
         row("00112233445566778899aabbccdd0000"),
         plain(&["other"])
     );
-    let Some(mut bed) = Bed::new(server, "val_types", &tables) else { return };
-    bed.rig.sink = r#"types = { json = "json", "bigint unsigned" = "bigint", "binary(16)" = "uuid" }"#.to_owned();
-    bed.rig.top = "[[table]]\nmatch = \"val_types.wide\"\n".to_owned()
+    let Some(mut rig) = Rig::create(server, "val_types", &tables) else { return };
+    rig.sink = r#"types = { json = "json", "bigint unsigned" = "bigint", "binary(16)" = "uuid" }"#.to_owned();
+    rig.top = "[[table]]\nmatch = \"val_types.wide\"\n".to_owned()
         + r#"types = { json = "variant", "bigint unsigned" = "decimal(20,0)" }"#;
     let created = ["`id` VARCHAR(36)", "`n` BIGINT", "`doc` JSON", "`n` DECIMAL(20,0)", "`doc` VARIANT"];
-    assert_says(&bed.command(&["check", "--ddl"]), &created);
-    bed.rig.run_well();
-    bed.sql(&format!(
+    assert_says(&rig.succeeds(&["check", "--ddl"]).stdout, &created);
+    rig.run_well();
+    rig.source_sql(&format!(
         "INSERT INTO t VALUES {}; ALTER TABLE wide ADD more JSON",
         row("ff000000000000000000000000000000")
     ));
-    bed.rig.run_well();
+    rig.run_well();
     let rest = format!("9223372036854775807|{{\"{}\": 1}}", "n".repeat(255));
     let ids = ["00112233-4455-6677-8899-aabbccdd0000", "ff000000-0000-0000-0000-000000000000"];
-    assert_eq!(rows(&bed, "t"), ids.map(|id| format!("{id}|{rest}")));
-    assert_eq!(rows(&bed, "wide"), ["18446744073709551615|[1]|NULL"]);
-    assert_says(&verify(&bed), &["doc"]);
-    lose_and_repair(&bed, "t", "n > 0");
+    assert_eq!(rows(&rig, "t"), ids.map(|id| format!("{id}|{rest}")));
+    assert_eq!(rows(&rig, "wide"), ["18446744073709551615|[1]|NULL"]);
+    assert_says(&verify(&rig), &["doc"]);
+    lose_and_repair(&rig, "t", "n > 0");
 
-    bed.sql("UPDATE t SET n = n + 1; UPDATE wide SET doc = JSON_OBJECT(REPEAT('n', 256), 1)");
-    let output = bed.rig.run();
+    rig.source_sql("UPDATE t SET n = n + 1; UPDATE wide SET doc = JSON_OBJECT(REPEAT('n', 256), 1)");
+    let output = rig.run();
     assert_says(&output.stderr, &["column `n`: the value is outside 0 to 9223372036854775807", "more than 255 bytes"]);
     assert_eq!(report(&output)["quarantined"].as_array().unwrap().len(), 4);
 }
@@ -44,37 +44,36 @@ fn mapped_types_handle_their_boundary_values() {
 fn a_route_maps_tinyint_1_to_boolean_and_a_2_is_refused() {
     let tables = "CREATE TABLE t (id INT PRIMARY KEY, n TINYINT, a TINYINT(1), u TINYINT(1) UNSIGNED, b BOOL NOT NULL);
         INSERT INTO t VALUES (1, 7, 1, 200, 0); CREATE TABLE other (id INT PRIMARY KEY)";
-    for mut bed in beds("val_bool", tables) {
-        bed.rig.appends = false;
-        bed.rig.top =
-            "[[route]]\nmatch = \"val_bool.t\"\nto = \"up_val_bool.flags\"\ntypes.\"tinyint(1)\" = \"boolean\""
-                .to_owned();
+    for mut rig in rigs("val_bool", tables) {
+        rig.appends = false;
+        rig.top = "[[route]]\nmatch = \"val_bool.t\"\nto = \"up_val_bool.flags\"\ntypes.\"tinyint(1)\" = \"boolean\""
+            .to_owned();
         let booleans = |table| {
-            let schema = bed.rig.sim().schema(&bed.up, table).unwrap();
+            let schema = rig.sim().schema(&rig.up, table).unwrap();
             let all = schema.visible().filter(|column| format!("{:?}", column.ty) == "Boolean");
             all.map(|column| column.name.clone()).collect::<Vec<_>>().join(" ")
         };
-        assert_says(&bed.command(&["check"]), &["a BOOLEAN: copy of a"]);
-        bed.rig.run_well();
+        assert_says(&rig.succeeds(&["check"]).stdout, &["a BOOLEAN: copy of a"]);
+        rig.run_well();
         assert_eq!([booleans("flags"), booleans("t")], ["a b", ""]);
-        bed.sql(
+        rig.source_sql(
             "ALTER TABLE t DROP n, CHANGE a active TINYINT(1), ADD c BOOLEAN DEFAULT TRUE, ADD d TINYINT(2);
              INSERT INTO t VALUES (2, NULL, 3, 1, 0, 9)",
         );
-        verify(&bed);
+        verify(&rig);
         assert_eq!(booleans("flags"), "active b c");
-        assert_eq!(rows(&bed, "flags"), ["1|7|1|200|0|1|NULL", "2|NULL|NULL|3|1|0|9"]);
+        assert_eq!(rows(&rig, "flags"), ["1|7|1|200|0|1|NULL", "2|NULL|NULL|3|1|0|9"]);
 
         // Only the display width changes.
-        bed.sql("ALTER TABLE t MODIFY b TINYINT NOT NULL; UPDATE t SET b = 5");
-        verify(&bed);
+        rig.source_sql("ALTER TABLE t MODIFY b TINYINT NOT NULL; UPDATE t SET b = 5");
+        verify(&rig);
         assert_eq!(booleans("flags"), "active c");
-        lose_and_repair(&bed, "flags", "id = 1");
+        lose_and_repair(&rig, "flags", "id = 1");
 
-        bed.sql("UPDATE t SET c = 2 WHERE id = 2");
-        let output = bed.rig.run();
+        rig.source_sql("UPDATE t SET c = 2 WHERE id = 2");
+        let output = rig.run();
         assert_says(&output.stderr, &["column `c`: the value is outside 0 to 1"]);
         assert_eq!(report(&output)["quarantined"].as_array().unwrap().len(), 1);
-        assert_eq!(bed.differences("t"), [""; 0]);
+        assert_eq!(rig.differences("t"), [""; 0]);
     }
 }

@@ -3,7 +3,7 @@
 use millstream_tests::server;
 
 use super::rows;
-use crate::schema_changes::bed::{assert_says, beds, report};
+use millstream_tests::rig::{assert_says, report, rigs};
 
 #[test]
 fn zero_dates_become_null_and_other_invalid_dates_quarantine() {
@@ -11,28 +11,31 @@ fn zero_dates_become_null_and_other_invalid_dates_quarantine() {
         CREATE TABLE t (id INT PRIMARY KEY, d DATE NOT NULL, at DATETIME(3) NOT NULL, ts TIMESTAMP NULL);
         CREATE TABLE keyed (d DATE PRIMARY KEY); CREATE TABLE partly (id INT PRIMARY KEY, at DATETIME);
         INSERT INTO t VALUES (1, 0, 0, 0)";
-    for bed in beds(server::database(), tables) {
-        assert_says(&bed.command(&["check"]), &["zero dates (0000-00-00) become NULL in 4 non-key date columns"]);
-        let mut engine = bed.start();
-        bed.rig.wait_for_rows(&mut engine, &bed.log, "t", 1);
-        bed.sql("SET sql_mode = ''; INSERT INTO t VALUES (2, '2024-02-29', 0, NULL)");
-        engine.wait_until("the count", || bed.status().contains("4 zero dates written as NULL"));
-        bed.sql(
+    for rig in rigs(server::database(), tables) {
+        assert_says(
+            &rig.succeeds(&["check"]).stdout,
+            &["zero dates (0000-00-00) become NULL in 4 non-key date columns"],
+        );
+        let mut engine = rig.start();
+        rig.wait_for_rows(&mut engine, &rig.log, "t", 1);
+        rig.source_sql("SET sql_mode = ''; INSERT INTO t VALUES (2, '2024-02-29', 0, NULL)");
+        engine.wait_until("the count", || rig.status_text().contains("4 zero dates written as NULL"));
+        rig.source_sql(
             "SET sql_mode = ''; ALTER TABLE t ADD later DATE NOT NULL; INSERT INTO t VALUES (3, 0, 0, 0, '2020-01-01')",
         );
-        bed.rig.wait_for_rows(&mut engine, &bed.up, "t", 3);
-        bed.command(&["verify"]);
+        rig.wait_for_rows(&mut engine, &rig.up, "t", 3);
+        rig.succeeds(&["verify"]);
         engine.sigterm().unwrap();
         engine.finish(millstream_tests::rig::PATIENCE);
         assert_eq!(
-            rows(&bed, "t"),
+            rows(&rig, "t"),
             ["1|NULL|NULL|NULL|NULL", "2|2024-02-29|NULL|NULL|NULL", "3|NULL|NULL|NULL|2020-01-01"]
         );
 
-        bed.sql(
+        rig.source_sql(
             "SET sql_mode = ''; INSERT INTO keyed VALUES (0); INSERT INTO partly VALUES (1, '0000-00-00 01:00:00')",
         );
-        let output = bed.rig.run();
+        let output = rig.run();
         assert_eq!(report(&output)["quarantined"].as_array().unwrap().len(), 4, "{}", output.stderr);
     }
 }

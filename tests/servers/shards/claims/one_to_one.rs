@@ -1,197 +1,198 @@
 //! Two pipelines and one table that is not merged.
 
+use millstream_test_runner::is_long;
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::PATIENCE;
 
-use super::{Site, expect};
+use super::{Claims as _, shared_cluster};
 
 #[test]
 fn the_second_pipeline_is_rejected_with_the_owners_name() {
-    let Some(site) = Site::new() else { return };
-    let (first, second) = (site.pipeline("own_a"), site.pipeline("own_b"));
+    let Some(rig) = shared_cluster() else { return };
+    let (first, second) = (rig.pipeline("own_a"), rig.pipeline("own_b"));
     first.run();
-    expect(second.command(&["check"]), 2, &["ods.t belongs to pipeline \"own_a\"", "millstream retire"]);
+    second.command(&["check"]).expect(2, &["ods.t belongs to pipeline \"own_a\"", "millstream retire"]);
     for policy in ["fail", "keep", "truncate", "replace"] {
         let config = second.with("[sink]", &format!("on_existing = \"{policy}\""));
-        expect(second.try_run(&config), 2, &["ods.t belongs to pipeline \"own_a\""]);
+        second.try_run(&config).expect(2, &["ods.t belongs to pipeline \"own_a\""]);
     }
     assert_eq!(
-        (site.rows("t"), site.claims("t")),
+        (rig.ods_rows("t"), rig.claims("t")),
         (vec!["1 own_a".into(), "2 own_a".into()], vec!["own_a owned".into()])
     );
 
     // A table that is no longer configured is released. Its next owner uses higher sequence numbers than the deleted
     // rows had.
-    site.server.sql("DELETE FROM own_a.t");
+    rig.server.sql("DELETE FROM own_a.t");
     (0..3).for_each(|_| drop(first.run()));
-    site.create("own_a", "other");
-    expect(first.try_run(&first.config.replace("own_a.*", "own_a.other")), 0, &[]);
-    assert_eq!(site.claims("t"), ["own_a released"]);
+    rig.create_table("own_a", "other");
+    first.try_run(&first.config.replace("own_a.*", "own_a.other")).expect(0, &[]);
+    assert_eq!(rig.claims("t"), ["own_a released"]);
     second.run();
-    assert_eq!(site.rows("t"), ["1 own_b", "2 own_b"]);
+    assert_eq!(rig.ods_rows("t"), ["1 own_b", "2 own_b"]);
 }
 
 #[test]
 fn of_two_pipelines_that_start_at_once_only_one_loads() {
-    let Some(site) = Site::new() else { return };
+    let Some(rig) = shared_cluster() else { return };
     let names = ["race_a", "race_b"];
-    names.iter().for_each(|name| drop(site.pipeline(name)));
+    names.iter().for_each(|name| drop(rig.pipeline(name)));
     // Both pipelines read the claims before either one's write is visible.
-    site.sim().set(Knob::always(Fault::PublishDelay { ms: Some(150) }).table("ods.ms_claims"));
-    for round in 0..if std::env::var_os("MILLSTREAM_LONG").is_some() { 200 } else { 3 } {
-        let (table, pipelines) = (format!("t{round}"), names.map(|name| site.pipeline_on(site.server, name)));
+    rig.sim().set(Knob::always(Fault::PublishDelay { ms: Some(150) }).table("ods.ms_claims"));
+    for round in 0..if is_long() { 200 } else { 3 } {
+        let (table, pipelines) = (format!("t{round}"), names.map(|name| rig.pipeline_on(rig.server.leased(), name)));
         let engines = pipelines.each_ref().map(|pipeline| {
             let config = pipeline.with("[sink]", "on_existing = \"keep\"").replace("{table}", &table);
             pipeline.home.spawn(Some(&config), &["run", "--until", "current"]).unwrap()
         });
         let outputs = engines.map(|engine| engine.finish(PATIENCE));
         let winner = outputs.iter().position(|output| output.exit.success()).unwrap_or_else(|| panic!("{outputs:#?}"));
-        let name = &pipelines[winner].name;
-        expect(outputs[1 - winner].clone(), 2, &[&format!("belongs to pipeline \"{name}\"")]);
-        assert_eq!(site.rows(&table), [1, 2].map(|id| format!("{id} {name}")));
+        let name = names[winner];
+        outputs[1 - winner].clone().expect(2, &[&format!("belongs to pipeline \"{name}\"")]);
+        assert_eq!(rig.ods_rows(&table), [1, 2].map(|id| format!("{id} {name}")));
     }
 }
 
 #[test]
 fn a_new_table_waits_until_its_owner_has_dropped_it() {
-    let Some(site) = Site::new() else { return };
-    let (first, second) = (site.pipeline("wait_a"), site.pipeline("wait_b"));
-    site.server.sql("RENAME TABLE wait_b.t TO wait_b.other");
+    let Some(rig) = shared_cluster() else { return };
+    let (first, second) = (rig.pipeline("wait_a"), rig.pipeline("wait_b"));
+    rig.server.sql("RENAME TABLE wait_b.t TO wait_b.other");
     (0..4).for_each(|_| drop(first.run()));
     let mut engine = second.spawn();
-    site.create("wait_b", "t");
+    rig.create_table("wait_b", "t");
     engine.wait_for_log("the refusal", PATIENCE, |log| log.contains("belongs to pipeline") && log.contains("wait_a"));
-    expect(second.command(&["status"]), 0, &["wait_a", "E0209"]);
+    second.command(&["status"]).expect(0, &["wait_a", "E0209"]);
 
-    site.server.sql("DELETE FROM wait_a.t; DROP TABLE wait_a.t");
+    rig.server.sql("DELETE FROM wait_a.t; DROP TABLE wait_a.t");
     first.run();
-    engine.wait_until("its rows", || site.rows("t") == ["1 wait_b", "2 wait_b"]);
+    engine.wait_until("its rows", || rig.ods_rows("t") == ["1 wait_b", "2 wait_b"]);
     assert_eq!(engine.stderr().matches("a restart is needed").count(), 1, "{}", engine.stderr());
 
     // Recreate `t` in the first pipeline's source. That pipeline must not rebuild the target, which it no longer owns.
-    site.create("wait_a", "t");
-    site.create("wait_a", "more");
-    expect(first.try_run(&first.config), 1, &["belongs to pipeline", "wait_b", "quarantined target: ods.t"]);
-    assert_eq!(site.rows("t"), ["1 wait_b", "2 wait_b"]);
+    rig.create_table("wait_a", "t");
+    rig.create_table("wait_a", "more");
+    first.try_run(&first.config).expect(1, &["belongs to pipeline", "wait_b", "quarantined target: ods.t"]);
+    assert_eq!(rig.ods_rows("t"), ["1 wait_b", "2 wait_b"]);
 }
 
 #[test]
 fn pipelines_that_shared_a_table_before_continue_and_never_empty_it() {
-    let Some(site) = Site::new() else { return };
-    let (first, second) = (site.pipeline("old_a"), site.pipeline("old_b"));
-    site.server.sql("UPDATE old_b.t SET id = id + 10");
+    let Some(rig) = shared_cluster() else { return };
+    let (first, second) = (rig.pipeline("old_a"), rig.pipeline("old_b"));
+    rig.server.sql("UPDATE old_b.t SET id = id + 10");
     for pipeline in [&first, &second] {
-        expect(pipeline.try_run(&pipeline.with("[sink]", "on_existing = \"keep\"")), 0, &[]);
-        site.sim().sql("DROP TABLE ods.ms_claims FORCE").unwrap();
+        pipeline.try_run(&pipeline.with("[sink]", "on_existing = \"keep\"")).expect(0, &[]);
+        rig.sim().sql("DROP TABLE ods.ms_claims FORCE").unwrap();
     }
     let mut engine = first.spawn();
-    site.server.sql("INSERT INTO old_b.t VALUES (13, 'old_b')");
-    expect(second.run(), 0, &["WARN", "old_a", "also writes to ods.t"]);
+    rig.server.sql("INSERT INTO old_b.t VALUES (13, 'old_b')");
+    second.run().expect(0, &["WARN", "old_a", "also writes to ods.t"]);
 
-    site.server.sql("TRUNCATE old_a.t");
+    rig.server.sql("TRUNCATE old_a.t");
     engine.wait_for_log("the quarantine", PATIENCE, |log| log.contains("would lose its data"));
     engine.kill9().unwrap();
-    expect(second.command(&["resync", "--all", "--truncate"]), 0, &[]);
+    second.command(&["resync", "--all", "--truncate"]).expect(0, &[]);
     assert!(second.try_run(&second.config).stderr.contains("would lose its data"));
-    assert_eq!(site.rows("t"), ["1 old_a", "11 old_b", "12 old_b", "13 old_b", "2 old_a"]);
+    assert_eq!(rig.ods_rows("t"), ["1 old_a", "11 old_b", "12 old_b", "13 old_b", "2 old_a"]);
 
-    expect(first.command(&["retire", "old_b"]), 0, &[]);
-    expect(first.command(&["resync", "--truncate", "old_a.t"]), 0, &[]);
+    first.command(&["retire", "old_b"]).expect(0, &[]);
+    first.command(&["resync", "--truncate", "old_a.t"]).expect(0, &[]);
     first.run();
-    assert_eq!(site.rows("t"), [""; 0]);
+    assert_eq!(rig.ods_rows("t"), [""; 0]);
 }
 
 #[test]
 fn unreadable_claims_do_not_stop_the_owner_but_block_other_pipelines() {
-    let Some(site) = Site::new() else { return };
-    let (first, second) = (site.pipeline("blind_a"), site.pipeline("blind_b"));
+    let Some(rig) = shared_cluster() else { return };
+    let (first, second) = (rig.pipeline("blind_a"), rig.pipeline("blind_b"));
     first.run();
     let message = "tablet 10071 has no queryable replicas".to_owned();
-    site.sim().set(Knob::always(Fault::StatementFails { message }).table("ms_claims"));
+    rig.sim().set(Knob::always(Fault::StatementFails { message }).table("ms_claims"));
     let config = second.with("[sink]", "on_existing = \"truncate\"");
     let mut engine = second.home.spawn(Some(&config), &["run"]).unwrap();
     engine.wait_for_log("a failed read", PATIENCE, |log| log.contains("no queryable replicas"));
 
-    site.server.sql("DELETE FROM blind_a.t; INSERT INTO blind_a.t VALUES (3, 'new')");
-    expect(first.run(), 0, &["cannot check this pipeline's claims"]);
-    site.sim().clear_knobs();
-    expect(engine.finish(PATIENCE), 2, &["belongs to pipeline \"blind_a\"", "E0209"]);
-    assert_eq!(site.rows("t"), ["3 new"]);
+    rig.server.sql("DELETE FROM blind_a.t; INSERT INTO blind_a.t VALUES (3, 'new')");
+    first.run().expect(0, &["cannot check this pipeline's claims"]);
+    rig.sim().clear_knobs();
+    engine.finish(PATIENCE).expect(2, &["belongs to pipeline \"blind_a\"", "E0209"]);
+    assert_eq!(rig.ods_rows("t"), ["3 new"]);
 }
 
 #[test]
 fn an_account_that_cannot_create_tables_works_without_claims() {
-    let Some(site) = Site::new() else { return };
-    let mut pipeline = site.pipeline("poor_a");
+    let Some(rig) = shared_cluster() else { return };
+    let mut pipeline = rig.pipeline("poor_a");
     pipeline.run();
     for statement in [
         "DROP TABLE ods.ms_claims FORCE",
         "CREATE USER 'poor'@'%' IDENTIFIED BY 'Ms_pw1'",
         "GRANT SELECT_PRIV, LOAD_PRIV ON internal.ods.* TO 'poor'@'%'",
     ] {
-        site.sim().sql(statement).unwrap();
+        rig.sim().sql(statement).unwrap();
     }
-    let doris = &site.rig.cluster;
+    let doris = &rig.cluster;
     let login = format!("user = \"{}\"\npassword = \"{}\"", doris.user, doris.password);
     pipeline.config = pipeline.config.replace(&login, "user = \"poor\"\npassword = \"Ms_pw1\"");
-    site.server.sql("DELETE FROM poor_a.t WHERE id = 1");
-    expect(pipeline.run(), 0, &["cannot claim the targets in database ods"]);
-    assert_eq!(site.rows("t"), ["2 poor_a"]);
+    rig.server.sql("DELETE FROM poor_a.t WHERE id = 1");
+    pipeline.run().expect(0, &["cannot claim the targets in database ods"]);
+    assert_eq!(rig.ods_rows("t"), ["2 poor_a"]);
 }
 
 #[test]
 fn tables_dropped_on_both_sides_are_forgotten_and_an_old_state_cannot_take_them_back() {
-    let Some(site) = Site::new() else { return };
-    let (mut first, second) = (site.pipeline("prune_a"), site.pipeline("prune_b"));
+    let Some(rig) = shared_cluster() else { return };
+    let (mut first, second) = (rig.pipeline("prune_a"), rig.pipeline("prune_b"));
     // With a merged table, the claims are first refreshed after a second instead of a minute.
     first.config += "[[route]]\nmatch = '*.part'\nto = 'ods.merged'\nshard = '{db}'\n";
-    ["part", "u", "v", "w"].iter().for_each(|table| site.create("prune_a", table));
+    ["part", "u", "v", "w"].iter().for_each(|table| rig.create_table("prune_a", table));
     first.run();
     let state = first.home.path().join("state/millstream.redb");
     let copy = std::fs::read(&state).unwrap();
-    site.server.sql("DROP TABLE prune_a.t, prune_a.u, prune_a.v");
+    rig.server.sql("DROP TABLE prune_a.t, prune_a.u, prune_a.v");
     first.run();
     for table in ["t", "u"] {
-        site.sim().sql(&format!("DROP TABLE ods.{table}")).unwrap();
+        rig.sim().sql(&format!("DROP TABLE ods.{table}")).unwrap();
     }
-    site.server.sql("DROP TABLE prune_a.w");
+    rig.server.sql("DROP TABLE prune_a.w");
     let mut engine = first.spawn();
     engine.wait_for_log("the pruning", PATIENCE, |log| log.contains("the source and Doris tables=2"));
-    assert_eq!(["t", "u", "v"].map(|table| site.claims(table).join("")), ["", "", "prune_a released"]);
+    assert_eq!(["t", "u", "v"].map(|table| rig.claims(table).join("")), ["", "", "prune_a released"]);
 
-    site.create("prune_a", "u");
-    engine.wait_until("the new table", || site.rows("u").len() == 2);
-    assert_eq!(site.claims("u"), ["prune_a owned"]);
+    rig.create_table("prune_a", "u");
+    engine.wait_until("the new table", || rig.ods_rows("u").len() == 2);
+    assert_eq!(rig.claims("u"), ["prune_a owned"]);
     engine.kill9().unwrap();
 
     second.run();
     std::fs::write(&state, copy).unwrap();
-    expect(first.try_run(&first.config), 2, &["belongs to pipeline", "prune_b"]);
-    assert_eq!(site.rows("t"), ["1 prune_b", "2 prune_b"]);
+    first.try_run(&first.config).expect(2, &["belongs to pipeline", "prune_b"]);
+    assert_eq!(rig.ods_rows("t"), ["1 prune_b", "2 prune_b"]);
 }
 
 #[test]
 fn verification_forgets_tables_dropped_on_both_sides() {
-    let Some(site) = Site::new() else { return };
-    let mut pipeline = site.pipeline("prune_c");
+    let Some(rig) = shared_cluster() else { return };
+    let mut pipeline = rig.pipeline("prune_c");
     // The merged table makes the pruning start sooner.
     pipeline.config += "[[route]]\nmatch = '*.t'\nto = 'ods.merged'\nshard = '{db}'\n";
     pipeline.config += "[[route]]\nmatch = '*.u'\nto = 'ods.history'\nmode = 'append'\n";
-    ["u", "v"].iter().for_each(|table| site.create("prune_c", table));
-    expect(pipeline.command(&["run", "--until", "current", "--verify"]), 0, &[]);
-    site.server.sql("DROP TABLE prune_c.u");
+    ["u", "v"].iter().for_each(|table| rig.create_table("prune_c", table));
+    pipeline.command(&["run", "--until", "current", "--verify"]).expect(0, &[]);
+    rig.server.sql("DROP TABLE prune_c.u");
     pipeline.run();
     for table in ["u", "history"] {
-        site.sim().sql(&format!("DROP TABLE ods.{table}")).unwrap();
+        rig.sim().sql(&format!("DROP TABLE ods.{table}")).unwrap();
     }
-    site.server.sql("DROP TABLE prune_c.v");
+    rig.server.sql("DROP TABLE prune_c.v");
     let mut engine = pipeline.spawn();
     engine.wait_for_log("the pruning", PATIENCE, |log| log.contains("the source and Doris tables=1"));
     let read = |name| std::fs::read_to_string(pipeline.home.path().join("state").join(name)).unwrap();
     assert_eq!(["u", "v"].map(|table| read("verify.json").contains(&format!("\"prune_c.{table}\":"))), [false, true]);
     assert!(read("load-sums.jsonl").contains(r#"{"dropped":"ods.history"}"#));
 
-    site.create("prune_c", "u");
-    engine.wait_until("the new table", || site.rows("u").len() == 2 && site.rows("history").len() == 2);
-    expect(pipeline.command(&["verify", "prune_c.u"]), 0, &["ods.history"]);
+    rig.create_table("prune_c", "u");
+    engine.wait_until("the new table", || rig.ods_rows("u").len() == 2 && rig.ods_rows("history").len() == 2);
+    pipeline.command(&["verify", "prune_c.u"]).expect(0, &["ods.history"]);
 }

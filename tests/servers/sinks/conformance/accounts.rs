@@ -9,16 +9,16 @@ use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{AbortOutcome, ClientOptions, DorisClient, Mode, Op, TwoPhase};
 use millstream_tests::doris::{Profile, SimOptions};
 
-use crate::sinks::conformance::bed::{Bed, PIPELINE, Target, column, label, text};
+use crate::sinks::conformance::client::{PIPELINE, SinkClient, Target, column, label, text};
 
 /// A client whose account has these privileges, on the test database only.
-async fn with_privileges(bed: &Bed, profile: Profile, user: &str, rights: &str) -> DorisClient {
-    bed.sql(&format!("CREATE USER '{user}' IDENTIFIED BY 'pw'")).await;
-    bed.sql(&format!("GRANT {rights} ON internal.{}.* TO '{user}'", bed.database)).await;
+async fn with_privileges(sink: &SinkClient, profile: Profile, user: &str, rights: &str) -> DorisClient {
+    sink.sql(&format!("CREATE USER '{user}' IDENTIFIED BY 'pw'")).await;
+    sink.sql(&format!("GRANT {rights} ON internal.{}.* TO '{user}'", sink.database)).await;
     if profile == Profile::Cloud {
-        bed.sql(&format!("GRANT USAGE_PRIV ON COMPUTE GROUP 'default_compute_group' TO '{user}'")).await;
+        sink.sql(&format!("GRANT USAGE_PRIV ON COMPUTE GROUP 'default_compute_group' TO '{user}'")).await;
     }
-    let options = ClientOptions { user: user.into(), password: "pw".into(), ..bed.options() };
+    let options = ClientOptions { user: user.into(), password: "pw".into(), ..sink.options() };
     let client = DorisClient::new(options).unwrap();
     if profile == Profile::Cloud { client.in_compute_group("default_compute_group").unwrap() } else { client }
 }
@@ -43,17 +43,17 @@ fn schema(profile: Profile) -> TableSchema {
 async fn an_ordinary_account_is_enough_on_every_version() {
     for profile in Profile::ALL {
         let check = format!("accounts_{profile:?}").to_lowercase();
-        let Some(bed) = Bed::simulated_with(&check, SimOptions::profile(profile)).await else { return };
+        let Some(sink) = SinkClient::simulated_with(&check, SimOptions::profile(profile)).await else { return };
         let rights = "SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV, DROP_PRIV";
-        let client = with_privileges(&bed, profile, "one", rights).await;
-        client.ensure_database(&bed.database).await.unwrap();
+        let client = with_privileges(&sink, profile, "one", rights).await;
+        client.ensure_database(&sink.database).await.unwrap();
         for (part, mode) in [(0, Mode::Append), (1, Mode::Upsert)] {
             let what = format!("{profile:?} {mode}");
-            let mut t = Target::of(&schema(profile), &bed.database, "größen", mode);
+            let mut t = Target::of(&schema(profile), &sink.database, "größen", mode);
             t.target.table = format!("größen_{mode}");
             client.create_table(&t.target, Some(1), Some(1)).await.unwrap_or_else(|e| panic!("{what}: {e}"));
             // The created table matches its definition when it is read back.
-            let there = client.find_table(&bed.database, &t.target.table).await.unwrap().unwrap();
+            let there = client.find_table(&sink.database, &t.target.table).await.unwrap().unwrap();
             assert_eq!(t.target.compare_found(&there), Vec::<String>::new(), "{what}");
 
             let two = profile != Profile::Cloud || mode == Mode::Append;
@@ -63,12 +63,12 @@ async fn an_ordinary_account_is_enough_on_every_version() {
             let loaded = t.load(&client, &body, label(part), phases).await.unwrap_or_else(|e| panic!("{what}: {e}"));
             let txn = loaded.txn_id.unwrap();
             if two {
-                assert_eq!(client.label_status(&bed.database, label(part)).await.unwrap(), TxnStatus::PreCommitted);
-                client.commit(&bed.database, txn).await.unwrap();
+                assert_eq!(client.label_status(&sink.database, label(part)).await.unwrap(), TxnStatus::PreCommitted);
+                client.commit(&sink.database, txn).await.unwrap();
             }
-            assert!(client.wait_visible(&bed.database, txn, Duration::from_secs(10)).await.unwrap(), "{what}");
-            let all = format!("SELECT * FROM `{}`.`{}`", bed.database, t.target.table);
-            let mut rows = bed.sql(&all).await;
+            assert!(client.wait_visible(&sink.database, txn, Duration::from_secs(10)).await.unwrap(), "{what}");
+            let all = format!("SELECT * FROM `{}`.`{}`", sink.database, t.target.table);
+            let mut rows = sink.sql(&all).await;
             // An append table starts with the metadata columns.
             rows.iter_mut().for_each(|row| drop(row.drain(..row.len() - 3)));
             rows.sort();
@@ -79,20 +79,20 @@ async fn an_ordinary_account_is_enough_on_every_version() {
             );
         }
         // A crashed run's leftover loads are found without transaction IDs, even with gaps in the part numbers.
-        let mut t = Target::of(&schema(profile), &bed.database, "größen_append", Mode::Append);
+        let mut t = Target::of(&schema(profile), &sink.database, "größen_append", Mode::Append);
         for part in [2, 7, 12] {
             let row = (vec![ColumnValue::Int(1), text("x"), ColumnValue::Null], i64::from(part), Op::Create);
             let body = t.body(&[row]);
             t.load(&client, &body, label(part), TwoPhase::Yes).await.unwrap();
         }
-        let another = with_privileges(&bed, profile, "another", rights).await;
-        let mut open = another.open_labels(&bed.database, PIPELINE, &[label(0)]).await.unwrap();
+        let another = with_privileges(&sink, profile, "another", rights).await;
+        let mut open = another.open_labels(&sink.database, PIPELINE, &[label(0)]).await.unwrap();
         open.sort_unstable();
         assert_eq!(open, [2, 7, 12].map(label), "{profile:?}");
         for label in open {
-            assert_eq!(another.abort_label(&bed.database, label).await.unwrap(), AbortOutcome::Done);
+            assert_eq!(another.abort_label(&sink.database, label).await.unwrap(), AbortOutcome::Done);
         }
-        assert_eq!(another.open_labels(&bed.database, PIPELINE, &[label(0)]).await.unwrap(), []);
+        assert_eq!(another.open_labels(&sink.database, PIPELINE, &[label(0)]).await.unwrap(), []);
     }
 }
 
@@ -100,11 +100,11 @@ async fn an_ordinary_account_is_enough_on_every_version() {
 async fn missing_privilege_is_reported_with_its_grant() {
     for profile in Profile::ALL {
         let check = format!("rights_{profile:?}").to_lowercase();
-        let Some(bed) = Bed::simulated_with(&check, SimOptions::profile(profile)).await else { return };
-        let mut t = bed.table(&schema(profile), "t", Mode::Append).await;
+        let Some(sink) = SinkClient::simulated_with(&check, SimOptions::profile(profile)).await else { return };
+        let mut t = sink.table(&schema(profile), "t", Mode::Append).await;
         let body = t.body(&[(vec![ColumnValue::Int(1), text("x"), ColumnValue::Null], 1, Op::Create)]);
-        let reader = with_privileges(&bed, profile, "reader", "SELECT_PRIV").await;
-        let other = Target::of(&schema(profile), &bed.database, "other", Mode::Append);
+        let reader = with_privileges(&sink, profile, "reader", "SELECT_PRIV").await;
+        let other = Target::of(&schema(profile), &sink.database, "other", Mode::Append);
         let errors = [
             ("LOAD_PRIV", t.load(&reader, &body, label(0), TwoPhase::Yes).await.unwrap_err()),
             ("CREATE_PRIV", reader.create_table(&other.target, Some(1), Some(1)).await.unwrap_err()),
@@ -129,23 +129,23 @@ async fn privilege_checks_have_no_side_effects() {
     let names = ["SELECT_PRIV", "LOAD_PRIV", "CREATE_PRIV", "ALTER_PRIV", "DROP_PRIV"];
     for profile in Profile::ALL {
         let check = format!("proof_{profile:?}").to_lowercase();
-        let Some(bed) = Bed::simulated_with(&check, SimOptions::profile(profile)).await else { return };
-        bed.table(&schema(profile), "t", Mode::Append).await;
+        let Some(sink) = SinkClient::simulated_with(&check, SimOptions::profile(profile)).await else { return };
+        sink.table(&schema(profile), "t", Mode::Append).await;
         for lacks in names {
             let others: Vec<&str> = names.into_iter().filter(|name| *name != lacks).collect();
             let user = format!("no_{lacks}");
-            let client = with_privileges(&bed, profile, &user, &others.join(", ")).await;
-            let missing = client.missing_grant(&bed.database, &all).await.unwrap();
+            let client = with_privileges(&sink, profile, &user, &others.join(", ")).await;
+            let missing = client.missing_grant(&sink.database, &all).await.unwrap();
             // With CREATE_PRIV, GRANT accepts a database that does not exist yet.
             let more = if lacks == "CREATE_PRIV" { "" } else { ", CREATE_PRIV" };
-            let grant = format!("GRANT {lacks}{more} ON internal.{}.* TO '{user}'", bed.database);
+            let grant = format!("GRANT {lacks}{more} ON internal.{}.* TO '{user}'", sink.database);
             assert_eq!(missing.as_deref(), Some(&*grant), "{profile:?}");
-            bed.sql(&grant).await;
-            assert_eq!(client.missing_grant(&bed.database, &all).await.unwrap(), None, "{profile:?}");
+            sink.sql(&grant).await;
+            assert_eq!(client.missing_grant(&sink.database, &all).await.unwrap(), None, "{profile:?}");
             let elsewhere = client.missing_grant("not_there", &all).await.unwrap();
             assert!(elsewhere.unwrap().contains(&names.join(", ")), "{profile:?}");
         }
-        let tables = bed.sql(&format!("SHOW TABLES FROM `{}`", bed.database)).await;
+        let tables = sink.sql(&format!("SHOW TABLES FROM `{}`", sink.database)).await;
         assert_eq!(tables, [[Some("t".to_owned())]], "{profile:?}");
     }
 }

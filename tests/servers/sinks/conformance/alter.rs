@@ -7,7 +7,7 @@ use millstream_doris_sink::client::{Altered, ColumnChange};
 use millstream_doris_sink::{DorisType, Label, Mode, TwoPhase};
 use millstream_tests::doris::{Fault, Knob};
 
-use crate::sinks::conformance::bed::{Bed, PIPELINE, column, label, small_schema};
+use crate::sinks::conformance::client::{PIPELINE, SinkClient, column, label, small_schema};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -18,72 +18,72 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Conformance: T26
 #[test]
 async fn t26_schema_changes_are_waited_for_and_hold_nothing_up() {
-    let Some(bed) = Bed::simulated("t26").await else { return };
+    let Some(sink) = SinkClient::simulated("t26").await else { return };
     let mut schema = small_schema();
     schema.columns.push(column("n", millstream_binlog::ColumnType::Int { unsigned: false }, true));
-    let mut table = bed.table(&schema, "orders", Mode::Upsert).await;
+    let mut table = sink.table(&schema, "orders", Mode::Upsert).await;
     let ours = Label::prefix(PIPELINE);
-    let name = (bed.database.as_str(), "orders");
-    let alter = async |change: &ColumnChange, patience| bed.client.alter_column(name, change, &ours, patience).await;
+    let name = (sink.database.as_str(), "orders");
+    let alter = async |change: &ColumnChange, patience| sink.client.alter_column(name, change, &ours, patience).await;
     let rows = |id: i64| {
         let values = vec![ColumnValue::Null, ColumnValue::Int(id), ColumnValue::Int(7)];
         vec![(values, id, millstream_doris_sink::Op::Create)]
     };
-    let select = async || bed.sql(&format!("SELECT * FROM {}.orders", bed.database)).await;
+    let select = async || sink.sql(&format!("SELECT * FROM {}.orders", sink.database)).await;
     let text = |text: &str| Some(text.to_owned());
 
     // Light change: a load that began before it can still commit afterwards.
     let body = table.body(&rows(1));
-    let open = table.load(&bed.client, &body, label(1), TwoPhase::Yes).await.unwrap();
+    let open = table.load(&sink.client, &body, label(1), TwoPhase::Yes).await.unwrap();
     let add = ColumnChange::Add { name: "extra".into(), doris_type: DorisType::VarChar(40) };
     assert_eq!(alter(&add, PATIENCE).await.unwrap(), Altered::AtOnce);
     assert_eq!(alter(&add, PATIENCE).await.unwrap(), Altered::Before);
     let longer = ColumnChange::Modify { name: "extra".into(), doris_type: DorisType::VarChar(80) };
     assert_eq!(alter(&longer, PATIENCE).await.unwrap(), Altered::AtOnce);
-    let newest = async || bed.client.schema_change(name.0, name.1).await.unwrap();
+    let newest = async || sink.client.schema_change(name.0, name.1).await.unwrap();
     assert_eq!(newest().await.as_deref(), Some("FINISHED"), "light changes are listed as done");
 
     // Heavy change: rejected while one of our loads is open.
-    bed.set(Knob::always(Fault::HeavyJob { ms: 300 }));
+    sink.set(Knob::always(Fault::HeavyJob { ms: 300 }));
     let wider = ColumnChange::Modify { name: "n".into(), doris_type: DorisType::BigInt };
     let error = alter(&wider, PATIENCE).await.unwrap_err();
     assert!(error.is_retryable() && error.to_string().contains("must be committed first"), "{error}");
     assert_eq!(newest().await.as_deref(), Some("FINISHED"), "nothing was begun");
-    bed.commit(open).await;
+    sink.commit(open).await;
     assert_eq!(select().await, [[text("1"), None, text("7"), None]]);
 
     // The job waits for another client's load, and our loads continue meanwhile.
     let theirs = Label::new(PIPELINE + 1, 1, 1, 1, 1).unwrap();
     let body = table.body(&rows(2));
-    let foreign = table.load(&bed.client, &body, theirs, TwoPhase::Yes).await.unwrap();
+    let foreign = table.load(&sink.client, &body, theirs, TwoPhase::Yes).await.unwrap();
     // The job enters WAITING_TXN the next time the FE schedules it.
     let error = alter(&wider, Duration::from_millis(1500)).await.unwrap_err();
     assert!(error.is_retryable() && error.to_string().contains("WAITING_TXN"), "{error}");
     let body = table.body(&rows(3));
-    bed.commit(table.load(&bed.client, &body, label(2), TwoPhase::Yes).await.unwrap()).await;
+    sink.commit(table.load(&sink.client, &body, label(2), TwoPhase::Yes).await.unwrap()).await;
     let (altered, ()) = tokio::join!(alter(&wider, PATIENCE), async {
         tokio::time::sleep(Duration::from_millis(50)).await;
-        bed.commit(foreign).await;
+        sink.commit(foreign).await;
     });
     assert_eq!(altered.unwrap(), Altered::ByJob);
-    assert_eq!(bed.client.schema_change(name.0, name.1).await.unwrap().as_deref(), Some("FINISHED"));
+    assert_eq!(sink.client.schema_change(name.0, name.1).await.unwrap().as_deref(), Some("FINISHED"));
     assert_eq!(alter(&wider, PATIENCE).await.unwrap(), Altered::Before);
     assert_eq!(select().await.len(), 3);
 
     // A cancelled job changes nothing, and can be requested again.
-    bed.set(Knob::always(Fault::HeavyJob { ms: 3_600_000 }));
+    sink.set(Knob::always(Fault::HeavyJob { ms: 3_600_000 }));
     let widest = ColumnChange::Modify { name: "n".into(), doris_type: DorisType::LargeInt };
     let (altered, _) = tokio::join!(alter(&widest, PATIENCE), async {
-        bed.until("the job", |sim| {
+        sink.until("the job", |sim| {
             let jobs = sim.sql(&format!("SHOW ALTER TABLE COLUMN FROM {} WHERE TableName = 'orders'", name.0)).unwrap();
             jobs.iter().any(|job| job[9].as_deref() == Some("RUNNING"))
         })
         .await;
-        bed.sql(&format!("CANCEL ALTER TABLE COLUMN FROM {}.orders", name.0)).await
+        sink.sql(&format!("CANCEL ALTER TABLE COLUMN FROM {}.orders", name.0)).await
     });
     let error = altered.unwrap_err();
     assert!(!error.is_retryable() && error.to_string().contains("was cancelled: user cancelled"), "{error}");
-    bed.sim().clear_knobs();
+    sink.sim().clear_knobs();
     assert_eq!(alter(&widest, PATIENCE).await.unwrap(), Altered::ByJob);
 
     let drop = ColumnChange::Drop { name: "extra".into() };

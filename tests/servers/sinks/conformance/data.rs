@@ -9,16 +9,16 @@ use millstream_doris_sink::{
     TargetTable, TwoPhase,
 };
 
-use crate::sinks::conformance::bed::{Bed, column, label, small_schema, text};
+use crate::sinks::conformance::client::{SinkClient, column, label, small_schema, text};
 
 /// Random inserts, updates, deletes and key changes are split into loads and committed in any order. The last change of
 /// each key must win, and no sequence number may have two different contents.
 /// Conformance: T22
 #[test]
 async fn t22_the_last_event_of_a_key_wins_whatever_the_order_of_loads() {
-    let bed = Bed::new("t22").await;
+    let sink = SinkClient::new("t22").await;
     let mut rng = fastrand::Rng::with_seed(22);
-    let mut t = bed.table(&small_schema(), "orders", Mode::Upsert).await;
+    let mut t = sink.table(&small_schema(), "orders", Mode::Upsert).await;
     let mut model: BTreeMap<i64, String> = BTreeMap::new();
     let mut loads = Vec::new();
     let mut seq = 1_i64 << 44;
@@ -60,24 +60,24 @@ async fn t22_the_last_event_of_a_key_wins_whatever_the_order_of_loads() {
     let mut loaded = Vec::new();
     for at in order {
         let part = u16::try_from(at).unwrap();
-        loaded.push(t.load(&bed.client, &loads[at], label(part), TwoPhase::Yes).await.unwrap());
+        loaded.push(t.load(&sink.client, &loads[at], label(part), TwoPhase::Yes).await.unwrap());
     }
     rng.shuffle(&mut loaded);
     for one in loaded {
-        bed.commit(one).await;
+        sink.commit(one).await;
     }
-    let rows = bed.sql(&format!("SELECT `id`, `note` FROM `{}`.`orders` ORDER BY `id`", bed.database)).await;
+    let rows = sink.sql(&format!("SELECT `id`, `note` FROM `{}`.`orders` ORDER BY `id`", sink.database)).await;
     let seen: BTreeMap<i64, String> =
         rows.into_iter().map(|row| (row[0].as_deref().unwrap().parse().unwrap(), row[1].clone().unwrap())).collect();
     assert_eq!(seen, model);
     assert!(!model.is_empty());
     // Only the simulator counts rows that have the sequence number of a stored row but different content.
-    let Some(bed) = Bed::simulated("t22").await else { return };
-    let t = bed.table(&small_schema(), "orders", Mode::Upsert).await;
+    let Some(sink) = SinkClient::simulated("t22").await else { return };
+    let t = sink.table(&small_schema(), "orders", Mode::Upsert).await;
     for (part, body) in (0_u16..).zip(&loads) {
-        bed.commit(t.load(&bed.client, body, label(part), TwoPhase::Yes).await.unwrap()).await;
+        sink.commit(t.load(&sink.client, body, label(part), TwoPhase::Yes).await.unwrap()).await;
     }
-    assert_eq!(bed.sim().sequence_conflicts(&bed.database, "orders"), 0);
+    assert_eq!(sink.sim().sequence_conflicts(&sink.database, "orders"), 0);
 }
 
 /// The small schema, with an added DATE and DATETIME column.
@@ -113,9 +113,9 @@ fn one_row(
 /// Conformance: T23
 #[test]
 async fn t23_invalid_dates_follow_the_configured_policy() {
-    let bed = Bed::new("t23").await;
+    let sink = SinkClient::new("t23").await;
     let schema = dated();
-    let t = bed.table(&schema, "dates", Mode::Upsert).await;
+    let t = sink.table(&schema, "dates", Mode::Upsert).await;
     let date = |year, month, day| Date { year, month, day };
     let none = [date(0, 0, 0), date(2024, 0, 1), date(2024, 1, 0), date(2023, 2, 29), date(2024, 4, 31)];
     let (mut id, mut part) = (0, 0);
@@ -128,7 +128,7 @@ async fn t23_invalid_dates_follow_the_configured_policy() {
             id += 1;
             part += 1;
             let body = one_row(&t.target, &schema, policy, id, bad).unwrap();
-            bed.commit(t.load(&bed.client, &body, label(part), TwoPhase::Yes).await.unwrap()).await;
+            sink.commit(t.load(&sink.client, &body, label(part), TwoPhase::Yes).await.unwrap()).await;
             wanted.push(wants.map(|w| w.map(str::to_owned)).to_vec());
         }
     }
@@ -140,14 +140,14 @@ async fn t23_invalid_dates_follow_the_configured_policy() {
         id += 1;
         part += 1;
         let body = one_row(&t.target, &schema, InvalidDate::Fail, id, good).unwrap();
-        bed.commit(t.load(&bed.client, &body, label(part), TwoPhase::Yes).await.unwrap()).await;
+        sink.commit(t.load(&sink.client, &body, label(part), TwoPhase::Yes).await.unwrap()).await;
         wanted.push(wants.map(|w| Some(w.to_owned())).to_vec());
     }
     for bad in none {
         let error = one_row(&t.target, &schema, InvalidDate::Fail, 99, bad).unwrap_err();
         assert!(error.starts_with("d: ") && error.contains("on_invalid_date"), "{error}");
     }
-    let seen = bed.sql(&format!("SELECT `d`, `at` FROM `{}`.`dates` ORDER BY `id`", bed.database)).await;
+    let seen = sink.sql(&format!("SELECT `d`, `at` FROM `{}`.`dates` ORDER BY `id`", sink.database)).await;
     assert_eq!(seen, wanted);
 }
 
@@ -156,12 +156,12 @@ async fn t23_invalid_dates_follow_the_configured_policy() {
 /// Conformance: T24
 #[test]
 async fn t24_text_lengths_are_mapped_and_enforced() {
-    let bed = Bed::new("t24").await;
+    let sink = SinkClient::new("t24").await;
     let varchar = |chars: u32| ColumnType::VarChar { max_bytes: chars * 4 };
     let mut schema = small_schema();
     schema.columns.push(column("fits", varchar(16_383), true));
     schema.columns.push(column("grows", varchar(16_384), true));
-    let t = bed.table(&schema, "texts", Mode::Upsert).await;
+    let t = sink.table(&schema, "texts", Mode::Upsert).await;
     let type_of = |name: &str| t.target.columns.iter().find(|c| c.name == name).unwrap().doris_type;
     assert_eq!((type_of("fits"), type_of("grows")), (DorisType::VarChar(65_532), DorisType::String));
     let (fits, grows) = ("🎈".repeat(16_383), "🎈".repeat(16_384));
@@ -171,8 +171,8 @@ async fn t24_text_lengths_are_mapped_and_enforced() {
     let values = [text("n"), ColumnValue::Int(1), text(&fits), text(&grows)];
     batch.push(&mut encoder, values.into_iter().enumerate(), &meta).unwrap();
     let body = batch.seal().unwrap();
-    bed.commit(t.load(&bed.client, &body, label(0), TwoPhase::Yes).await.unwrap()).await;
-    let seen = bed.sql(&format!("SELECT `fits`, `grows` FROM `{}`.`texts`", bed.database)).await;
+    sink.commit(t.load(&sink.client, &body, label(0), TwoPhase::Yes).await.unwrap()).await;
+    let seen = sink.sql(&format!("SELECT `fits`, `grows` FROM `{}`.`texts`", sink.database)).await;
     assert_eq!(seen, [[Some(fits), Some(grows)]]);
 
     // A key column cannot be a STRING.
@@ -195,7 +195,7 @@ async fn t24_text_lengths_are_mapped_and_enforced() {
     // A value that exceeds the cluster's STRING limit.
     let mut schema = small_schema();
     schema.columns.push(column("letter", ColumnType::Text { length_bytes: 4 }, true));
-    let target = TargetTable::plan(&schema, &bed.database, "letters", Mode::Upsert).unwrap();
+    let target = TargetTable::plan(&schema, &sink.database, "letters", Mode::Upsert).unwrap();
     let long = "x".repeat((1 << 20) + 1);
     let push = |options: &EncodeOptions| {
         let mut encoder = RowEncoder::new(&schema, &target, options);
@@ -211,11 +211,11 @@ async fn t24_text_lengths_are_mapped_and_enforced() {
 /// Full and partial loads saved by the previous release name the hidden sequence column directly.
 #[test]
 async fn loads_saved_by_the_previous_release_are_accepted() {
-    let bed = Bed::new("before").await;
-    bed.table(&small_schema(), "orders", Mode::Upsert).await;
+    let sink = SinkClient::new("before").await;
+    sink.table(&small_schema(), "orders", Mode::Upsert).await;
     let send = async |part: u16, columns: &str, partial: bool, format: Format, body: String| {
         let load = Load {
-            database: &bed.database,
+            database: &sink.database,
             table: "orders",
             label: label(part),
             columns,
@@ -225,7 +225,7 @@ async fn loads_saved_by_the_previous_release_are_accepted() {
             two_phase: TwoPhase::Yes,
         };
         let style = LoadStyle { format, ..LoadStyle::default() };
-        bed.commit(bed.client.load_as(&load, style).await.unwrap()).await;
+        sink.commit(sink.client.load_as(&load, style).await.unwrap()).await;
     };
     let hidden = "`__DORIS_DELETE_SIGN__`,`__DORIS_SEQUENCE_COL__`";
     let (all, some) = (format!("`id`,`note`,{hidden}"), format!("`id`,{hidden}"));
@@ -238,6 +238,6 @@ async fn loads_saved_by_the_previous_release_are_accepted() {
     send(2, &all, false, Format::Json, line(1, ",\"note\":\"b\"", 6)).await;
     let csv = "`__DORIS_DELETE_SIGN__`,`id`,`note`,`__DORIS_SEQUENCE_COL__`";
     send(3, csv, false, Format::Csv, "0\u{1}2\u{1}c\u{1}8\u{2}".to_owned()).await;
-    let rows = bed.sql(&format!("SELECT `id`, `note` FROM `{}`.`orders` ORDER BY `id`", bed.database)).await;
+    let rows = sink.sql(&format!("SELECT `id`, `note` FROM `{}`.`orders` ORDER BY `id`", sink.database)).await;
     assert_eq!(rows, [["1", "a"], ["2", "c"]].map(|row| row.map(|text| Some(text.to_owned())).to_vec()));
 }

@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use millstream_binlog::{
-    Column, ColumnType, ColumnValue, Date, DateTime, TableSchema, Time, Timestamp, value::JsonBinary,
-};
+use millstream_binlog::{Column, ColumnType, ColumnValue, Date, DateTime, TableSchema, Time, Timestamp};
 use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{
@@ -16,7 +14,7 @@ use millstream_tests::doris::{
     Dialect, DorisSim, Fault, Garbage, Knob, LostAt, Op as SimOp, Side, SimOptions, TxnState,
 };
 
-use crate::sinks::conformance::bed::{PIPELINE, Target, client, column, label, sim, small_schema, text};
+use crate::sinks::conformance::client::{PIPELINE, Target, client, column, label, sim, small_schema, text};
 
 #[test]
 async fn upserts_and_deletes_give_the_last_state() {

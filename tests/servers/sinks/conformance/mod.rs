@@ -6,7 +6,7 @@
 
 mod accounts;
 mod alter;
-mod bed;
+mod client;
 mod cluster;
 mod data;
 mod faults;

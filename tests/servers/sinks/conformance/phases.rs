@@ -9,15 +9,15 @@ use millstream_engine::delivery::{Delivery, Extra, LoadEnd, PrecommitAge, Sealed
 use millstream_tests::doris::{Fault, Knob, LostAt, Op, Side, TxnState};
 use millstream_tests::proxy::{Direction, Proxy};
 
-use crate::sinks::conformance::bed::{Bed, label, log_begins, log_ends, small_schema};
+use crate::sinks::conformance::client::{SinkClient, label, log_begins, log_ends, small_schema};
 
 /// Quota errors, a non-master FE, a missing quorum, lock timeouts and a proxy's 429 or 503 are retried with jittered
 /// backoff. No row is lost, and each attempt is logged.
 /// Conformance: T17
 #[test]
 async fn t17_temporary_errors_are_retried_with_backoff() {
-    let Some(bed) = Bed::simulated("t17").await else { return };
-    let mut t = bed.log().await;
+    let Some(sink) = SinkClient::simulated("t17").await else { return };
+    let mut t = sink.log().await;
     let text = |text: &str| Fault::NotMaster { op: Op::Load, text: Some(text.into()) };
     let proxy = |status, at| Fault::Proxy { status, at, after: false, op: Op::Load };
     let faults = [
@@ -35,26 +35,26 @@ async fn t17_temporary_errors_are_retried_with_backoff() {
     ];
     let mut seq = 0;
     for (part, fault) in (0_u16..).zip(faults) {
-        bed.set(Knob::once(fault.clone()).times(4));
+        sink.set(Knob::once(fault.clone()).times(4));
         log_begins();
         let body = t.numbered(seq..seq + 5);
         seq += 5;
         let loaded =
-            t.load(&bed.client, &body, label(part), TwoPhase::Yes).await.unwrap_or_else(|e| panic!("{fault:?}: {e}"));
+            t.load(&sink.client, &body, label(part), TwoPhase::Yes).await.unwrap_or_else(|e| panic!("{fault:?}: {e}"));
         let log = log_ends();
         assert!(log.matches("retrying the load").count() >= 4, "{fault:?}: {log}");
-        bed.commit(loaded).await;
+        sink.commit(loaded).await;
     }
     // Commits are retried too.
     for text in [None, Some("get tableList write lock timeout, tableList=(log)".to_owned())] {
         let body = t.numbered(seq..seq + 5);
         seq += 5;
         let part = u16::try_from(seq).unwrap();
-        let loaded = t.load(&bed.client, &body, label(part), TwoPhase::Yes).await.unwrap();
-        bed.set(Knob::once(Fault::NotMaster { op: Op::Commit, text }).times(4));
-        bed.commit(loaded).await;
+        let loaded = t.load(&sink.client, &body, label(part), TwoPhase::Yes).await.unwrap();
+        sink.set(Knob::once(Fault::NotMaster { op: Op::Commit, text }).times(4));
+        sink.commit(loaded).await;
     }
-    assert_eq!(bed.sequences("log").await, (0..seq).collect::<Vec<_>>());
+    assert_eq!(sink.sequences("log").await, (0..seq).collect::<Vec<_>>());
     // The waits grow to a cap, and those of two clients differ.
     let waits = |seed| {
         let mut rng = fastrand::Rng::with_seed(seed);
@@ -71,24 +71,24 @@ async fn t17_temporary_errors_are_retried_with_backoff() {
 /// Conformance: T18
 #[test]
 async fn t18_too_many_versions_is_retried_and_too_many_segments_needs_smaller_loads() {
-    let Some(bed) = Bed::simulated("t18").await else { return };
-    let mut t = bed.log().await;
-    bed.set(Knob::once(Fault::TabletError { err: -235, above_rows: 0 }).times(2));
+    let Some(sink) = SinkClient::simulated("t18").await else { return };
+    let mut t = sink.log().await;
+    sink.set(Knob::once(Fault::TabletError { err: -235, above_rows: 0 }).times(2));
     let body = t.numbered(0..10);
-    let loaded = t.load(&bed.client, &body, label(0), TwoPhase::Yes).await.unwrap();
+    let loaded = t.load(&sink.client, &body, label(0), TwoPhase::Yes).await.unwrap();
     assert_eq!(loaded.too_many_versions, 2);
-    bed.commit(loaded).await;
-    let labels: Vec<_> = bed.loads().1.iter().map(|r| r.header("label").unwrap().to_owned()).collect();
+    sink.commit(loaded).await;
+    let labels: Vec<_> = sink.loads().1.iter().map(|r| r.header("label").unwrap().to_owned()).collect();
     assert_eq!(labels, vec![label(0).to_string(); 3]);
-    bed.set(Knob::always(Fault::TabletError { err: -238, above_rows: 8 }));
+    sink.set(Knob::always(Fault::TabletError { err: -238, above_rows: 8 }));
     let mut ranges = std::collections::VecDeque::new();
     ranges.push_back(10..42_i64);
     let mut part = 0;
     while let Some(range) = ranges.pop_front() {
         part += 1;
         let body: Body = t.numbered(range.clone());
-        match t.load(&bed.client, &body, label(part), TwoPhase::Yes).await {
-            Ok(loaded) => bed.commit(loaded).await,
+        match t.load(&sink.client, &body, label(part), TwoPhase::Yes).await {
+            Ok(loaded) => sink.commit(loaded).await,
             Err(error) => {
                 assert!(error.wants_split() && !error.is_retryable(), "{error}");
                 assert_eq!(error.fatal_cause(), Some(FatalCause::TooManySegments));
@@ -98,7 +98,7 @@ async fn t18_too_many_versions_is_retried_and_too_many_segments_needs_smaller_lo
         }
     }
     assert_eq!(part, 7, "32 rows, twice 16, four times 8");
-    assert_eq!(bed.sequences("log").await, (0..42).collect::<Vec<_>>());
+    assert_eq!(sink.sequences("log").await, (0..42).collect::<Vec<_>>());
 }
 
 /// Old PRECOMMITTED transactions cause a warning. After half an hour, the epoch is aborted and uploaded again instead
@@ -139,18 +139,18 @@ async fn t27_precommitted_transactions_do_not_get_old() {
     delivery.committed(ids[1]);
     assert_eq!(delivery.precommit_age(600 * minute), PrecommitAge::Fine);
 
-    let Some(bed) = Bed::simulated("t27").await else { return };
-    let mut t = bed.log().await;
+    let Some(sink) = SinkClient::simulated("t27").await else { return };
+    let mut t = sink.log().await;
     let (a, b) = (t.numbered(0..10), t.numbered(10..20));
-    let given_up = t.load(&bed.client, &a, label(0), TwoPhase::Yes).await.unwrap().txn_id.unwrap();
-    let forgotten = t.load(&bed.client, &b, label(1), TwoPhase::Yes).await.unwrap().txn_id.unwrap();
-    bed.sim().advance(Duration::from_secs(1800));
-    assert_eq!(bed.client.abort(&bed.database, given_up).await.unwrap(), AbortOutcome::Done);
-    bed.commit(t.load(&bed.client, &a, label(2), TwoPhase::Yes).await.unwrap()).await;
-    bed.sim().advance(Duration::from_secs(1801));
-    let late = bed.client.commit(&bed.database, forgotten).await.unwrap();
+    let given_up = t.load(&sink.client, &a, label(0), TwoPhase::Yes).await.unwrap().txn_id.unwrap();
+    let forgotten = t.load(&sink.client, &b, label(1), TwoPhase::Yes).await.unwrap().txn_id.unwrap();
+    sink.sim().advance(Duration::from_secs(1800));
+    assert_eq!(sink.client.abort(&sink.database, given_up).await.unwrap(), AbortOutcome::Done);
+    sink.commit(t.load(&sink.client, &a, label(2), TwoPhase::Yes).await.unwrap()).await;
+    sink.sim().advance(Duration::from_secs(1801));
+    let late = sink.client.commit(&sink.database, forgotten).await.unwrap();
     assert!(matches!(late, CommitOutcome::Aborted { .. }), "{late:?}");
-    assert_eq!(bed.sequences("log").await, (0..10).collect::<Vec<_>>());
+    assert_eq!(sink.sequences("log").await, (0..10).collect::<Vec<_>>());
 }
 
 /// In compute-storage decoupled mode, the first two-phase load into a merge-on-write table fails with a suggested fix.
@@ -159,28 +159,28 @@ async fn t27_precommitted_transactions_do_not_get_old() {
 /// Conformance: T29
 #[test]
 async fn t29_decoupled_mode_rejects_two_phases_and_works_with_labels() {
-    let Some(bed) = Bed::simulated("t29").await else { return };
-    bed.set(Knob::always(Fault::Cloud));
-    let mut t = bed.table(&small_schema(), "orders", Mode::Upsert).await;
+    let Some(sink) = SinkClient::simulated("t29").await else { return };
+    sink.set(Knob::always(Fault::Cloud));
+    let mut t = sink.table(&small_schema(), "orders", Mode::Upsert).await;
     let body = t.numbered(0..10);
-    let error = t.load(&bed.client, &body, label(0), TwoPhase::Yes).await.unwrap_err();
+    let error = t.load(&sink.client, &body, label(0), TwoPhase::Yes).await.unwrap_err();
     assert_eq!(error.fatal_cause(), Some(FatalCause::TwoPhaseUnsupported), "{error}");
     assert!(!error.is_retryable() && error.to_string().contains("delivery = \"label\""), "{error}");
-    assert_eq!(bed.loads().1.len(), 1, "told once, not tried again");
-    let states: Vec<_> = bed.sim().transactions(&bed.database).iter().map(|t| t.state).collect();
+    assert_eq!(sink.loads().1.len(), 1, "told once, not tried again");
+    let states: Vec<_> = sink.sim().transactions(&sink.database).iter().map(|t| t.state).collect();
     assert_eq!(states, [TxnState::Aborted]);
     // `label(0)` can be reused, because Doris has aborted the rejected load's transaction.
     for (part, state) in [(0, LostAt::Prepare), (1, LostAt::Committed), (2, LostAt::Visible)] {
-        bed.set(Knob::once(Fault::ReplyLost { op: Op::Load, state }));
+        sink.set(Knob::once(Fault::ReplyLost { op: Op::Load, state }));
         let low = i64::from(part) * 10;
         let body = t.numbered(low..low + 10);
-        t.load(&bed.client, &body, label(part), TwoPhase::No).await.unwrap();
+        t.load(&sink.client, &body, label(part), TwoPhase::No).await.unwrap();
         // A restart sends the same bytes under the same label.
-        t.load(&bed.client, &body, label(part), TwoPhase::No).await.unwrap();
+        t.load(&sink.client, &body, label(part), TwoPhase::No).await.unwrap();
     }
-    let rows = bed.sql(&format!("SELECT COUNT(*), MAX(`id`) FROM `{}`.`orders`", bed.database)).await;
+    let rows = sink.sql(&format!("SELECT COUNT(*), MAX(`id`) FROM `{}`.`orders`", sink.database)).await;
     assert_eq!(rows, [["30", "29"].map(|n| Some(n.to_owned()))]);
-    let visible = bed.sim().transactions(&bed.database).iter().filter(|t| t.state == TxnState::Visible).count();
+    let visible = sink.sim().transactions(&sink.database).iter().filter(|t| t.state == TxnState::Visible).count();
     assert_eq!(visible, 3, "each load once");
 }
 
@@ -190,13 +190,13 @@ async fn t29_decoupled_mode_rejects_two_phases_and_works_with_labels() {
 #[test]
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn t25_nothing_hangs_wherever_the_server_dies() {
-    let Some(bed) = Bed::simulated("t25").await else { return };
-    let mut t = bed.log().await;
+    let Some(sink) = SinkClient::simulated("t25").await else { return };
+    let mut t = sink.log().await;
     let (mut part, mut seq) = (0, 0);
     for direction in [Direction::ToServer, Direction::ToClient] {
         for bytes in (0..1500).step_by(125) {
-            let proxy = Proxy::start(bed.sim().be_addrs()[0]).unwrap();
-            let mut options = bed.options();
+            let proxy = Proxy::start(sink.sim().be_addrs()[0]).unwrap();
+            let mut options = sink.options();
             options.be = vec![format!("http://127.0.0.1:{}", proxy.port())];
             options.give_up = Duration::from_millis(60);
             (options.load_timeout, options.connect_timeout) = (Duration::from_millis(400), Duration::from_millis(100));
@@ -224,14 +224,14 @@ async fn t25_nothing_hangs_wherever_the_server_dies() {
             // Cut the commit request at the same offsets.
             proxy.cut_each_after(direction, bytes);
             let started = Instant::now();
-            let commit = client.commit(&bed.database, txn).await;
+            let commit = client.commit(&sink.database, txn).await;
             assert!(started.elapsed() < Duration::from_secs(20), "commit cut after {bytes} bytes {direction:?}");
             if let Err(error) = commit {
                 assert!(error.is_retryable(), "{error}");
-                let outcome = bed.client.commit(&bed.database, txn).await.unwrap();
+                let outcome = sink.client.commit(&sink.database, txn).await.unwrap();
                 assert!(matches!(outcome, CommitOutcome::Done | CommitOutcome::AlreadyDone), "{outcome:?}");
             }
         }
     }
-    assert_eq!(bed.sequences("log").await, (0..seq).collect::<Vec<_>>());
+    assert_eq!(sink.sequences("log").await, (0..seq).collect::<Vec<_>>());
 }

@@ -13,44 +13,44 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::sinks::conformance::bed::{Bed, label, log_begins, log_ends, small_schema};
+use crate::sinks::conformance::client::{SinkClient, label, log_begins, log_ends, small_schema};
 
 /// Dead BEs are reported and skipped, and loads retry with backoff until they reach a live one. A port that does not
 /// speak HTTP is reported.
 /// Conformance: T1
 #[test]
 async fn t01_probes_the_cluster_and_skips_dead_bes() {
-    let bed = Bed::new("t01").await;
-    let probe = bed.client.probe().await.unwrap();
+    let sink = SinkClient::new("t01").await;
+    let probe = sink.client.probe().await.unwrap();
     assert!(!probe.backends.is_empty() && probe.warnings.iter().all(|w| !w.contains("reachable")), "{probe:?}");
     // Use the SQL port as the HTTP port.
-    let mut wrong = bed.options();
+    let mut wrong = sink.options();
     wrong.fe = vec![format!("http://{}", wrong.sql)];
     let error = DorisClient::new(wrong).unwrap().probe().await.unwrap_err();
     assert!(error.to_string().contains("is not an HTTP port") && error.domain() == Domain::User, "{error:?}");
-    let mut wrong = bed.options();
+    let mut wrong = sink.options();
     wrong.be = vec![format!("http://{}", wrong.sql)];
     let error = DorisClient::new(wrong).unwrap().probe().await.unwrap_err();
     assert!(error.to_string().contains("set sink.be to the BE's webserver_port"), "{error}");
 
-    let Some(bed) = Bed::simulated("t01").await else { return };
-    let mut t = bed.log().await;
+    let Some(sink) = SinkClient::simulated("t01").await else { return };
+    let mut t = sink.log().await;
     let body = t.numbered(0..10);
-    bed.set(Knob::once(Fault::DeadBackend).times(3));
-    let probe = bed.client.probe().await.unwrap();
+    sink.set(Knob::once(Fault::DeadBackend).times(3));
+    let probe = sink.client.probe().await.unwrap();
     assert_eq!(probe.backends.len(), 2, "the FE takes the dead one for alive");
     assert!(
         probe.warnings.iter().any(|w| w.contains("check that the BE is reachable from this host")),
         "{:?}",
         probe.warnings
     );
-    let loaded = t.load(&bed.client, &body, label(0), TwoPhase::Yes).await.unwrap();
-    bed.commit(loaded).await;
-    assert_eq!(bed.loads().0.len(), 4, "three redirects led to the dead one");
-    assert_eq!(bed.sequences("log").await, (0..10).collect::<Vec<_>>());
+    let loaded = t.load(&sink.client, &body, label(0), TwoPhase::Yes).await.unwrap();
+    sink.commit(loaded).await;
+    assert_eq!(sink.loads().0.len(), 4, "three redirects led to the dead one");
+    assert_eq!(sink.sequences("log").await, (0..10).collect::<Vec<_>>());
     // With every BE dead, the call fails with a retryable error.
-    bed.set(Knob::always(Fault::DeadBackend));
-    let mut options = bed.options();
+    sink.set(Knob::always(Fault::DeadBackend));
+    let mut options = sink.options();
     options.give_up = Duration::from_millis(100);
     let body = t.numbered(10..20);
     let impatient = DorisClient::new(options).unwrap();
@@ -62,34 +62,34 @@ async fn t01_probes_the_cluster_and_skips_dead_bes() {
 /// Conformance: T2
 #[test]
 async fn t02_body_is_sent_only_after_the_redirect() {
-    let Some(bed) = Bed::simulated("t02").await else { return };
+    let Some(sink) = SinkClient::simulated("t02").await else { return };
     log_begins();
-    let mut t = bed.log().await;
+    let mut t = sink.log().await;
     let body = t.numbered(0..10);
     let defaults = millstream_doris_sink::ClientOptions::new(Vec::new(), "", "", "");
     assert!(defaults.reply_timeout > Duration::from_secs(30), "a front end in a collection of garbage is waited for");
     // Delay the redirect by thirty seconds of simulated time.
-    bed.set(Knob::once(Fault::SlowRedirect { ms: 30_000 }));
+    sink.set(Knob::once(Fault::SlowRedirect { ms: 30_000 }));
     let userinfo = Some("root:hunter2-in-the-url".to_owned());
-    bed.set(Knob::once(Fault::RedirectForm { userinfo, trailing_question: true, host: None }));
-    let load = t.load(&bed.client, &body, label(0), TwoPhase::Yes);
+    sink.set(Knob::once(Fault::RedirectForm { userinfo, trailing_question: true, host: None }));
+    let load = t.load(&sink.client, &body, label(0), TwoPhase::Yes);
     let clock = async {
-        bed.until("the slow redirect", |sim| sim.knobs_fired() > 0).await;
-        bed.sim().advance(Duration::from_secs(31));
+        sink.until("the slow redirect", |sim| sim.knobs_fired() > 0).await;
+        sink.sim().advance(Duration::from_secs(31));
     };
     let (loaded, ()) = tokio::join!(load, clock);
-    bed.commit(loaded.unwrap()).await;
+    sink.commit(loaded.unwrap()).await;
     // A retry and an error are logged too.
-    bed.set(Knob::once(Fault::Cut { at: 5 }));
+    sink.set(Knob::once(Fault::Cut { at: 5 }));
     let body = t.numbered(10..20);
-    bed.commit(t.load(&bed.client, &body, label(1), TwoPhase::Yes).await.unwrap()).await;
-    let (front, back) = bed.loads();
+    sink.commit(t.load(&sink.client, &body, label(1), TwoPhase::Yes).await.unwrap()).await;
+    let (front, back) = sink.loads();
     assert!(front.iter().all(|r| r.body_bytes == 0 && r.header("expect") == Some("100-continue")), "{front:?}");
     assert!(back.iter().all(|r| r.header("expect").is_none()), "{back:?}");
-    assert_eq!((bed.sim().fe_body_bytes(), bed.sequences("log").await.len()), (0, 20));
+    assert_eq!((sink.sim().fe_body_bytes(), sink.sequences("log").await.len()), (0, 20));
     let text = log_ends();
     assert!(text.contains("retrying the load"), "the log is taken down: {text}");
-    for secret in ["hunter2", bed.sim().password(), "sim%3A", "Basic "] {
+    for secret in ["hunter2", sink.sim().password(), "sim%3A", "Basic "] {
         assert!(!text.contains(secret), "{secret} in the log:\n{text}");
     }
 }
@@ -99,20 +99,20 @@ async fn t02_body_is_sent_only_after_the_redirect() {
 /// Conformance: T3
 #[test]
 async fn t03_requests_have_one_framing_header_and_are_never_empty() {
-    let Some(bed) = Bed::simulated("t03").await else { return };
-    let mut t = bed.log().await;
+    let Some(sink) = SinkClient::simulated("t03").await else { return };
+    let mut t = sink.log().await;
     let body = t.numbered(0..10);
-    t.load(&bed.client, &body, label(0), TwoPhase::Yes).await.unwrap();
-    let (front, back) = bed.loads();
+    t.load(&sink.client, &body, label(0), TwoPhase::Yes).await.unwrap();
+    let (front, back) = sink.loads();
     for request in front.iter().chain(&back) {
         let names = |name: &str| request.headers.iter().filter(|(n, _)| n.eq_ignore_ascii_case(name)).count();
         assert_eq!((names("content-length"), names("transfer-encoding")), (1, 0), "{request:?}");
     }
     assert_eq!(back[0].header("content-length"), Some(body.parts.concat().len().to_string().as_str()));
-    bed.sim().clear_requests();
+    sink.sim().clear_requests();
     let columns = t.target.columns_header();
     let load = Load {
-        database: &bed.database,
+        database: &sink.database,
         table: "log",
         label: label(1),
         columns: &columns,
@@ -121,8 +121,8 @@ async fn t03_requests_have_one_framing_header_and_are_never_empty() {
         rows: 0,
         two_phase: TwoPhase::Yes,
     };
-    assert!(bed.client.load(&load).await.is_err());
-    assert!(bed.sim().requests().is_empty());
+    assert!(sink.client.load(&load).await.is_err());
+    assert!(sink.sim().requests().is_empty());
     // If a batch's rows cancel out, it still loads a delete. An empty batch produces no load.
     assert!(millstream_doris_sink::Batch::new(Mode::Upsert).seal().is_none());
 }
@@ -131,13 +131,13 @@ async fn t03_requests_have_one_framing_header_and_are_never_empty() {
 /// Conformance: T4
 #[test]
 async fn t04_the_be_gets_every_header() {
-    let Some(bed) = Bed::simulated("t04").await else { return };
-    let mut t = bed.log().await;
+    let Some(sink) = SinkClient::simulated("t04").await else { return };
+    let mut t = sink.log().await;
     for (part, two) in [(0, TwoPhase::Yes), (1, TwoPhase::No)] {
-        bed.sim().clear_requests();
+        sink.sim().clear_requests();
         let body = t.numbered(i64::from(part) * 10..i64::from(part) * 10 + 10);
-        t.load(&bed.client, &body, label(part), two).await.unwrap();
-        let (front, back) = bed.loads();
+        t.load(&sink.client, &body, label(part), two).await.unwrap();
+        let (front, back) = sink.loads();
         let of = |r: &millstream_tests::doris::SeenRequest| {
             let mut headers: Vec<_> = r.headers.iter().map(|(n, v)| (n.to_lowercase(), v.clone())).collect();
             headers.retain(|(n, _)| !matches!(n.as_str(), "host" | "expect" | "content-length"));
@@ -165,11 +165,11 @@ async fn t04_the_be_gets_every_header() {
         assert_eq!(value("function_column.sequence_col"), None);
     }
     // A load into an upsert target must name its sequence column.
-    bed.sim().clear_requests();
-    let mut t = bed.table(&small_schema(), "orders", Mode::Upsert).await;
+    sink.sim().clear_requests();
+    let mut t = sink.table(&small_schema(), "orders", Mode::Upsert).await;
     let body = t.numbered(0..1);
-    t.load(&bed.client, &body, label(2), TwoPhase::Yes).await.unwrap();
-    let (front, back) = bed.loads();
+    t.load(&sink.client, &body, label(2), TwoPhase::Yes).await.unwrap();
+    let (front, back) = sink.loads();
     for request in front.iter().chain(&back) {
         assert_eq!(request.header("function_column.sequence_col"), Some("_ms_seq"));
     }
@@ -214,48 +214,48 @@ async fn tls_in_front_of(plain: &str) -> String {
 #[test]
 async fn t05_redirects_keep_credentials_and_are_restricted() {
     let options = SimOptions { password: "a:@%/é b?#".into(), ..SimOptions::default() };
-    let Some(bed) = Bed::simulated_with("t05", options).await else { return };
-    let mut t = bed.log().await;
+    let Some(sink) = SinkClient::simulated_with("t05", options).await else { return };
+    let mut t = sink.log().await;
     let body = t.numbered(0..10);
     for (part, userinfo) in [None, Some("root:a:@%/é b?#"), Some("root@default_cluster:%3A%40")].into_iter().enumerate()
     {
         let userinfo = userinfo.map(str::to_owned);
-        bed.set(Knob::once(Fault::RedirectForm { userinfo, trailing_question: true, host: None }));
+        sink.set(Knob::once(Fault::RedirectForm { userinfo, trailing_question: true, host: None }));
         let part = u16::try_from(part).unwrap();
-        t.load(&bed.client, &body, label(part), TwoPhase::Yes).await.unwrap();
+        t.load(&sink.client, &body, label(part), TwoPhase::Yes).await.unwrap();
     }
     // The client follows a chain of redirects, but not a loop.
-    bed.set(Knob::once(Fault::RedirectAgain { at: Side::Fe }).times(2));
-    t.load(&bed.client, &body, label(3), TwoPhase::Yes).await.unwrap();
-    bed.set(Knob::once(Fault::RedirectAgain { at: Side::Be }));
-    t.load(&bed.client, &body, label(4), TwoPhase::Yes).await.unwrap();
+    sink.set(Knob::once(Fault::RedirectAgain { at: Side::Fe }).times(2));
+    t.load(&sink.client, &body, label(3), TwoPhase::Yes).await.unwrap();
+    sink.set(Knob::once(Fault::RedirectAgain { at: Side::Be }));
+    t.load(&sink.client, &body, label(4), TwoPhase::Yes).await.unwrap();
     for at in [Side::Fe, Side::Be] {
-        bed.set(Knob::always(Fault::RedirectAgain { at }));
-        bed.sim().clear_requests();
-        let error = t.load(&bed.client, &body, label(5), TwoPhase::Yes).await.unwrap_err();
+        sink.set(Knob::always(Fault::RedirectAgain { at }));
+        sink.sim().clear_requests();
+        let error = t.load(&sink.client, &body, label(5), TwoPhase::Yes).await.unwrap_err();
         assert!(!error.is_retryable() && error.to_string().contains("too many redirects"), "{error}");
-        assert!(bed.sim().requests().len() < 10);
-        bed.sim().clear_knobs();
+        assert!(sink.sim().requests().len() < 10);
+        sink.sim().clear_knobs();
     }
     // Redirects must stay within `allow_hosts`.
-    let mut listed = bed.options();
+    let mut listed = sink.options();
     listed.allow_hosts = vec!["be1.example".into()];
     let error = t.load(&DorisClient::new(listed.clone()).unwrap(), &body, label(6), TwoPhase::Yes).await.unwrap_err();
     assert!(!error.is_retryable() && error.to_string().contains("not in sink.allow_hosts"), "{error}");
     listed.allow_hosts.push("127.0.0.1".into());
     t.load(&DorisClient::new(listed).unwrap(), &body, label(6), TwoPhase::Yes).await.unwrap();
     // The FE redirects to http URLs even when it is reached over TLS.
-    let mut secure = bed.options();
-    secure.fe = vec![tls_in_front_of(&bed.sim().fe_url()).await];
+    let mut secure = sink.options();
+    secure.fe = vec![tls_in_front_of(&sink.sim().fe_url()).await];
     let ca = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/doris-sink/tests/fixtures/tls/ca.pem");
     secure.ca_file = Some(ca.into());
-    bed.sim().clear_requests();
+    sink.sim().clear_requests();
     let error = t.load(&DorisClient::new(secure.clone()).unwrap(), &body, label(7), TwoPhase::Yes).await.unwrap_err();
     assert!(!error.is_retryable() && error.to_string().contains("without TLS"), "{error}");
-    assert!(bed.loads().1.is_empty(), "no credentials went out in the open");
+    assert!(sink.loads().1.is_empty(), "no credentials went out in the open");
     secure.allow_plain_be = true;
     t.load(&DorisClient::new(secure).unwrap(), &body, label(7), TwoPhase::Yes).await.unwrap();
-    for secret in [bed.sim().password(), "%3A%40"] {
+    for secret in [sink.sim().password(), "%3A%40"] {
         assert!(!error.to_string().contains(secret), "{error}");
     }
 }
@@ -294,14 +294,14 @@ fn t06_labels_are_safe_and_injective() {
 /// Conformance: T19
 #[test]
 async fn t19_group_commit_is_off_by_default() {
-    let Some(bed) = Bed::simulated("t19").await else { return };
-    let mut t = bed.log().await;
+    let Some(sink) = SinkClient::simulated("t19").await else { return };
+    let mut t = sink.log().await;
     let body = t.numbered(0..10);
-    bed.commit(t.load(&bed.client, &body, label(0), TwoPhase::Yes).await.unwrap()).await;
+    sink.commit(t.load(&sink.client, &body, label(0), TwoPhase::Yes).await.unwrap()).await;
     let body = t.numbered(10..20);
-    t.load(&bed.client, &body, label(1), TwoPhase::No).await.unwrap();
-    assert_eq!(bed.sequences("log").await, (0..20).collect::<Vec<_>>());
-    let (front, back) = bed.loads();
+    t.load(&sink.client, &body, label(1), TwoPhase::No).await.unwrap();
+    assert_eq!(sink.sequences("log").await, (0..20).collect::<Vec<_>>());
+    let (front, back) = sink.loads();
     for request in front.iter().chain(&back) {
         assert_eq!(request.header("group_commit"), Some("off_mode"));
     }

@@ -7,7 +7,7 @@ use millstream_doris_sink::client::{Begun, PositionRow, SqlCommit, SqlTransactio
 use millstream_doris_sink::{DorisClient, Label, Mode, Op, TwoPhase, TxnFact, TxnRef};
 use millstream_tests::doris::{DorisSim, Fault, Knob, LostAt, Op as Operation, Profile, SimOptions};
 
-use crate::sinks::conformance::bed::*;
+use crate::sinks::conformance::client::*;
 
 /// The label of transaction `epoch`.
 fn txn_label(epoch: u64) -> Label {

@@ -1,10 +1,11 @@
 //! Fails each SQL statement of each operation once with an unknown error, before and after the statement takes effect.
 //! The operation must end as it does without a failure. The short variant tries a sample; `.ci/long statements` tries all.
 
+use millstream_test_runner::is_long;
 use millstream_tests::doris::{Fault, Knob};
+use millstream_tests::rig::{Rig, report};
 
 use super::{default_cluster, fixture};
-use crate::schema_changes::bed::{Bed, is_long, report};
 
 /// An operation to test: source statements or a command that the next run applies. If `sql` is empty, the first startup
 /// is tested.
@@ -26,18 +27,18 @@ fn stable(name: &str) -> &str {
 }
 
 /// The tables in Doris, with the column types and rows of the targets and the states of the claims.
-fn contents(bed: &Bed<'_>) -> Vec<String> {
+fn contents(rig: &Rig) -> Vec<String> {
     let select = |sql: String| {
-        let mut rows = bed.rig.sim().sql(&sql).unwrap();
+        let mut rows = rig.sim().sql(&sql).unwrap();
         rows.sort();
         format!("{rows:?}")
     };
-    let describe = |name: &String| match format!("{}.{name}", bed.up) {
+    let describe = |name: &String| match format!("{}.{name}", rig.up) {
         table if name == "ms_claims" => select(format!("SELECT `target` FROM {table} WHERE `state` = 'pending'")),
         _ if name.starts_with("ms_") => stable(name).to_owned(),
         table => format!("{name} {} {}", select(format!("DESC {table}")), select(format!("SELECT id, v FROM {table}"))),
     };
-    bed.rig.sim().tables(&bed.up).iter().map(describe).collect()
+    rig.sim().tables(&rig.up).iter().map(describe).collect()
 }
 
 struct Outcome {
@@ -51,21 +52,21 @@ impl Operation {
     fn run(self, fault: Option<Fault>) -> Option<Outcome> {
         let database = millstream_tests::server::database();
         let tables: &[&str] = if self.has_shards { &["shard_1", "shard_2"] } else { &["t", "other"] };
-        let bed = fixture(database, tables, &self.sink.replace("DB", database), default_cluster())?;
+        let rig = fixture(database, tables, &self.sink.replace("DB", database), default_cluster())?;
         if !self.sql.is_empty() {
-            bed.rig.run_well();
-            bed.sql(self.sql);
+            rig.run_well();
+            rig.source_sql(self.sql);
         }
         if !self.command.is_empty() {
-            bed.command(self.command);
+            rig.succeeds(self.command);
         }
-        let sim = bed.rig.sim();
+        let sim = rig.sim();
         sim.take_statements();
         fault.into_iter().for_each(|fault| sim.set(Knob::once(fault)));
-        let output = bed.rig.run_well();
+        let output = rig.run_well();
         let snapshot_rows = report(&output)["snapshot_rows"].as_u64().unwrap();
-        bed.sql(&format!("DROP DATABASE {database}"));
-        Some(Outcome { contents: contents(&bed), snapshot_rows, statements: sim.take_statements(), log: output.stderr })
+        rig.source_sql(&format!("DROP DATABASE {database}"));
+        Some(Outcome { contents: contents(&rig), snapshot_rows, statements: sim.take_statements(), log: output.stderr })
     }
 
     fn survives_each_failure(self) {

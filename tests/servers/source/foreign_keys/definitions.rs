@@ -2,8 +2,8 @@
 
 use millstream_tests::server;
 
-use super::{THREE_LEVELS, beds, ends_verified};
-use crate::schema_changes::bed::plain;
+use super::{THREE_LEVELS, ends_verified, rigs};
+use millstream_tests::rig::plain;
 
 const CHILD: &str =
     "CREATE TABLE late (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE);
@@ -11,28 +11,30 @@ const CHILD: &str =
 
 #[test]
 fn new_foreign_keys_are_followed() {
-    for bed in beds(server::database(), &plain(&["p", "c"])) {
-        bed.rig.run_well();
-        let mut engine = bed.start();
-        bed.sql(CHILD);
-        engine.wait_until("the new table", || bed.differences("late").is_empty());
-        bed.sql("ALTER TABLE c ADD FOREIGN KEY (id) REFERENCES p (id) ON DELETE CASCADE; DELETE FROM p WHERE id = 1");
-        let output = ends_verified(&bed, engine, &["p", "c", "late"]);
+    for rig in rigs(server::database(), &plain(&["p", "c"])) {
+        rig.run_well();
+        let mut engine = rig.start();
+        rig.source_sql(CHILD);
+        engine.wait_until("the new table", || rig.differences("late").is_empty());
+        rig.source_sql(
+            "ALTER TABLE c ADD FOREIGN KEY (id) REFERENCES p (id) ON DELETE CASCADE; DELETE FROM p WHERE id = 1",
+        );
+        let output = ends_verified(&rig, engine, &["p", "c", "late"]);
         assert!(!output.stderr.contains("foreign key"), "{}", output.stderr);
     }
 }
 
 #[test]
 fn new_append_targets_share_one_warning() {
-    for mut bed in beds("fk_warned", &plain(&["p"])) {
-        bed.rig.appends = true;
-        bed.rig.run_well();
-        let mut engine = bed.start();
-        bed.command(&["pause"]);
-        bed.sql(&format!("{CHILD}; {}", CHILD.replace("late", "later")));
-        bed.command(&["resume"]);
-        engine.wait_until("the new table", || bed.differences("later").is_empty());
-        let log = bed.stop_when_equal(engine, &["late"]).stderr;
+    for mut rig in rigs("fk_warned", &plain(&["p"])) {
+        rig.appends = true;
+        rig.run_well();
+        let mut engine = rig.start();
+        rig.succeeds(&["pause"]);
+        rig.source_sql(&format!("{CHILD}; {}", CHILD.replace("late", "later")));
+        rig.succeeds(&["resume"]);
+        engine.wait_until("the new table", || rig.differences("later").is_empty());
+        let log = rig.stop_when_equal(engine, &["late"]).stderr;
         let warnings: Vec<&str> =
             log.lines().filter(|line| line.contains("WARN") && line.contains("foreign key")).collect();
         assert!(
@@ -55,11 +57,11 @@ fn cascades_arrive_when_foreign_keys_changed_while_stopped() {
         ("fk_column", "DELETE FROM p WHERE id = 1; ALTER TABLE c CHANGE p parent INT; DELETE FROM p WHERE id = 2"),
     ];
     for (database, statements) in cases {
-        for mut bed in beds(database, THREE_LEVELS) {
-            bed.rig.tables = vec![format!("{database}.c"), format!("{database}.g")];
-            bed.rig.run_well();
-            bed.sql(statements);
-            bed.ends_equal(&["c", "g"]);
+        for mut rig in rigs(database, THREE_LEVELS) {
+            rig.tables = vec![format!("{database}.c"), format!("{database}.g")];
+            rig.run_well();
+            rig.source_sql(statements);
+            rig.ends_equal(&["c", "g"]);
         }
     }
 }

@@ -3,8 +3,7 @@
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::server;
 
-use super::{THREE_LEVELS, beds, ends_verified, follows, numbers};
-use crate::sinks::degraded::await_delay;
+use super::{THREE_LEVELS, ends_verified, follows, numbers, rigs};
 
 #[test]
 fn many_text_keys_do_not_overload_the_planner() {
@@ -14,20 +13,20 @@ fn many_text_keys_do_not_overload_the_planner() {
          INSERT INTO p SELECT n FROM {}; INSERT INTO c SELECT k, CONCAT(k, SPACE(k % 3)) FROM p",
         numbers(600)
     );
-    for bed in beds(server::database(), &tables) {
-        follows(&bed, "DELETE FROM p WHERE k <> '7'", &["p", "c"]);
+    for rig in rigs(server::database(), &tables) {
+        follows(&rig, "DELETE FROM p WHERE k <> '7'", &["p", "c"]);
     }
 }
 
 #[test]
 fn repeatedly_failing_round_is_reported_as_a_problem() {
-    for bed in beds(server::database(), THREE_LEVELS) {
-        bed.rig.run_well();
-        let mut engine = bed.start();
-        bed.rig.sim().set(Knob::always(Fault::QueryQueueFull));
-        bed.sql("DELETE FROM p WHERE id = 1");
-        await_delay(&bed, &mut engine, "c", "query waiting queue is full");
-        bed.rig.sim().clear_knobs();
-        ends_verified(&bed, engine, &["p", "c", "g"]);
+    for rig in rigs(server::database(), THREE_LEVELS) {
+        rig.run_well();
+        let mut engine = rig.start();
+        rig.sim().set(Knob::always(Fault::QueryQueueFull));
+        rig.source_sql("DELETE FROM p WHERE id = 1");
+        rig.await_delay(&mut engine, "c", "query waiting queue is full");
+        rig.sim().clear_knobs();
+        ends_verified(&rig, engine, &["p", "c", "g"]);
     }
 }

@@ -7,16 +7,11 @@ mod lookups;
 mod rules;
 mod settings;
 
-use std::sync::atomic::{AtomicU32, Ordering};
-
+use millstream_test_runner::is_long;
 use millstream_tests::engine::{Engine, Output};
-use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server};
 use serde_json::Value;
-
-use crate::schema_changes::bed::{Bed, is_long};
-
-static NEXT_ID: AtomicU32 = AtomicU32::new(1 << 30);
 
 /// The servers to test: MariaDB 10.11, and with `MILLSTREAM_LONG` also MySQL 5.7 and 8.4.
 fn servers() -> impl Iterator<Item = &'static Server> {
@@ -25,16 +20,14 @@ fn servers() -> impl Iterator<Item = &'static Server> {
 }
 
 /// Creates a fixture with only upsert targets. Its pipeline has not run yet.
-fn bed<'s>(server: &'s Server, database: &str, tables: &str) -> Option<Bed<'s>> {
-    let mut bed = Bed::new(server, database, tables)?;
-    bed.rig.appends = false;
-    // MariaDB disconnects another test's stream if it has the same server ID.
-    bed.rig.source = format!("server_id = {}", NEXT_ID.fetch_add(1, Ordering::Relaxed));
-    Some(bed)
+fn set_up(server: &Server, database: &str, tables: &str) -> Option<Rig> {
+    let mut rig = Rig::create(server, database, tables)?;
+    rig.appends = false;
+    Some(rig)
 }
 
-fn beds<'a>(database: &'a str, tables: &'a str) -> impl Iterator<Item = Bed<'static>> + 'a {
-    servers().filter_map(move |server| bed(server, database, tables))
+fn rigs<'a>(database: &'a str, tables: &'a str) -> impl Iterator<Item = Rig> + 'a {
+    servers().filter_map(move |server| set_up(server, database, tables))
 }
 
 /// The tables `p`, `c` and `g`, each the parent of the next. Row `n` of a child belongs to row `n` of its parent.
@@ -53,30 +46,26 @@ fn numbers(count: u32) -> String {
     format!("(SELECT n FROM (SELECT 1{sum} n FROM {}) a WHERE n <= {count}) numbers", from.join(", "))
 }
 
-fn status(bed: &Bed<'_>) -> Value {
-    serde_json::from_str(&bed.status_json()).unwrap_or_default()
-}
-
 /// Runs `verify` while the engine runs. It must report no difference even before the cascades have been applied. Then
 /// compares the tables without the engine's help, and stops it.
 #[track_caller]
-fn ends_verified(bed: &Bed<'_>, mut engine: Engine, tables: &[&str]) -> Output {
+fn ends_verified(rig: &Rig, mut engine: Engine, tables: &[&str]) -> Output {
     let is_live = |status: Value| {
         status["tables"]
             .as_array()
             .is_some_and(|all| all.len() == tables.len() && all.iter().all(|t| t["state"] == "live"))
     };
-    engine.wait_until("live tables", || is_live(status(bed)));
-    let verified = bed.rig.home.finish(None, &["verify", "-c", "millstream.toml", "--show-values"], PATIENCE);
+    engine.wait_until("live tables", || is_live(rig.status()));
+    let verified = rig.home.finish(None, &["verify", "-c", "millstream.toml", "--show-values"], PATIENCE);
     assert!(verified.exit.success(), "{}{}{}", verified.stdout, verified.stderr, engine.stderr());
-    bed.stop_when_equal(engine, tables)
+    rig.stop_when_equal(engine, tables)
 }
 
 /// Snapshots the tables, runs `statements` while the engine runs, and checks the result.
 #[track_caller]
-fn follows(bed: &Bed<'_>, statements: &str, tables: &[&str]) -> Output {
-    bed.rig.run_well();
-    let engine = bed.start();
-    bed.sql(statements);
-    ends_verified(bed, engine, tables)
+fn follows(rig: &Rig, statements: &str, tables: &[&str]) -> Output {
+    rig.run_well();
+    let engine = rig.start();
+    rig.source_sql(statements);
+    ends_verified(rig, engine, tables)
 }

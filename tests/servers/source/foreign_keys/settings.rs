@@ -1,16 +1,15 @@
 //! When cascades are replicated, and the warnings if they are not.
 
 use millstream_engine::checkpoint::{Backend as _, FileBackend};
-use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::{Rig, assert_says};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
-use super::{THREE_LEVELS, bed, beds, ends_verified, follows, status};
-use crate::schema_changes::bed::{Bed, assert_says};
+use super::{THREE_LEVELS, ends_verified, follows, rigs, set_up};
 
 /// Runs to the end of the binlog with `source` added to `[source]`, and returns the warnings about foreign keys.
-fn warnings(bed: &Bed<'_>, source: &str) -> Vec<String> {
-    let config = bed.rig.config().replace("[source]", &format!("[source]\n{source}"));
-    let output = bed.rig.home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
+fn warnings(rig: &Rig, source: &str) -> Vec<String> {
+    let config = rig.config().replace("[source]", &format!("[source]\n{source}"));
+    let output = rig.command_with(&config, &["run", "--until", "current"]);
     assert!(output.exit.success(), "{}", output.stderr);
     output
         .stderr
@@ -22,46 +21,43 @@ fn warnings(bed: &Bed<'_>, source: &str) -> Vec<String> {
 
 #[test]
 fn an_older_pipeline_follows_cascades_only_when_it_is_configured() {
-    for mut bed in beds("fk_older", THREE_LEVELS) {
-        assert_says(&bed.command(&["check"]), &["millstream follows them into 2 tables"]);
-        bed.rig.run_well();
-        FileBackend::open(&bed.rig.home.path().join("state"))
-            .unwrap()
-            .apply(&[], &["follow_cascades".to_owned()])
-            .unwrap();
-        let stale = |bed: &Bed<'_>| ["c", "g"].map(|table| bed.differences(table).len());
+    for mut rig in rigs("fk_older", THREE_LEVELS) {
+        assert_says(&rig.succeeds(&["check"]).stdout, &["millstream follows them into 2 tables"]);
+        rig.run_well();
+        FileBackend::open(&rig.home.path().join("state")).unwrap().apply(&[], &["follow_cascades".to_owned()]).unwrap();
+        let stale = |rig: &Rig| ["c", "g"].map(|table| rig.differences(table).len());
 
-        bed.sql("DELETE FROM p WHERE id = 1");
-        let found = warnings(&bed, "");
+        rig.source_sql("DELETE FROM p WHERE id = 1");
+        let found = warnings(&rig, "");
         assert!(
             matches!(&found[..], [one] if one.contains("fk_older.c, fk_older.g (this pipeline was created before")),
             "{found:?}"
         );
-        assert_eq!(stale(&bed), [1, 1]);
+        assert_eq!(stale(&rig), [1, 1]);
 
-        bed.sql("DELETE FROM p WHERE id = 2");
-        assert_eq!(warnings(&bed, "cascades = \"follow\""), [""; 0]);
-        assert_eq!(stale(&bed), [1, 1]);
+        rig.source_sql("DELETE FROM p WHERE id = 2");
+        assert_eq!(warnings(&rig, "cascades = \"follow\""), [""; 0]);
+        assert_eq!(stale(&rig), [1, 1]);
 
-        bed.rig.top = "table = [{ match = \"fk_older.g\", cascades = \"follow\" }]".to_owned();
-        bed.sql("DELETE FROM p WHERE id = 3");
-        let found = warnings(&bed, "cascades = \"ignore\"");
+        rig.top = "table = [{ match = \"fk_older.g\", cascades = \"follow\" }]".to_owned();
+        rig.source_sql("DELETE FROM p WHERE id = 3");
+        let found = warnings(&rig, "cascades = \"ignore\"");
         assert!(matches!(&found[..], [one] if one.contains("for fk_older.c (cascades = \"ignore\"")), "{found:?}");
-        assert_eq!(stale(&bed), [2, 0]);
+        assert_eq!(stale(&rig), [2, 0]);
     }
 }
 
 #[test]
 fn a_parent_without_privileges_is_named() {
-    for mut bed in beds("fk_denied", THREE_LEVELS) {
-        bed.sql("CREATE USER fk_reader@'%' IDENTIFIED BY 'fk'; GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO fk_reader@'%';
+    for mut rig in rigs("fk_denied", THREE_LEVELS) {
+        rig.source_sql("CREATE USER fk_reader@'%' IDENTIFIED BY 'fk'; GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO fk_reader@'%';
                  GRANT SELECT ON c TO fk_reader@'%'; GRANT SELECT ON g TO fk_reader@'%'");
-        bed.rig.source_url = format!("mysql://fk_reader:fk@127.0.0.1:{}", bed.server.port());
-        bed.rig.tables = vec!["fk_denied.c".to_owned(), "fk_denied.g".to_owned()];
-        let found = warnings(&bed, "");
+        rig.source_url = format!("mysql://fk_reader:fk@127.0.0.1:{}", rig.server.port());
+        rig.tables = vec!["fk_denied.c".to_owned(), "fk_denied.g".to_owned()];
+        let found = warnings(&rig, "");
         assert!(matches!(&found[..], [one] if one.contains("GRANT SELECT ON `fk_denied`.`p`")), "{found:?}");
-        bed.sql("DELETE FROM p WHERE id = 1");
-        bed.ends_equal(&["c", "g"]);
+        rig.source_sql("DELETE FROM p WHERE id = 1");
+        rig.ends_equal(&["c", "g"]);
     }
 }
 
@@ -75,25 +71,25 @@ fn shaped_targets_follow_cascades() {
         CREATE TABLE m (id INT PRIMARY KEY, code INT, FOREIGN KEY (code) REFERENCES p (code) ON DELETE CASCADE);
         INSERT INTO p VALUES (1, 987654321), (2, 2); INSERT INTO c SELECT id, id FROM p; INSERT INTO g SELECT * FROM c;
         INSERT INTO n SELECT * FROM c; INSERT INTO m SELECT * FROM p";
-    for mut bed in beds("fk_shaped", tables) {
-        bed.rig.top = r#"table = [
+    for mut rig in rigs("fk_shaped", tables) {
+        rig.top = r#"table = [
             { match = "fk_shaped.c", filter = "id > 1", rename = { p = "parent" } },
             { match = "fk_shaped.n", filter = "p IS NULL" },
             { match = "fk_shaped.m", columns = { code = "code + 1" } },
         ]"#
         .to_owned();
-        let ids = |table| bed.rig.rows(&bed.up, table).into_iter().filter_map(|row| row[0].clone()).collect::<String>();
-        bed.rig.run_well();
+        let ids = |table| rig.rows(&rig.up, table).into_iter().filter_map(|row| row[0].clone()).collect::<String>();
+        rig.run_well();
         assert_eq!(["c", "g", "n", "m"].map(|table| ids(table).len()), [1, 2, 0, 2]);
-        bed.sql("DELETE FROM p WHERE id = 1");
-        bed.rig.run_well();
+        rig.source_sql("DELETE FROM p WHERE id = 1");
+        rig.run_well();
         assert_eq!(["c", "g", "n", "m"].map(ids), ["2", "2", "1", "2"]);
-        let state = std::fs::read_dir(bed.rig.home.path().join("state")).unwrap();
+        let state = std::fs::read_dir(rig.home.path().join("state")).unwrap();
         for bytes in state.filter_map(|file| std::fs::read(file.unwrap().path()).ok()) {
             assert!(!bytes.windows(9).any(|text| text == b"987654321"), "the state has a value of a replaced column");
         }
-        bed.sql("DELETE FROM p");
-        bed.rig.run_well();
+        rig.source_sql("DELETE FROM p");
+        rig.run_well();
         assert_eq!(["c", "g", "n", "m"].map(|table| ids(table).len()), [0, 0, 2, 0]);
     }
 }
@@ -110,8 +106,8 @@ fn merged_partitioned_and_marking_targets_follow_cascades() {
         "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p VALUES (1), (2), (3); {} UPDATE s_2 SET p = 3 WHERE id = 1",
         ["s_1", "s_2", "dated", "kept"].map(child).concat()
     );
-    for mut bed in beds("fk_targets", &tables) {
-        bed.rig.sink = r#"[[route]]
+    for mut rig in rigs("fk_targets", &tables) {
+        rig.sink = r#"[[route]]
             match = "fk_targets.s_*"
             to = "up_fk_targets.s"
             shard = "{table}"
@@ -123,11 +119,11 @@ fn merged_partitioned_and_marking_targets_follow_cascades() {
             match = "fk_targets.kept"
             keep_deleted = "id > 0""#
             .to_owned();
-        bed.rig.run_well();
-        bed.sql("DELETE FROM p WHERE id = 1; UPDATE p SET id = 20 WHERE id = 2");
-        bed.command(&["run", "--until", "current", "--verify"]);
+        rig.run_well();
+        rig.source_sql("DELETE FROM p WHERE id = 1; UPDATE p SET id = 20 WHERE id = 2");
+        rig.succeeds(&["run", "--until", "current", "--verify"]);
         let rows = |query: &str| {
-            let rows = bed.rig.sql(query).unwrap().1.into_iter();
+            let rows = rig.sql(query).unwrap().1.into_iter();
             rows.map(|row| row.into_iter().flatten().collect::<Vec<_>>().join(" ")).collect::<Vec<_>>()
         };
         assert_eq!(
@@ -142,9 +138,9 @@ fn merged_partitioned_and_marking_targets_follow_cascades() {
 
 #[test]
 fn an_atomic_database_follows_cascades() {
-    for mut bed in beds("fk_atomic", THREE_LEVELS) {
-        bed.rig.top = "database = [{ name = \"up_fk_atomic\", atomic = true }]".to_owned();
-        follows(&bed, "DELETE FROM p WHERE id = 1; UPDATE p SET id = 9 WHERE id = 2", &["p", "c", "g"]);
+    for mut rig in rigs("fk_atomic", THREE_LEVELS) {
+        rig.top = "database = [{ name = \"up_fk_atomic\", atomic = true }]".to_owned();
+        follows(&rig, "DELETE FROM p WHERE id = 1; UPDATE p SET id = 9 WHERE id = 2", &["p", "c", "g"]);
     }
 }
 
@@ -153,9 +149,9 @@ fn partial_row_images_are_enough() {
     let tables = format!("{THREE_LEVELS} UPDATE p SET v = id + 10; ALTER TABLE p ADD UNIQUE (v);
         CREATE TABLE u (id INT PRIMARY KEY, v INT, FOREIGN KEY (v) REFERENCES p (v) ON DELETE SET NULL ON UPDATE CASCADE);
         INSERT INTO u SELECT * FROM p");
-    for bed in beds(server::database(), &tables) {
+    for rig in rigs(server::database(), &tables) {
         follows(
-            &bed,
+            &rig,
             "SET binlog_row_image = MINIMAL; DELETE FROM p WHERE id = 1; UPDATE p SET v = 0 WHERE id = 2",
             &["p", "c", "g", "u"],
         );
@@ -165,17 +161,17 @@ fn partial_row_images_are_enough() {
 #[test]
 fn mysql_9_needs_rounds_only_with_native_foreign_keys() {
     let Some(server) = server::or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mysql9))) else { return };
-    let Some(bed) = bed(&server, server::database(), THREE_LEVELS) else { return };
-    bed.rig.run_well();
-    let mut engine = bed.start();
-    bed.sql("DELETE FROM p WHERE id = 1; UPDATE p SET id = 9 WHERE id = 2");
-    engine.wait_until("equal tables", || ["p", "c", "g"].iter().all(|table| bed.differences(table).is_empty()));
-    let cascades = &status(&bed)["cascades"];
+    let Some(rig) = set_up(&server, server::database(), THREE_LEVELS) else { return };
+    rig.run_well();
+    let mut engine = rig.start();
+    rig.source_sql("DELETE FROM p WHERE id = 1; UPDATE p SET id = 9 WHERE id = 2");
+    engine.wait_until("equal tables", || ["p", "c", "g"].iter().all(|table| rig.differences(table).is_empty()));
+    let cascades = &rig.status()["cascades"];
     assert!(cascades["rounds"] == 0 && cascades["pending_seconds"].is_null(), "{cascades}");
 
     server.stop().unwrap();
     server.start_with(&["--innodb-native-foreign-keys=ON"]).unwrap();
-    bed.sql("DELETE FROM p WHERE id = 3");
-    engine.wait_until("rounds", || status(&bed)["cascades"]["repaired_rows"] == 2);
-    ends_verified(&bed, engine, &["p", "c", "g"]);
+    rig.source_sql("DELETE FROM p WHERE id = 3");
+    engine.wait_until("rounds", || rig.status()["cascades"]["repaired_rows"] == 2);
+    ends_verified(&rig, engine, &["p", "c", "g"]);
 }

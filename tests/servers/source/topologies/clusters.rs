@@ -38,7 +38,7 @@ fn survives(writer: &Server, first: &Server, sync: impl Fn(), cut_off: impl FnOn
         log.matches("begins_at").count() > 1 && log.contains("different server")
     });
     writers.stop();
-    stop(engine);
+    engine.stop();
     rig.source_url = writer.url("repl");
     rig.run_well();
     rig.assert_exact(&writer.endpoint(), "d", &Workload::TABLES);

@@ -39,7 +39,7 @@ fn failovers_during_a_snapshot_and_under_writes_are_exact() {
         let mut engine = rig.spawn();
         engine.wait_for_log("a failover", PATIENCE, |log| log.contains("by its GTIDs") && log.contains("begins_at"));
         writers.stop();
-        stop(engine);
+        engine.stop();
         rig.run_well();
         rig.assert_exact(&second.endpoint(), "d", &[&Workload::TABLES[..], &["x"]].concat());
     }

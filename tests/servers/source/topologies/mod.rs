@@ -7,11 +7,11 @@ mod recovery;
 mod replicas;
 mod start_time;
 
+use millstream_test_runner::is_long;
 use millstream_tests::engine::{Engine, Output};
-use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::rig::{PATIENCE, Rig, assert_says};
 use millstream_tests::server::{self, Flavor, REPL_PASSWORD, Server, ServerOptions};
-
-use crate::schema_changes::bed::{assert_says, is_long};
+use millstream_tests::wait;
 
 const TABLE: &str = "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, v INT); INSERT INTO d.t VALUES (1, 1)";
 
@@ -69,20 +69,12 @@ fn url(hosts: &[&Server]) -> String {
     hosts[1..].iter().fold(hosts[0].url("repl"), |url, host| format!("{url},127.0.0.1:{}", host.port()))
 }
 
-/// Runs a command that must succeed.
-#[track_caller]
-fn command(rig: &Rig, args: &[&str]) -> String {
-    let output = rig.home.finish(Some(&rig.config()), args, PATIENCE);
-    assert!(output.exit.success(), "{}", output.stderr);
-    output.stdout
-}
-
 /// Runs the last `millstream WORD …` command that `message` suggests.
 #[track_caller]
 fn follow_advice(rig: &Rig, message: &str, word: &str) {
     let (_, advice) = message.rsplit_once(&format!("`millstream {word} ")).unwrap_or_else(|| panic!("{message}"));
     let arguments = advice.split('`').next().unwrap().split(' ').skip(2);
-    command(rig, &[word].into_iter().chain(arguments).collect::<Vec<_>>());
+    rig.succeeds(&[word].into_iter().chain(arguments).collect::<Vec<_>>());
 }
 
 #[track_caller]
@@ -91,23 +83,10 @@ fn stops_with(output: &Output, code: i32, words: &[&str]) {
     assert_says(&output.stderr, words);
 }
 
-fn status(rig: &Rig) -> serde_json::Value {
-    let output = rig.home.finish(None, &["status", "-c", "millstream.toml", "--json"], PATIENCE);
-    serde_json::from_str(&output.stdout).unwrap_or_default()
-}
-
 /// Waits until the upsert target of `d.t` equals the table on `server`.
 #[track_caller]
 fn wait_until_equal(rig: &Rig, engine: &mut Engine, server: &Server) {
     let is_equal =
         || rig.table("up_d", "t").is_some() && rig.upsert_differences(&server.endpoint(), "d", "t").is_empty();
     engine.wait_until("equal table", is_equal);
-}
-
-#[track_caller]
-fn stop(mut engine: Engine) -> Output {
-    engine.sigterm().unwrap();
-    let output = engine.finish(PATIENCE);
-    assert!(output.exit.success(), "{}", output.stderr);
-    output
 }

@@ -29,7 +29,7 @@ fn after_purged_binlogs_readers_keep_their_rows_and_histories_report_the_gap() {
         let output = rig.run();
         stops_with(&output, 3, &["E0103", "--all --rebuild"]);
         follow_advice(&rig, &output.stderr, "resync");
-        command(&rig, &["check"]);
+        rig.succeeds(&["check"]);
 
         rig.snapshot = "chunk_rows = 20\nrows_per_second = 200".to_owned();
         for round in 1..=3 {
@@ -47,17 +47,17 @@ fn after_purged_binlogs_readers_keep_their_rows_and_histories_report_the_gap() {
         let (columns, history) = rig.table("log_d", "t").unwrap();
         let op = columns.iter().position(|name| name == "_ms_op").unwrap();
         assert_eq!(history.iter().filter(|row| row[op].as_deref() == Some("r")).count(), 300 + 290);
-        assert_says(&command(&rig, &["status", "d.t"]), &["binlog gaps"]);
+        assert_says(&rig.succeeds(&["status", "d.t"]).stdout, &["binlog gaps"]);
         assert!(
-            status(&rig)["tables"].as_array().unwrap().iter().all(|table| table["state"] == "live"),
+            rig.status()["tables"].as_array().unwrap().iter().all(|table| table["state"] == "live"),
             "{}",
-            status(&rig)
+            rig.status()
         );
-        command(&rig, &["run", "--until", "current", "--verify"]);
+        rig.succeeds(&["run", "--until", "current", "--verify"]);
 
         server.sql("DELETE FROM d.t WHERE id > 5; FLUSH LOGS");
         purge(&server);
-        command(&rig, &["resync", "--all", "--sweep"]);
+        rig.succeeds(&["resync", "--all", "--sweep"]);
         rig.run_well();
         rig.assert_upsert_equal(&server.endpoint(), "d", &["t"]);
     }
@@ -92,11 +92,11 @@ fn harmless_gtids_are_accepted_without_a_new_snapshot() {
     primary.end_dumps();
     primary.sql("INSERT INTO d.t VALUES (4, 4)");
     wait_until_equal(&rig, &mut engine, &primary);
-    stop(engine);
+    engine.stop();
     rig.run_well();
     rig.assert_exact(&primary.endpoint(), "d", &["t"]);
     assert_eq!(rig.row_count("log_d", "t"), 4);
-    stops_with(&rig.home.finish(Some(&rig.config()), &["accept", "all"], PATIENCE), 2, &["is not a GTID set"]);
+    stops_with(&rig.command(&["accept", "all"]), 2, &["is not a GTID set"]);
 }
 
 #[test]
@@ -123,5 +123,5 @@ fn a_table_whose_binlog_disagrees_with_its_catalog_is_read_again_only_once() {
         assert!(reloaded.len() == usize::from(id == 1) && !output.stderr.contains("d.rds do not"), "{}", output.stderr);
     }
     rig.assert_upsert_equal(&server.endpoint(), "d", &["rds"]);
-    assert_says(&command(&rig, &["status"]), &["quarantined up_d.odd", "disagree"]);
+    assert_says(&rig.succeeds(&["status"]).stdout, &["quarantined up_d.odd", "disagree"]);
 }

@@ -57,21 +57,21 @@ fn replica_delay_counts_as_lag_and_a_stopped_replica_causes_failover() {
         lock.sql("LOCK TABLES d.t READ").unwrap();
         primary.sql("SET TIMESTAMP = UNIX_TIMESTAMP() - 600; INSERT INTO d.t VALUES (2, 2)");
         let least = if flavor.is_mysql_since((8, 0)) { 3.0 } else { 600.0 };
-        engine.wait_until("lag", || status(&rig)["lag_seconds"].as_f64() >= Some(least));
+        engine.wait_until("lag", || rig.status()["lag_seconds"].as_f64() >= Some(least));
         lock.sql("UNLOCK TABLES").unwrap();
         catch_up(&replica, &primary);
 
         replication(&replica, "STOP REPLICA SQL_THREAD");
         primary.sql("INSERT INTO d.t VALUES (3, 3)");
         engine.wait_until("an outage", || {
-            let status = status(&rig);
+            let status = rig.status();
             let reason = status["source"]["reason"].as_str().unwrap_or_default();
             reason.contains("applier thread is not running") && status["lag_seconds"].as_f64() >= Some(5.0)
         });
         proxy.pass().unwrap();
         wait_until_equal(&rig, &mut engine, &primary);
-        engine.wait_until("no lag", || status(&rig)["lag_seconds"] == 0.0 && status(&rig)["state"] == "running");
-        stop(engine);
+        engine.wait_until("no lag", || rig.status()["lag_seconds"] == 0.0 && rig.status()["state"] == "running");
+        engine.stop();
         rig.assert_exact(&primary.endpoint(), "d", &["t"]);
     }
 }
@@ -92,7 +92,7 @@ fn a_name_that_moves_to_another_server_is_followed() {
     name.retarget(([127, 0, 0, 1], new.port()).into());
     new.sql("INSERT INTO d.t VALUES (2, 2)");
     wait_until_equal(&rig, &mut engine, &new);
-    engine.wait_until("no lag", || status(&rig)["lag_seconds"] == 0.0 && status(&rig)["state"] == "running");
-    assert_says(&stop(engine).stderr, &["now leads to a different server"]);
+    engine.wait_until("no lag", || rig.status()["lag_seconds"] == 0.0 && rig.status()["state"] == "running");
+    assert_says(&engine.stop().stderr, &["now leads to a different server"]);
     rig.assert_exact(&new.endpoint(), "d", &["t"]);
 }

@@ -23,7 +23,7 @@ fn a_pipeline_starts_at_the_first_transaction_after_a_time() {
         rig.snapshot = "mode = \"never\"".to_owned();
         let run = |start: &str, args: &[&str]| {
             let config = rig.config().replace("[snapshot]", &format!("start = \"{start}\"\n[snapshot]"));
-            rig.home.finish(Some(&config), args, PATIENCE)
+            rig.command_with(&config, args)
         };
         for (start, why) in [
             ("2026-01-01T00:00:00", "needs its UTC offset"),

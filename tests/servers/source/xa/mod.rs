@@ -233,7 +233,7 @@ fn commit_of_an_unknown_xid_stops_the_run_without_the_recover_privilege() {
     let first = rig.run_well();
     let right = "GRANT XA_RECOVER_ADMIN ON *.* TO";
     assert!(first.stderr.contains(right), "{}", first.stderr);
-    let check = rig.home.finish(Some(&rig.config()), &["check"], PATIENCE);
+    let check = rig.command(&["check"]);
     assert!(check.stdout.contains(right) || check.stderr.contains(right), "{}{}", check.stdout, check.stderr);
     server.sql("INSERT INTO xa4.other VALUES (1, 1); XA COMMIT 'xa4'");
     let output = rig.run();

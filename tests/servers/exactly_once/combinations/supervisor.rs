@@ -11,14 +11,14 @@ use serde_json::Value;
 
 use super::Stop;
 
-pub(super) struct Pipeline {
+pub(super) struct Supervisor {
     home: Home,
     process: Option<Engine>,
     began: Instant,
     record: String,
 }
 
-impl Pipeline {
+impl Supervisor {
     pub(super) fn new() -> Self {
         Self { home: Home::new().unwrap(), process: None, began: Instant::now(), record: String::new() }
     }

@@ -1,4 +1,4 @@
-//! The shared fixture: a simulated or real cluster, a client, and tables to load.
+//! The sink without a source or an engine: a simulated or real cluster, a client, and tables to load.
 
 use std::cell::RefCell;
 use std::sync::Once;
@@ -172,19 +172,19 @@ fn of(check: &str, options: SimOptions) -> SimOptions {
 }
 
 /// A cluster, a client, and the test's own database.
-pub(crate) struct Bed {
+pub(crate) struct SinkClient {
     cluster: DorisTarget,
     pub(crate) client: DorisClient,
     pub(crate) database: String,
 }
 
-impl Bed {
-    /// A fixture for a test that can also run on a real cluster.
+impl SinkClient {
+    /// A client for a test that can also run on a real cluster.
     pub(crate) async fn new(check: &str) -> Self {
         Self::on(DorisTarget::from_env_or_sim_with(of(check, SimOptions::default())).await.unwrap(), check).await
     }
 
-    /// A fixture for a test that needs the simulator's faults, clock or request log. Skips the test on a real cluster.
+    /// A client for a test that needs the simulator's faults, clock or request log. Skips the test on a real cluster.
     pub(crate) async fn simulated(check: &str) -> Option<Self> {
         Self::simulated_with(check, SimOptions::default()).await
     }

@@ -3,24 +3,23 @@
 use std::io;
 use std::sync::{Arc, Mutex};
 
+use millstream_tests::rig::Rig;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-
-use super::pipeline::Pipeline;
 
 const XID_EVENT: u8 = 16;
 
 #[derive(Clone, Default)]
-pub(super) struct Gate(Arc<Mutex<Vec<String>>>);
+pub(crate) struct Gate(Arc<Mutex<Vec<String>>>);
 
 impl Gate {
     /// Routes the pipeline's source connections through this proxy.
-    pub(super) fn insert(pipeline: &mut Pipeline<'_>) -> Self {
-        let (gate, port) = (Self::default(), pipeline.server.port());
-        let listener = pipeline.rig.runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
-        pipeline.edits.push((format!("127.0.0.1:{port}"), listener.local_addr().unwrap().to_string()));
+    pub(crate) fn insert(rig: &mut Rig) -> Self {
+        let (gate, port) = (Self::default(), rig.server.port());
+        let listener = rig.runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+        rig.edits.push((format!("127.0.0.1:{port}"), listener.local_addr().unwrap().to_string()));
         let shared = gate.clone();
-        pipeline.rig.runtime.spawn(async move {
+        rig.runtime.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 tokio::spawn(shared.clone().serve(client, port));
             }
@@ -30,25 +29,25 @@ impl Gate {
 
     /// Writes a transaction to `b`, and waits until it is replicated. The next binlog stream that rereads the
     /// transaction stalls after it.
-    pub(super) fn stall_replay_here(&self, pipeline: &Pipeline<'_>) {
+    pub(crate) fn stall_replay_here(&self, rig: &Rig) {
         let marker = format!("marker {:016x}", fastrand::u64(..));
         let id = fastrand::i32(1_000_000..);
-        pipeline.sql(&format!("INSERT INTO b (id, v) VALUES ({id}, '{marker}')"));
-        pipeline.catch_up(&["b"]);
+        rig.source_sql(&format!("INSERT INTO b (id, v) VALUES ({id}, '{marker}')"));
+        rig.catch_up(&["b"]);
         self.stall_after(marker);
     }
 
     /// Stalls the next binlog stream that reads a transaction containing `marker`, right after that transaction.
-    pub(super) fn stall_after(&self, marker: String) {
+    pub(crate) fn stall_after(&self, marker: String) {
         self.0.lock().unwrap().push(marker);
     }
 
-    pub(super) fn remove_stalls(&self) {
+    pub(crate) fn remove_stalls(&self) {
         self.0.lock().unwrap().clear();
     }
 
     /// The number of stalls that no stream has reached yet.
-    pub(super) fn remaining(&self) -> usize {
+    pub(crate) fn remaining(&self) -> usize {
         self.0.lock().unwrap().len()
     }
 
