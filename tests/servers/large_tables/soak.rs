@@ -101,11 +101,9 @@ fn run_round(rig: &Rig, proxy: &Proxy, round: u64) {
     rig.sim().take_statements();
 }
 
-#[test]
+#[test(long)]
 fn resources_stay_flat_and_the_data_ends_equal() {
-    let Ok(minutes) = std::env::var("SOAK_MINUTES") else {
-        return millstream_test_runner::skip("it runs in .ci/long soak");
-    };
+    let minutes: u64 = std::env::var("SOAK_MINUTES").map_or(10, |minutes| minutes.parse().unwrap());
     let Some(server) = server::or_skip(Server::start(ServerOptions::new())) else { return };
     let Some(mut rig) = big_table_on(&server, SimOptions::default(), ROWS) else { return };
     let proxy = Proxy::to_port(server.port()).unwrap();
@@ -116,7 +114,7 @@ fn resources_stay_flat_and_the_data_ends_equal() {
 
     let (mut engine, start, mut samples) = (rig.spawn(), Instant::now(), Vec::new());
     rig.wait_until_equal(&mut engine, "altered");
-    while start.elapsed().as_secs() < 60 * minutes.parse::<u64>().unwrap() || samples.len() < 8 {
+    while start.elapsed().as_secs() < 60 * minutes || samples.len() < 8 {
         run_round(&rig, &proxy, samples.len() as u64);
         let now = sample(&rig, &engine);
         let values = Vec::from_iter(now.iter().map(|(name, (value, _))| format!("{value} {name}")));

@@ -1,6 +1,5 @@
 //! Schema changes combined with XA and failover, two-phase ALTERs, and unlogged ALTERs.
 
-use millstream_test_runner::is_long;
 use millstream_tests::rig::{PATIENCE, Rig, assert_says, plain, rigs};
 use millstream_tests::server::{self, Flavor, REPL_PASSWORD, Server, ServerOptions};
 
@@ -26,11 +25,8 @@ fn a_restart_reads_from_an_old_xa_prepare_across_alters() {
     assert_eq!([rig.history("t"), rig.history("x")], ["r1 r2 c3 c4 c5", "r1 r2 c3"]);
 }
 
-#[test]
+#[test(long)]
 fn a_failover_to_a_server_that_is_behind_the_statement() {
-    if !is_long() {
-        return millstream_test_runner::skip("starts two more servers: run `.ci/long schema`");
-    }
     let (Some(first), Some(second)) = (own_server(), own_server()) else { return };
     let Some(mut rig) = Rig::create(&first, server::database(), &plain(&["t"])) else { return };
     rig.source_url = format!("{},127.0.0.1:{}", first.url("repl"), second.port());

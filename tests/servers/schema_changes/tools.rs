@@ -2,7 +2,6 @@
 
 use std::process::Command;
 
-use millstream_test_runner::is_long;
 use millstream_tests::rig::{PATIENCE, assert_says, plain, report, rigs};
 use millstream_tests::server;
 
@@ -118,11 +117,8 @@ fn a_captured_table_with_a_tools_name_stays_captured() {
 }
 
 /// The short variant covers this tool's statements in `statements.rs`.
-#[test]
+#[test(long)]
 fn pt_online_schema_change_under_load() {
-    if !is_long() {
-        return millstream_test_runner::skip("needs pt-online-schema-change: run `.ci/long schema`");
-    }
     for rig in rigs("sc_pt", &plain(&["t"])) {
         let migrate = |alter: &str| {
             let table = format!("S={},u=root,D=sc_pt,t=t", rig.server.leased().socket().display());

@@ -8,13 +8,6 @@ use millstream_tests::workload::Workload;
 
 use super::*;
 
-fn is_wanted() -> bool {
-    if !is_long() {
-        millstream_test_runner::skip("it runs in .ci/long servers");
-    }
-    is_long()
-}
-
 /// Writes to `writer`. The engine reads `first` until `cut_off` ends that server's replication, and must then continue
 /// from `writer` automatically. `sync` waits until `first` has everything.
 fn survives(writer: &Server, first: &Server, sync: impl Fn(), cut_off: impl FnOnce()) {
@@ -44,9 +37,9 @@ fn survives(writer: &Server, first: &Server, sync: impl Fn(), cut_off: impl FnOn
     rig.assert_exact(&writer.endpoint(), "d", &Workload::TABLES);
 }
 
-#[test]
+#[test(long)]
 fn failover_from_the_end_of_a_replica_chain_is_exact() {
-    for flavor in [Flavor::Mysql57, Flavor::Mysql9, Flavor::Mariadb118].into_iter().filter(|_| is_wanted()) {
+    for flavor in [Flavor::Mysql57, Flavor::Mysql9, Flavor::Mariadb118] {
         let [Some(primary), Some(middle), Some(last)] = [(); 3].map(|()| start(flavor)) else { continue };
         follow(&middle, &primary);
         follow(&last, &middle);
@@ -54,11 +47,8 @@ fn failover_from_the_end_of_a_replica_chain_is_exact() {
     }
 }
 
-#[test]
+#[test(long)]
 fn failover_from_a_member_that_leaves_its_group_is_exact() {
-    if !is_wanted() {
-        return;
-    }
     let options = || {
         let flags = [
             "--performance-schema=ON",
@@ -107,9 +97,9 @@ echo "done $2"
     )
 }
 
-#[test]
+#[test(long)]
 fn failover_from_a_galera_node_that_leaves_its_cluster_is_exact() {
-    let Some(library) = is_wanted().then(|| server::or_skip(server::galera_library())).flatten() else { return };
+    let Some(library) = server::or_skip(server::galera_library()) else { return };
     // The last two servers only reserve ports for Galera's replication traffic.
     let [Some(one), Some(two), Some(port_one), Some(port_two)] = [(); 4].map(|()| start(Flavor::Mariadb1011)) else {
         return;
