@@ -245,14 +245,14 @@ fn each_missing_grant_is_named_with_the_statement_that_gives_it() {
 
 #[test]
 fn purged_binlog_position_is_reported_and_resync_recovers() {
-    let Some(server) = or_skip(Server::start(ServerOptions::new())) else { return };
-    table(&server, "bi_purge");
-    let Some(rig) = Rig::simulated(&server, &["bi_purge.*"]) else { return };
+    let Some(server) = server::lease() else { return };
+    table(server, "bi_purge");
+    let Some(rig) = Rig::simulated(server, &["bi_purge.*"]) else { return };
     rig.run_well();
     let uuid = server.value("SELECT @@server_uuid");
-    let first = last_number(&server) + 1;
+    let first = last_number(server) + 1;
     server.sql("UPDATE bi_purge.t SET v = 11 WHERE id = 1; INSERT INTO bi_purge.t VALUES (3, 30)");
-    let last = last_number(&server);
+    let last = last_number(server);
     server.sql("FLUSH BINARY LOGS; INSERT INTO bi_purge.t VALUES (4, 40)");
     let newest = server.sql("SHOW BINARY LOGS").last().unwrap()[0].clone();
     server.sql(&format!("PURGE BINARY LOGS TO '{newest}'"));
@@ -270,7 +270,7 @@ fn purged_binlog_position_is_reported_and_resync_recovers() {
     assert_eq!(rig.sim().row_count("up_bi_purge", "t"), 2, "nothing was changed");
     // Apply the suggested fix.
     rig.begin_anew();
-    assert_recovers(&rig, &server, "bi_purge", &["t"]);
+    assert_recovers(&rig, server, "bi_purge", &["t"]);
 
     // Purge while a running engine is disconnected. The missing range starts after its last processed transaction.
     let mut engine = rig.spawn();
@@ -278,9 +278,9 @@ fn purged_binlog_position_is_reported_and_resync_recovers() {
     rig.wait_for_rows(&mut engine, "up_bi_purge", "t", 5);
     engine.signal("STOP").unwrap();
     server.end_dumps();
-    let first = last_number(&server) + 1;
+    let first = last_number(server) + 1;
     server.sql("DELETE FROM bi_purge.t WHERE id = 1; INSERT INTO bi_purge.t VALUES (6, 60)");
-    let last = last_number(&server);
+    let last = last_number(server);
     server.sql("FLUSH BINARY LOGS; INSERT INTO bi_purge.t VALUES (7, 70)");
     server.sql(&format!("PURGE BINARY LOGS TO '{}'", server.position().0));
     engine.signal("CONT").unwrap();
@@ -293,7 +293,7 @@ fn purged_binlog_position_is_reported_and_resync_recovers() {
     );
     assert_eq!(rig.sim().row_count("up_bi_purge", "t"), 5, "nothing was changed");
     rig.begin_anew();
-    assert_recovers(&rig, &server, "bi_purge", &["t"]);
+    assert_recovers(&rig, server, "bi_purge", &["t"]);
 }
 
 #[test]
@@ -573,12 +573,12 @@ fn duplicate_replica_id_is_reported_and_loses_nothing() {
 
 #[test]
 fn source_that_lost_replicated_transactions_is_rejected() {
-    let Some(server) = or_skip(Server::start(ServerOptions::new())) else { return };
-    table(&server, "bi_lost");
-    let Some(rig) = Rig::simulated(&server, &["bi_lost.*"]) else { return };
+    let Some(server) = server::lease() else { return };
+    table(server, "bi_lost");
+    let Some(rig) = Rig::simulated(server, &["bi_lost.*"]) else { return };
     rig.run_well();
     let uuid = server.value("SELECT @@server_uuid");
-    let set = executed(&server);
+    let set = executed(server);
     server.sql("RESET BINARY LOGS AND GTIDS; INSERT INTO bi_lost.t VALUES (3, 30)");
     let output = rig.run();
     assert!([REFUSED, STOPPED].contains(&output.exit.code), "{}", output.stderr);
@@ -586,7 +586,7 @@ fn source_that_lost_replicated_transactions_is_rejected() {
     assert_error(&output, output.exit.code, &[&missing, "source.url", "resync -c millstream.toml --all --rebuild"]);
     assert_eq!(rig.sim().row_count("up_bi_lost", "t"), 2, "nothing was written");
     rig.begin_anew();
-    assert_recovers(&rig, &server, "bi_lost", &["t"]);
+    assert_recovers(&rig, server, "bi_lost", &["t"]);
 }
 
 #[test]

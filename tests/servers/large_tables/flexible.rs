@@ -5,14 +5,14 @@ use std::time::Instant;
 
 use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
 use millstream_tests::rig::Rig;
-use millstream_tests::server::{Server, ServerOptions, or_skip};
+use millstream_tests::server::{self, Server, ServerOptions, or_skip};
 
 use super::big_table::{BigTable as _, assert_contains, big_table_on};
 
 const COLUMN_SETS: usize = 36;
 
-fn minimal_server() -> Option<Server> {
-    or_skip(Server::start(ServerOptions::new().flag("--binlog-row-image=MINIMAL")))
+fn minimal_server() -> Option<&'static Server> {
+    server::lease_with(ServerOptions::new().flag("--binlog-row-image=MINIMAL"))
 }
 
 fn pipeline(server: &Server, profile: Profile) -> Option<Rig> {
@@ -58,7 +58,7 @@ fn updates_of_36_column_sets_need_two_loads_and_distinguish_null_from_absent() {
     for (profile, tables) in
         [(Profile::V3_1, &["big"][..]), (Profile::Cloud, &["big"]), (Profile::V4_0, &["big", "big1", "big2"])]
     {
-        let Some(mut rig) = pipeline(&server, profile) else { return };
+        let Some(mut rig) = pipeline(server, profile) else { return };
         if tables.len() > 1 {
             rig.split_into_shards();
         }
@@ -71,7 +71,7 @@ fn updates_of_36_column_sets_need_two_loads_and_distinguish_null_from_absent() {
 #[test]
 fn flexible_updates_continue_after_a_kill_a_column_rename_and_a_layout_change() {
     let Some(server) = minimal_server() else { return };
-    let Some(mut rig) = pipeline(&server, Profile::V4_0) else { return };
+    let Some(mut rig) = pipeline(server, Profile::V4_0) else { return };
     rig.sink = "delivery = 'label'".to_owned();
     rig.run_counting_rows();
     rig.sim().set(Knob::always(Fault::TabletError { err: -235, above_rows: 10 }));
@@ -114,7 +114,7 @@ fn check_prints_the_statement_that_enables_flexible_updates_for_an_existing_tabl
 #[test]
 fn doris_2_1_gets_at_most_two_loads_per_interval_on_average() {
     let Some(server) = minimal_server() else { return };
-    let Some(mut rig) = pipeline(&server, Profile::V2_1) else { return };
+    let Some(mut rig) = pipeline(server, Profile::V2_1) else { return };
     rig.flush = "{ interval = '100ms' }".to_owned();
     rig.run_counting_rows();
     assert!(!rig.succeeds(&["check"]).text().contains("ENABLE FEATURE"));

@@ -5,14 +5,13 @@
 //! --test servers large_tables::memory:: -- --nocapture` prints the peaks that docs/internals/memory.md lists.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use millstream_test_runner::is_long;
 use millstream_tests::doris::{Fault, Knob, Profile, SimOptions, TxnState};
 use millstream_tests::engine::{Home, Output};
 use millstream_tests::rig::Rig;
-use millstream_tests::server::{Server, ServerOptions, StartError, or_skip};
+use millstream_tests::server::{Server, ServerOptions};
 
 const MIB: u64 = 1 << 20;
 /// The default of `memory`.
@@ -38,21 +37,16 @@ fn patience() -> Duration {
     Duration::from_secs(if is_long() { 3600 } else { 300 })
 }
 
-/// The server that this file's tests share. It is sized for large transactions, and its table `big.seq` contains the
-/// numbers 1 to 300,000.
+/// A server that is sized for large transactions. Its table `big.seq` has enough numbers, from 1, for every test.
 fn server() -> Option<&'static Server> {
-    static SERVER: OnceLock<Result<Server, StartError>> = OnceLock::new();
-    let start = || {
-        let flags = ["--innodb-redo-log-capacity=1G", "--innodb-buffer-pool-size=256M", "--skip-innodb-doublewrite"];
-        let options = flags.iter().fold(ServerOptions::new(), |options, flag| options.flag(*flag));
-        let server = Server::start(options)?;
-        server.sql(
+    let flags = ["--innodb-redo-log-capacity=1G", "--innodb-buffer-pool-size=256M", "--skip-innodb-doublewrite"];
+    let options = flags.iter().fold(ServerOptions::new(), |options, flag| options.flag(*flag));
+    let server = server::lease_with(options)?;
+    server.sql(&format!(
             "CREATE DATABASE big; CREATE TABLE big.seq (n INT PRIMARY KEY); SET cte_max_recursion_depth = 1000000;
-             INSERT INTO big.seq WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < 300000) SELECT n FROM r",
-        );
-        Ok(server)
-    };
-    or_skip(SERVER.get_or_init(start).as_ref())
+         INSERT INTO big.seq WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < {}) SELECT n FROM r",
+share(300_000)));
+    Some(server)
 }
 
 /// A pipeline under a hard memory limit, and its budget. The simulated Doris 2.1 stores only checksums of long texts.

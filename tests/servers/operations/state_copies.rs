@@ -352,8 +352,7 @@ fn rows_of_another_pipeline_are_not_mistaken_for_an_old_state() {
 #[test]
 fn partial_row_images_converge_after_restoring_an_old_state() {
     let options = ServerOptions::new().flag("--binlog-row-image=MINIMAL");
-    let Some(server) = server::or_skip(Server::start(options)) else { return };
-    let server: &'static Server = Box::leak(Box::new(server));
+    let Some(server) = server::lease_with(options) else { return };
     let rig = one_target_on(server, server::database(), "upsert");
     catch_up(&rig);
     let old = copy_state(&rig, "old");
@@ -365,7 +364,6 @@ fn partial_row_images_converge_after_restoring_an_old_state() {
     rig.source_sql("UPDATE t SET n = 30 WHERE id = 3");
     catch_up(&rig);
     assert_right(&rig);
-    server.kill().unwrap();
 }
 
 #[test]

@@ -242,7 +242,7 @@ fn random_alters_during_the_first_snapshot_end_equal() {
 fn random_alters_end_equal_with_minimal_metadata_and_images() {
     for flavor in servers().map(Server::flavor) {
         let options = ServerOptions::new().flavor(flavor).full_row_metadata(false);
-        let Some(server) = server::or_skip(Server::start(options)) else { continue };
-        statements(&server, Kind::PartialRows);
+        let Some(server) = server::lease_with(options) else { continue };
+        statements(server, Kind::PartialRows);
     }
 }

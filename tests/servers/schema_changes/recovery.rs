@@ -19,7 +19,6 @@ fn quarantine_at_the_end_of_a_run_reports_the_committed_position() {
         let ended = report(&output);
         assert!(!output.exit.success() && ended["quarantined"].as_array().unwrap().len() == 2, "{}", output.stderr);
         let number = |set: &str| set.rsplit(['-', ':']).next().unwrap().parse::<u64>().ok();
-        // Other tests write to this server too, so only the order of the GTIDs can be checked.
         let [before, at, end] =
             [&before, ended["quarantined"][0]["at"].as_str().unwrap(), ended["gtids"].as_str().unwrap()].map(number);
         assert!(before.is_none() || before <= at && at < end, "{ended}");

@@ -9,11 +9,10 @@ fn own_server() -> Option<Server> {
     server::or_skip(Server::start(ServerOptions::new().full_row_metadata(false)))
 }
 
-/// Uses a dedicated server, because the snapshots of other tests would wait for the prepared XA transaction.
 #[test]
 fn a_restart_reads_from_an_old_xa_prepare_across_alters() {
-    let Some(server) = own_server() else { return };
-    let Some(rig) = Rig::create(&server, "sc_xa", &plain(&["t", "x"])) else { return };
+    let Some(server) = server::lease_with(ServerOptions::new().full_row_metadata(false)) else { return };
+    let Some(rig) = Rig::create(server, "sc_xa", &plain(&["t", "x"])) else { return };
     rig.run_well();
     server.prepare_xa("XA START 'a'; INSERT INTO sc_xa.x VALUES (3, 3, 3); XA END 'a'; XA PREPARE 'a'");
     rig.source_sql(&format!(

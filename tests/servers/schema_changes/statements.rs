@@ -158,14 +158,14 @@ fn all_statements(server: &Server) {
     rig.ends_equal(&[]);
 }
 
-/// Runs the cases on a dedicated server, with FULL or MINIMAL row metadata.
+/// Runs the cases with FULL or MINIMAL row metadata.
 fn on(flavor: Flavor, full_metadata: bool) {
     let options = ServerOptions::new().flavor(flavor).full_row_metadata(full_metadata);
-    let Some(server) = server::or_skip(Server::start(options)) else { return };
+    let Some(server) = server::lease_with(options) else { return };
     if flavor == Flavor::Mysql8019 {
         server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
     }
-    all_statements(&server);
+    all_statements(server);
 }
 
 /// The short variant tests only the first flavor, with MINIMAL metadata.

@@ -63,9 +63,7 @@ fn wait_for_lines(engine: &mut Engine, path: &Path, lines: usize) {
 
 #[test]
 fn each_operation_is_written_in_the_exact_format() {
-    // Use a dedicated server, because the test compares transaction numbers.
-    let Some(server) = server::or_skip(Server::start(server::ServerOptions::new())) else { return };
-    let server = &server;
+    let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE jl_ops;
          CREATE TABLE jl_ops.t (id BIGINT UNSIGNED PRIMARY KEY, name VARCHAR(20), n INT, price DECIMAL(8,2), raw VARBINARY(8),

@@ -10,9 +10,8 @@ use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
 /// A server with `binlog_row_image=MINIMAL`.
 fn server() -> Option<&'static Server> {
-    static SERVER: std::sync::OnceLock<Result<Server, server::StartError>> = std::sync::OnceLock::new();
     let options = ServerOptions::new().flag("--binlog-row-image=MINIMAL");
-    server::or_skip(SERVER.get_or_init(|| Server::start(options)).as_ref())
+    server::lease_with(options)
 }
 
 /// The test pipeline's configuration with only upsert targets.
@@ -250,12 +249,12 @@ fn partial_updates_span_loads_unless_they_follow_uncommitted_inserts() {
 fn hidden_hash_columns_of_long_unique_keys_are_ignored() {
     for full_metadata in [false, true] {
         let options = ServerOptions::new().flavor(Flavor::Mariadb1011).full_row_metadata(full_metadata);
-        let Some(server) = server::or_skip(Server::start(options)) else { return };
+        let Some(server) = server::lease_with(options) else { return };
         server.sql(
             "CREATE DATABASE hashed; USE hashed; CREATE TABLE t (id INT PRIMARY KEY, v TEXT, w TEXT, UNIQUE (v), UNIQUE (w, v));
              INSERT INTO t VALUES (1, 'a', 'b'), (2, 'b', NULL)",
         );
-        let rig = Rig::new(&server, &["hashed.t"]);
+        let rig = Rig::new(server, &["hashed.t"]);
         rig.run_well();
         server.sql("USE hashed; UPDATE t SET v = 'c' WHERE id = 1; INSERT INTO t VALUES (3, 'x', 'y'); DELETE FROM t WHERE id = 2");
         rig.run_well();

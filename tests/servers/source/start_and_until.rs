@@ -125,13 +125,12 @@ fn start_position_outside_the_binlog_is_rejected() {
 
 #[test]
 fn until_ends_soon_on_an_idle_source() {
-    // Use a dedicated server, because the shared one is not idle.
-    let Some(server) = server::or_skip(Server::start(server::ServerOptions::new())) else { return };
-    table(&server, "su_idle");
-    let Some(rig) = Rig::simulated(&server, &["su_idle.*"]) else { return };
+    let Some(server) = server::lease() else { return };
+    table(server, "su_idle");
+    let Some(rig) = Rig::simulated(server, &["su_idle.*"]) else { return };
     run_until(&rig, "current");
     rig.assert_exact(&server.endpoint(), "su_idle", &["t"]);
-    let (set, position) = (executed(&server), end_of_log(&server));
+    let (set, position) = (executed(server), end_of_log(server));
     for until in ["current", &set, &position] {
         let began = Instant::now();
         run_until(&rig, until);
@@ -141,11 +140,11 @@ fn until_ends_soon_on_an_idle_source() {
     // The end position is in a new, empty binlog file.
     server.sql("FLUSH BINARY LOGS");
     let began = Instant::now();
-    run_until(&rig, &end_of_log(&server));
+    run_until(&rig, &end_of_log(server));
     assert!(began.elapsed() < SOON, "{:?}", began.elapsed());
     // A new pipeline also exits soon after its snapshot.
     server.sql("FLUSH BINARY LOGS");
-    let Some(rig) = Rig::simulated(&server, &["su_idle.*"]) else { return };
+    let Some(rig) = Rig::simulated(server, &["su_idle.*"]) else { return };
     let began = Instant::now();
     run_until(&rig, "current");
     assert!(began.elapsed() < SOON, "{:?}", began.elapsed());

@@ -22,9 +22,8 @@ fn stop_well(engine: Engine) -> u64 {
 
 /// A server with minimal row metadata and compressed transactions.
 fn minimal() -> Option<&'static Server> {
-    static SERVER: std::sync::OnceLock<Result<Server, server::StartError>> = std::sync::OnceLock::new();
     let options = ServerOptions::new().full_row_metadata(false).flag("--binlog-transaction-compression=ON");
-    server::or_skip(SERVER.get_or_init(|| Server::start(options)).as_ref())
+    server::lease_with(options)
 }
 
 #[test]

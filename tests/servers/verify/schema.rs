@@ -1,7 +1,7 @@
 //! The stored schema is compared with the source's catalog.
 
 use millstream_tests::rig::{PATIENCE, Rig, assert_says};
-use millstream_tests::server::{Flavor, Server, ServerOptions, or_skip};
+use millstream_tests::server::{self, Flavor};
 use millstream_tests::wait;
 
 use crate::verify::command::rig;
@@ -74,7 +74,7 @@ fn logged_schema_changes_and_hidden_columns_are_no_difference() {
         (Flavor::Mysql9, &["ADD INDEX ((id + 1))"][..]),
         (Flavor::Mariadb1011, &["ADD UNIQUE (t)", "ADD SYSTEM VERSIONING", "ADD a UUID, ADD b INET6"]),
     ] {
-        let Some(server) = or_skip(Server::start(ServerOptions::new().flavor(flavor))) else { continue };
+        let Some(server) = server::lease_of(flavor) else { continue };
         let alters = || ALTERS.iter().chain(own).enumerate();
         server.sql("CREATE DATABASE predicted");
         for (n, _) in alters() {
@@ -82,7 +82,7 @@ fn logged_schema_changes_and_hidden_columns_are_no_difference() {
                 "CREATE TABLE predicted.t{n} (id INT PRIMARY KEY, v VARCHAR(9), t TEXT, tiny TINYTEXT, kind ENUM('a')) CHARSET latin1"
             ));
         }
-        let Some(rig) = Rig::simulated(&server, &["predicted.*"]) else { return };
+        let Some(rig) = Rig::simulated(server, &["predicted.*"]) else { return };
         let rig = after_snapshot(rig, "");
         for (n, alter) in alters() {
             server.sql(&format!("ALTER TABLE predicted.t{n} {alter}"));

@@ -2,7 +2,7 @@
 
 use millstream_tests::doris::{Damage, Profile, SimOptions};
 use millstream_tests::rig::Rig;
-use millstream_tests::server::{self, Flavor, Server, ServerOptions};
+use millstream_tests::server::{self, Flavor, Server};
 use serde_json::json;
 
 use crate::verify::running::{Verify as _, after_snapshot};
@@ -152,8 +152,7 @@ fn every_type_of_mysql_is_verified_as_a_key() {
 
 #[test]
 fn types_of_mariadb_are_verified_as_values_and_keys() {
-    let options = ServerOptions::new().flavor(Flavor::Mariadb1011);
-    let Some(server) = server::or_skip(Server::start(options)) else { return };
-    as_values(&server, MARIADB, server::database(), "3.0", "");
-    as_keys(&server, MARIADB, server::database());
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    as_values(server, MARIADB, server::database(), "3.0", "");
+    as_keys(server, MARIADB, server::database());
 }

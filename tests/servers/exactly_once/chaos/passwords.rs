@@ -14,7 +14,7 @@ pub(crate) struct Passwords {
 }
 
 impl Passwords {
-    /// Gives both accounts new passwords, so the source must not be a shared server.
+    /// Gives both accounts new passwords.
     pub(crate) fn new(server: &Server, rig: &Rig) -> Self {
         let [source_file, sink_file] = ["source.password", "sink.password"].map(|name| rig.home.path().join(name));
         let passwords = Self { source_file, sink_file, rotations: 0 };

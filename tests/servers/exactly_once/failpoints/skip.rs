@@ -5,7 +5,7 @@ use millstream_engine::merge::{Broken, Rules};
 use millstream_engine::pipeline::RunOptions;
 use millstream_engine::pipeline::hooks::{Action, Point};
 use millstream_tests::rig::Rig;
-use millstream_tests::server::{self, Server, ServerOptions};
+use millstream_tests::server::{self, Server};
 
 use crate::exactly_once::failpoints::races::{Stream, race, rig, start};
 use crate::support::script::Run;
@@ -18,8 +18,7 @@ fn skipping(server: &Server, database: &str, rows: i32) -> Rig {
 
 #[test]
 fn keys_converge_when_changes_are_emitted_before_their_chunk() {
-    // On a shared server, the stream could be held inside another test's transaction, where no chunk is emitted.
-    let Some(server) = &server::or_skip(Server::start(ServerOptions::new())) else { return };
+    let Some(server) = server::lease() else { return };
     let rig = skipping(server, "skip_all", 1000);
     let run = start(&rig, RunOptions::default());
     let places = [

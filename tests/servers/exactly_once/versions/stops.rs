@@ -145,7 +145,6 @@ fn mysql_9() {
 
 #[test]
 fn mariadb_10_11() {
-    let options = ServerOptions::new().flavor(Flavor::Mariadb1011);
-    let Some(server) = server::or_skip(Server::start(options)) else { return };
-    a_log_that_is_not_the_same(&server);
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    a_log_that_is_not_the_same(server);
 }

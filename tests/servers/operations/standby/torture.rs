@@ -91,7 +91,6 @@ fn take_over(group: &StandbyGroup, machines: &mut [Member], rng: &mut Rng) {
 
 fn torture(database: &'static str, [short, long]: [u32; 2], settings: &str) {
     let (count, seed) = if is_long() { (long, fastrand::u64(..)) } else { (short, 1) };
-    // Use a dedicated server, because prepared transactions affect all of its pipelines.
     let Some(server) = or_skip(Server::start(ServerOptions::new())) else { return };
     server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
     let Some(mut group) = StandbyGroup::on(&server, database) else { return };

@@ -208,8 +208,7 @@ async fn killed_or_timed_out_session_is_a_retryable_error() {
     let mut c = Connection::connect(&server.connect_options("repl")).await.unwrap();
     c.execute("SET wait_timeout = 1").await.unwrap();
     let id = c.connection_id();
-    // KILL QUERY is harmless to an idle session, and fails with "unknown thread" once the session is gone. Querying the
-    // process list would fail on binary data in other tests' statements.
+    // KILL QUERY is harmless to an idle session, and fails with "unknown thread" once the session is gone.
     let gone = loop {
         match root.execute(&format!("KILL QUERY {id}")).await {
             Ok(_) => tokio::time::sleep(Duration::from_millis(20)).await,

@@ -287,7 +287,7 @@ async fn every_server_accepts_its_version_specific_statements() {
         let gtids = c.query_all(statement(Ask::GtidPosition, version)).await.unwrap();
         let (mark, text) = if flavor.is_mysql() { (':', gtids.scalar()) } else { ('-', gtids.scalar()) };
         assert!(text.unwrap().contains(mark), "{flavor}: {text:?}");
-        // Only prepare the statement, because resetting the binlog would disturb other tests.
+        // Only prepare the statement, which checks its syntax without resetting the binlog.
         let reset = c.prepare(statement(Ask::ResetBinlog, version)).await.unwrap();
         c.close_statement(reset).await.unwrap();
         // The syntax of other versions is rejected.

@@ -15,17 +15,17 @@ fn purge(server: &Server) {
 #[test]
 fn after_purged_binlogs_readers_keep_their_rows_and_histories_report_the_gap() {
     for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql9]) {
-        let Some(server) = start(flavor) else { continue };
+        let Some(server) = server::lease_of(flavor) else { continue };
         let rows: Vec<String> = (2..=300).map(|id| format!("({id}, 0)")).collect();
         server
             .sql(&format!("{TABLE}, {}; CREATE TABLE d.gone LIKE d.t; CREATE TABLE d.wider LIKE d.t", rows.join(", ")));
-        let Some(mut rig) = Rig::simulated(&server, &["d.*"]) else { return };
+        let Some(mut rig) = Rig::simulated(server, &["d.*"]) else { return };
         rig.run_well();
         server.sql(
             "DELETE FROM d.t WHERE id > 290; UPDATE d.t SET v = 7; DROP TABLE d.gone; ALTER TABLE d.wider ADD w INT; \
              INSERT INTO d.wider VALUES (1, 2, 3); CREATE TABLE d.new LIKE d.t; INSERT INTO d.new VALUES (1, 1); FLUSH LOGS",
         );
-        purge(&server);
+        purge(server);
         let output = rig.run();
         stops_with(&output, 3, &["E0103", "--all --rebuild"]);
         follow_advice(&rig, &output.stderr, "resync");
@@ -56,7 +56,7 @@ fn after_purged_binlogs_readers_keep_their_rows_and_histories_report_the_gap() {
         rig.succeeds(&["run", "--until", "current", "--verify"]);
 
         server.sql("DELETE FROM d.t WHERE id > 5; FLUSH LOGS");
-        purge(&server);
+        purge(server);
         rig.succeeds(&["resync", "--all", "--sweep"]);
         rig.run_well();
         rig.assert_upsert_equal(&server.endpoint(), "d", &["t"]);

@@ -7,7 +7,7 @@ use super::*;
 #[test]
 fn a_pipeline_starts_at_the_first_transaction_after_a_time() {
     for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql56, Flavor::Mysql57, Flavor::Mysql9]) {
-        let Some(server) = start(flavor) else { continue };
+        let Some(server) = server::lease_of(flavor) else { continue };
         let next_second = || {
             let now = || server.value("SELECT DATE_FORMAT(UTC_TIMESTAMP() + INTERVAL 8 HOUR, '%Y-%m-%dT%T+08:00')");
             let before = now();
@@ -19,7 +19,7 @@ fn a_pipeline_starts_at_the_first_transaction_after_a_time() {
         server.sql("ALTER TABLE d.t MODIFY v BIGINT; FLUSH LOGS; INSERT INTO d.t VALUES (2, 2)");
         let time = next_second();
         server.sql("INSERT INTO d.t VALUES (3, 3); FLUSH LOGS; INSERT INTO d.t VALUES (4, 4)");
-        let Some(mut rig) = Rig::simulated(&server, &["d.*"]) else { return };
+        let Some(mut rig) = Rig::simulated(server, &["d.*"]) else { return };
         rig.snapshot = "mode = \"never\"".to_owned();
         let run = |start: &str, args: &[&str]| {
             let config = rig.config().replace("[snapshot]", &format!("start = \"{start}\"\n[snapshot]"));

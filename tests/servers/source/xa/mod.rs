@@ -3,19 +3,12 @@
 mod servers;
 
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::engine::Engine;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server};
-
-/// Serializes the tests, because prepared transactions are visible server-wide.
-fn turn() -> MutexGuard<'static, ()> {
-    static TURN: Mutex<()> = Mutex::new(());
-    TURN.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 fn server() -> Option<&'static Server> {
     let server = server::lease()?;
@@ -92,7 +85,6 @@ fn report(stdout: &str) -> serde_json::Value {
 /// Conformance: E11
 #[test]
 fn rows_appear_at_the_commit_and_never_at_the_prepare() {
-    let _turn = turn();
     let Some(server) = server() else { return };
     tables(server, "xa1");
     let rig = Rig::new(server, &["xa1.*"]);
@@ -133,7 +125,6 @@ fn rows_appear_at_the_commit_and_never_at_the_prepare() {
 
 #[test]
 fn an_engine_killed_between_prepare_and_commit_delivers_the_rows_once() {
-    let _turn = turn();
     let Some(server) = server() else { return };
     tables(server, "xa2");
     let rig = Rig::new(server, &["xa2.*"]);
@@ -167,7 +158,6 @@ fn an_engine_killed_between_prepare_and_commit_delivers_the_rows_once() {
 
 #[test]
 fn snapshot_waits_for_transactions_prepared_before_the_start() {
-    let _turn = turn();
     let Some(server) = server() else { return };
     tables(server, "xa3");
     prepare(server, "'xa3-commit'", "UPDATE xa3.t SET v = 100 WHERE id = 1");
@@ -200,7 +190,6 @@ fn snapshot_waits_for_transactions_prepared_before_the_start() {
 /// One target is delayed, so the restart reads the XA COMMIT again, after the other targets were copied.
 #[test]
 fn a_restart_passes_the_commit_of_a_transaction_prepared_before_the_start() {
-    let _turn = turn();
     let Some(server) = server() else { return };
     tables(server, "xa_replayed");
     let Some(mut rig) = Rig::simulated(server, &["xa_replayed.*"]) else { return };
@@ -221,7 +210,6 @@ fn a_restart_passes_the_commit_of_a_transaction_prepared_before_the_start() {
 
 #[test]
 fn commit_of_an_unknown_xid_stops_the_run_without_the_recover_privilege() {
-    let _turn = turn();
     let Some(server) = server() else { return };
     tables(server, "xa4");
     server.sql(
@@ -256,7 +244,6 @@ fn commit_of_an_unknown_xid_stops_the_run_without_the_recover_privilege() {
 
 #[test]
 fn restart_needs_the_binlog_of_the_oldest_prepare_and_old_prepares_are_reported() {
-    let _turn = turn();
     let Some(server) = server() else { return };
     tables(server, "xa5");
     let rig = Rig::new(server, &["xa5.*"]);
@@ -281,7 +268,6 @@ fn restart_needs_the_binlog_of_the_oldest_prepare_and_old_prepares_are_reported(
 
 #[test]
 fn chunks_are_read_while_transactions_are_prepared_and_text_keys_are_weighed() {
-    let _turn = turn();
     let Some(server) = server() else { return };
     prepared_while_chunks_are_read(server, "xa6", "utf8mb4_0900_ai_ci", 60);
 }
@@ -338,7 +324,6 @@ fn prepared_while_chunks_are_read(server: &Server, database: &str, collation: &s
 
 #[test]
 fn a_prepared_transaction_larger_than_its_share_of_memory_goes_to_a_file() {
-    let _turn = turn();
     let Some(server) = server() else { return };
     server.sql(
         "CREATE DATABASE xa7; USE xa7; CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(2000));
@@ -374,7 +359,6 @@ fn a_prepared_transaction_larger_than_its_share_of_memory_goes_to_a_file() {
 
 #[test]
 fn a_table_that_is_added_waits_for_transactions_that_were_prepared_before_it() {
-    let _turn = turn();
     let Some(server) = server() else { return };
     tables(server, "xa8");
     server

@@ -89,9 +89,9 @@ fn mysql_9_without_gtids() {
 }
 
 fn mariadb(flavor: Flavor) {
-    let Some(server) = own(ServerOptions::new().flavor(flavor)) else { return };
-    every_xa_outcome(&server, "ways", "consistent snapshots");
-    prepared_while_chunks_are_read(&server, "mixed", "utf8mb4_unicode_520_ci", 30);
+    let Some(server) = server::lease_of(flavor) else { return };
+    every_xa_outcome(server, "ways", "consistent snapshots");
+    prepared_while_chunks_are_read(server, "mixed", "utf8mb4_unicode_520_ci", 30);
 }
 
 #[test]

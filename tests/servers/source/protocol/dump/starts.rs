@@ -64,7 +64,6 @@ async fn starts_by_position_and_by_gtid(flavor: Flavor) {
     loop {
         let seen = log.next().await.unwrap().unwrap();
         if seen.id.is_some() {
-            // Other tests' transactions may lie between.
             if let Some(done) = core::mem::replace(&mut id, seen.id) {
                 first_place.add(done);
             }
