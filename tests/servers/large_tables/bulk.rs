@@ -8,7 +8,7 @@ use millstream_tests::engine::{Engine, Home};
 use millstream_tests::object_store::Store;
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::Rig;
-use millstream_tests::server::{self, Flavor, Seaweed, Server, ServerOptions, or_skip};
+use millstream_tests::server::{self, Flavor, Seaweed, Server};
 
 use super::big_table::{BigTable as _, HOLD_MS, assert_contains, big_table, big_table_on, insert, sample};
 
@@ -73,7 +73,8 @@ fn change_rows(rig: &Rig, round: u64) {
     ));
 }
 
-/// Writes transactions that are an hour old. Each one also updates and deletes rows of earlier ones.
+/// Writes transactions that are an hour old. Each one also updates and deletes rows of earlier ones. This needs
+/// MariaDB or MySQL 5.7: later versions log the real commit time, regardless of `SET timestamp`.
 ///
 /// Returns a proxy that slows the stream, because the lag is measured only periodically.
 fn write_backlog(rig: &mut Rig) -> Proxy {
@@ -114,17 +115,10 @@ fn shards_share_bulk_loads() {
     }
 }
 
-/// Starts MySQL 5.7, where transactions can be backdated. Later versions log the real commit time, regardless of
-/// `SET timestamp`.
-fn backlog_server() -> Option<Server> {
-    or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mysql57)))
-}
-
-#[test]
-fn a_backlog_arrives_in_bulk_loads_on_mysql_5_7() {
-    let Some(server) = backlog_server() else { return };
+fn a_backlog_arrives_in_bulk_loads(flavor: Flavor) {
+    let Some(server) = server::lease_of(flavor) else { return };
     for delivery in deliveries("label") {
-        let Some(mut rig) = pipeline_on(&server, delivery, 0) else { return };
+        let Some(mut rig) = pipeline_on(server, delivery, 0) else { return };
         let _proxy = write_backlog(&mut rig);
         let mut engine = rig.spawn();
         rig.wait_until_equal(&mut engine, "big");
@@ -132,6 +126,16 @@ fn a_backlog_arrives_in_bulk_loads_on_mysql_5_7() {
         rig.finish(engine);
         assert_mostly_bulk(&rig, &rig.log, 50);
     }
+}
+
+#[test]
+fn a_backlog_arrives_in_bulk_loads_on_mariadb_10_11() {
+    a_backlog_arrives_in_bulk_loads(Flavor::Mariadb1011);
+}
+
+#[test]
+fn a_backlog_arrives_in_bulk_loads_on_mysql_5_7() {
+    a_backlog_arrives_in_bulk_loads(Flavor::Mysql57);
 }
 
 #[test]
@@ -181,13 +185,12 @@ fn a_kill_with_bulk_loads_in_flight_rereads_no_visible_row() {
     }
 }
 
-#[test]
-fn repeated_kills_during_a_snapshot_and_a_backlog_leave_exact_targets_on_mysql_5_7() {
-    let Some(server) = backlog_server() else { return };
+fn repeated_kills_during_a_snapshot_and_a_backlog_leave_exact_targets(flavor: Flavor) {
+    let Some(server) = server::lease_of(flavor) else { return };
     for (delivery, is_backlog) in
         sample(DELIVERIES.into_iter().flat_map(|delivery| [(delivery, true), (delivery, false)]), 1)
     {
-        let Some(mut rig) = pipeline_on(&server, delivery, if is_backlog { 0 } else { ROWS }) else { return };
+        let Some(mut rig) = pipeline_on(server, delivery, if is_backlog { 0 } else { ROWS }) else { return };
         let _proxy = is_backlog.then(|| write_backlog(&mut rig));
         rig.sim().set(Knob::always(Fault::LoadCost { load_ms: 50, tablet_ms: 0, mib_ms: 0 }).table(&rig.log));
         let kills = if is_long() { 8 } else { 2 };
@@ -202,6 +205,16 @@ fn repeated_kills_during_a_snapshot_and_a_backlog_leave_exact_targets_on_mysql_5
         rig.run_counting_rows();
         rig.assert_both_exact();
     }
+}
+
+#[test]
+fn repeated_kills_during_a_snapshot_and_a_backlog_leave_exact_targets_on_mariadb_10_11() {
+    repeated_kills_during_a_snapshot_and_a_backlog_leave_exact_targets(Flavor::Mariadb1011);
+}
+
+#[test]
+fn repeated_kills_during_a_snapshot_and_a_backlog_leave_exact_targets_on_mysql_5_7() {
+    repeated_kills_during_a_snapshot_and_a_backlog_leave_exact_targets(Flavor::Mysql57);
 }
 
 #[test]

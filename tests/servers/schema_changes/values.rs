@@ -10,7 +10,11 @@ use crate::support::stored::{edit_table, set_labels};
 /// Fixtures on MySQL 5.7 and MariaDB, whose row events have neither character sets nor ENUM and SET labels.
 fn each_server(database: &'static str, tables: &'static str) -> impl Iterator<Item = Rig> {
     let flavors = [Flavor::Mysql57, Flavor::Mysql9, Flavor::Mariadb1011];
-    flavors.into_iter().filter_map(server::lease_of).filter_map(move |server| Rig::create(server, database, tables))
+    flavors
+        .into_iter()
+        .filter(|flavor| flavor.is_selected())
+        .filter_map(server::lease_of)
+        .filter_map(move |server| Rig::create(server, database, tables))
 }
 
 #[test]

@@ -77,7 +77,10 @@ fn targets_are_exact_after_random_writes_kills_and_faults() {
     // Build the binary before the writers start.
     engine::binary();
     println!("TORTURE_SEED={seed}");
-    let wanted = |case: &&Case| only.as_ref().map_or(long || !case.long, |name| name == case.name);
+    let is_selected = |case: &Case| Flavor::selected().any(|flavor| case.name.starts_with(flavor.name()));
+    let wanted = |case: &&Case| {
+        only.as_ref().map_or_else(|| is_selected(case) && (long || !case.long), |name| name == case.name)
+    };
     for case in CASES.iter().filter(wanted) {
         let _told = SeedReporter { seed, case: case.name };
         let began = Instant::now();

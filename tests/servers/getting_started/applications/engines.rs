@@ -114,8 +114,8 @@ fn rows_that_were_rolled_back_do_not_arrive() {
 #[test]
 fn memory_table_target_is_emptied_after_a_server_restart() {
     for flavor in flavors(
-        Flavor::Mysql57,
-        &[Flavor::Mysql56, Flavor::Mysql84, Flavor::Mysql9, Flavor::Mariadb105, Flavor::Mariadb118],
+        Flavor::Mysql9,
+        &[Flavor::Mysql56, Flavor::Mysql57, Flavor::Mysql84, Flavor::Mariadb105, Flavor::Mariadb118],
     ) {
         let Some(server) = server::or_skip(Server::start(ServerOptions::new().flavor(flavor))) else { continue };
         let Some(mut rig) = Rig::create(&server, "app_memory", &format!("{}{}", plain(&["t"]), table("h", "MEMORY")))

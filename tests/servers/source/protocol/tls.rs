@@ -7,7 +7,6 @@ use millstream_wire::connect::Identity;
 use millstream_wire::{ConnectOptions, Connection, SslMode};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::aws_lc_rs;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, ServerConfig, SignatureScheme};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -19,36 +18,38 @@ use super::auth::{PASSWORD, login, refused};
 /// Conformance: W2
 #[test]
 async fn verify_identity_checks_the_host_name() {
-    let Some(server) = server::lease_of(Flavor::Mariadb105) else { return };
-    let ca = server.ca().unwrap();
-    let as_host = async |host: &str, mode| {
-        // The configured host name is verified, not the address.
-        let stream = TcpStream::connect(("127.0.0.1", server.port())).await.unwrap();
-        let options = ConnectOptions::tcp(host, server.port()).user("repl").password(server::REPL_PASSWORD);
-        Connection::login(stream, &options.ssl_mode(mode).ssl_ca(&ca), false).await
-    };
-    for host in ["127.0.0.1", "localhost", "LOCALHOST"] {
-        let connection = as_host(host, SslMode::VerifyIdentity).await.unwrap();
-        assert_eq!(connection.identity(), Identity::Certificate);
-    }
-    for host in ["db.example", "127.0.0.2", "ost", "localhost.example"] {
-        let error = as_host(host, SslMode::VerifyIdentity).await.map(drop).unwrap_err();
-        assert!(error.is_tls() && error.to_string().contains("does not match the host name"), "{host}: {error}");
-        as_host(host, SslMode::VerifyCa).await.unwrap();
-    }
-    let error = as_host("no name", SslMode::VerifyIdentity).await.map(drop).unwrap_err();
-    assert!(error.is_tls() && error.to_string().contains("DNS name"), "{error}");
+    for flavor in [Flavor::Mariadb1011, Flavor::Mariadb105].into_iter().filter(|flavor| flavor.is_selected()) {
+        let Some(server) = server::lease_of(flavor) else { continue };
+        let ca = server.ca().unwrap();
+        let as_host = async |host: &str, mode| {
+            // The configured host name is verified, not the address.
+            let stream = TcpStream::connect(("127.0.0.1", server.port())).await.unwrap();
+            let options = ConnectOptions::tcp(host, server.port()).user("repl").password(server::REPL_PASSWORD);
+            Connection::login(stream, &options.ssl_mode(mode).ssl_ca(&ca), false).await
+        };
+        for host in ["127.0.0.1", "localhost", "LOCALHOST"] {
+            let connection = as_host(host, SslMode::VerifyIdentity).await.unwrap();
+            assert_eq!(connection.identity(), Identity::Certificate);
+        }
+        for host in ["db.example", "127.0.0.2", "ost", "localhost.example"] {
+            let error = as_host(host, SslMode::VerifyIdentity).await.map(drop).unwrap_err();
+            assert!(error.is_tls() && error.to_string().contains("does not match the host name"), "{host}: {error}");
+            as_host(host, SslMode::VerifyCa).await.unwrap();
+        }
+        let error = as_host("no name", SslMode::VerifyIdentity).await.map(drop).unwrap_err();
+        assert!(error.is_tls() && error.to_string().contains("DNS name"), "{error}");
 
-    // Over a Unix socket, the certificate is verified against the name `localhost`.
-    let socket = server.connect_options("root").ssl_ca(&ca);
-    let connection = login(&socket.ssl_mode(SslMode::VerifyIdentity)).await.unwrap();
-    assert!(connection.tls());
+        // Over a Unix socket, the certificate is verified against the name `localhost`.
+        let socket = server.connect_options("root").ssl_ca(&ca);
+        let connection = login(&socket.ssl_mode(SslMode::VerifyIdentity)).await.unwrap();
+        assert!(connection.tls());
 
-    // A different CA, and a certificate that is not a CA.
-    for other in ["stranger.pem", "server.pem"] {
-        let options = server.connect_options("repl").ssl_mode(SslMode::VerifyCa).ssl_ca(fixture(other));
-        let error = refused(&options).await;
-        assert!(error.is_tls() && !error.is_retryable(), "{error}");
+        // A different CA, and a certificate that is not a CA.
+        for other in ["stranger.pem", "server.pem"] {
+            let options = server.connect_options("repl").ssl_mode(SslMode::VerifyCa).ssl_ca(fixture(other));
+            let error = refused(&options).await;
+            assert!(error.is_tls() && !error.is_retryable(), "{error}");
+        }
     }
 }
 

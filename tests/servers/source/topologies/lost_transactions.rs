@@ -14,7 +14,7 @@ fn insert(server: &Server, ids: std::ops::Range<u32>) {
 
 #[test]
 fn reused_gtids_are_noticed_on_the_server_and_on_its_replica() {
-    for flavor in flavors(Flavor::Mysql57, &[Flavor::Mysql9, Flavor::Mariadb1011, Flavor::Mariadb118]) {
+    for flavor in flavors(Flavor::Mysql9, &[Flavor::Mysql57, Flavor::Mariadb1011, Flavor::Mariadb118]) {
         let (Some(primary), Some(replica)) = (start(flavor), start(flavor)) else { continue };
         primary.sql(TABLE);
         let Some(mut rig) = Rig::simulated(&primary, &["d.*"]) else { return };

@@ -38,7 +38,7 @@ fn a_replica_that_would_hide_changes_is_rejected_at_the_start_and_at_failover() 
 
 #[test]
 fn replica_delay_counts_as_lag_and_a_stopped_replica_causes_failover() {
-    for flavor in flavors(Flavor::Mysql57, &[Flavor::Mysql9, Flavor::Mariadb118]) {
+    for flavor in flavors(Flavor::Mysql9, &[Flavor::Mysql57, Flavor::Mariadb118]) {
         let (Some(primary), Some(replica)) = (start(flavor), start(flavor)) else { continue };
         primary.sql(TABLE);
         if flavor.is_mariadb() {

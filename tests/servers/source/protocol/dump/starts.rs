@@ -238,7 +238,7 @@ async fn a_cut_in_the_middle_of_a_group_loses_and_repeats_nothing(flavor: Flavor
 /// Bug: 90, 91
 #[test]
 async fn gtid_set_operations_match_the_server() {
-    for flavor in [Flavor::Mysql9, Flavor::Mysql56] {
+    for flavor in [Flavor::Mysql9, Flavor::Mysql56].into_iter().filter(|flavor| flavor.is_selected()) {
         let Some(server) = server::lease_of(flavor) else { continue };
         let mut c = root(server).await;
         let mut rng = fastrand::Rng::with_seed(7);

@@ -238,16 +238,18 @@ async fn every_type_round_trips_in_both_protocols() {
 /// Conformance: W11, W12
 #[test]
 async fn pre_5_6_temporal_formats_round_trip() {
-    let options = ServerOptions::new().flavor(Flavor::Mariadb105).flag("--mysql56-temporal-format=OFF");
-    let Some(server) = or_skip(Server::start(options)) else { return };
-    let mut c = Connection::connect(&server.connect_options("root")).await.unwrap();
-    for sql in ["CREATE DATABASE old", "USE old", "SET SESSION sql_mode = '', time_zone = '+00:00'"] {
-        execute(&mut c, sql).await;
+    for flavor in [Flavor::Mariadb1011, Flavor::Mariadb105].into_iter().filter(|flavor| flavor.is_selected()) {
+        let options = ServerOptions::new().flavor(flavor).flag("--mysql56-temporal-format=OFF");
+        let Some(server) = or_skip(Server::start(options)) else { continue };
+        let mut c = Connection::connect(&server.connect_options("root")).await.unwrap();
+        for sql in ["CREATE DATABASE old", "USE old", "SET SESSION sql_mode = '', time_zone = '+00:00'"] {
+            execute(&mut c, sql).await;
+        }
+        store_and_compare(&mut c, &times(), flavor).await;
+        // Confirm that the old storage format is in use.
+        let old = c.query_all("SHOW CREATE TABLE t").await.unwrap();
+        assert!(old.text(0, "Create Table").unwrap().contains("mariadb-5.3"), "{old:?}");
     }
-    store_and_compare(&mut c, &times(), Flavor::Mariadb105).await;
-    // Confirm that the old storage format is in use.
-    let old = c.query_all("SHOW CREATE TABLE t").await.unwrap();
-    assert!(old.text(0, "Create Table").unwrap().contains("mariadb-5.3"), "{old:?}");
 }
 
 /// Conformance: W12
