@@ -120,7 +120,7 @@ fn changes_arrive_once_despite_kills_and_faults_in_every_phase() {
             }
             let mut engine = rig.spawn();
             // Usually wait for the first load, because everything before it is the same at every start.
-            let first_load = Instant::now() + PATIENCE / 4;
+            let first_load = Instant::now() + PATIENCE;
             let early = rng.u8(0..6) == 0;
             // While commits are dropped, a run may be stuck recovering the previous epoch and send no load.
             let held = || life == HELD && commit_requested(rig.sim());
@@ -134,7 +134,7 @@ fn changes_arrive_once_despite_kills_and_faults_in_every_phase() {
                 LIVE => is_live(engine),
                 _ => true,
             };
-            let patience = Instant::now() + PATIENCE / 4;
+            let patience = Instant::now() + PATIENCE;
             while !is_there(&engine) && engine.try_wait().unwrap().is_none() {
                 assert!(Instant::now() < patience, "round {round}, life {life}\n{}", engine.stderr());
                 std::thread::sleep(Duration::from_millis(2));

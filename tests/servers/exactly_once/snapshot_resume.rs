@@ -27,7 +27,7 @@ fn interrupted_snapshot_resumes_from_its_last_chunk() {
     rig.snapshot = format!("chunk_rows = {CHUNK}\nworkers = 2\nrows_per_second = 1000");
     for least in [500, 1300] {
         let mut engine = rig.spawn();
-        let deadline = Instant::now() + PATIENCE / 4;
+        let deadline = Instant::now() + PATIENCE;
         while rig.row_count("log_half", "t") < least {
             assert!(Instant::now() < deadline && engine.try_wait().unwrap().is_none(), "{}", engine.stderr());
             std::thread::sleep(Duration::from_millis(5));

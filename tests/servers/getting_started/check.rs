@@ -1,15 +1,12 @@
 //! `millstream check` against real servers: it reports all problems at once, each with its fix.
 
-use std::time::Duration;
-
 use millstream_tests::doris::{DorisSim, Profile, SimOptions};
 use millstream_tests::engine::{Home, Output};
+use millstream_tests::rig::PATIENCE;
 use millstream_tests::server::{self, Flavor, Server, ServerOptions, or_skip};
 
-const LIMIT: Duration = Duration::from_secs(60);
-
 fn check(config: &str) -> Output {
-    Home::new().unwrap().finish(Some(config), &["check"], LIMIT)
+    Home::new().unwrap().finish(Some(config), &["check"], PATIENCE)
 }
 
 fn jsonl(url: &str, tables: &str) -> String {
@@ -220,7 +217,7 @@ fn risky_server_settings_cause_warnings() {
     // A run logs the same warnings at startup.
     let home = Home::new().unwrap();
     let run = format!("{config}[snapshot]\nmode = \"never\"\n");
-    let output = home.finish(Some(&run), &["run", "--until", "current"], LIMIT);
+    let output = home.finish(Some(&run), &["run", "--until", "current"], PATIENCE);
     assert_eq!(output.exit.code, 0, "{output:?}");
     assert!(output.stderr.contains("gh-ost seems to be changing d.u"), "{output:?}");
     assert!(output.stderr.contains("only 300 s (binlog_expire_logs_seconds): after a longer pause"), "{output:?}");

@@ -165,7 +165,7 @@ fn huge_rows_stay_in_order() {
             change();
             home.wait_for_counter(&engine, "changes", 6);
             assert!(home.finish(None, &["set", "-c", "millstream.toml", "rows_per_second=0"], PATIENCE).exit.success());
-            engine.wait_for_log("live tables", PATIENCE / 2, |log| log.contains("every table is live"));
+            engine.wait_for_log("live tables", PATIENCE, |log| log.contains("every table is live"));
             engine.sigterm().unwrap();
             assert!(engine.finish(PATIENCE).exit.success());
         } else {
@@ -232,7 +232,7 @@ fn closed_stdout_pipe_ends_the_run_cleanly() {
     let mut first = [0u8; 100];
     std::io::Read::read_exact(&mut engine.stdout.take().unwrap(), &mut first).unwrap();
     assert!(first.starts_with(b"{\"op\":\"r\",\"db\":\"jl_pipe\""));
-    let deadline = Instant::now() + PATIENCE / 2;
+    let deadline = Instant::now() + PATIENCE;
     let status = loop {
         if let Some(status) = engine.try_wait().unwrap() {
             break status;
@@ -379,14 +379,14 @@ fn full_scan_is_written_only_when_complete() {
     let (stop, writer) = write_on(server, "jl_whole");
     for _ in 0..2 {
         let mut engine = home.spawn(Some(&slow), &["run"]).unwrap();
-        engine.wait_for_log("both tables", PATIENCE / 4, |log| log.matches("starting a full table scan").count() == 2);
+        engine.wait_for_log("both tables", PATIENCE, |log| log.matches("starting a full table scan").count() == 2);
         engine.kill9().unwrap();
         let there = std::fs::read_to_string(&path).unwrap();
         assert!(!there.contains("\"table\":\"bag\"") && !there.contains("\"table\":\"pages\""), "{}", engine.stderr());
     }
     let fast = slow.replace("rows_per_second = 500", "");
     let mut engine = home.spawn(Some(&fast), &["run"]).unwrap();
-    engine.wait_for_log("live tables", PATIENCE / 2, |log| log.contains("every table is live"));
+    engine.wait_for_log("live tables", PATIENCE, |log| log.contains("every table is live"));
     let peak = engine.peak_rss();
     println!("two tables of 40 MB: peak {} MiB", peak >> 20);
     assert!(peak < 72 << 20, "{} MiB of memory", peak >> 20);

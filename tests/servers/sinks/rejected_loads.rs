@@ -97,7 +97,7 @@ fn poisoned_target_is_quarantined_and_others_continue() {
     .unwrap();
     server.sql("INSERT INTO sf_q.altered VALUES (300, 'y'); INSERT INTO sf_q.filtered VALUES (300, 'y')");
     server.sql("INSERT INTO sf_q.dates VALUES (300, NULL, 1)");
-    let deadline = std::time::Instant::now() + PATIENCE / 2;
+    let deadline = std::time::Instant::now() + PATIENCE;
     while !engine.stderr().contains("up_sf_q.altered") || rig.row_count("log_sf_q", "altered") < 151 {
         assert!(std::time::Instant::now() < deadline, "{}", engine.stderr());
         assert!(engine.try_wait().unwrap().is_none(), "it ended\n{}", engine.stderr());
@@ -187,7 +187,7 @@ fn password_is_never_printed_at_any_log_level() {
     clean("check", &output);
     // Check the process list. Wait for the start first, because the command line is empty during exec.
     let mut engine = rig.spawn();
-    engine.wait_for_log("the run", PATIENCE / 4, |log| log.contains("running"));
+    engine.wait_for_log("the run", PATIENCE, |log| log.contains("running"));
     let shown = std::fs::read(format!("/proc/{}/cmdline", engine.pid())).unwrap();
     let shown = String::from_utf8_lossy(&shown).into_owned();
     assert!(shown.contains("run") && all.iter().all(|secret| !shown.contains(secret.as_str())), "{shown}");

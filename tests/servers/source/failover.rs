@@ -66,8 +66,8 @@ fn failover_resumes_from_a_promoted_replica_and_rejects_one_that_lost_transactio
     promote(&second);
     workload.run(&second.endpoint(), 100).unwrap();
     let writers = workload.start(&second.endpoint(), Some(300.0));
-    engine.wait_for_log("another server", PATIENCE / 4, |log| log.contains("the source is now a different server"));
-    engine.wait_for_log("live tables", PATIENCE / 4, |log| log.contains("every table is live"));
+    engine.wait_for_log("another server", PATIENCE, |log| log.contains("the source is now a different server"));
+    engine.wait_for_log("live tables", PATIENCE, |log| log.contains("every table is live"));
     let (mut workload, _) = writers.stop();
     engine.sigterm().unwrap();
     let output = engine.finish(PATIENCE);

@@ -1,9 +1,7 @@
 //! Tests the privileges listed in docs/source.md on every server, and the message when one is missing.
 
-use std::time::Duration;
-
 use millstream_tests::engine::{Home, Output};
-use millstream_tests::rig::Rig;
+use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions, or_skip};
 
 const DOCS: &str = include_str!("../../../docs/source.md");
@@ -35,7 +33,7 @@ fn heading(flavor: Flavor, gtids: bool) -> &'static str {
 
 fn check(rig: &Rig) -> Output {
     // Use an empty state directory, so that `check` treats all tables as new.
-    Home::new().unwrap().finish(Some(&rig.config()), &["check"], Duration::from_secs(60))
+    Home::new().unwrap().finish(Some(&rig.config()), &["check"], PATIENCE)
 }
 
 fn has_what_it_needs(server: &Server, database: &str, gtids: bool) {

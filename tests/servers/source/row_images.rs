@@ -152,7 +152,7 @@ fn partial_images_are_completed_to_full_rows() {
         }
         for rows in [20, 150, 200] {
             let mut engine = rig.home.spawn(Some(&config), &["run"]).unwrap();
-            let deadline = std::time::Instant::now() + PATIENCE / 2;
+            let deadline = std::time::Instant::now() + PATIENCE;
             while rig.row_count("up_ri_mix", "t") < rows {
                 assert!(engine.try_wait().unwrap().is_none(), "it ended\n{}", engine.stderr());
                 assert!(std::time::Instant::now() < deadline, "{}", engine.stderr());

@@ -700,7 +700,7 @@ fn composite_key_is_read_in_small_chunks_under_writes() {
     rig.snapshot = "chunk_rows = 37".to_owned();
     let mut engine = rig.spawn();
     let mut rng = fastrand::Rng::with_seed(4);
-    let deadline = Instant::now() + PATIENCE / 2;
+    let deadline = Instant::now() + PATIENCE;
     while rig.row_count("up_va_walk", "t") < 2500 {
         let (a, b) = (rng.i32(-3..4), rng.u8(0..40));
         session

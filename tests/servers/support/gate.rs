@@ -1,6 +1,7 @@
 //! A proxy that stalls a binlog stream after a chosen transaction, so that a replay stops at a known position.
 
 use std::io;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 
 use millstream_tests::rig::Rig;
@@ -30,8 +31,9 @@ impl Gate {
     /// Writes a transaction to `b`, and waits until it is replicated. The next binlog stream that rereads the
     /// transaction stalls after it.
     pub(crate) fn stall_replay_here(&self, rig: &Rig) {
-        let marker = format!("marker {:016x}", fastrand::u64(..));
-        let id = fastrand::i32(1_000_000..);
+        static NEXT_ID: AtomicU32 = AtomicU32::new(1_000_000);
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        let marker = format!("marker {id}");
         rig.source_sql(&format!("INSERT INTO b (id, v) VALUES ({id}, '{marker}')"));
         rig.catch_up(&["b"]);
         self.stall_after(marker);

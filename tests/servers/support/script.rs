@@ -10,11 +10,8 @@ use millstream_engine::config::{Config, Until};
 use millstream_engine::merge::KeyRange;
 use millstream_engine::pipeline::hooks::{Action, Hook, Hooks, Pause, Place, Point, Subject};
 use millstream_engine::pipeline::{self, Report, RunError, RunOptions};
-use millstream_tests::rig::Rig;
+use millstream_tests::rig::{PATIENCE, Rig};
 use tokio::sync::Notify;
-
-/// Timeout for a run to reach a gate or position.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// An owned record of a failpoint that was reached.
 #[derive(Clone, Debug)]

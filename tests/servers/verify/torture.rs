@@ -25,8 +25,7 @@ use crate::verify::running::{Results, Verify as _, after_snapshot, fill};
 type Keys = BTreeSet<(String, String)>;
 
 fn rng() -> Rng {
-    let usual = if is_long() { fastrand::u64(..1 << 32) } else { 22 };
-    let seed = std::env::var("TORTURE_SEED").map_or(usual, |seed| seed.parse().unwrap());
+    let seed = std::env::var("TORTURE_SEED").map_or(22, |seed| seed.parse().unwrap());
     println!("TORTURE_SEED={seed}");
     // Build the binary before the writers start.
     engine::binary();

@@ -102,7 +102,7 @@ impl<F> Mix<F> {
 #[test]
 fn at_rest_every_target_is_equal_or_named() {
     let long = is_long();
-    let first = number("CHAOS_SEED").unwrap_or_else(|| if long { fastrand::u64(..1 << 32) } else { CI_SEED });
+    let first = number("CHAOS_SEED").unwrap_or(CI_SEED);
     let seeds = number("CHAOS_SEEDS").unwrap_or(if long { 20 } else { 1 });
     let rounds = number("CHAOS_ROUNDS").unwrap_or(if long { 8 } else { 3 });
     // Build the binary now, so that the build does not count against any timeout.

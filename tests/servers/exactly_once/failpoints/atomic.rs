@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use millstream_engine::pipeline::RunErrorKind;
 use millstream_engine::pipeline::hooks::{Action, Point};
 use millstream_tests::doris::{DorisSim, Fault, Knob, LostAt, Op, Profile, SimOptions, TxnState, Visible};
-use millstream_tests::rig::Rig;
+use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server};
 
 use crate::support::script::Run;
@@ -171,7 +171,7 @@ fn run_with_faults(rig: &Rig, writer: &mut Writer, look: impl Fn(&DorisSim) -> R
         for wait in [20, 60, 120, 200] {
             let mut engine = rig.spawn();
             writer.transfer(20);
-            engine.wait_for_log("its stream", Duration::from_secs(30), |log| log.contains("running"));
+            engine.wait_for_log("its stream", PATIENCE, |log| log.contains("running"));
             writer.transfer(20);
             std::thread::sleep(Duration::from_millis(wait));
             engine.kill9().unwrap();
@@ -212,7 +212,7 @@ fn staged_rows_are_deleted_after_commit() {
         let tables = sim.tables("up_atomic_gone");
         tables.iter().filter(|t| t.starts_with("ms_stage_")).map(|t| sim.row_count("up_atomic_gone", t)).sum()
     };
-    let (mut most, deadline) = (0, Instant::now() + Duration::from_secs(60));
+    let (mut most, deadline) = (0, Instant::now() + PATIENCE);
     while staged(rig.sim()) >= most {
         most = staged(rig.sim());
         assert!(Instant::now() < deadline, "{most} rows are there\n{}", engine.stderr());
@@ -234,7 +234,7 @@ fn non_atomic_database_can_show_half_a_transfer() {
     for gate in gates {
         run.script.reached(gate);
     }
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + PATIENCE;
     while sum(rig.sim(), "atomic_not") == TOTAL {
         assert!(Instant::now() < deadline, "the commit of the other table does not come");
         std::thread::sleep(Duration::from_millis(2));
@@ -255,7 +255,7 @@ fn commits_of_an_epoch_are_issued_back_to_back() {
     let before: BTreeSet<i64> = ids(rig.sim());
     rig.sim().set(Knob::always(Fault::SlowReply { op: Op::Commit, ms: 600_000 }));
     let run = Run::start(&rig);
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + PATIENCE;
     // Wait for four commits: each of the two tables has an upsert and an append target.
     while ids(rig.sim()).difference(&before).count() < 4 {
         assert!(Instant::now() < deadline, "only {:?} are committed", ids(rig.sim()).difference(&before));

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use millstream_engine::pipeline::hooks::{Action, Point};
 use millstream_engine::pipeline::{Report, RunOptions};
 use millstream_tests::doris::{DorisSim, Profile, SimOptions, TxnState};
-use millstream_tests::rig::Rig;
+use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::{server, wait};
 
 use crate::support::script::{Run, Script};
@@ -18,7 +18,6 @@ use crate::support::script::{Run, Script};
 const TABLES: [&str; 3] = ["a", "b", "c"];
 /// The number of columns available for widening.
 const COLUMNS: usize = 8;
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A failpoint, and how many of its occurrences to skip.
 type Step = (Point, usize);

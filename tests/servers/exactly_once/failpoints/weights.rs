@@ -2,18 +2,15 @@
 //! and a rejected login. Also tests stored chunk bounds whose weights have changed.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use millstream_engine::checkpoint::{Backend as _, FileBackend};
 use millstream_engine::pipeline::RunErrorKind;
 use millstream_engine::pipeline::hooks::{Action, Point};
 use millstream_tests::proxy::Direction;
-use millstream_tests::rig::Rig;
+use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server, ServerOptions};
 
 use crate::support::script::{GateId, Run};
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A table whose key order depends on collation weights from the server. The engine connects through a proxy.
 fn collated_table(database: &'static str) -> Option<Rig> {

@@ -13,7 +13,7 @@ use millstream_engine::pipeline::RunOptions;
 use millstream_engine::pipeline::hooks::{Action, Point};
 use millstream_engine::snapshot::dialect::ChunkReadMode;
 use millstream_engine::snapshot::{fence, reader};
-use millstream_tests::rig::Rig;
+use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions, Session};
 use millstream_wire::Connection;
 
@@ -54,7 +54,7 @@ impl<'s> Held<'s> {
         ));
         let before = server.position();
         let commit = std::thread::spawn(commit);
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + PATIENCE;
         while server.position() == before {
             assert!(Instant::now() < deadline, "the commit does not reach the log");
             std::thread::sleep(Duration::from_millis(5));
@@ -83,7 +83,7 @@ fn table(server: &Server, database: &str) -> Rig {
 
 /// Waits until the engine runs a statement with these words.
 fn runs(server: &Server, words: &str) {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + PATIENCE;
     let statement =
         format!("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'repl' AND INFO LIKE '%{words}%'");
     while server.value(&statement) == "0" {
@@ -162,7 +162,7 @@ fn decided_before_a_restart(server: &Server, database: &str) {
 /// Waits until the server has received ten more XA RECOVER statements.
 fn lists_xa(server: &Server) {
     let asked = || server.sql("SHOW GLOBAL STATUS LIKE 'Com_xa_recover'")[0][1].parse::<u64>().unwrap();
-    let (before, deadline) = (asked(), Instant::now() + Duration::from_secs(60));
+    let (before, deadline) = (asked(), Instant::now() + PATIENCE);
     while asked() < before + 10 {
         assert!(Instant::now() < deadline, "nothing waits for the XA COMMIT");
         std::thread::sleep(Duration::from_millis(5));
@@ -182,7 +182,7 @@ fn listed_before_it_is_visible(server: &Server, database: &str, dialect: Option<
     ));
     let listed = || server.value("SELECT @@GLOBAL.gtid_executed");
     let (before, endpoint) = (listed(), server.endpoint());
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + PATIENCE;
     let held = Held::at("AFTER_COMMIT", server, move || {
         // Retry until the preparing session has fully ended.
         while let Err(e) = endpoint.session().unwrap().sql("XA COMMIT 'late'") {
@@ -262,7 +262,7 @@ fn mysql_5_7_shows_xa_before_it_is_logged() {
         });
         let (unlogged, hw) = runtime.block_on(async {
             let query = format!("SELECT id FROM early.t WHERE id = {rounds}");
-            let deadline = Instant::now() + Duration::from_secs(60);
+            let deadline = Instant::now() + PATIENCE;
             while connection.query_all(&query).await.unwrap().is_empty() {
                 assert!(Instant::now() < deadline, "{name} is not visible");
             }
@@ -298,7 +298,7 @@ fn mysql_5_7_xa_commit_logged_out_of_order_is_detected() {
         let later = std::thread::spawn(move || {
             endpoint.session().unwrap().sql(&format!("UPDATE behind.t SET v = 'later{round}' WHERE id = 7")).unwrap();
         });
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + PATIENCE;
         let waits =
             "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'updating' AND INFO LIKE '%later%'";
         while server.value(waits) == "0" {

@@ -51,7 +51,7 @@ fn stops_until_resync(server: &Server, rig: &Rig, database: &str, words: &[&str]
 /// Waits for the next second, so that a new binlog file gets a different timestamp.
 fn next_second(server: &Server) {
     let now = || server.value("SELECT UNIX_TIMESTAMP()");
-    let (before, deadline) = (now(), Instant::now() + Duration::from_secs(30));
+    let (before, deadline) = (now(), Instant::now() + PATIENCE);
     while now() == before {
         assert!(Instant::now() < deadline, "time stands still");
         std::thread::sleep(Duration::from_millis(20));
@@ -66,7 +66,7 @@ fn purge(server: &Server, id: u32) {
     ));
     let newest = server.position().0;
     // A running dump thread prevents purging its file.
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + PATIENCE;
     while server.sql("SHOW BINARY LOGS").len() > 1 {
         assert!(Instant::now() < deadline, "the logs before {newest} stay");
         server.sql(&format!("PURGE BINARY LOGS TO '{newest}'"));

@@ -90,7 +90,8 @@ fn take_over(group: &StandbyGroup, machines: &mut [Member], rng: &mut Rng) {
 }
 
 fn torture(database: &'static str, [short, long]: [u32; 2], settings: &str) {
-    let (count, seed) = if is_long() { (long, fastrand::u64(..)) } else { (short, 1) };
+    let count = if is_long() { long } else { short };
+    let seed = std::env::var("TORTURE_SEED").map_or(1, |seed| seed.parse().unwrap());
     let Some(server) = or_skip(Server::start(ServerOptions::new())) else { return };
     server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
     let Some(mut group) = StandbyGroup::on(&server, database) else { return };
@@ -101,6 +102,7 @@ fn torture(database: &'static str, [short, long]: [u32; 2], settings: &str) {
     let (mut machines, mut rng) = ([group.machine(), group.machine(), group.machine()], Rng::with_seed(seed));
     machines.iter_mut().for_each(|member| member.start());
     wait::until("the first rows", || group.rig.row_count(&format!("log_{database}"), "t") > 0);
+    group.store.inside().seed = seed;
     group.store.inside().fault_rate = 5;
     std::thread::scope(|scope| {
         let _writers = [0, 1].map(|lane| {

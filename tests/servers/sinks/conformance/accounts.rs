@@ -1,13 +1,12 @@
 //! Tests accounts with minimal privileges on every Doris version.
 
-use std::time::Duration;
-
 use millstream_binlog::{ColumnType, ColumnValue, TableSchema};
 use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::client::Right;
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{AbortOutcome, ClientOptions, DorisClient, Mode, Op, TwoPhase};
 use millstream_tests::doris::{Profile, SimOptions};
+use millstream_tests::rig::PATIENCE;
 
 use crate::sinks::conformance::client::{PIPELINE, SinkClient, Target, column, label, text};
 
@@ -66,7 +65,7 @@ async fn an_ordinary_account_is_enough_on_every_version() {
                 assert_eq!(client.label_status(&sink.database, label(part)).await.unwrap(), TxnStatus::PreCommitted);
                 client.commit(&sink.database, txn).await.unwrap();
             }
-            assert!(client.wait_visible(&sink.database, txn, Duration::from_secs(10)).await.unwrap(), "{what}");
+            assert!(client.wait_visible(&sink.database, txn, PATIENCE).await.unwrap(), "{what}");
             let all = format!("SELECT * FROM `{}`.`{}`", sink.database, t.target.table);
             let mut rows = sink.sql(&all).await;
             // An append table starts with the metadata columns.

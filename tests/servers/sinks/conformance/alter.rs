@@ -6,10 +6,9 @@ use millstream_binlog::ColumnValue;
 use millstream_doris_sink::client::{Altered, ColumnChange};
 use millstream_doris_sink::{DorisType, Label, Mode, TwoPhase};
 use millstream_tests::doris::{Fault, Knob};
+use millstream_tests::rig::PATIENCE;
 
 use crate::sinks::conformance::client::{PIPELINE, SinkClient, column, label, small_schema};
-
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Light schema changes finish immediately, even with open loads. Heavy ones are jobs that the client waits for.
 ///

@@ -13,6 +13,8 @@ use millstream_doris_sink::{
 use millstream_tests::doris::{
     Dialect, DorisSim, Fault, Garbage, Knob, LostAt, Op as SimOp, Side, SimOptions, TxnState,
 };
+use millstream_tests::rig::PATIENCE;
+use millstream_tests::wait;
 
 use crate::sinks::conformance::client::{PIPELINE, Target, client, column, label, sim, small_schema, text};
 
@@ -36,7 +38,7 @@ async fn upserts_and_deletes_give_the_last_state() {
     assert_eq!(client.count("ods", "orders").await.unwrap(), 0, "nothing is visible before the second phase");
     for loaded in [b, a] {
         assert_eq!(client.commit("ods", loaded.txn_id.unwrap()).await.unwrap(), CommitOutcome::Done);
-        assert!(client.wait_visible("ods", loaded.txn_id.unwrap(), Duration::from_secs(5)).await.unwrap());
+        assert!(client.wait_visible("ods", loaded.txn_id.unwrap(), PATIENCE).await.unwrap());
     }
     let rows: Vec<_> =
         sim.rows("ods", "orders").into_iter().map(|r| r.into_iter().map(Option::unwrap).collect::<Vec<_>>()).collect();
@@ -125,7 +127,7 @@ async fn t21_every_type_arrives_in_both_modes() {
         let body = t.body(&[(filled.clone(), 100, Op::Create), (nulls.clone(), 101, Op::Create)]);
         let loaded = t.load(&client, &body, label(part), TwoPhase::Yes).await.unwrap();
         client.commit("ods", loaded.txn_id.unwrap()).await.unwrap();
-        assert!(client.wait_visible("ods", loaded.txn_id.unwrap(), Duration::from_secs(5)).await.unwrap());
+        assert!(client.wait_visible("ods", loaded.txn_id.unwrap(), PATIENCE).await.unwrap());
         let rows = sim.rows("ods", &table);
         assert_eq!(rows.len(), 2);
         let shift = if mode == Mode::Upsert { 1 } else { 7 };
@@ -232,7 +234,7 @@ async fn t08_no_fault_loses_or_doubles_a_row() {
                         );
                     }
                     if let Some(txn_id) = loaded.txn_id {
-                        assert!(client.wait_visible("ods", txn_id, Duration::from_secs(5)).await.unwrap(), "{why}");
+                        assert!(client.wait_visible("ods", txn_id, PATIENCE).await.unwrap(), "{why}");
                     }
                     assert!(client.any_row_in_seq_range("ods", table, low, high).await.unwrap(), "{why}");
                     for request in
@@ -550,11 +552,7 @@ async fn group_commit_loads_without_a_label() {
         };
         client.load_as(&load, LoadStyle { group_commit, ..LoadStyle::default() }).await.unwrap();
     }
-    let started = std::time::Instant::now();
-    while sim.row_count("ods", "grouped") < 20 {
-        assert!(started.elapsed() < Duration::from_secs(20));
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    wait::until_async("both groups", async || sim.row_count("ods", "grouped") >= 20).await;
     assert!(
         sim.requests().iter().any(|r| r.header("group_commit") == Some("async_mode") && r.header("label").is_none())
     );

@@ -1,6 +1,6 @@
 //! Checks T17, T18, T25, T27 and T29: retries, timeouts and clusters without two-phase commit.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::retry::Backoff;
@@ -8,6 +8,7 @@ use millstream_doris_sink::{AbortOutcome, Body, CommitOutcome, DorisClient, Mode
 use millstream_engine::delivery::{Delivery, Extra, LoadEnd, PrecommitAge, Sealed, TableMode, TargetNo, TargetOffset};
 use millstream_tests::doris::{Fault, Knob, LostAt, Op, Side, TxnState};
 use millstream_tests::proxy::{Direction, Proxy};
+use millstream_tests::rig::PATIENCE;
 
 use crate::sinks::conformance::client::{SinkClient, label, log_begins, log_ends, small_schema};
 
@@ -206,9 +207,8 @@ async fn t25_nothing_hangs_wherever_the_server_dies() {
             let body = t.numbered(seq..seq + 10);
             seq += 10;
             proxy.cut_each_after(direction, bytes);
-            let started = Instant::now();
-            let cut = t.load(&client, &body, label(part), TwoPhase::Yes).await;
-            assert!(started.elapsed() < Duration::from_secs(20), "cut after {bytes} bytes {direction:?}");
+            let cut = tokio::time::timeout(PATIENCE, t.load(&client, &body, label(part), TwoPhase::Yes)).await;
+            let cut = cut.unwrap_or_else(|_| panic!("a hang: cut after {bytes} bytes {direction:?}"));
             if let Err(error) = &cut {
                 assert!(error.is_retryable(), "cut after {bytes} bytes {direction:?}: {error}");
             }
@@ -216,16 +216,15 @@ async fn t25_nothing_hangs_wherever_the_server_dies() {
                 Ok(loaded) => loaded.txn_id.unwrap(),
                 Err(_) => {
                     proxy.pass().unwrap();
-                    options.give_up = Duration::from_secs(30);
+                    options.give_up = PATIENCE;
                     let patient = DorisClient::new(options).unwrap();
                     t.load(&patient, &body, label(part), TwoPhase::Yes).await.unwrap().txn_id.unwrap()
                 }
             };
             // Cut the commit request at the same offsets.
             proxy.cut_each_after(direction, bytes);
-            let started = Instant::now();
-            let commit = client.commit(&sink.database, txn).await;
-            assert!(started.elapsed() < Duration::from_secs(20), "commit cut after {bytes} bytes {direction:?}");
+            let commit = tokio::time::timeout(PATIENCE, client.commit(&sink.database, txn)).await;
+            let commit = commit.unwrap_or_else(|_| panic!("a hang: commit cut after {bytes} bytes {direction:?}"));
             if let Err(error) = commit {
                 assert!(error.is_retryable(), "{error}");
                 let outcome = sink.client.commit(&sink.database, txn).await.unwrap();

@@ -1,10 +1,11 @@
 //! Checks T7, T9 to T11, T16 and T28: interpreting Doris' replies.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::{CommitOutcome, DorisClient, Mode, TwoPhase};
 use millstream_tests::doris::{Dialect, Fault, Garbage, Knob, LostAt, Op, Side, SimOptions, TxnState};
+use millstream_tests::rig::PATIENCE;
 
 use crate::sinks::conformance::client::{SinkClient, label, small_schema};
 
@@ -59,8 +60,7 @@ async fn t09_publish_timeout_counts_as_committed() {
     assert_eq!(sink.client.commit(&sink.database, two.txn_id.unwrap()).await.unwrap(), CommitOutcome::Done);
     assert_eq!((sink.loads().1.len(), sink.sequences("log").await.len()), (2, 0));
     for loaded in [one, two] {
-        let patience = Duration::from_millis(50);
-        assert!(!sink.client.wait_visible(&sink.database, loaded.txn_id.unwrap(), patience).await.unwrap());
+        assert!(!sink.client.wait_visible(&sink.database, loaded.txn_id.unwrap(), PATIENCE).await.unwrap());
     }
     sink.sim().release_publish();
     for loaded in [one, two] {
@@ -167,9 +167,9 @@ async fn t16_hanging_loads_time_out_and_are_resent() {
     let mut t = sink.log().await;
     let mut options = sink.options();
     (options.load_timeout, options.connect_timeout) = (Duration::from_millis(200), Duration::from_millis(100));
-    options.give_up = Duration::from_secs(60);
+    // Only `load_timeout` can end a hanging load in time.
+    (options.give_up, options.reply_timeout) = (PATIENCE, PATIENCE * 30);
     let hasty = DorisClient::new(options).unwrap();
-    let started = Instant::now();
     let faults = [
         Fault::HoldRunning { ms: 3_600_000, cut: false },
         Fault::HoldRunning { ms: 3_600_000, cut: true },
@@ -182,8 +182,9 @@ async fn t16_hanging_loads_time_out_and_are_resent() {
         let low = i64::from(part) * 10;
         let body = t.numbered(low..low + 10);
         sink.set(Knob::once(fault.clone()));
+        let loaded = tokio::time::timeout(PATIENCE, t.load(&hasty, &body, label(part), TwoPhase::Yes)).await;
         let loaded =
-            t.load(&hasty, &body, label(part), TwoPhase::Yes).await.unwrap_or_else(|e| panic!("{fault:?}: {e}"));
+            loaded.unwrap_or_else(|_| panic!("{fault:?}: the load hangs")).unwrap_or_else(|e| panic!("{fault:?}: {e}"));
         if matches!(fault, Fault::LateBegin { .. }) {
             // The delayed request resumes while the retry's transaction exists, and must not replace it.
             sink.until("the late begin", |sim| {
@@ -193,7 +194,6 @@ async fn t16_hanging_loads_time_out_and_are_resent() {
         }
         sink.commit(loaded).await;
     }
-    assert!(started.elapsed() < Duration::from_secs(60));
     // The held requests resume and find their transactions aborted.
     sink.sim().advance(Duration::from_secs(3601));
     let left = |sim: &millstream_tests::doris::DorisSim| {

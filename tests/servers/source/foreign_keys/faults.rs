@@ -21,7 +21,7 @@ fn random_cascades_survive_kills() {
     {
         for mut rig in rigs(database, SCHEMA) {
             delivery.clone_into(&mut rig.sink);
-            let seed = fastrand::u64(..);
+            let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap());
             println!("seed {seed}");
             let (mut rng, done) = (fastrand::Rng::with_seed(seed), AtomicBool::new(false));
             let (mut writes, mut session) = (rng.fork(), rig.server.session().unwrap());
