@@ -1,4 +1,4 @@
-//! Parses the list of known failures and the list of slices (subsets of the combinations), and matches their patterns.
+//! Parses the list of known failures, and matches patterns.
 //!
 //! A pattern has the form `condition/event/kind`. Each part lists alternatives, separated by commas, in which `*` matches any text.
 //! An alternative that starts with `!` excludes what it matches.
@@ -19,10 +19,6 @@ fn entries(list: &'static str) -> Vec<Entry> {
 
 pub(super) fn known_failures() -> Vec<Entry> {
     entries(include_str!("known_failures.txt"))
-}
-
-pub(super) fn slices() -> Vec<Entry> {
-    entries(include_str!("slices.txt"))
 }
 
 pub(super) fn matches(pattern: &str, name: &str) -> bool {
@@ -57,7 +53,7 @@ fn a_pattern_selects_by_each_part() {
 #[test]
 fn every_entry_selects_a_cell_and_every_known_failure_has_a_reason() {
     let names = Vec::from_iter(Combination::all().iter().map(ToString::to_string));
-    for Entry { pattern, .. } in known_failures().iter().chain(&slices()) {
+    for Entry { pattern, .. } in known_failures() {
         assert!(names.iter().any(|name| matches(pattern, name)), "{pattern} selects no cell");
     }
     for Entry { pattern, remark } in known_failures() {

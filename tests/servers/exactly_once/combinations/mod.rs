@@ -13,11 +13,11 @@
 //! - other tables keep running;
 //! - `check` predicts whether each start succeeds, and which tables it reads or stops ([`prediction`]).
 //!
+//! Each test in [`slices`] runs a fixed subset. The long test runs every cell.
+//!
 //! | Variable | Effect |
 //! |---|---|
-//! | none | runs one line of `slices.txt`, chosen by the number of commits, without the cells in `known_failures.txt` |
-//! | `COMBINATIONS_SLICE` | the number of the slice, or `all` |
-//! | `COMBINATIONS` | runs the cells that match these [patterns](lists), separated by spaces. `*` is every cell |
+//! | `COMBINATIONS` | limits the long test to the cells that match these [patterns](lists), separated by spaces |
 //! | `COMBINATIONS_WORKERS` | how many pipelines run at a time, each with its own server |
 //! | `COMBINATIONS_PATIENCE` | seconds without progress until a cell fails |
 
@@ -39,15 +39,15 @@ mod report;
 mod run;
 mod secrets;
 mod settle;
+mod slices;
 mod supervisor;
 mod table;
 
-use std::process::Command;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
-use millstream_tests::{engine, paths, wait};
+use millstream_tests::{engine, wait};
 
 use batch::Verdict;
 use cell::Combination;
@@ -71,49 +71,30 @@ fn start_server() -> Option<Server> {
     server::or_skip(Server::start(flags.into_iter().fold(options, ServerOptions::flag)))
 }
 
-fn commit_count() -> usize {
-    let output = Command::new("git").args(["rev-list", "--count", "HEAD"]).current_dir(paths::repo_root()).output();
-    output.ok().and_then(|output| String::from_utf8_lossy(&output.stdout).trim().parse().ok()).unwrap_or(0)
-}
-
-/// The patterns from `slices.txt` that select the test cases to run. Each pattern uses separate pipelines, so that it
-/// behaves the same alone and with the others.
-fn chosen_slices() -> Vec<&'static str> {
-    let slices = Vec::from_iter(lists::slices().iter().map(|entry| entry.pattern));
-    let turn = match std::env::var("COMBINATIONS_SLICE").as_deref() {
-        Ok("all") => return slices,
-        Ok(turn) => turn.parse().expect("COMBINATIONS_SLICE must be a number or `all`"),
-        Err(_) => commit_count(),
-    };
-    println!("COMBINATIONS_SLICE={}", turn % slices.len());
-    vec![slices[turn % slices.len()]]
-}
-
-/// The batches to run, each with its timeout.
-fn plan(known: &[lists::Entry]) -> Vec<(Vec<Combination>, Duration)> {
+/// The batches of the cells that match `patterns` and are, or are not, known failures. Each has its timeout.
+fn plan(patterns: &str, is_known: bool) -> Vec<(Vec<Combination>, Duration)> {
     let all = Vec::from_iter(Combination::all().into_iter().map(|it| (it.to_string(), it)));
-    let select = |patterns: &str, is_known: bool| {
-        let selected = all.iter().filter(|(name, _)| {
-            patterns.split_whitespace().any(|pattern| lists::matches(pattern, name))
-                && known.iter().any(|entry| lists::matches(entry.pattern, name)) == is_known
-        });
-        let patience = number("COMBINATIONS_PATIENCE").map_or(wait::TIMEOUT, Duration::from_secs);
-        let patience = if is_known { PATIENCE_WITH_KNOWN_FAILURES } else { patience };
-        let batches = batch::batches(&Vec::from_iter(selected.map(|(_, it)| *it)));
-        batches.into_iter().map(move |batch| (batch, patience))
-    };
-    match std::env::var("COMBINATIONS") {
-        Ok(patterns) => select(&patterns, false).chain(select(&patterns, true)).collect(),
-        Err(_) => chosen_slices().into_iter().flat_map(|slice| select(slice, false)).collect(),
-    }
+    let known = lists::known_failures();
+    let selected = all.iter().filter(|(name, _)| {
+        patterns.split_whitespace().any(|pattern| lists::matches(pattern, name))
+            && known.iter().any(|entry| lists::matches(entry.pattern, name)) == is_known
+    });
+    let patience = number("COMBINATIONS_PATIENCE").map_or(wait::TIMEOUT, Duration::from_secs);
+    let patience = if is_known { PATIENCE_WITH_KNOWN_FAILURES } else { patience };
+    let batches = batch::batches(&Vec::from_iter(selected.map(|(_, it)| *it)));
+    batches.into_iter().map(|batch| (batch, patience)).collect()
 }
 
-#[test]
+#[test(long)]
 fn every_cell_is_equal_or_named_and_recovers() {
+    let patterns = std::env::var("COMBINATIONS").unwrap_or_else(|_| "*".to_owned());
+    run_batches(&[plan(&patterns, false), plan(&patterns, true)].concat());
+}
+
+fn run_batches(plan: &[(Vec<Combination>, Duration)]) {
     // Build the binary now, so that the build does not count against any timeout.
     engine::binary();
     let (known, began) = (lists::known_failures(), Instant::now());
-    let plan = plan(&known);
     assert!(!plan.is_empty(), "no cell is selected");
     let (queue, verdicts) = (Mutex::new(plan.iter().enumerate()), Mutex::new(Vec::<Verdict>::new()));
     let next = || queue.lock().unwrap().next();
@@ -153,7 +134,7 @@ fn every_cell_is_equal_or_named_and_recovers() {
     let first = Vec::from_iter(surprises.iter().take(30).map(String::as_str)).join("\n");
     assert!(
         surprises.is_empty(),
-        "{} unexpected result(s); to repeat a cell, set COMBINATIONS to its name:\n{first}",
+        "{} unexpected result(s); to repeat a cell, run the long test with COMBINATIONS set to its name:\n{first}",
         surprises.len()
     );
 }

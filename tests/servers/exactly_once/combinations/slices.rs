@@ -1,0 +1,65 @@
+//! One subset of the cells for each condition, without known failures. Each should fit one pipeline.
+//!
+//! Add a slice only after it has passed repeatedly on a busy machine.
+
+fn run(pattern: &str) {
+    super::run_batches(&super::plan(pattern, false));
+}
+
+#[test]
+fn live() {
+    run(
+        "live/add_default,widen_key,rename_inputs,truncate,swap/plain,history,shard,filter+mask,keep_deleted+partitioned",
+    );
+}
+
+#[test]
+fn snapshot() {
+    run("snapshot/add_column,retype,swap_columns,drop_create,rename/plain,history,shard,filter+mask,myisam");
+}
+
+#[test]
+fn rebuilding() {
+    run(
+        "rebuilding/widen,reuse_dropped_name,other_key,truncate,resync_truncate/plain,history,shard,filter+mask,partitioned",
+    );
+}
+
+#[test]
+fn quarantined() {
+    run(
+        "quarantined/add_generated,rename_column,drop_column,swap,resync_sweep/plain,history,shard,filter+mask,keep_deleted",
+    );
+}
+
+#[test]
+fn stopped() {
+    run(
+        "stopped/add_default,reuse_renamed_name,drop_partition_follow,migration,rename/plain,keyless,shard,filter+mask,partitioned",
+    );
+}
+
+#[test]
+fn purged() {
+    run("purged/add_column,retype,drop_create,truncate,swap/plain,history,shard,filter+mask,myisam+taken_over");
+}
+
+#[test]
+fn corrected() {
+    run("corrected/add_column,widen,retype,truncate,rename/plain,history,shard,filter+mask,keep_deleted");
+}
+
+#[test]
+fn rejected() {
+    run("rejected/add_index,add_column,rename_column,swap/bulk,history+bulk,shard+bulk");
+}
+
+#[test]
+fn throttled() {
+    run("throttled/resync_layout,add_target,toggle_mask/bad_value,history+bad_value,shard+bad_value");
+}
+
+#[test]
+fn autorebuild() {
+    run("autorebuild/add_column,retype,truncate,swap/minimal,shard+minimal,mask+minimal");
+}
