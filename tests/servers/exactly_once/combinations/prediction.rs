@@ -14,8 +14,6 @@ impl Run<'_> {
         let Some(check) = self.prediction.take() else { return Ok(()) };
         let status = self.pipeline.status()?;
         let (named, targets) = (Advice::all(&status), check["targets"].as_array().ok_or("`check` lists no targets")?);
-        // A restart inside the process resets each table's `snapshot_rows`.
-        let has_restarted = status["counters"]["restarts"].as_u64().ok_or("`status` counts no restarts")? > 0;
         for cell in self.cells.iter_mut().filter(|cell| is_predictable(cell.combination.event)) {
             for table in
                 Vec::from_iter(cell.targets().iter().filter(|it| !it.table.is_gone).map(|it| it.table.to_string()))
@@ -27,8 +25,7 @@ impl Run<'_> {
                 let may_not_read = cell.has(Feature::Never) && !actions.contains(&"read_again");
                 let was_read = table_in(&status, &table)["snapshot_rows"].as_u64().is_some_and(|rows| rows > 0);
                 let is_stopped = named.iter().any(|advice| advice.table == table);
-                let is_read_as_predicted =
-                    if was_read { reads } else { !reads || may_not_read || is_stopped || has_restarted };
+                let is_read_as_predicted = if was_read { reads } else { !reads || may_not_read || is_stopped };
                 if actions.is_empty() || actions.contains(&"rejected") != is_stopped || !is_read_as_predicted {
                     cell.fail(format!(
                         "`check` predicted {actions:?} for {table}; read: {was_read}, stopped: {is_stopped}"
