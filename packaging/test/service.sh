@@ -89,7 +89,7 @@ service_restarts_when_it_helps() {
   echo 'unknown = 1' >>"$machine$CONFIG"
   inside systemctl restart millstream
   stays_down_with 2
-  printf '[schema]\nchanges = "stop"\n' | cat "$scratch/configured" - >"$machine$CONFIG"
+  sed '/^\[schema\]/a changes = "stop"' "$scratch/configured" >"$machine$CONFIG"
   inside systemctl start millstream
   ask mysql 'ALTER TABLE shop.orders ADD COLUMN added INT'
   stays_down_with 3

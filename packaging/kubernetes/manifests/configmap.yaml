@@ -12,6 +12,11 @@ data:
     url = "mysql://millstream@mysql:3306"
     password_file = "/run/secrets/millstream/mysql-password"
     tables = ["shop.*"]
+    # Must differ between the pipelines and replicas of one server. By default, it is derived from name.
+    # server_id = 1234567890
+
+    [snapshot]
+    max_threads_running = 32  # table reads wait while the source runs more threads
 
     [sink]
     type = "doris"
@@ -19,6 +24,15 @@ data:
     sql = "doris:9030"
     user = "millstream"
     password_file = "/run/secrets/millstream/doris-password"
+    keyless = "append"  # tables without a key get one row for each change
+    on_bad_value = "null"  # a value that Doris cannot store becomes NULL, and is listed in ms_errors
+    # Set the source's time zone before the first start, so that TIMESTAMP values read the same. The default is UTC.
+    # time_zone = "Asia/Shanghai"
+    # Doris in compute-storage decoupled mode needs this.
+    # delivery = "label"
+
+    [schema]
+    truncate_markers = true  # a history gets a row with _ms_op = 't' at a TRUNCATE
 
     [state]
     dir = "/var/lib/millstream"

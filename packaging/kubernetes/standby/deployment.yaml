@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: millstream
 spec:
-  # One owner and one standby. A standby is ready when it is able to take over.
+  # One active process and one standby. A standby is ready when it is able to take over.
   replicas: 2
   strategy:
     # Lets a rolling update work with only two nodes.
