@@ -92,12 +92,18 @@ tests:
       - { series: 'millstream_state_disk_size_bytes{pipeline="bad"}', values: 100x30 }
       - { series: 'millstream_state_disk_free_bytes{pipeline="roomy"}', values: 11x30 }
       - { series: 'millstream_state_disk_size_bytes{pipeline="roomy"}', values: 100x30 }
+      - { series: 'millstream_state_disk_free_bytes{pipeline="no-bulk"}', values: 4000000000x30 }
+      - { series: 'millstream_state_disk_size_bytes{pipeline="no-bulk"}', values: 10000000000x30 }
+      - { series: 'millstream_state_disk_free_bytes{pipeline="bulk"}', values: 5000000000x30 }
+      - { series: 'millstream_state_disk_size_bytes{pipeline="bulk"}', values: 10000000000x30 }
     alert_rule_test:
       - alertname: MillstreamDiskLow
         eval_time: 30m
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: warning }
             exp_annotations: { summary: "bad: only 5% of the state directory's disk is free" }
+          - exp_labels: { pipeline: no-bulk, severity: warning }
+            exp_annotations: { summary: "no-bulk: only 40% of the state directory's disk is free" }
   - interval: 1m
     input_series:
       - { series: 'millstream_table_differing_keys{pipeline="shop",table="shop.orders"}', values: 2x30 }

@@ -1,4 +1,4 @@
-# Prometheus alert rules. docs/operations.md explains how to respond to each alert.
+# Prometheus alert rules. docs/on-call.md explains how to respond to each alert.
 groups:
   - name: millstream
     rules:
@@ -64,7 +64,10 @@ groups:
         annotations:
           summary: "The source may soon purge binlogs that {{ $labels.pipeline }} still needs"
       - alert: MillstreamDiskLow
-        expr: millstream_state_disk_free_bytes / millstream_state_disk_size_bytes < 0.1
+        # Bulk loads need 16 times sink.flush.bulk_bytes, by default 4 GiB. A disk of up to 8 GiB is not expected to have that.
+        expr: >-
+          millstream_state_disk_free_bytes / millstream_state_disk_size_bytes < 0.1
+          or (millstream_state_disk_free_bytes < 4 * 2^30) / (millstream_state_disk_size_bytes > 8 * 2^30)
         for: 5m
         labels: { severity: warning }
         annotations:
