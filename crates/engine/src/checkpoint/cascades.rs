@@ -9,7 +9,7 @@ use crate::checkpoint::{Backend, Store, StoreError, decode, encode};
 
 const SUSPECTS: &str = "cascade_suspects";
 
-impl<B: Backend> Store<B> {
+impl<B: Backend + ?Sized> Store<B> {
     /// Whether `source.cascades` defaults to `follow`. It does not in pipelines that are older than this default.
     pub(crate) fn follows_cascades(&self) -> Result<bool, StoreError> {
         Ok(self.backend.value(FOLLOW_CASCADES)?.is_some())

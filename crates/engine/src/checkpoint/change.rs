@@ -304,7 +304,7 @@ pub(super) fn written(
     Ok((batch, Vec::new()))
 }
 
-impl<B: Backend> Store<B> {
+impl<B: Backend + ?Sized> Store<B> {
     /// Records that the pipeline applies schema changes. Returns `true` if no earlier run has recorded this.
     pub(crate) fn begins_to_follow(&mut self, era: u32) -> Result<bool, StoreError> {
         if self.backend.value(FOLLOWS)?.is_some() {

@@ -19,7 +19,7 @@ pub(crate) struct CopiedComments {
     pub(crate) texts: BTreeSet<u32>,
 }
 
-impl<B: Backend> Store<B> {
+impl<B: Backend + ?Sized> Store<B> {
     /// Returns the default if the stored value is missing or unreadable.
     pub(crate) fn copied_comments(&self, target: TargetNo) -> CopiedComments {
         self.decoded(&numbered(COMMENTS, target)).ok().flatten().unwrap_or_default()

@@ -71,7 +71,7 @@ impl Bases {
     /// written.
     pub(super) fn shrink<'p>(
         &mut self,
-        backend: &impl Backend,
+        backend: &(impl Backend + ?Sized),
         places: impl Iterator<Item = &'p mut TargetOffset>,
     ) -> Result<Changes, StoreError> {
         let mut large: Vec<&mut GtidSet> = places.filter_map(gtids).filter(|set| !is_small(set)).collect();

@@ -95,7 +95,7 @@ impl MetadataKey {
     }
 }
 
-impl<B: Backend> Store<B> {
+impl<B: Backend + ?Sized> Store<B> {
     /// Reads a metadata value. An unreadable value is an error, unless losing it is harmless.
     pub(crate) fn metadata<T: DeserializeOwned>(&self, metadata: MetadataKey) -> Result<Option<T>, StoreError> {
         match self.decoded(metadata.key()) {

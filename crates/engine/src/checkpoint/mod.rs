@@ -6,6 +6,7 @@
 mod cascades;
 mod change;
 mod comments;
+mod compat;
 pub(crate) mod exposure;
 mod fencing;
 mod file;
@@ -32,6 +33,7 @@ use std::collections::BTreeMap;
 
 pub(crate) use change::{Altering, Marker, PendingChanges, Rebuild, Rewind, Step, Sweep};
 pub(crate) use comments::CopiedComments;
+pub use compat::{Again, with_interrupted};
 pub use fencing::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};
 pub use file::FileBackend;
 pub use memory::MemoryBackend;
@@ -39,7 +41,7 @@ pub(crate) use metadata::{MetadataKey, RebuildWhen};
 pub(crate) use notes::{Alias, LogPlace, Retry, RetryPhase, TableNotes};
 pub(crate) use relocate::Relocation;
 pub(crate) use renewal::{DetachedTable, DetachedTarget, Request, Unfinished};
-pub use resync::{Again, restarted, with_interrupted};
+pub use resync::restarted;
 pub use schema::StoredTable;
 pub use state::{Quarantine, ResyncRequest, SourceState, StoredState, StoredTarget};
 pub(crate) use table_write::{TableUpdate, TableWrite, TargetUpdate};
@@ -231,10 +233,14 @@ struct Kept<'t> {
 pub(crate) type Recording = futures_util::future::BoxFuture<'static, Result<CommitPermit, StoreError>>;
 
 /// Reads and writes a pipeline's state through a backend.
-pub struct Store<B> {
-    backend: B,
+pub struct Store<B: ?Sized> {
     bases: gtid_base::Bases,
+    backend: B,
 }
+
+/// A store with any backend; a reference to a [`Store`] coerces to it. Code that is generic over the backend instead is
+/// compiled once for each.
+pub(crate) type DynStore<'b> = Store<dyn Backend + 'b>;
 
 fn encode<T: serde::Serialize>(key: &str, value: &T) -> Result<(String, String), StoreError> {
     let text =
@@ -260,7 +266,9 @@ impl<B: Backend> Store<B> {
     pub fn into_backend(self) -> B {
         self.backend
     }
+}
 
+impl<B: Backend + ?Sized> Store<B> {
     pub(crate) fn lease(&self) -> Option<&remote::Lease> {
         self.backend.lease()
     }
@@ -466,23 +474,6 @@ impl<B: Backend> Store<B> {
         self.backend.write(&[encode(state::SOURCE, source)?, encode(state::STREAM, stream)?])
     }
 
-    /// Durably stores new tables and targets. Call this before their first chunk is opened.
-    ///
-    /// # Errors
-    /// [`StoreError`].
-    pub fn add_tables(&mut self, era: u32, tables: &[StoredTable], targets: &[StoredTarget]) -> Result<(), StoreError> {
-        self.own(era)?;
-        let mut batch = Vec::new();
-        for table in tables {
-            let key = state::table_key(&table.schema.database, &table.schema.table);
-            batch.push(encode(&key, &schema::to_stored(table))?);
-        }
-        for target in targets {
-            batch.push(kept(target, None)?);
-        }
-        self.backend.write(&batch)
-    }
-
     /// Quarantines a target. It stays at `state`, and later checkpoints must not include it.
     ///
     /// # Errors
@@ -509,7 +500,7 @@ impl<B: Backend> Store<B> {
         self.backend.write(&[kept(&StoredTarget { state, quarantine: None, ..stored }, last)?])
     }
 
-    /// Stores resync requests until [`Store::begin_again`] carries them out. A new request for a table replaces the
+    /// Stores resync requests until a run carries them out. A new request for a table replaces the
     /// previous one, but a pending truncation is kept.
     ///
     /// # Errors
@@ -545,60 +536,6 @@ impl<B: Backend> Store<B> {
             batch.push(encode(&key, &ResyncRequest { truncate, ..request.clone() })?);
         }
         Ok(batch)
-    }
-
-    /// Durably starts a resync, before the first chunk is opened. Stores each target's state and whether it must be
-    /// emptied first (see [`Store::emptied`]), and releases it from quarantine. Removes `requests`, which are now
-    /// carried out or obsolete.
-    ///
-    /// # Errors
-    /// [`StoreError`].
-    pub fn begin_again(
-        &mut self,
-        era: u32,
-        targets: &[(TargetNo, TargetState, bool)],
-        requests: &[ResyncRequest],
-    ) -> Result<(), StoreError> {
-        self.own(era)?;
-        let mut batch = Vec::new();
-        for (target, state, emptying) in targets {
-            let (stored, last) = self.target(*target)?;
-            let state = state.clone();
-            batch.push(kept(&StoredTarget { state, emptying: *emptying, quarantine: None, ..stored }, last)?);
-        }
-        let done: Vec<String> = requests.iter().map(ResyncRequest::key).collect();
-        self.apply(&batch, &done)
-    }
-
-    /// Records that these targets have been emptied.
-    ///
-    /// # Errors
-    /// [`StoreError`].
-    pub fn emptied(&mut self, era: u32, targets: &[TargetNo]) -> Result<(), StoreError> {
-        self.own(era)?;
-        let mut batch = Vec::new();
-        for target in targets {
-            let (stored, last) = self.target(*target)?;
-            batch.push(kept(&StoredTarget { emptying: false, ..stored }, last)?);
-        }
-        self.apply(&batch, &[])
-    }
-
-    /// Removes tables and targets from the state, together with their pending requests.
-    ///
-    /// # Errors
-    /// [`StoreError`].
-    pub fn forget(&mut self, era: u32, tables: &[(String, String)], targets: &[TargetNo]) -> Result<(), StoreError> {
-        self.own(era)?;
-        let mut gone: Vec<String> = targets.iter().map(|target| state::target_key(*target)).collect();
-        gone.extend(targets.iter().flat_map(|target| change::keys_of(*target)));
-        for (database, table) in tables {
-            gone.extend(change::keys_of_table(database, table));
-            gone.push(state::table_key(database, table));
-            gone.push(state::resync_key(database, table));
-            gone.push(change::named(change::RECOVER, database, table));
-        }
-        self.apply(&[], &gone)
     }
 
     /// Applies a batch, skipping the write if it is empty.

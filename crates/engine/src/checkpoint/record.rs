@@ -40,7 +40,7 @@ pub(super) fn shards_last(text: Option<&String>) -> Result<FxHashMap<TargetNo, i
     Ok(pairs.unwrap_or_default().into_iter().collect())
 }
 
-impl<B: Backend> Store<B> {
+impl<B: Backend + ?Sized> Store<B> {
     /// Durably writes an epoch's checkpoint together with the resulting state, and returns the permit to commit its
     /// loads.
     ///

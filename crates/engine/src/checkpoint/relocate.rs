@@ -31,7 +31,7 @@ pub(crate) struct Relocation {
 /// The values to write, and the keys to remove.
 type Write = (Vec<(String, String)>, Vec<String>);
 
-impl<B: Backend> Store<B> {
+impl<B: Backend + ?Sized> Store<B> {
     pub(crate) fn relocate(&mut self, era: u32, to: &Relocation) -> Result<(), StoreError> {
         self.own(era)?;
         let (batch, removed) = self.relocation(to)?;

@@ -21,7 +21,7 @@ pub(crate) struct StoredShaping {
     pub(crate) settings: Shaping,
 }
 
-impl<B: Backend> Store<B> {
+impl<B: Backend + ?Sized> Store<B> {
     /// Reads the stored shape settings, which are empty by default. Settings that earlier releases did not store are
     /// taken from the current configuration, `present`.
     pub(crate) fn shaping(&self, present: &Shaping) -> Result<StoredShaping, StoreError> {

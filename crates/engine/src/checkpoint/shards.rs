@@ -103,7 +103,7 @@ impl Repeats {
     }
 }
 
-impl<B: Backend> Store<B> {
+impl<B: Backend + ?Sized> Store<B> {
     /// Splits a checkpoint into a deduplicated checkpoint and the list of omitted entries.
     pub(super) fn compact(&self, record: &EpochRecord) -> Result<(EpochRecord, Repeats), StoreError> {
         let mut repeats = Repeats { replaces: self.backend.value(REPEATS)?.is_some(), ..Repeats::default() };

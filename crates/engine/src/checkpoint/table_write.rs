@@ -113,7 +113,7 @@ fn key(kind: &str, name: &QualifiedName) -> String {
     named(kind, &name.database, &name.table)
 }
 
-impl<B: Backend> Store<B> {
+impl<B: Backend + ?Sized> Store<B> {
     /// Stores one transition. In an object store, it is batched into the next write, which precedes every commit and
     /// every step in Doris.
     pub(crate) fn write_table(&mut self, era: u32, write: &TableWrite) -> Result<(), StoreError> {

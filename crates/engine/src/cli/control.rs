@@ -158,7 +158,7 @@ fn table_states(pipeline: &Locator) -> Result<Status, String> {
             let (store, _) = copy(&head)?;
             full_status(&store, &stored(pipeline, &store)?).map_err(|e| e.to_string())
         }
-        Holder::Nobody(store) => full_status(&store, &stored(pipeline, &store)?).map_err(|e| e.to_string()),
+        Holder::Nobody(store) => full_status(&*store, &stored(pipeline, &store)?).map_err(|e| e.to_string()),
     }
 }
 
@@ -273,7 +273,7 @@ pub(super) fn ask_for_resync(pipeline: &Locator, resync: Resync, options: Option
         }
         Holder::Nobody(mut store) => {
             let state = stored(pipeline, &store)?;
-            store_request(pipeline.is_doris, &mut store, &state, asking)
+            store_request(pipeline.is_doris, &mut *store, &state, asking)
         }
     }
 }

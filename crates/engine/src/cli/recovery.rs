@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::checkpoint::Store;
+use crate::checkpoint::{DynStore, Store};
 use crate::cli::control::{Command, Holder, copy, hold, stored, unexpected};
 use crate::cli::file::DEFAULT;
 use crate::config::Locator;
@@ -24,29 +24,36 @@ pub(super) struct AcceptArgs {
     pub(super) gtids: String,
 }
 
-/// Changes the state of a pipeline that is not running. A macro, because the two backends are different types.
-macro_rules! when_stopped {
-    ($pipeline:expr, $holder:expr, $store:ident => $change:expr, $reply:pat => $running:expr) => {
-        match $holder {
-            Holder::Engine($reply) => $running,
-            Holder::Nobody(mut $store) => stored($pipeline, &$store).and_then(|_| $change),
-            Holder::Remote(head) => {
-                copy(&head)?;
-                standby::borrow(&head, |lease| {
-                    let mut $store = Store::new(lease);
-                    stored($pipeline, &$store).and_then(|_| $change)
-                })
-            }
+/// Changes the state of a pipeline that is not running. If it runs, passes its reply to `running` instead.
+fn when_stopped(
+    pipeline: &Locator,
+    holder: Holder<Reply>,
+    change: impl FnOnce(&mut DynStore<'_>) -> Result<String, String>,
+    running: impl FnOnce(Reply) -> Result<String, String>,
+) -> Result<String, String> {
+    match holder {
+        Holder::Engine(reply) => running(reply),
+        Holder::Nobody(mut store) => stored(pipeline, &*store).and_then(|_| change(&mut *store)),
+        Holder::Remote(head) => {
+            copy(&head)?;
+            standby::borrow(&head, |lease| {
+                let mut store = Store::new(lease);
+                stored(pipeline, &store).and_then(|_| change(&mut store))
+            })
         }
-    };
+    }
+}
+
+fn done(reply: Reply) -> Result<String, String> {
+    match reply {
+        Reply::Done(text) => Ok(text),
+        other => Err(unexpected(other)),
+    }
 }
 
 pub(super) fn accept(pipeline: &Locator, gtids: &str) -> Result<String, String> {
     let holder = hold(pipeline, &Command::Accept { gtids: gtids.to_owned() })?;
-    when_stopped!(pipeline, holder, store => recovery::accept(&mut store, gtids), reply => match reply {
-        Reply::Done(text) => Ok(text),
-        other => Err(unexpected(other)),
-    })
+    when_stopped(pipeline, holder, |store| recovery::accept(store, gtids), done)
 }
 
 pub(super) fn rebuild_all(pipeline: &Locator) -> Result<String, String> {
@@ -58,7 +65,7 @@ pub(super) fn rebuild_all(pipeline: &Locator) -> Result<String, String> {
     }
     let running = "--rebuild skips to the current binlog position, so the pipeline must be stopped. Stop it and run this command again";
     let holder = hold::<Reply>(pipeline, &Request::Status)?;
-    when_stopped!(pipeline, holder, store => recovery::request_rebuild(&mut store), _ => Err(running.to_owned()))
+    when_stopped(pipeline, holder, recovery::request_rebuild, |_| Err(running.to_owned()))
 }
 
 /// `millstream retry`.
@@ -79,8 +86,5 @@ pub(super) fn retry(pipeline: &Locator, args: &RetryArgs) -> Result<String, Stri
     let retry =
         Retry { tables: args.tables.clone(), max_delay: args.max_delay.map(|delay| delay.max(Duration::from_secs(1))) };
     let holder = hold(pipeline, &Command::Retry(retry.clone()))?;
-    when_stopped!(pipeline, holder, store => crate::control::store_retry(&mut store, &retry), reply => match reply {
-        Reply::Done(text) => Ok(text),
-        other => Err(unexpected(other)),
-    })
+    when_stopped(pipeline, holder, |store| crate::control::store_retry(store, &retry), done)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::checkpoint::{Backend, PendingChanges, ResyncRequest, Store, StoreError, StoredState, TableWrite};
+use crate::checkpoint::{Backend, DynStore, PendingChanges, ResyncRequest, Store, StoreError, StoredState, TableWrite};
 use crate::checkpoint::{MetadataKey, RebuildWhen};
 use crate::config::{Config, NameCase, Sink};
 use crate::control::protocol::{Resync, Status, TableState, TableStatus};
@@ -78,11 +78,11 @@ fn stored_topology(state: &StoredState, pending: &PendingChanges) -> Topology {
 }
 
 /// Like [`stored_status`], including the data that is stored outside `StoredState`.
-pub(crate) fn full_status<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<Status, StoreError> {
+pub(crate) fn full_status(store: &DynStore<'_>, state: &StoredState) -> Result<Status, StoreError> {
     Ok(status_and_topology(store, state)?.0)
 }
 
-fn status_and_topology<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<(Status, Topology), StoreError> {
+fn status_and_topology(store: &DynStore<'_>, state: &StoredState) -> Result<(Status, Topology), StoreError> {
     let (mut status, pending) = (stored_status(state), store.pending_changes()?);
     let topology = stored_topology(state, &pending);
     for (table, stored) in status.tables.iter_mut().zip(&state.tables) {
@@ -102,7 +102,7 @@ fn status_and_topology<B: Backend>(store: &Store<B>, state: &StoredState) -> Res
     Ok((status, topology))
 }
 
-pub(crate) fn store_retry<B: Backend>(store: &mut Store<B>, retry: &super::retry::Retry) -> Result<String, String> {
+pub(crate) fn store_retry(store: &mut DynStore<'_>, retry: &super::retry::Retry) -> Result<String, String> {
     let (state, pending) =
         (store.read().map_err(|e| e.to_string())?, store.pending_changes().map_err(|e| e.to_string())?);
     let topology = state.map(|state| stored_topology(&state, &pending)).unwrap_or_default();
@@ -110,7 +110,7 @@ pub(crate) fn store_retry<B: Backend>(store: &mut Store<B>, retry: &super::retry
 }
 
 /// Builds the table list of the status overview from the stored state.
-pub(crate) fn stored_tables<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<Tables, StoreError> {
+pub(crate) fn stored_tables(store: &DynStore<'_>, state: &StoredState) -> Result<Tables, StoreError> {
     let (status, topology) = status_and_topology(store, state)?;
     let mut tables = Tables::from(status);
     tables.note_shards(&topology);
@@ -183,9 +183,9 @@ pub fn request_when_stopped<B: Backend>(
     store_request(is_doris, store, state, Asking { resync, options: resync::Options::default(), running: false })
 }
 
-pub(crate) fn store_request<B: Backend>(
+pub(crate) fn store_request(
     is_doris: bool,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
     state: &StoredState,
     asking: Asking<'_>,
 ) -> Result<String, String> {

@@ -3,10 +3,10 @@
 
 use millstream_binlog::{GtidSet, MariaGtidList};
 
-use crate::checkpoint::{Backend, MetadataKey, RebuildWhen, Store};
+use crate::checkpoint::{DynStore, MetadataKey, RebuildWhen};
 
 /// Records that the pipeline may continue although the source lacks these transactions. Returns the reply for the user.
-pub(crate) fn accept<B: Backend>(store: &mut Store<B>, gtids: &str) -> Result<String, String> {
+pub(crate) fn accept(store: &mut DynStore<'_>, gtids: &str) -> Result<String, String> {
     let mysql = gtids.parse::<GtidSet>().ok().filter(|set| !set.is_empty()).map(|set| set.to_string());
     let mariadb = || gtids.parse::<MariaGtidList>().ok().filter(|list| !list.is_empty()).map(|list| list.to_string());
     let gtids = mysql.or_else(mariadb).ok_or_else(|| {
@@ -26,7 +26,7 @@ pub(crate) fn accept<B: Backend>(store: &mut Store<B>, gtids: &str) -> Result<St
 }
 
 /// Stores a request that the next run continue from the current binlog position. Returns the reply for the user.
-pub(crate) fn request_rebuild<B: Backend>(store: &mut Store<B>) -> Result<String, String> {
+pub(crate) fn request_rebuild(store: &mut DynStore<'_>) -> Result<String, String> {
     store.clear_metadata(MetadataKey::RebuildIsAutomatic).map_err(|e| e.to_string())?;
     store
         .set_metadata(MetadataKey::Rebuild, &RebuildWhen::Always)

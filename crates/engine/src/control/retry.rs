@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::MetadataKey;
 use crate::checkpoint::resume::ResumeRequest;
-use crate::checkpoint::{Backend, Store, StoreError};
+use crate::checkpoint::{DynStore, StoreError};
 use crate::config::NameCase;
 use crate::config::selection::{Selected, select};
 use crate::topology::Topology;
@@ -19,7 +19,7 @@ pub(crate) struct Retry {
 }
 
 /// Merges `request` into the stored request to resume quarantined targets. Returns `false` if it names no target.
-pub(crate) fn add_request<B: Backend>(store: &mut Store<B>, mut request: ResumeRequest) -> Result<bool, StoreError> {
+pub(crate) fn add_request(store: &mut DynStore<'_>, mut request: ResumeRequest) -> Result<bool, StoreError> {
     if request.targets.is_empty() {
         return Ok(false);
     }
@@ -35,9 +35,9 @@ impl Retry {
 
     /// Stores a request to resume the selected tables' quarantined targets, and returns the reply for the user. `when`
     /// is the phrase that tells the user when they resume.
-    pub(crate) fn store<B: Backend>(
+    pub(crate) fn store(
         &self,
-        store: &mut Store<B>,
+        store: &mut DynStore<'_>,
         topology: &Topology,
         case: NameCase,
         when: &str,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millstream_doris_sink::DorisClient;
 use millstream_wire::ConnectOptions;
 
-use crate::checkpoint::{Backend, MetadataKey, Store};
+use crate::checkpoint::{DynStore, MetadataKey};
 use crate::config::{Config, TableMode};
 use crate::delivery::TargetNo;
 use crate::error::{RunError, RunErrorKind};
@@ -30,7 +30,7 @@ pub(super) fn routes(
 
 /// Saves the names of the databases in which claims are about to be written, so that a later start can find and release
 /// these claims. Returns all saved names.
-pub(super) fn remember<B: Backend>(store: &mut Store<B>, wanted: &[Wanted]) -> Result<BTreeSet<String>, RunError> {
+pub(super) fn remember(store: &mut DynStore<'_>, wanted: &[Wanted]) -> Result<BTreeSet<String>, RunError> {
     let mut databases: BTreeSet<String> = store.metadata(MetadataKey::ClaimDatabases)?.unwrap_or_default();
     let before = databases.len();
     databases.extend(wanted.iter().map(|wanted| wanted.sink.database.to_string()));
@@ -55,9 +55,9 @@ pub(super) struct StartClaims {
 impl StartClaims {
     /// Checks the claims on the stored targets. This must precede any commit of their loads. Each of the `routes` is a
     /// tuple: whether the target is in the state, source table, Doris table, mode.
-    pub(super) async fn resume<B: Backend>(
+    pub(super) async fn resume(
         (config, client, claimant): (&Config, &Arc<DorisClient>, Claimant),
-        store: &mut Store<B>,
+        store: &mut DynStore<'_>,
         (past, era): (StartMode, u32),
         routes: Vec<(bool, QualifiedName, QualifiedName, TableMode)>,
     ) -> Result<Self, RunError> {

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::checkpoint::exposure::Exposure;
-use crate::checkpoint::{Backend, MetadataKey, Store, StoreError};
+use crate::checkpoint::{DynStore, MetadataKey, StoreError};
 use crate::delivery::TableMode;
 use crate::error::chain;
 use crate::topology::{Topology, dated_prefix};
@@ -86,11 +86,11 @@ impl ClearTextSearch {
     }
 
     /// Runs at every tick: stores a result, and starts the next search when it is due.
-    pub(crate) fn tick<B: Backend>(
+    pub(crate) fn tick(
         &mut self,
         client: &Arc<DorisClient>,
         topology: &Topology,
-        store: &mut Store<B>,
+        store: &mut DynStore<'_>,
     ) -> Result<(), StoreError> {
         if self.exposures.is_none() {
             self.exposures = Some(store.metadata(MetadataKey::Exposures)?.unwrap_or_default());

@@ -8,7 +8,7 @@ use millstream_doris_sink::table::ExistingColumn;
 use millstream_doris_sink::table::SEQUENCE_COL;
 use millstream_doris_sink::{DorisClient, Label, Mode, SinkError};
 
-use crate::checkpoint::{Backend, DetachedTable, Store, TableNotes};
+use crate::checkpoint::{DetachedTable, DynStore, TableNotes};
 use crate::config::{Config, Drops, NameCase};
 use crate::delivery::TableMode;
 use crate::delivery::TargetNo;
@@ -102,9 +102,9 @@ impl<'a> Removal<'a> {
 
     /// Returns the event that assigns a renamed shard's retained rows, which exist only in Doris, to its new name.
     /// Store the event before moving the rows.
-    pub(super) fn inheritance<B: Backend>(
+    pub(super) fn inheritance(
         &mut self,
-        store: &Store<B>,
+        store: &DynStore<'_>,
         statement: &str,
     ) -> Result<Option<TableEvent>, RunError> {
         let Some(heir) = self.heir.filter(|_| !self.is_empty()) else { return Ok(None) };

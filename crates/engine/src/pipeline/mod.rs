@@ -26,6 +26,7 @@ use core::error::Error as _;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use millstream_doris_sink::retry::Backoff;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -43,8 +44,11 @@ use crate::status::{Board, Phase, Problem, Side};
 use session::RunContext;
 use signals::Signals;
 pub use start::dry_run::check;
+#[cfg(feature = "mutants")]
+#[doc(hidden)]
+pub use start::facade;
 
-use crate::checkpoint::{Backend, FileBackend, MetadataKey, Store, StoreError};
+use crate::checkpoint::{Backend, DynStore, FileBackend, MetadataKey, Store, StoreError};
 use crate::config::{Config, Locator, SnapshotMode, Until};
 use crate::delivery::TxnId;
 use crate::merge::Rules;
@@ -112,12 +116,28 @@ impl RunOptions {
 /// # Errors
 /// [`RunErrorKind::Refused`] if nothing was changed yet, otherwise [`RunErrorKind::Stopped`].
 pub async fn run(config: &Config, options: &RunOptions) -> Result<Report, RunError> {
-    if let Some(remote) = config.remote_state() {
-        return Box::pin(shared::run(&mut config.clone(), remote, options, std::io::stderr().is_terminal())).await;
-    }
-    let signals = Signals::listen()?;
-    let mut store = Store::new(open_state(config).await?);
-    watched(config, options, &mut store, signals, std::io::stderr().is_terminal()).await
+    run_boxed(config, options, None).await
+}
+
+/// Runs the pipeline over `store`, or over the configured state. The future is boxed because every crate that awaits an
+/// `async fn` compiles its body again, with everything that it awaits.
+#[inline(never)]
+fn run_boxed<'r>(
+    config: &'r Config,
+    options: &'r RunOptions,
+    store: Option<&'r mut DynStore<'r>>,
+) -> LocalBoxFuture<'r, Result<Report, RunError>> {
+    Box::pin(async move {
+        let terminal = std::io::stderr().is_terminal();
+        match (store, config.remote_state()) {
+            (Some(store), _) => watched(config, options, store, Signals::listen()?, terminal).await,
+            (None, Some(remote)) => Box::pin(shared::run(&mut config.clone(), remote, options, terminal)).await,
+            (None, None) => {
+                let signals = Signals::listen()?;
+                watched(config, options, &mut Store::new(open_state(config).await?), signals, terminal).await
+            }
+        }
+    })
 }
 
 /// Runs preflight and then [`run`], as the CLI does. `terminal` allows a progress line on standard error.
@@ -157,7 +177,7 @@ pub(crate) async fn check_and_run(
 }
 
 /// Stores why a run ended, for `status`. If that write fails, only the returned error reports it.
-fn remember_stop<B: Backend>(store: &mut Store<B>, e: &RunError) {
+fn remember_stop(store: &mut DynStore<'_>, e: &RunError) {
     if e.reason() != Some(StopReason::OtherPipeline) && matches!(store.read(), Ok(Some(_))) {
         store.set_metadata(MetadataKey::LastStop, &Problem::stop(e.reason(), e.to_string())).ok();
     }
@@ -169,13 +189,14 @@ fn remember_stop<B: Backend>(store: &mut Store<B>, e: &RunError) {
 /// # Errors
 /// The same as for [`run`].
 pub async fn run_over<B: Backend>(config: &Config, options: &RunOptions, state: B) -> Result<Report, RunError> {
-    watched(config, options, &mut Store::new(state), Signals::listen()?, std::io::stderr().is_terminal()).await
+    let mut store = Store::new(state);
+    run_boxed(config, options, Some(&mut store)).await
 }
 
-async fn watched<B: Backend>(
+async fn watched(
     config: &Config,
     options: &RunOptions,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
     signals: Signals,
     terminal: bool,
 ) -> Result<Report, RunError> {
@@ -209,7 +230,7 @@ async fn beside(
 }
 
 /// Publishes the stored table states for `status`, until the main loop updates them.
-fn show_stored<B: Backend>(store: &Store<B>, board: &Board) {
+fn show_stored(store: &DynStore<'_>, board: &Board) {
     if let Some(tables) = store.read().ok().flatten().and_then(|state| control::stored_tables(store, &state).ok()) {
         board.set_tables(tables);
     }
@@ -241,10 +262,10 @@ fn report_retry(board: &Board, error: &RunError, pause: Duration) {
     board.enter(Phase::Waiting, Some(format!("preparing to restart from the last checkpoint ({error})")));
 }
 
-async fn attempts<B: Backend>(
+async fn attempts(
     config: &Config,
     options: &RunOptions,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
     session: &mut RunContext,
     stop: watch::Receiver<bool>,
 ) -> Result<Report, RunError> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use crate::checkpoint::{Backend, DetachedTable, Store, StoreError, TableWrite};
+use crate::checkpoint::{DetachedTable, DynStore, StoreError, TableWrite};
 use crate::config::Config;
 use crate::config::NameCase;
 use crate::delivery::TableMode;
@@ -30,9 +30,9 @@ impl Pruner {
     }
 
     /// Starts a search, if one was requested. This reads the whole state.
-    pub(super) fn start<B: Backend>(
+    pub(super) fn start(
         &mut self,
-        store: &Store<B>,
+        store: &DynStore<'_>,
         ledger: &Arc<Ledger>,
         (config, case): (&Config, NameCase),
     ) -> Result<(), StoreError> {
@@ -57,9 +57,9 @@ impl Pruner {
     }
 
     /// Removes the tables that a finished search has found from the state, unless they have reappeared since.
-    pub(super) fn finish<B: Backend>(
+    pub(super) fn finish(
         &mut self,
-        store: &mut Store<B>,
+        store: &mut DynStore<'_>,
         era: u32,
         topology: &Topology,
         verifier: &mut Verifier,

@@ -6,7 +6,7 @@ use millstream_doris_sink::retry::Backoff;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::checkpoint::{Backend, Store};
+use crate::checkpoint::DynStore;
 use crate::config::Config;
 use crate::error::RunError;
 use crate::preflight;
@@ -14,9 +14,9 @@ use crate::reason::StopReason;
 use crate::status::{Board, Side};
 
 /// Repeats the preflight until it passes. `limit`: how long servers are waited for.
-pub(super) async fn wait<B: Backend>(
+pub(super) async fn wait(
     config: &Config,
-    store: &Store<B>,
+    store: &DynStore<'_>,
     board: &Board,
     limit: Option<Duration>,
     mut stop: watch::Receiver<bool>,

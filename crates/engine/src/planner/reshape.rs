@@ -53,7 +53,7 @@ pub(crate) fn with_settings(config: &Config, settings: &Shaping) -> Result<Confi
 }
 
 /// Returns `config` with the last run's shape settings and expression semantics, or `None` if they are unchanged.
-pub(crate) fn former<B: Backend>(config: &Config, store: &Store<B>) -> Result<Option<Config>, RunError> {
+pub(crate) fn former<B: Backend + ?Sized>(config: &Config, store: &Store<B>) -> Result<Option<Config>, RunError> {
     let stored = store.shaping(config.shaping())?.settings;
     let semantics @ (is_legacy, version) = store.semantics()?;
     let has_other_hashes = stored.has_expressions() && config.shapes().hash_version.is_some_and(|now| now != version);

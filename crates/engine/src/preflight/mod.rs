@@ -41,7 +41,7 @@ use millstream_binlog::TableSchema;
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, Connection, DumpStart, Error, Flavor};
 
-use crate::checkpoint::{Backend, MemoryBackend, MetadataKey, PendingChanges, Store, StoredState, TableNotes};
+use crate::checkpoint::{DynStore, MemoryBackend, MetadataKey, PendingChanges, Store, StoredState, TableNotes};
 use crate::config::{Address, Config, Sink, SnapshotMode, TableMode, Target};
 use crate::connect::is_permanent;
 use crate::connect::prepare;
@@ -250,7 +250,7 @@ impl Findings {
     }
 
     /// Initializes the findings from the stored state. An unreadable state is reported later, during startup.
-    fn of<B: Backend>(config: &Config, store: &Store<B>) -> Self {
+    fn of(config: &Config, store: &DynStore<'_>) -> Self {
         let state = store.read();
         let fresh = matches!((&state, store.was_emptied()), (Ok(None), Ok(false)));
         let tables = state.iter().flatten().flat_map(|state| &state.tables);
@@ -371,10 +371,10 @@ pub(crate) async fn check_with_state(config: &Config) -> Result<(Checked, Option
 }
 
 /// Runs the checks for a run that already holds the state.
-pub(crate) fn before_run<'c, B: Backend>(
+pub(crate) fn before_run<'c>(
     config: &'c Config,
-    store: &Store<B>,
-) -> impl Future<Output = Result<Checked, Refused>> + use<'c, B> {
+    store: &DynStore<'_>,
+) -> impl Future<Output = Result<Checked, Refused>> + use<'c> {
     let mut found = Findings::of(config, store);
     found.trusts_known = found.known.as_ref().is_some_and(|known| known.len() > FEW_TARGETS);
     look(config, found)

@@ -40,7 +40,7 @@ pub(crate) use doris::{CommitStrategy, DorisSink};
 pub(crate) use event::{Failed, SinkEvent};
 pub(crate) use jsonl::JsonlSink;
 
-use crate::checkpoint::{Backend, Store};
+use crate::checkpoint::DynStore;
 use crate::delivery::{CommitPermit, LoadId, TargetNo};
 use crate::error::RunError;
 use crate::status::Time;
@@ -287,7 +287,7 @@ impl Sink {
 
     /// Writes a new process identifier to the marker tables, so that older copies of the state are detected. Call it
     /// once the decision to empty a target is durable.
-    pub(crate) async fn will_empty<B: Backend>(&mut self, store: &mut Store<B>) -> Result<(), RunError> {
+    pub(crate) async fn will_empty(&mut self, store: &mut DynStore<'_>) -> Result<(), RunError> {
         if let Self::Doris(doris) = self { doris.will_empty(store).await } else { Ok(()) }
     }
 }

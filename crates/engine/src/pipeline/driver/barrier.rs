@@ -6,7 +6,6 @@
 
 use tokio::time::Instant;
 
-use crate::checkpoint::Backend;
 use crate::error::RunError;
 use crate::failpoint::Point;
 use crate::pipeline::clock::unix_seconds;
@@ -14,8 +13,8 @@ use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::lifecycle::Lifecycle;
 use crate::topology::{AllCommitted, TableEvent};
 
-impl<B: Backend> Driver<'_, B> {
-    pub(super) fn lifecycle(&mut self) -> Lifecycle<'_, B> {
+impl Driver<'_> {
+    pub(super) fn lifecycle(&mut self) -> Lifecycle<'_> {
         Lifecycle {
             dispatcher: &mut self.dispatcher,
             sink: &mut self.sink,

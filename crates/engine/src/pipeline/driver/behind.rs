@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::checkpoint::Backend;
 use crate::delivery::{LoadId, TargetNo};
 use crate::error::RunError;
 use crate::pipeline::driver::Driver;
@@ -48,7 +47,7 @@ impl CommitState {
     }
 }
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     /// Handles loads and commits that Doris does not accept.
     pub(crate) fn handle_stuck_loads(&mut self, now: Instant) -> Result<(), RunError> {
         let (stuck, orphans): (Vec<Stuck>, Vec<Stuck>) =

@@ -13,7 +13,6 @@ use tokio::time::Instant;
 use crate::cascades::Unions;
 use crate::cascades::catalog::{self, Definition};
 use crate::cascades::{Cascades, Scope, Stored, Unfollowed};
-use crate::checkpoint::Backend;
 use crate::error::{RunError, chain};
 use crate::pipeline::add_table::PrepareError;
 use crate::pipeline::driver::Driver;
@@ -96,7 +95,7 @@ pub(crate) async fn start(
     Ok(Cascades::new(scope, definitions, (stored, unions), is_resumed && !are_logged))
 }
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     /// Advances the repair of rows that cascades have changed. Runs in every iteration of the main loop, before table
     /// changes are applied.
     pub(super) fn serve_cascades(&mut self) -> Result<(), RunError> {

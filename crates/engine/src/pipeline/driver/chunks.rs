@@ -7,7 +7,6 @@ use std::time::Duration;
 use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
-use crate::checkpoint::Backend;
 use crate::connect::rejects_query;
 use crate::connect::way_on;
 use crate::dispatch::ReadChunk;
@@ -104,7 +103,7 @@ impl ChunkScheduler {
     }
 }
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     pub(crate) fn give_up_youngest(&mut self) {
         let Some(chunk) = self.dispatcher.merge().youngest_holding() else { return };
         self.smaller_chunks(chunk);

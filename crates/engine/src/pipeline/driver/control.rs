@@ -2,7 +2,6 @@
 
 use tokio::time::Instant;
 
-use crate::checkpoint::Backend;
 use crate::checkpoint::MetadataKey;
 use crate::checkpoint::resume::ResumeRequest;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status, TableState, TableStatus};
@@ -16,7 +15,7 @@ use crate::pipeline::driver::{Driver, chunk_bytes};
 use crate::schema::ident::QualifiedName;
 use crate::topology::{SourceTable, TableEvent};
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     /// Executes or starts a control request.
     pub(crate) fn on_request(&mut self, asked: Asked) -> Result<(), RunError> {
         let (request, reply) = match asked {

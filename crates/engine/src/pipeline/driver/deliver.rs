@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use rustc_hash::FxHashSet;
 use tokio::time::Instant;
 
-use crate::checkpoint::{Backend, Recording, StoreError};
+use crate::checkpoint::{Recording, StoreError};
 use crate::delivery::Delivery;
 use crate::delivery::{CommitPermit, LoadId, PrecommitAge, Step, TargetNo};
 use crate::dispatch::Dispatcher;
@@ -165,7 +165,7 @@ impl CommitState {
     }
 }
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     /// Seals or spills batches when they use too much memory.
     pub(crate) fn make_room(&mut self) -> Result<(), RunError> {
         while self.dispatcher.outputs().memory() > self.limits.output / 2 && self.dispatcher.make_room()? {

@@ -10,7 +10,6 @@ use millstream_binlog::Position;
 use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
-use crate::checkpoint::Backend;
 use crate::connect::way_on;
 use crate::error::RunError;
 use crate::merge::{GroupId, KeyRange};
@@ -92,7 +91,7 @@ impl FullScans {
     }
 }
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     /// Starts full scans of tables without a usable key.
     pub(crate) fn start_full_scans(&mut self, now: Instant) {
         if self.stream.source.is_none() {

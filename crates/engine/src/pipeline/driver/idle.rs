@@ -6,7 +6,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::checkpoint::Backend;
 use crate::pipeline::driver::Driver;
 
 const TICK: Duration = Duration::from_millis(50);
@@ -71,7 +70,7 @@ impl Ticks {
     }
 }
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     /// How to wait when there are no events to process.
     pub(super) fn next_wait(&self, ticks: &Ticks) -> TickWait {
         let dispatcher = &self.dispatcher;

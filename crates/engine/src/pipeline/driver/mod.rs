@@ -59,7 +59,7 @@ use questions::Questions;
 use report::Reporter;
 use source::StreamState;
 
-use crate::checkpoint::{Backend, MetadataKey, Store};
+use crate::checkpoint::{DynStore, MetadataKey};
 use crate::delivery::{SourceOffset, TargetNo};
 use crate::source::events::Events;
 use crate::source::monitor::Monitor;
@@ -116,10 +116,10 @@ pub(crate) fn chunk_bytes(chunks: usize, workers: usize) -> usize {
 }
 
 /// The components of the main loop, built at startup.
-pub(crate) struct Parts<'r, B> {
+pub(crate) struct Parts<'r> {
     pub(crate) dispatcher: Dispatcher,
     pub(crate) sink: Sink,
-    pub(crate) store: &'r mut Store<B>,
+    pub(crate) store: &'r mut DynStore<'r>,
     pub(crate) era: u32,
     pub(crate) plan: StreamPlan,
     pub(crate) workers: Workers,
@@ -147,10 +147,10 @@ pub(crate) struct Ended {
     pub(crate) partial_updates: BTreeSet<TargetNo>,
 }
 
-pub(crate) struct Driver<'r, B> {
+pub(crate) struct Driver<'r> {
     dispatcher: Dispatcher,
     sink: Sink,
-    store: &'r mut Store<B>,
+    store: &'r mut DynStore<'r>,
     era: u32,
     plan: StreamPlan,
     workers: Workers,
@@ -189,8 +189,8 @@ pub(crate) struct Driver<'r, B> {
     pausing: bool,
 }
 
-impl<'r, B: Backend> Driver<'r, B> {
-    pub(crate) fn new(parts: Parts<'r, B>) -> Self {
+impl<'r> Driver<'r> {
+    pub(crate) fn new(parts: Parts<'r>) -> Self {
         let now = Instant::now();
         let Parts {
             mut dispatcher,
@@ -280,7 +280,7 @@ impl<'r, B: Backend> Driver<'r, B> {
     }
 }
 
-fn watermarks_of<'d, B>(driver: &'d mut Driver<'_, B>) -> (&'d mut WatermarkTracker, View<'d>) {
+fn watermarks_of<'d>(driver: &'d mut Driver<'_>) -> (&'d mut WatermarkTracker, View<'d>) {
     let Driver { watermarks, dispatcher, sink, reporter, preparer, .. } = driver;
     (watermarks, View { dispatcher, sink, committed: &reporter.freshness, preparer })
 }
@@ -289,7 +289,7 @@ pub(crate) fn stream_decoder() -> EventDecoder {
     EventDecoder::new(DecoderOptions { stream_checksum: Some(Checksum::Crc32), ..DecoderOptions::default() })
 }
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     /// Runs the main loop until the stop condition is met, a stop is requested, or an error occurs.
     async fn turn(&mut self) -> Result<(), RunError> {
         self.store.clear_metadata(MetadataKey::LastStop)?;

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use crate::checkpoint::Backend;
 use crate::error::RunError;
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
 use crate::pipeline::driver::Driver;
@@ -36,7 +35,7 @@ impl Questions {
     }
 }
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     pub(crate) fn answered(&mut self, answer: Result<Facts, PrepareError>) -> Result<(), RunError> {
         match answer {
             Ok(facts) => self.dispatcher.learn(facts),

@@ -6,7 +6,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Driver, StopCondition};
-use crate::checkpoint::Backend;
 use crate::checkpoint::MetadataKey;
 use crate::checkpoint::resume::ResumeRequest;
 use crate::config::selection::Selected;
@@ -41,7 +40,7 @@ impl Replay {
 
     /// Reads the stored resume request. A new process retries every resumable target, because the configuration may
     /// have been corrected.
-    pub(super) fn start<B: Backend>(driver: &mut Driver<'_, B>) -> Result<(), RunError> {
+    pub(super) fn start(driver: &mut Driver<'_>) -> Result<(), RunError> {
         if !core::mem::replace(&mut driver.session.has_retried, true)
             && driver.preparer.config.retry_quarantined().is_some()
         {
@@ -53,7 +52,7 @@ impl Replay {
         Self::tick(driver, Instant::now())
     }
 
-    pub(super) fn tick<B: Backend>(driver: &mut Driver<'_, B>, now: Instant) -> Result<(), RunError> {
+    pub(super) fn tick(driver: &mut Driver<'_>, now: Instant) -> Result<(), RunError> {
         if let Some(since) = driver.replay.restarting {
             let is_overdue = now.duration_since(since) > FLUSH_TIME && !driver.dispatcher.is_inside();
             return if is_overdue && !Self::postpone(driver) { Self::restart(driver) } else { Ok(()) };
@@ -78,7 +77,7 @@ impl Replay {
         Ok(())
     }
 
-    fn is_due<B: Backend>(driver: &mut Driver<'_, B>) -> Result<bool, RunError> {
+    fn is_due(driver: &mut Driver<'_>) -> Result<bool, RunError> {
         let (topology, now) = (driver.dispatcher.topology(), unix_seconds());
         if driver.replay.requested.is_some_and(|due| now < due) || driver.reporter.paused().stream {
             return Ok(false);
@@ -104,11 +103,7 @@ impl Replay {
 
     /// Extends the current time slice of the replay to `max_delay`. Returns `false` if none of these tables is
     /// replaying.
-    pub(super) fn extend<B: Backend>(
-        driver: &mut Driver<'_, B>,
-        tables: &[String],
-        max_delay: Duration,
-    ) -> Result<bool, RunError> {
+    pub(super) fn extend(driver: &mut Driver<'_>, tables: &[String], max_delay: Duration) -> Result<bool, RunError> {
         let topology = driver.dispatcher.topology();
         let names = Vec::from_iter(
             Self::targets(driver).into_iter().filter_map(|no| Some(topology.source_of(no).ok()?.to_string())),
@@ -126,7 +121,7 @@ impl Replay {
     }
 
     /// The resumed targets that are still replaying.
-    fn targets<B: Backend>(driver: &Driver<'_, B>) -> Vec<TargetNo> {
+    fn targets(driver: &Driver<'_>) -> Vec<TargetNo> {
         let head = driver.dispatcher.replay_head().filter(|_| driver.dispatcher.is_replaying());
         head.into_iter()
             .flat_map(|head| &head.targets)
@@ -136,13 +131,13 @@ impl Replay {
     }
 
     /// Whether all of these targets can be quarantined now and resume from the binlog later.
-    fn may_pause<B: Backend>(driver: &Driver<'_, B>, targets: &[TargetNo]) -> bool {
+    fn may_pause(driver: &Driver<'_>, targets: &[TargetNo]) -> bool {
         let topology = driver.dispatcher.topology();
         topology.may_quarantine(targets, Cause::Decision)
             && !targets.iter().any(|no| topology.destination(*no).is_ok_and(Destination::is_changing))
     }
 
-    fn is_slice_over<B: Backend>(driver: &Driver<'_, B>, now: Instant) -> bool {
+    fn is_slice_over(driver: &Driver<'_>, now: Instant) -> bool {
         let (targets, dispatcher) = (Self::targets(driver), &driver.dispatcher);
         targets.is_empty()
             || dispatcher.replay_head().is_some_and(|head| now.duration_since(driver.replay.began) >= head.max_delay)
@@ -155,12 +150,12 @@ impl Replay {
     }
 
     /// Whether a replay is running or due. A run with a stop condition waits for it.
-    pub(super) fn is_pending<B: Backend>(driver: &Driver<'_, B>) -> bool {
+    pub(super) fn is_pending(driver: &Driver<'_>) -> bool {
         driver.dispatcher.replay_head().is_some() || driver.replay.requested == Some(0)
     }
 
     /// Cancels the restart for a new replay if a load has meanwhile failed to become visible. The request stays stored.
-    pub(super) fn postpone<B: Backend>(driver: &mut Driver<'_, B>) -> bool {
+    pub(super) fn postpone(driver: &mut Driver<'_>) -> bool {
         let is_stopping = *driver.stop.borrow() || driver.stopped.is_some();
         let postpones = driver.replay.restarting.is_some()
             && !is_stopping
@@ -173,7 +168,7 @@ impl Replay {
     }
 
     /// If the main loop is ending to start or pause a replay, returns the error that triggers the restart.
-    pub(super) fn restart<B: Backend>(driver: &mut Driver<'_, B>) -> Result<(), RunError> {
+    pub(super) fn restart(driver: &mut Driver<'_>) -> Result<(), RunError> {
         if driver.replay.restarting.is_none() || *driver.stop.borrow() || driver.stopped.is_some() {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::checkpoint::{Backend, MetadataKey};
+use crate::checkpoint::MetadataKey;
 use crate::delivery::{SourceOffset, TargetNo};
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
@@ -137,7 +137,7 @@ impl Reporter {
     }
 }
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     /// Records that the stream has delivered data.
     pub(super) fn heard(&mut self) {
         self.reporter.heard = Instant::now();

@@ -4,7 +4,6 @@
 use millstream_doris_sink::client::NameSum;
 use millstream_doris_sink::table::ExistingTable;
 
-use crate::checkpoint::Backend;
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::driver::Driver;
@@ -13,7 +12,7 @@ use crate::sink::open_load::{OpenLoad, Writer};
 use crate::sink::{Changed, TableRole, Watched};
 use std::collections::BTreeSet;
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     /// Starts the column check for these targets. The epoch's checkpoint waits for the result.
     pub(crate) fn look(&mut self, targets: &[TargetNo]) {
         let mut lanes = BTreeSet::new();

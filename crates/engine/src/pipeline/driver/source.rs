@@ -6,7 +6,7 @@ use millstream_doris_sink::retry::Backoff;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use crate::checkpoint::{Backend, MetadataKey};
+use crate::checkpoint::MetadataKey;
 use crate::connect::{is_permanent, way_on};
 use crate::error::{KEEP_LONGER, REBUILD_HINT, RunError, accept_hint, chain};
 use crate::pipeline::driver::{Driver, StopCondition, stream_decoder};
@@ -56,7 +56,7 @@ impl StreamState {
     }
 }
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     pub(crate) async fn batch(&mut self, batch: Option<Result<ReadAhead, StreamEnd>>) -> Result<(), RunError> {
         match batch {
             Some(Ok((events, memory))) => {

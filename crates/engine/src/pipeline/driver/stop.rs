@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::checkpoint::Backend;
 use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
@@ -13,7 +12,7 @@ use crate::status::{Phase, Wait};
 /// How long a stop waits for a sink that rejects everything.
 const REJECTED_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     /// Starts a requested shutdown, logs what it is waiting for, and gives up when waiting cannot help.
     pub(super) fn handle_stop(&mut self, now: Instant) -> Result<(), RunError> {
         let timeout = self.preparer.config.operation().shutdown_timeout;

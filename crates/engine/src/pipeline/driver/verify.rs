@@ -2,7 +2,6 @@
 
 use serde_json::Value;
 
-use crate::checkpoint::Backend;
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::driver::Driver;
@@ -33,7 +32,7 @@ pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, throttle: Re
     Verifier::new(&config.state_dir, setup)
 }
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     /// Returns whether `verify` may act now ([`Stream::at_boundary`]), and whether there is memory for repaired rows
     /// ([`Stream::has_room`]).
     pub(super) fn verifier_may(&self) -> (bool, bool) {

@@ -8,7 +8,6 @@ use millstream_binlog::Position;
 
 use tokio::time::Instant;
 
-use crate::checkpoint::Backend;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::merge::{ChunkId, GroupId, Xid};
@@ -70,7 +69,7 @@ impl XaTimers {
     }
 }
 
-impl<B: Backend> Driver<'_, B> {
+impl Driver<'_> {
     /// Between transactions: releases chunks once the binlog has every commit that they may have seen. Once the stream
     /// has passed the high watermark, it has read the XA PREPARE of each such transaction, so the affected tables are
     /// known.

@@ -20,7 +20,7 @@ use crate::sink::doris::freshness::FreshnessTable;
 use crate::source::identity::{SourceFacts, prints_plain_doubles, unavailable, unread};
 
 use crate::cascades::Scope;
-use crate::checkpoint::{Backend, Store, StoredState, StoredTarget};
+use crate::checkpoint::{DynStore, StoredState, StoredTarget};
 use crate::config::{self, Config, NameCase, SnapshotMode, TablePatterns, Until};
 use crate::delivery::{Delivery, SourceKind, TargetNo, TargetOffset};
 use crate::dispatch::HistoryTracker;
@@ -54,14 +54,15 @@ use crate::source::monitor::Monitor;
 use crate::topology::{TableEvent, Topology};
 
 /// Builds the main loop from the results of the earlier startup steps.
-pub(crate) async fn build<'r, B: Backend>(
+pub(crate) async fn build<'r>(
     mut known: Known,
     (layout, new): (Layout, BTreeSet<TargetNo>),
     offset: Offset,
-    (store, options, stop): (&'r mut Store<B>, &RunOptions, watch::Receiver<bool>),
+    store: &'r mut DynStore<'r>,
+    (options, stop): (&RunOptions, watch::Receiver<bool>),
     session: &'r mut RunContext,
     carried: &mut RetryState,
-) -> Result<Driver<'r, B>, RunError> {
+) -> Result<Driver<'r>, RunError> {
     let Layout { era, marks, claims, survey: Survey { plan, pending, .. }, executor, recovered, .. } = layout;
     let (StartPlan { tables, appeared, routing, .. }, topology) = (plan, executor.into_topology());
     let targets = Vec::from_iter(routing.targets.into_iter().filter(|t| recovered.contains_key(&t.target)));

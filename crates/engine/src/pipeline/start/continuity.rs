@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use millstream_binlog::{Gtid, GtidSet};
 use millstream_wire::{ConnectOptions, Connection};
 
-use crate::checkpoint::{Backend, MetadataKey, Relocation, SourceState, Store, StoredState};
+use crate::checkpoint::{DynStore, MetadataKey, Relocation, SourceState, StoredState};
 use crate::config::Config;
 use crate::connect::is_permanent;
 use crate::delivery::{SourceKind, SourceOffset, TargetNo, TargetOffset, TargetState};
@@ -40,8 +40,8 @@ impl Stored {
 
     /// Collects the stored positions. A target without its own position is at `begin`, as arranged by
     /// [`resume`](crate::delivery::resume).
-    pub(super) fn read<B: Backend>(
-        store: &Store<B>,
+    pub(super) fn read(
+        store: &DynStore<'_>,
         state: &StoredState,
         begin: &SourceOffset,
         targets: &BTreeMap<TargetNo, TargetState>,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::checkpoint::resume::ResumePoint;
-use crate::checkpoint::{Backend, PendingChanges, Store, StoredState, TableWrite, first_number};
+use crate::checkpoint::{DynStore, PendingChanges, StoredState, TableWrite, first_number};
 use crate::config::{Config, NameCase, SchemaPolicy};
 use crate::delivery::Progress;
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
@@ -118,7 +118,7 @@ impl Executor {
     }
 
     /// Saves the collected state writes. Returns whether there were any.
-    pub(crate) fn persist<B: Backend>(&mut self, store: &mut Store<B>) -> Result<bool, RunError> {
+    pub(crate) fn persist(&mut self, store: &mut DynStore<'_>) -> Result<bool, RunError> {
         let writes = self.take_writes();
         writes.iter().try_for_each(|write| store.write_table(self.era, write))?;
         Ok(!writes.is_empty())

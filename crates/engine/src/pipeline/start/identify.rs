@@ -10,7 +10,7 @@ use millstream_wire::{ConnectOptions, Connection};
 
 use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::remote::Lease;
-use crate::checkpoint::{Backend, MetadataKey, Store, StoredState};
+use crate::checkpoint::{DynStore, MetadataKey, StoredState};
 use crate::config::{self, Config};
 use crate::error::RunError;
 use crate::planner::StartMode;
@@ -42,11 +42,7 @@ pub(crate) struct Known {
     pub(crate) config: Config,
 }
 
-pub(crate) async fn identify<B: Backend>(
-    config: &Config,
-    store: &mut Store<B>,
-    hosts: &mut Hosts,
-) -> Result<Known, RunError> {
+pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &mut Hosts) -> Result<Known, RunError> {
     let (mut control, connect) = hosts.connect().await?;
     reader::session_setup(&mut control, ChunkReadMode::ExecutedSet).await.map_err(unread)?;
     let stored = store.read()?;

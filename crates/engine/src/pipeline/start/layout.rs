@@ -15,7 +15,7 @@ use super::recover::recover;
 use super::survey::Survey;
 use super::swaps;
 use super::unchanged::Unchanged;
-use crate::checkpoint::{Backend, MetadataKey, Store, StoredTarget, TableWrite, restarted};
+use crate::checkpoint::{DynStore, MetadataKey, StoredTarget, TableWrite, restarted};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::pipeline::RunOptions;
@@ -47,10 +47,10 @@ pub(crate) struct Layout {
 }
 
 /// Takes ownership of the pipeline, recovers its last epoch, and prepares the targets.
-pub(crate) async fn lay_out<B: Backend>(
+pub(crate) async fn lay_out(
     known: &mut Known,
     options: &RunOptions,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
     (hold, told): (&mut Hold, &mut bool),
 ) -> Result<Layout, RunError> {
     let mut executor = restore(known, options, store).await?;
@@ -96,11 +96,7 @@ pub(crate) async fn lay_out<B: Backend>(
 }
 
 /// Restores the topology from the stored state.
-async fn restore<B: Backend>(
-    known: &mut Known,
-    options: &RunOptions,
-    store: &mut Store<B>,
-) -> Result<Executor, RunError> {
+async fn restore(known: &mut Known, options: &RunOptions, store: &mut DynStore<'_>) -> Result<Executor, RunError> {
     let Known { facts, state, doris, config, .. } = known;
     if store.adopt_orphans(state)?
         && let Some(now) = store.read()?
@@ -120,11 +116,11 @@ async fn restore<B: Backend>(
 }
 
 impl Layout {
-    async fn resume_claims<B: Backend>(
+    async fn resume_claims(
         &self,
         Known { facts, state, config, past, .. }: &mut Known,
         client: &Arc<DorisClient>,
-        store: &mut Store<B>,
+        store: &mut DynStore<'_>,
     ) -> Result<StartClaims, RunError> {
         let Survey { plan, pending, .. } = &self.survey;
         let databases: BTreeSet<&str> = plan.routing.targets.iter().map(|t| t.sink.0.as_str()).collect();
@@ -146,11 +142,11 @@ impl Layout {
     }
 
     /// Finishes the last epoch, and finds each stored target's position.
-    async fn recover<B: Backend>(
+    async fn recover(
         &mut self,
         Known { state, config, past, partial_row_images, .. }: &mut Known,
         (client, options): (&DorisClient, &RunOptions),
-        store: &Store<B>,
+        store: &DynStore<'_>,
         found: &Found,
     ) -> Result<(), RunError> {
         let Survey { plan, pending, continued, .. } = &self.survey;
@@ -190,11 +186,11 @@ impl Layout {
 
     /// Compares the stored targets with Doris, and claims and prepares the new ones. Returns the lowest era that this
     /// run may use.
-    async fn prepare<B: Backend>(
+    async fn prepare(
         &mut self,
         Known { control, state, config, connect, .. }: &mut Known,
         client: &DorisClient,
-        store: &mut Store<B>,
+        store: &mut DynStore<'_>,
         claims: &mut StartClaims,
     ) -> Result<u32, RunError> {
         let Self { survey, executor, .. } = self;
@@ -225,10 +221,10 @@ impl Layout {
 
     /// Chooses the era in which this run loads, and writes it to the marker table (`ms_mark_*`) in each Doris
     /// database.
-    async fn mark<B: Backend>(
+    async fn mark(
         &mut self,
         Known { facts, config, .. }: &mut Known,
-        store: &mut Store<B>,
+        store: &mut DynStore<'_>,
         least_era: u32,
         told: &mut bool,
     ) -> Result<(), RunError> {

@@ -6,6 +6,8 @@ mod build;
 mod continuity;
 pub(super) mod dry_run;
 mod executor;
+#[cfg(feature = "mutants")]
+pub mod facade;
 mod identify;
 mod layout;
 mod lines;
@@ -33,7 +35,7 @@ use layout::lay_out;
 use offset::find_offset;
 use persist::persist;
 
-use crate::checkpoint::{Backend, Store};
+use crate::checkpoint::DynStore;
 use crate::config::{self, Config};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
@@ -80,10 +82,10 @@ impl RetryState {
 
 /// Runs the pipeline once, from the last checkpoint. It ends at the stop condition, on a stop request, before a
 /// transaction that cannot be replicated, or with an error.
-pub(crate) async fn run_once<B: Backend>(
+pub(crate) async fn run_once(
     config: &Config,
     options: &RunOptions,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
     session: &mut RunContext,
     carried: &mut RetryState,
     stop: watch::Receiver<bool>,
@@ -103,7 +105,7 @@ pub(crate) async fn run_once<B: Backend>(
     let new = persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;
     session.board.starting("aborting loads that earlier runs left open");
     let claims = layout.claims.clone();
-    let driver = Box::pin(build(known, (layout, new), offset, (store, options, stop), session, carried)).await?;
+    let driver = Box::pin(build(known, (layout, new), offset, store, (options, stop), session, carried)).await?;
     let Ended { result, report, paces, partial_updates } = Box::pin(driver.run()).await;
     (carried.total, carried.paces, carried.partial_updates) = (report, paces, partial_updates);
     // Loads also fail if this pipeline was retired and another one now owns its tables. Check the claims to report that

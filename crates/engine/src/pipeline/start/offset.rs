@@ -14,7 +14,7 @@ use crate::source::identity::{Unfit, first_position, unavailable};
 use crate::source::mariadb;
 
 use crate::checkpoint::RebuildWhen;
-use crate::checkpoint::{Backend, MetadataKey, SourceState, Store};
+use crate::checkpoint::{DynStore, MetadataKey, SourceState};
 use crate::config::{self, Config, SnapshotMode};
 use crate::delivery::{BinlogOffset, SourceOffset, resume};
 use crate::error::RunError;
@@ -34,10 +34,10 @@ pub(crate) struct Offset {
 
 /// Finds the start position, and each table's schema at that position. `None`: the stored positions were replaced, so
 /// startup must be repeated.
-pub(crate) async fn find_offset<B: Backend>(
+pub(crate) async fn find_offset(
     known: &mut Known,
     layout: &mut Layout,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
     hosts: &mut Hosts,
 ) -> Result<Option<Offset>, RunError> {
     if known.past == StartMode::Kept && store.metadata(MetadataKey::Rebuild)? == Some(RebuildWhen::Always) {
@@ -141,11 +141,11 @@ pub(crate) async fn find_offset<B: Backend>(
 }
 
 /// Restores each table's schema as of its targets' position. Later statements are read again.
-fn rewind<B: Backend>(
+fn rewind(
     config: &Config,
     Layout { survey, executor, recovered, .. }: &mut Layout,
     begin: &SourceOffset,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
 ) -> Result<(), RunError> {
     let mut stands: HashMap<QualifiedName, SourceOffset> = HashMap::new();
     for target in &survey.plan.routing.targets {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use millstream_doris_sink::client::DorisClient;
 
-use crate::checkpoint::{Backend, PendingChanges, Store, StoredState, StoredTarget};
+use crate::checkpoint::{DynStore, PendingChanges, StoredState, StoredTarget};
 use crate::config::{self, Config, Delivery, NameCase};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
@@ -19,9 +19,9 @@ use crate::source::identity::SourceFacts;
 
 /// Takes ownership of the pipeline. Called at every start and restart. `partial_row_images`: the source may log partial
 /// row images.
-pub(crate) async fn own<B: Backend>(
+pub(crate) async fn own(
     config: &Config,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
     client: &Arc<DorisClient>,
     (state, pending): (&StoredState, &PendingChanges),
     (tables, targets, past): (&[TableSpec], &[StoredTarget], StartMode),

@@ -12,7 +12,7 @@ use super::survey::Survey;
 use super::{missing, reshape};
 use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::first_number;
-use crate::checkpoint::{Backend, MetadataKey, Store, StoredTarget};
+use crate::checkpoint::{DynStore, MetadataKey, StoredTarget};
 use crate::config::{self, Config, SnapshotMode};
 use crate::delivery::{TargetNo, TargetOffset};
 use crate::error::RunError;
@@ -27,11 +27,11 @@ use crate::topology::{AllCommitted, TableEvent, impossible};
 use crate::verify::files::REPAIRS;
 
 /// Saves the outcome of startup in the state. Returns the new targets.
-pub(crate) async fn persist<B: Backend>(
+pub(crate) async fn persist(
     known: &mut Known,
     layout: &mut Layout,
     offset: &Offset,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
     hold: &mut Hold,
 ) -> Result<BTreeSet<TargetNo>, RunError> {
     let (config, past, era) = (&known.config, known.past, layout.era);
@@ -101,11 +101,11 @@ fn is_early(config: &Config) -> bool {
 }
 
 /// Passes the plan to the topology, and stores the result.
-fn store_tables<B: Backend>(
+fn store_tables(
     (config, past): (&Config, StartMode),
     layout: &mut Layout,
     stream: &TargetOffset,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
 ) -> Result<(), RunError> {
     let Layout { era, survey, executor, removal, recovered, unfit, .. } = layout;
     let Survey { plan, pending, former, .. } = &*survey;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::checkpoint::resume::ReplayHead;
-use crate::checkpoint::{Backend, MetadataKey, Relocation, SourceState, Store};
+use crate::checkpoint::{DynStore, MetadataKey, Relocation, SourceState};
 use crate::delivery::{TargetOffset, resume};
 use crate::error::RunError;
 use crate::offset::XaCheckpoint;
@@ -18,10 +18,10 @@ use crate::topology::TableEvent;
 
 /// Carries out `resync --all --rebuild`. It is safe to interrupt: each step is idempotent, and only the last write
 /// clears the request.
-pub(super) async fn rebuild_all<B: Backend>(
+pub(super) async fn rebuild_all(
     known: &mut Known,
     layout: &mut Layout,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
 ) -> Result<(), RunError> {
     if store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?.is_some() {
         store.end_replay(layout.era)?;

@@ -9,10 +9,10 @@ use super::continuity::{Candidate, Continuation, Stored, check};
 use super::identify::Known;
 use super::layout::Layout;
 use super::uncertain::{Verdict, settle};
+use crate::checkpoint::DynStore;
 use crate::checkpoint::MetadataKey;
 use crate::checkpoint::Relocation;
 use crate::checkpoint::resume::{ReplayHead, ResumeRequest, Stop};
-use crate::checkpoint::{Backend, Store};
 use crate::delivery::{TargetNo, TargetState, resume};
 use crate::error::{RunError, chain};
 use crate::offset::{SourceOffset, TargetOffset, XaCheckpoint};
@@ -42,10 +42,10 @@ fn rewound(from: &Relocation, no: TargetNo, state: &TargetState, xa: &XaCheckpoi
     to
 }
 
-async fn judge<B: Backend>(
+async fn judge(
     known: &Known,
     layout: &Layout,
-    store: &Store<B>,
+    store: &DynStore<'_>,
     stop: &Stop,
     is_manual: bool,
 ) -> Result<Verdict, RunError> {
@@ -67,10 +67,10 @@ async fn judge<B: Backend>(
 
 /// Rewinds the stream for the stored resume request. The `stored` positions must be valid on this server. Returns
 /// whether startup must be repeated.
-pub(super) async fn begin<B: Backend>(
+pub(super) async fn begin(
     known: &mut Known,
     layout: &mut Layout,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
     stored: &Stored,
 ) -> Result<bool, RunError> {
     let Some(mut request) = store.metadata::<ResumeRequest>(MetadataKey::Resume)? else { return Ok(false) };
@@ -146,10 +146,10 @@ pub(super) async fn begin<B: Backend>(
 }
 
 /// Ends a replay that no target needs any more. Returns whether startup must be repeated.
-pub(super) fn end<B: Backend>(
+pub(super) fn end(
     known: &Known,
     layout: &Layout,
-    store: &mut Store<B>,
+    store: &mut DynStore<'_>,
     begin: &SourceOffset,
 ) -> Result<bool, RunError> {
     let Some(head) = store.metadata::<ReplayHead>(MetadataKey::ReplayHead)? else { return Ok(false) };
@@ -180,11 +180,7 @@ fn behind(layout: &Layout, begin: &SourceOffset, head: &ReplayHead) -> impl Iter
 
 /// Abandons a replay whose binlogs the source cannot provide. Quarantines the replaying targets, so that the others
 /// continue. Returns whether the state has changed.
-pub(super) fn abandon<B: Backend>(
-    layout: &mut Layout,
-    store: &mut Store<B>,
-    begin: &SourceOffset,
-) -> Result<bool, RunError> {
+pub(super) fn abandon(layout: &mut Layout, store: &mut DynStore<'_>, begin: &SourceOffset) -> Result<bool, RunError> {
     let Some(head) = store.metadata::<ReplayHead>(MetadataKey::ReplayHead)? else { return Ok(false) };
     for no in Vec::from_iter(behind(layout, begin, &head)) {
         layout.executor.fail(
@@ -198,7 +194,7 @@ pub(super) fn abandon<B: Backend>(
 
 /// Discards resume points that precede a schema change which needed no DDL in Doris. A replay from them would need the
 /// earlier schema, which is deleted during this startup.
-pub(super) fn forget_outdated_points<B: Backend>(layout: &mut Layout, store: &Store<B>) -> Result<(), RunError> {
+pub(super) fn forget_outdated_points(layout: &mut Layout, store: &DynStore<'_>) -> Result<(), RunError> {
     let points = layout.executor.topology().all_resumable().map(|stop| (stop.target, stop.point.progress.offset()));
     for (no, at) in Vec::from_iter(points) {
         if store

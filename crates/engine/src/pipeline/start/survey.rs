@@ -59,9 +59,19 @@ async fn read_catalog(
     Ok(catalog)
 }
 
+/// Computes [`Survey::continued`].
+pub(super) fn continued(state: &StoredState, past: StartMode, plan: &StartPlan) -> HashSet<TargetNo> {
+    let mut continued: HashSet<_> =
+        state.targets.iter().filter(|_| past != StartMode::Dropped).map(|t| t.target).collect();
+    for target in &plan.routing.released {
+        continued.remove(&target.target);
+    }
+    continued
+}
+
 impl Survey {
     /// Reads the catalog, and plans the start.
-    pub(super) async fn new<B: Backend>(
+    pub(super) async fn new<B: Backend + ?Sized>(
         config: &Config,
         (control, facts): (&mut Connection, &SourceFacts),
         (store, state, past): (&Store<B>, &StoredState, StartMode),
@@ -88,11 +98,7 @@ impl Survey {
             problem.map_or(Ok(()), |problem| Err(StopReason::TableRefused.refused(problem)))?;
         }
         let former = former.or_else(|| plan.changes_keys().then(|| config.clone()));
-        let mut continued: HashSet<_> =
-            state.targets.iter().filter(|_| past != StartMode::Dropped).map(|t| t.target).collect();
-        for target in &plan.routing.released {
-            continued.remove(&target.target);
-        }
+        let continued = continued(state, past, &plan);
         Ok(Self { plan, pending, stored_notes, former, continued })
     }
 
@@ -137,7 +143,7 @@ impl Survey {
     }
 
     /// Plans how changed shape settings are applied to the stored targets.
-    pub(super) fn reshaped<B: Backend>(
+    pub(super) fn reshaped<B: Backend + ?Sized>(
         &self,
         config: &Config,
         store: &Store<B>,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::client::DorisClient;
 
-use crate::checkpoint::{Backend, MetadataKey, Store, StoredTarget};
+use crate::checkpoint::{DynStore, MetadataKey, StoredTarget};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::targets::planned;
@@ -47,10 +47,10 @@ impl Unchanged {
     }
 
     /// Stores the unchanged targets for the next start, together with those that passed the check (`are_fit`).
-    pub(super) async fn keep<B: Backend>(
+    pub(super) async fn keep(
         mut self,
         client: &DorisClient,
-        store: &mut Store<B>,
+        store: &mut DynStore<'_>,
         are_fit: impl Fn(TargetNo) -> bool,
     ) -> Result<(), RunError> {
         self.others.retain(|(no, _)| are_fit(*no));

@@ -30,8 +30,8 @@ use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
+use crate::checkpoint::DynStore;
 use crate::checkpoint::remote::Lease;
-use crate::checkpoint::{Backend, Store};
 use crate::config::{self, Config};
 use crate::delivery::{CommitPermit, LoadId, TargetNo};
 use crate::error::RunError;
@@ -407,9 +407,9 @@ impl DorisSink {
     }
 
     /// Writes the marker table in databases that receive their first target. No epoch may be in flight.
-    pub(crate) async fn mark<B: Backend>(
+    pub(crate) async fn mark(
         &mut self,
-        store: &mut Store<B>,
+        store: &mut DynStore<'_>,
         era: u32,
         databases: &BTreeSet<String>,
     ) -> Result<(), RunError> {
@@ -425,7 +425,7 @@ impl DorisSink {
 
     /// Writes a new process identifier to the marker tables, so that older copies of the state are detected. Call it
     /// once the decision to empty a target is durable.
-    pub(crate) async fn will_empty<B: Backend>(&mut self, store: &mut Store<B>) -> Result<(), RunError> {
+    pub(crate) async fn will_empty(&mut self, store: &mut DynStore<'_>) -> Result<(), RunError> {
         self.marks.renew(store).await?;
         self.owned = Arc::new(self.marks.owned());
         Ok(())

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Lifecycle;
-use crate::checkpoint::{Backend, DetachedTable};
+use crate::checkpoint::DetachedTable;
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::key::Collations;
@@ -145,7 +145,7 @@ impl Background {
     }
 }
 
-impl<B: Backend> Lifecycle<'_, B> {
+impl Lifecycle<'_> {
     pub(super) fn begin_descriptions(&mut self, now: Instant) -> Result<(), RunError> {
         let is_waiting =
             |source: &SourceTable| !source.is_captured() && !matches!(source.state, CaptureState::Refused { .. });

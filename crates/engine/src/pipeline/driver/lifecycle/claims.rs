@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Lifecycle;
-use crate::checkpoint::{Backend, MetadataKey, Step};
+use crate::checkpoint::{MetadataKey, Step};
 use crate::config::{Config, TableMode};
 use crate::error::{RunError, RunErrorKind};
 use crate::pipeline::add_table::TablePreparer;
@@ -136,7 +136,7 @@ Outcome::Shared(format!(
     }))
 }
 
-impl<B: Backend> Lifecycle<'_, B> {
+impl Lifecycle<'_> {
     /// Claims the targets of a table that is being added. Returns why that is not possible, if so.
     pub(super) async fn claim(&mut self, description: &Description) -> Result<Option<NotCreated>, RunError> {
         let Some(ledger) = self.preparer.claims.clone() else { return Ok(None) };

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::Lifecycle;
-use crate::checkpoint::{Backend, CopiedComments};
+use crate::checkpoint::CopiedComments;
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::pipeline::add_table::TablePreparer;
@@ -125,7 +125,7 @@ async fn copy_all(preparer: Arc<TablePreparer>, client: Arc<DorisClient>, jobs: 
     ended
 }
 
-impl<B: Backend> Lifecycle<'_, B> {
+impl Lifecycle<'_> {
     /// Runs at every tick: records which comments were copied, and starts a task for the queued targets.
     pub(crate) fn copy_comments(&mut self, now: Instant) -> Result<(), RunError> {
         let copier = &mut self.background.comments;

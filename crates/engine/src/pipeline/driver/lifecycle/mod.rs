@@ -17,7 +17,7 @@ pub(super) use background::Background;
 use super::chunks::ChunkScheduler;
 use super::deliver::CommitState;
 use super::report::Reporter;
-use crate::checkpoint::{Backend, Store, TableNotes, TableWrite};
+use crate::checkpoint::{DynStore, TableNotes, TableWrite};
 use crate::config::SnapshotMode;
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::dispatch::{Detached, Dispatcher};
@@ -52,10 +52,10 @@ pub(crate) struct Inherited {
 }
 
 /// The parts of the main loop that lifecycle actions use.
-pub(super) struct Lifecycle<'d, B> {
+pub(super) struct Lifecycle<'d> {
     pub(super) dispatcher: &'d mut Dispatcher,
     pub(super) sink: &'d mut Sink,
-    pub(super) store: &'d mut Store<B>,
+    pub(super) store: &'d mut DynStore<'d>,
     pub(super) era: u32,
     pub(super) preparer: &'d Arc<TablePreparer>,
     pub(super) collations: &'d mut Collations,
@@ -72,7 +72,7 @@ pub(super) struct Lifecycle<'d, B> {
     pub(super) rules: Rules,
 }
 
-impl<B: Backend> Lifecycle<'_, B> {
+impl Lifecycle<'_> {
     /// Applies an event and carries out its actions, then applies any other pending events.
     pub(super) fn apply(&mut self, event: TableEvent) -> Result<(), RunError> {
         self.apply_one(event)?;

@@ -9,7 +9,7 @@ use super::Lifecycle;
 use crate::checkpoint::Marker;
 use crate::checkpoint::MetadataKey;
 use crate::checkpoint::Step;
-use crate::checkpoint::{Backend, LogPlace, StoredTable, TableNotes};
+use crate::checkpoint::{LogPlace, StoredTable, TableNotes};
 use crate::config::Drops;
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
@@ -39,7 +39,7 @@ struct Evolved {
     plans: Vec<(TargetNo, Result<Plan, String>)>,
 }
 
-impl<B: Backend> Lifecycle<'_, B> {
+impl Lifecycle<'_> {
     /// Applies the pending statement to each of its tables.
     pub(crate) async fn apply_statement(&mut self, held: &Held, proof: AllCommitted) -> Result<(), RunError> {
         let behind = self.dispatcher.behind(held);

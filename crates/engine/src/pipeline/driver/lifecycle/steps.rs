@@ -3,7 +3,7 @@
 use tokio::time::{Instant, timeout};
 
 use super::Lifecycle;
-use crate::checkpoint::{Backend, Step};
+use crate::checkpoint::Step;
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
 use crate::merge::KeyRange;
@@ -35,7 +35,7 @@ fn empties(destination: &Destination) -> bool {
         .is_some_and(|change| matches!(change.steps.get(change.next), Some(Step::Reset | Step::Clear)))
 }
 
-impl<B: Backend> Lifecycle<'_, B> {
+impl Lifecycle<'_> {
     /// Updates the background work and the output after a target's state has changed.
     pub(super) fn advance(&mut self, no: TargetNo) -> Result<(), RunError> {
         let (index, topology) = (self.index_of(no)?, self.dispatcher.topology());

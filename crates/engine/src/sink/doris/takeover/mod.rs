@@ -34,9 +34,7 @@ use tokio::time::Instant;
 pub(crate) use owned::Owned;
 pub(crate) use unknown_rows::{Found, Search, nothing_is_lost};
 
-use crate::checkpoint::{
-    Backend, Claims, MAX_ERA, Mark, Standing, Store, StoredState, StoredTarget, era_of, first_number,
-};
+use crate::checkpoint::{Claims, DynStore, MAX_ERA, Mark, Standing, StoredState, StoredTarget, era_of, first_number};
 use crate::error::{RESYNC_HINT, RunError};
 use crate::reason::StopReason;
 use crate::sink::doris::txn::{Labels, sweep, unanswered, wait_published};
@@ -162,12 +160,12 @@ impl Marks {
     }
 
     /// Whether no era is left for this pipeline.
-    pub(crate) fn is_worn_out<B: Backend>(&self, store: &Store<B>) -> Result<bool, RunError> {
+    pub(crate) fn is_worn_out(&self, store: &DynStore<'_>) -> Result<bool, RunError> {
         Ok(store.claims()?.next_era(self.seen.values().flatten(), None) > MAX_ERA)
     }
 
     /// Retires the pipeline ID, so that no process can continue with it.
-    pub(crate) async fn retire<B: Backend>(mut self, store: &Store<B>) -> Result<(), RunError> {
+    pub(crate) async fn retire(mut self, store: &DynStore<'_>) -> Result<(), RunError> {
         let mark = Mark { era: MAX_ERA.saturating_add(1), bits: random()? };
         let is_active = |mark: &Option<Mark>| mark.is_some_and(|mark| mark.era <= MAX_ERA);
         let marked: Vec<String> =
@@ -180,9 +178,9 @@ impl Marks {
 
     /// Takes the pipeline over. `databases` are those of the state's targets. Returns the era, and the targets that do
     /// not match the state. Once their corrected state is durable, [`Store::accept`] completes the takeover.
-    pub(crate) async fn take_over<B: Backend>(
+    pub(crate) async fn take_over(
         &mut self,
-        store: &mut Store<B>,
+        store: &mut DynStore<'_>,
         databases: &BTreeSet<String>,
         search: &Search<'_>,
         hold: &mut Hold,
@@ -261,7 +259,7 @@ impl Marks {
         era
     }
 
-    fn claim<B: Backend>(&mut self, store: &mut Store<B>, era: u32, behind: bool) -> Result<(), RunError> {
+    fn claim(&mut self, store: &mut DynStore<'_>, era: u32, behind: bool) -> Result<(), RunError> {
         let mark = Mark { era, bits: random()? };
         store.claim(mark, behind)?;
         self.own = Some(mark);
@@ -270,9 +268,9 @@ impl Marks {
 
     /// Switches to `era` and updates the marker tables of these databases. Returns the databases where that is not
     /// possible.
-    pub(crate) async fn continue_in_era<B: Backend>(
+    pub(crate) async fn continue_in_era(
         &mut self,
-        store: &mut Store<B>,
+        store: &mut DynStore<'_>,
         era: u32,
         databases: &BTreeSet<String>,
     ) -> Result<&BTreeSet<String>, RunError> {
@@ -294,7 +292,7 @@ impl Marks {
 
     /// Writes a new ownership mark to the marker tables. Call it after the intent to empty a target is durable and
     /// before emptying it. Otherwise an older copy of the state would assume that the target still has its rows.
-    pub(crate) async fn renew<B: Backend>(&mut self, store: &mut Store<B>) -> Result<(), RunError> {
+    pub(crate) async fn renew(&mut self, store: &mut DynStore<'_>) -> Result<(), RunError> {
         let Some(own) = self.own else { return Ok(()) };
         let marked = self.owned().databases;
         self.claim(store, own.era, false)?;
@@ -302,7 +300,7 @@ impl Marks {
     }
 
     /// Writes this process' ownership mark to each database's marker table, unless it is already there.
-    async fn leave<B: Backend>(&mut self, store: &Store<B>, databases: &BTreeSet<String>) -> Result<(), RunError> {
+    async fn leave(&mut self, store: &DynStore<'_>, databases: &BTreeSet<String>) -> Result<(), RunError> {
         let Some(mark) = self.own else { return Ok(()) };
         let claims = store.claims()?;
         for database in databases {
