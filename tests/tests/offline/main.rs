@@ -14,6 +14,7 @@ mod markdown;
 mod model;
 mod outsider;
 mod public_api;
+mod readmes;
 mod selftest;
 mod wording;
 
