@@ -1,8 +1,11 @@
-//! Pastes every TOML example of the manual into a configuration, as a reader would, and loads the result.
+//! The manual agrees with the product: its examples and the packaged configurations load, and the on-call page is
+//! complete.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use millstream_engine::cli::{FAILED, NEEDS_A_PERSON, REFUSED};
 use millstream_engine::config::Config;
 use millstream_tests::paths::repo_root;
 
@@ -83,4 +86,50 @@ fn examples_that_cannot_be_pasted_fail() {
     ] {
         assert!(load(example).unwrap_err().contains(error), "{example}");
     }
+}
+
+fn read(file: &str) -> String {
+    fs::read_to_string(repo_root().join(file)).unwrap()
+}
+
+#[test]
+fn packaged_configurations_load_and_have_the_settings_of_init() {
+    let fixed =
+        ["max_threads_running = 32", "keyless = \"append\"", "on_bad_value = \"null\"", "truncate_markers = true"];
+    for file in [
+        "packaging/compose/millstream.toml",
+        "packaging/kubernetes/manifests/configmap.yaml",
+        "packaging/kubernetes/shards/millstream.toml",
+        "packaging/linux/millstream.toml",
+    ] {
+        let text = read(file);
+        let lines = Vec::from_iter(text.lines().map(str::trim).skip_while(|line| !line.starts_with("name = ")));
+        for setting in fixed {
+            assert!(lines.iter().any(|line| line.starts_with(setting)), "{file} lacks {setting}");
+        }
+        let config = lines.join("\n");
+        assert_eq!(load(&config), Ok(()), "{file}");
+        for key in ["server_id", "time_zone", "delivery"] {
+            let uncommented = config.replace(&format!("# {key} = "), &format!("{key} = "));
+            assert_ne!(uncommented, config, "{file} does not suggest {key}");
+            assert_eq!(load(&uncommented), Ok(()), "{file} with {key}");
+        }
+    }
+}
+
+/// The first column of the table under a heading of the on-call page.
+fn on_call_entries(heading: &str) -> BTreeSet<String> {
+    let page = read("docs/on-call.md");
+    let section = page.split("\n## ").find(|section| section.starts_with(heading)).unwrap();
+    let cells = section.lines().filter_map(|line| line.strip_prefix('|')?.split('|').next());
+    cells.skip(2).map(|cell| cell.trim_matches([' ', '`']).to_owned()).collect()
+}
+
+#[test]
+fn the_on_call_page_has_every_alert_and_exit_code() {
+    let rules = read("packaging/monitoring/alerts.yml");
+    let alerts = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).map(str::to_owned);
+    assert_eq!(on_call_entries("Alerts"), alerts.collect());
+    let codes = [0, FAILED, REFUSED, NEEDS_A_PERSON].map(|code| code.to_string());
+    assert_eq!(on_call_entries("Exit codes"), BTreeSet::from(codes));
 }
