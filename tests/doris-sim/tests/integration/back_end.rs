@@ -137,7 +137,7 @@ async fn play(case: &Value) -> Result<(), String> {
     Ok(())
 }
 
-#[test]
+#[test(full)]
 async fn the_simulator_answers_as_back_ends_do() {
     let Some(folder) = millstream_test_runner::recordings("doris-be") else { return };
     let cases = std::fs::read_to_string(folder.join("cases.jsonl")).unwrap();

@@ -34,6 +34,11 @@ mod transactions;
 mod two_phase;
 mod variant;
 
+/// A file or directory of the checked-in recordings.
+fn recording(name: &str) -> std::path::PathBuf {
+    std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recordings").join(name)
+}
+
 fn main() -> std::process::ExitCode {
     millstream_test_runner::run(millstream_test_runner::Set::Quick, 1, &[])
 }

@@ -1,7 +1,7 @@
-//! Compares the simulator with recordings of real FEs. The recordings are not part of this repository; without them,
-//! the tests do nothing.
+//! Compares the simulator with recordings of real FEs: the subset in `tests/recordings`, and the complete recordings, which
+//! are not part of this repository.
 //!
-//! The differences are written to `target/tmp/doris-answers/VERSION.md`.
+//! The differences are written to `target/tmp/doris-answers/{subset,all}-VERSION.md`.
 
 mod ask;
 mod prepare;
@@ -43,8 +43,15 @@ const FILES: [&str; 22] = [
 const FLOORS: [(&str, Profile, f64, f64); 3] =
     [("2.1", Profile::V2_1, 84.0, 88.0), ("3.0", Profile::V3_0, 84.0, 88.0), ("4.0", Profile::V4_0, 78.0, 81.0)];
 
+/// The results for the checked-in subset. Update them when the simulator gives more of the recorded answers.
+const SUBSET: [(&str, Profile, Count); 3] = [
+    ("2.1", Profile::V2_1, Count { equal: 131, declared: 3, asked: 141 }),
+    ("3.0", Profile::V3_0, Count { equal: 129, declared: 3, asked: 141 }),
+    ("4.0", Profile::V4_0, Count { equal: 249, declared: 3, asked: 257 }),
+];
+
 /// Counts of comparison results.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Count {
     equal: usize,
     declared: usize,
@@ -53,7 +60,7 @@ struct Count {
 
 impl Count {
     fn percent(self, of: usize) -> f64 {
-        if self.asked == 0 { 100.0 } else { of as f64 * 100.0 / self.asked as f64 }
+        of as f64 * 100.0 / self.asked as f64
     }
 
     fn add(&mut self, other: Self) {
@@ -103,31 +110,48 @@ async fn replay(replayer: &mut Replayer, folder: &Path, name: &str, differences:
     count
 }
 
+/// Replays the recordings of one version, and writes the mismatches to the file `report`.
+async fn replay_version(folder: &Path, profile: Profile, report: &str) -> Count {
+    let mut replayer = Replayer::new(profile).await;
+    let mut differences = "# Differences between the simulator and a real FE\n\n".to_owned();
+    let mut all = Count::default();
+    for name in FILES {
+        if name.starts_with("millstream") {
+            replayer = Replayer::new(profile).await;
+            replayer.prepare(&prepare::accounts()).await;
+        }
+        all.add(Box::pin(replay(&mut replayer, folder, name, &mut differences)).await);
+    }
+    let to = Path::new(env!("CARGO_TARGET_TMPDIR")).join("doris-answers");
+    std::fs::create_dir_all(&to).unwrap();
+    std::fs::write(to.join(report), differences).unwrap();
+    all
+}
+
 #[test]
+async fn the_simulator_answers_as_in_the_checked_in_recordings() {
+    let mut results = Vec::new();
+    for (version, profile, _) in SUBSET {
+        let (folder, report) = (crate::recording("fe").join(version), format!("subset-{version}.md"));
+        results.push((version, Box::pin(replay_version(&folder, profile, &report)).await));
+    }
+    assert_eq!(results, SUBSET.map(|(version, _, count)| (version, count)), "see target/tmp/doris-answers");
+}
+
+#[test(full)]
 async fn the_simulator_answers_as_real_front_ends_did() {
     let Some(folder) = millstream_test_runner::recordings("doris-fe/answers") else { return };
     let mut wrong = Vec::new();
     for (version, profile, equal, known) in FLOORS {
         println!("{version}");
-        let mut replayer = Replayer::new(profile).await;
-        let mut differences = format!("# Where the simulator answers otherwise than a real front end of {version}\n\n");
-        let mut all = Count::default();
-        for name in FILES {
-            if name.starts_with("millstream") {
-                replayer = Replayer::new(profile).await;
-                replayer.prepare(&prepare::accounts()).await;
-            }
-            all.add(Box::pin(replay(&mut replayer, &folder.join(version), name, &mut differences)).await);
-        }
+        let all = Box::pin(replay_version(&folder.join(version), profile, &format!("all-{version}.md"))).await;
+        assert!(all.asked > 0, "no recordings of {version}");
         let (is_equal, is_known) = (all.percent(all.equal), all.percent(all.equal + all.declared));
         let line = format!("{version}: {is_equal:.1} % of {} equal, {is_known:.1} % equal or declared", all.asked);
         println!("{line}\n");
         if is_equal < equal || is_known < known {
             wrong.push(format!("{line}; it was at least {equal} % and {known} %"));
         }
-        let to = Path::new(env!("CARGO_TARGET_TMPDIR")).join("doris-answers");
-        std::fs::create_dir_all(&to).unwrap();
-        std::fs::write(to.join(format!("{version}.md")), differences).unwrap();
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
@@ -136,8 +160,7 @@ async fn the_simulator_answers_as_real_front_ends_did() {
 /// `lower_case_table_names`.
 #[test]
 async fn the_simulator_accepts_and_refuses_the_same_table_definitions() {
-    let Some(folder) = millstream_test_runner::recordings("doris-fe/answers-2") else { return };
-    let mut wrong = Vec::new();
+    let (mut replayed, mut wrong) = (0, Vec::new());
     for (name, table_case) in [
         ("create_again", TableCase::Sensitive),
         ("defaults_and_comments", TableCase::Sensitive),
@@ -145,7 +168,7 @@ async fn the_simulator_accepts_and_refuses_the_same_table_definitions() {
     ] {
         let mut replayer = Replayer::with(SimOptions { table_case, ..SimOptions::profile(Profile::V4_0) }).await;
         replayer.prepare(&prepare::accounts()).await;
-        for line in std::fs::read_to_string(folder.join(format!("4.0/{name}.jsonl"))).unwrap().lines() {
+        for line in std::fs::read_to_string(crate::recording(&format!("definitions/{name}.jsonl"))).unwrap().lines() {
             let exchange: Value = serde_json::from_str(line).unwrap();
             let asked = ask::told(&exchange["request"]);
             let (want, got) = Box::pin(replayer.ask(&exchange)).await.unwrap();
@@ -159,7 +182,9 @@ async fn the_simulator_accepts_and_refuses_the_same_table_definitions() {
             if !is_same && !asked.contains("` LIKE `") {
                 wrong.push(format!("{asked}\n  real: {want}\n  sim:  {got}"));
             }
+            replayed += 1;
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert_eq!(replayed, 111);
 }

@@ -1,4 +1,4 @@
-//! Replays exchanges that were recorded on a real FE with three BEs. The recording is not part of the repository.
+//! Replays exchanges that were recorded on a real FE with three BEs (`tests/recordings/three-bes.jsonl`).
 
 mod compare;
 mod setup;
@@ -79,8 +79,7 @@ async fn replay(sim: &DorisSim, exchange: &Value) -> Value {
 
 #[test]
 async fn the_simulator_answers_as_a_cluster_of_three_bes_did() {
-    let Some(folder) = millstream_test_runner::recordings("real-doris") else { return };
-    let recording = std::fs::read_to_string(folder.join("three-bes.jsonl")).unwrap();
+    let recording = std::fs::read_to_string(crate::recording("three-bes.jsonl")).unwrap();
     // Recorded requests to the database `sem` depend on each other, so they share a cluster. All others run on a new
     // cluster each.
     let semantics = start("").await;
