@@ -14,7 +14,7 @@ fn unhex(text: &str) -> Vec<u8> {
 
 /// Conformance: V5
 /// Bug: 30
-#[test]
+#[test(full)]
 fn every_measured_code_decodes_as_the_server_does() {
     let Some(dir) = dir("mysql-9.7.4") else { return };
     let (mut sets, mut codes) = (0, 0);
@@ -49,7 +49,7 @@ fn every_measured_code_decodes_as_the_server_does() {
 }
 
 /// Bug: 31, 115
-#[test]
+#[test(full)]
 fn every_collation_id_has_its_character_set() {
     for (server, least) in [("mysql-9.7.4", 286), ("mariadb-11.8.9", 1287)] {
         let Some(dir) = dir(server) else { return };

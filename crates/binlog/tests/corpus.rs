@@ -59,7 +59,7 @@ fn bytes(path: &Path) -> Vec<u8> {
 ///
 /// Conformance: E1, E2, E3, E4, E6, E7, E9, E10, E11, E12, E13, E14, E15, D9
 /// Bug: 63, 67, 68, 70, 71, 72, 75, 78, 88
-#[test]
+#[test(full)]
 fn every_binlog_matches_its_listing_up_to_any_corruption() {
     let Some(root) = corpus("") else { return };
     let logs = logs(&root);

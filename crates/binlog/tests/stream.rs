@@ -55,7 +55,7 @@ fn count(recording: &str, checksum: Checksum) -> Option<Result<BTreeMap<u8, usiz
 
 /// Conformance: D4
 /// Bug: 78
-#[test]
+#[test(full)]
 fn dumps_decode_with_the_negotiated_checksum() {
     let all = |list: &[(u8, usize)]| list.iter().copied().collect::<BTreeMap<_, _>>();
     let types = all(&[(4, 3), (15, 2), (35, 2), (33, 70), (2, 71), (19, 39), (30, 30), (16, 36), (31, 7), (32, 4)]);
@@ -71,7 +71,7 @@ fn dumps_decode_with_the_negotiated_checksum() {
 
 /// Conformance: D4
 /// Bug: 77
-#[test]
+#[test(full)]
 fn only_the_first_rotate_uses_the_negotiated_checksum() {
     // Before the first FORMAT_DESCRIPTION, the negotiated checksum applies.
     let Some(packets) = events("dump-checksum-none") else { return };
@@ -90,7 +90,7 @@ fn only_the_first_rotate_uses_the_negotiated_checksum() {
 }
 
 /// Conformance: D5
-#[test]
+#[test(full)]
 fn heartbeats_name_file_and_position() {
     let mut seen = Vec::new();
     for (recording, is_whole) in [("dump-heartbeat", false), ("dump-heartbeat-v2", true)] {

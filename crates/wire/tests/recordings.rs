@@ -19,7 +19,7 @@ use crate::recordings::replay::{Recording, Replay, folders, payloads, without_fr
 
 /// Conformance: W1, W9, W10, W11, W12
 /// Bug: 97, 103
-#[test]
+#[test(full)]
 fn recordings_replay_identically_however_they_are_split() {
     for folder in folders() {
         let mut count = 0;
@@ -56,7 +56,7 @@ fn recordings_replay_identically_however_they_are_split() {
     }
 }
 
-#[test]
+#[test(full)]
 fn a_truncated_recording_replays_a_prefix() {
     for folder in folders() {
         for recording in &Recording::all(&folder) {
@@ -74,7 +74,7 @@ fn a_truncated_recording_replays_a_prefix() {
     }
 }
 
-#[test]
+#[test(full)]
 fn every_prefix_of_every_packet_is_an_error_or_a_value_and_never_a_panic() {
     for folder in folders() {
         for recording in &Recording::all(&folder) {
@@ -115,7 +115,7 @@ fn row_columns(row: &Row) -> std::sync::Arc<[ColumnDefinition]> {
 ///
 /// Conformance: W11, W12
 /// Bug: 2, 4, 16, 17, 19, 22, 25, 108
-#[test]
+#[test(full)]
 fn text_and_binary_rows_hold_the_same_values() {
     for folder in folders() {
         for variant in ["", "-deprecate-eof"] {
@@ -179,7 +179,7 @@ fn print(value: Value<'_>, column: &ColumnDefinition) -> Option<Vec<u8>> {
 }
 
 /// Conformance: W3, W4, W5, W6, W7
-#[test]
+#[test(full)]
 fn logins_are_answered_as_the_recorded_client_did() {
     for folder in folders() {
         for recording in Recording::all(&folder).iter().filter(|r| r.name.contains("/auth-")) {
@@ -239,7 +239,7 @@ fn logins_are_answered_as_the_recorded_client_did() {
     }
 }
 
-#[test]
+#[test(full)]
 fn scrambles_match_what_servers_accepted() {
     let mut checked = 0;
     for folder in folders() {
@@ -260,7 +260,7 @@ fn scrambles_match_what_servers_accepted() {
     assert!(checked == 4 || folders().is_empty(), "{checked}");
 }
 
-#[test]
+#[test(full)]
 fn dump_errors_are_classified() {
     for folder in folders() {
         let last = |name: &str| {

@@ -177,7 +177,7 @@ fn catalog(mut schema: TableSchema, types: &[String]) -> TableSchema {
 
 /// Conformance: E6, V1, V2, V3, V5, V6, V7, V8, V9, V10
 /// Bug: 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 13, 15, 17, 20, 21, 22, 26, 28, 41, 42, 43
-#[test]
+#[test(full)]
 fn replayed_rows_are_the_servers_rows() {
     for (server, tables) in
         [("mysql-9.7.4", 16), ("mariadb-10.5.23", 19), ("mariadb-10.11.18", 21), ("mariadb-11.8.9", 22)]

@@ -242,7 +242,7 @@ fn full_metadata_of_mariadb_matches_the_catalog() {
 ///
 /// Conformance: V4
 /// Bug: 14
-#[test]
+#[test(full)]
 fn old_temporal_formats_hold_the_same_values() {
     for server in ["mariadb-10.5.23", "mariadb-10.11.18", "mariadb-11.8.9"] {
         let Some(dir) = corpus(&format!("generated/{server}")) else { return };

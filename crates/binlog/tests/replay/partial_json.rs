@@ -113,7 +113,7 @@ const DIFFERENCES: &[&str] = &[
 /// Diffs need the old document, which MINIMAL and NOBLOB images omit.
 ///
 /// Conformance: E7, E8
-#[test]
+#[test(full)]
 fn a_missing_base_document_is_an_error_that_names_the_column() {
     let Some(dir) = corpus("generated/mysql-9.7.4") else { return };
     let log = std::fs::read(dir.join("partial-json-minimalimage.bin")).unwrap();
@@ -151,7 +151,7 @@ fn diff(operation: JsonOperation, path: &str, value: &[u8]) -> Vec<u8> {
 /// Parsing and rewriting a document reproduces the server's bytes.
 ///
 /// Bug: 47, 48, 49
-#[test]
+#[test(full)]
 fn documents_are_written_with_the_servers_bytes() {
     let Some(dir) = corpus("generated/mysql-9.7.4") else { return };
     let (mut containers, mut bytes, mut large) = (0, 0, 0);

@@ -30,7 +30,7 @@ fn checksum(recording: &str) -> Checksum {
 
 /// Conformance: D1, D3, D4, D5, D6, E1, E3, E4
 /// Bug: 77, 96
-#[test]
+#[test(full)]
 fn every_dump_has_the_events_that_its_index_counts() {
     let mut dumps = 0;
     for server in SERVERS {
@@ -79,7 +79,7 @@ fn commits(server: &str, recording: &str) -> Vec<(u64, bool)> {
 ///
 /// Conformance: D9, E13
 /// Bug: 70
-#[test]
+#[test(full)]
 fn commit_positions_are_exact_or_marked_as_computed() {
     for server in &SERVERS[1..] {
         if corpus("generated/wire").is_none() {

@@ -158,7 +158,7 @@ fn corrupt_sessions_need_linear_memory_and_work() {
     assert!(logins > 10);
 }
 
-#[test]
+#[test(full)]
 fn corrupt_large_recordings_need_linear_memory_and_work() {
     let Some(root) = millstream_test_runner::recordings("corpus/generated/wire") else { return };
     let samples = if is_long() { 20_000 } else { 300 };

@@ -46,7 +46,7 @@ fn lines(folder: &std::path::Path) -> Vec<Line> {
 
 /// Conformance: W1, W9, W10, W13
 /// Bug: 97, 106, 107
-#[test]
+#[test(full)]
 fn every_recording_is_what_the_index_says() {
     for folder in folders() {
         let lines = lines(&folder);
