@@ -2,19 +2,17 @@
 //! XA transaction and an unfinished epoch in progress. `record.rs` wrote them; `tests/fixtures/released/README.md` has
 //! the command.
 
-pub(crate) mod record;
+pub(super) mod record;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
-use millstream_tests::engine::{Engine, Home, Output};
+use millstream_tests::object_store::Store;
 use millstream_tests::rig::{PATIENCE, Rig};
-use millstream_tests::server::{Seaweed, Server};
-use serde_json::Value;
+use millstream_tests::server::Server;
 
-use crate::operations::standby::store::Store;
-use crate::upgrading::{source, stored};
+use super::{new_table_sizes, source, stored};
 
 /// The source before the pipeline began. `solo` has only an upsert target, so it can be resynced without `--truncate`.
 const BEFORE: &[&str] = &[
@@ -73,7 +71,7 @@ enum Form {
 
 impl Form {
     fn fixture(self) -> PathBuf {
-        super::fixture("afdbf27").join(match self {
+        stored::fixture("released/afdbf27").join(match self {
             Self::Format1 => "format-1",
             Self::Format2 => "format-2",
             Self::ObjectStore => "object-store",
@@ -81,129 +79,72 @@ impl Form {
     }
 }
 
-/// The source after [`BEFORE`], an empty cluster and an empty object store.
-struct Site {
-    form: Form,
-    server: Server,
-    rig: Rig,
-    store: Store,
+/// The source after [`BEFORE`], an empty cluster, and an empty object store if `form` needs one.
+fn set_up(form: Form) -> Option<(Server, Option<Store>, Rig)> {
+    let server = source::start()?;
+    server.sql("SET sql_log_bin = 0; GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
+    if form == Form::Format2 {
+        let intervals: String = (0..40).map(|n| format!(":{}", 2 * n + 1)).collect();
+        server.sql(&format!("SET GLOBAL gtid_purged = '+afdbf270-0000-0000-0000-000000000002{intervals}'"));
+    }
+    source::run(&server, BEFORE);
+    let mut rig = Rig::simulated_with(&server, &["rel.*", "solo.*"], SimOptions::profile(Profile::V4_0))?;
+    let store = (form == Form::ObjectStore).then(Store::start);
+    stored::configure(&mut rig, store.as_ref());
+    rig.snapshot = "chunk_rows = 5".to_owned();
+    rig.edits.push(("\"*.*\"\nto = \"log_".to_owned(), "\"rel.*\"\nto = \"log_".to_owned()));
+    // Release afdbf27 does not support this configuration key.
+    rig.edits.push(("retry_quarantined = \"0s\"".to_owned(), String::new()));
+    let ms = JOB.as_millis().try_into().unwrap();
+    rig.sim().set(Knob::always(Fault::HeavyJob { ms }).table("rel.altered"));
+    Some((server, store, rig))
 }
 
-impl Site {
-    fn new(form: Form, home: Home) -> Option<Self> {
-        let server = source::start()?;
-        server.sql("SET sql_log_bin = 0; GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
-        if form == Form::Format2 {
-            let intervals: String = (0..40).map(|n| format!(":{}", 2 * n + 1)).collect();
-            server.sql(&format!("SET GLOBAL gtid_purged = '+afdbf270-0000-0000-0000-000000000002{intervals}'"));
-        }
-        source::run(&server, BEFORE);
-        let mut rig = Rig::simulated_with(&server, &["rel.*", "solo.*"], SimOptions::profile(Profile::V4_0))?;
-        rig.home = home.env("AWS_ACCESS_KEY_ID", Seaweed::KEYS.0).env("AWS_SECRET_ACCESS_KEY", Seaweed::KEYS.1);
-        rig.snapshot = "chunk_rows = 5".to_owned();
-        if form == Form::ObjectStore {
-            rig.sink = "delivery = \"label\"".to_owned();
-        }
-        let ms = JOB.as_millis().try_into().unwrap();
-        rig.sim().set(Knob::always(Fault::HeavyJob { ms }).table("rel.altered"));
-        Some(Self { form, server, rig, store: Store::start() })
-    }
+/// The `state` of a table in `status --json`; empty if it is not listed.
+fn state_of(rig: &Rig, table: &str) -> String {
+    let status = rig.status();
+    let entry = status["tables"].as_array().into_iter().flatten().find(|entry| entry["table"] == table);
+    entry.and_then(|entry| entry["state"].as_str()).unwrap_or_default().to_owned()
+}
 
-    fn store(&self) -> Option<&Store> {
-        (self.form == Form::ObjectStore).then_some(&self.store)
-    }
-
-    fn config(&self) -> String {
-        let config = self.rig.config().replace("match = \"*.*\"\nto = \"log_", "match = \"rel.*\"\nto = \"log_");
-        // Release afdbf27 does not support this configuration key.
-        let config = config.replace("retry_quarantined = \"0s\"", "");
-        if self.form != Form::ObjectStore {
-            return config;
-        }
-        let port = self.store.port;
-        format!("{config}url = \"s3://states/rel\"\nendpoint = \"http://127.0.0.1:{port}\"\nlease = \"5s\"\n")
-    }
-
-    fn run(&self, args: &[&str]) -> Output {
-        self.rig.home.finish(Some(&self.config()), args, PATIENCE)
-    }
-
-    /// Runs a command that must succeed.
-    #[track_caller]
-    fn command(&self, args: &[&str]) -> Output {
-        let output = self.run(args);
-        assert!(output.exit.success(), "{args:?}: {output:?}");
-        output
-    }
-
-    fn start(&self) -> Engine {
-        self.rig.home.spawn(Some(&self.config()), &["run"]).unwrap()
-    }
-
-    /// The `state` of a table in `status --json`; empty if it is not listed.
-    fn state_of(&self, table: &str) -> String {
-        let output = self.run(&["status", "--json"]);
-        let status: Value = serde_json::from_str(&output.stdout).unwrap_or_default();
-        let entry = status["tables"].as_array().into_iter().flatten().find(|entry| entry["table"] == table);
-        entry.and_then(|entry| entry["state"].as_str()).unwrap_or_default().to_owned()
-    }
-
-    fn is_equal(&self, table: &str) -> bool {
-        let (database, table) = table.split_once('.').unwrap();
-        self.rig.table(&format!("up_{database}"), table).is_some()
-            && self.rig.upsert_differences(&self.server.endpoint(), database, table).is_empty()
-    }
-
-    /// The tables that rebuilds are filling.
-    fn new_tables(&self) -> Vec<String> {
-        self.rig.sim().tables("up_rel").into_iter().filter(|table| table.starts_with("ms_new_")).collect()
-    }
-
-    /// Restores the source, Doris and the state as they were when afdbf27 was killed.
-    fn restore(&self) {
-        for statements in [POISON, ALTERS, MEANWHILE, LAST] {
-            source::run(&self.server, statements);
-        }
-        stored::restore(&self.form.fixture(), &self.rig, self.store());
-        if self.store().is_none() {
-            assert_eq!(
-                stored::has_key(&self.rig, "gtid_base/"),
-                self.form == Form::Format2,
-                "the fixture has another format"
-            );
-        }
-    }
+fn is_equal(rig: &Rig, table: &str) -> bool {
+    let (database, table) = table.split_once('.').unwrap();
+    rig.table(&format!("up_{database}"), table).is_some()
+        && rig.upsert_differences(&rig.server.endpoint(), database, table).is_empty()
 }
 
 fn continues_exactly(form: Form) {
-    let Some(site) = Site::new(form, Home::new().unwrap()) else { return };
-    let Site { rig, server, .. } = &site;
-    site.restore();
+    let Some((server, store, rig)) = &set_up(form) else { return };
+    source::run(server, &[POISON, ALTERS, MEANWHILE, LAST].concat());
+    stored::restore(&form.fixture(), rig, store.as_ref());
+    if store.is_none() {
+        assert_eq!(stored::has_key(rig, "gtid_base/"), form == Form::Format2, "the fixture has another format");
+    }
     let unfinished = ["rel.live", "rel.rebuilt", "rel.resynced", "solo.refilled"];
-    assert!(unfinished.iter().all(|table| !site.is_equal(table)) && site.new_tables().len() == 1);
+    assert!(unfinished.iter().all(|table| !is_equal(rig, table)) && new_table_sizes(rig, &rig.up).len() == 1);
     let poisoned = rig.rows("up_rel", "poisoned");
 
     // All interrupted work must finish, except that `poisoned` stays quarantined and the schema change job on `altered`
     // keeps running.
-    let mut engine = site.start();
+    let mut engine = rig.spawn();
     for table in unfinished {
-        engine.wait_until(table, || site.is_equal(table) && site.state_of(table) == "live");
+        engine.wait_until(table, || is_equal(rig, table) && state_of(rig, table) == "live");
     }
-    assert_eq!(site.state_of("rel.poisoned"), "quarantined");
+    assert_eq!(state_of(rig, "rel.poisoned"), "quarantined");
     assert_eq!(rig.rows("up_rel", "poisoned"), poisoned);
     assert_eq!(rig.row_count("up_rel", "altered"), 3);
     rig.sim().advance(JOB);
-    engine.wait_until("rel.altered", || site.is_equal("rel.altered"));
+    engine.wait_until("rel.altered", || is_equal(rig, "rel.altered"));
     engine.sigterm().unwrap();
     engine.finish(PATIENCE);
 
     // The append target of `rebuilt` has the new column only in later changes, so update every row.
     server.sql("XA COMMIT 'rel'; UPDATE rel.rebuilt SET v = CONCAT(v, '!'); DELETE FROM rel.poisoned WHERE id = 3");
-    site.command(&["resync", "--truncate", "rel.poisoned"]);
-    site.command(&["run", "--until", "current"]);
+    rig.succeeds(&["resync", "--truncate", "rel.poisoned"]);
+    rig.succeeds(&["run", "--until", "current"]);
     rig.assert_exact(&server.endpoint(), "rel", &["live", "altered", "rebuilt", "poisoned", "resynced"]);
     rig.assert_upsert_equal(&server.endpoint(), "solo", &["refilled"]);
-    assert_eq!(site.new_tables(), [""; 0]);
+    assert_eq!(new_table_sizes(rig, &rig.up), [0_u64; 0]);
 }
 
 #[test]

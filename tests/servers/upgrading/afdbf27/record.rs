@@ -4,60 +4,58 @@ use std::path::Path;
 
 use millstream_tests::doris::{Fault, Knob, Op};
 use millstream_tests::engine::Home;
+use millstream_tests::rig::Rig;
+use millstream_tests::server::Server;
 
-use super::{ALTERS, Form, LAST, MEANWHILE, POISON, Site};
-use crate::upgrading::{source, stored};
-
-/// The environment variable with the path of the old binary. If it is set, the test program writes the fixtures instead
-/// of running tests.
-pub(crate) const BINARY: &str = "MILLSTREAM_RECORD_AFDBF27";
+use super::{ALTERS, Form, LAST, MEANWHILE, POISON, is_equal, set_up, state_of};
+use crate::upgrading::{new_table_sizes, source, stored};
 
 pub(crate) fn write_fixtures(binary: &Path) {
     for form in [Form::Format1, Form::Format2, Form::ObjectStore] {
-        let site = Site::new(form, Home::new().unwrap().program(binary)).expect("a MySQL server");
-        run_and_kill(&site);
-        stored::save(&form.fixture(), &site.rig, site.store());
+        let (server, store, mut rig) = set_up(form).expect("a MySQL server");
+        rig.home = Home::new().unwrap().program(binary);
+        run_and_kill(form, &server, &rig);
+        stored::save(&form.fixture(), &rig, store.as_ref());
     }
 }
 
 /// A function that starts a resync or rebuild, and one that checks whether its first rows have arrived.
 type Read<'a> = (&'a dyn Fn(), &'a dyn Fn() -> bool);
 
-fn run_and_kill(site: &Site) {
-    let Site { rig, server, .. } = site;
+fn run_and_kill(form: Form, server: &Server, rig: &Rig) {
     rig.sim().start_journal();
-    let mut engine = site.start();
+    let mut engine = rig.spawn();
     for table in ["rel.live", "rel.altered", "rel.poisoned", "rel.rebuilt", "rel.resynced", "solo.refilled"] {
-        engine.wait_until(table, || site.is_equal(table) && site.state_of(table) == "live");
+        engine.wait_until(table, || is_equal(rig, table) && state_of(rig, table) == "live");
     }
 
     source::run(server, POISON);
-    engine.wait_until("the quarantine", || site.state_of("rel.poisoned") == "quarantined");
-    site.command(&["set", "rows_per_second=10"]);
+    engine.wait_until("the quarantine", || state_of(rig, "rel.poisoned") == "quarantined");
+    rig.succeeds(&["set", "rows_per_second=10"]);
     // Tables are read one after another. In each fixture, a different table is half read and the other two are queued.
     let rebuild: Read<'_> =
-        (&|| source::run(server, ALTERS), &|| site.new_tables().iter().any(|table| rig.row_count("up_rel", table) > 0));
+        (&|| source::run(server, ALTERS), &|| new_table_sizes(rig, &rig.up).iter().any(|rows| *rows > 0));
     let is_read_again = |database, table| rig.rows(database, table).iter().any(|row| row[1].as_deref() == Some("-1"));
     let reload: Read<'_> =
-        (&|| drop(site.command(&["resync", "--truncate", "rel.resynced"])), &|| is_read_again("up_rel", "resynced"));
+        (&|| drop(rig.succeeds(&["resync", "--truncate", "rel.resynced"])), &|| is_read_again("up_rel", "resynced"));
     let refill: Read<'_> =
-        (&|| drop(site.command(&["resync", "solo.refilled"])), &|| is_read_again("up_solo", "refilled"));
-    let [(start, has_rows), queued @ ..] = match site.form {
+        (&|| drop(rig.succeeds(&["resync", "solo.refilled"])), &|| is_read_again("up_solo", "refilled"));
+    let [(start, has_rows), queued @ ..] = match form {
         Form::Format1 => [rebuild, reload, refill],
         Form::Format2 => [reload, refill, rebuild],
         Form::ObjectStore => [refill, rebuild, reload],
     };
     start();
     engine.wait_until("the first rows", has_rows);
-    site.command(&["set", "rows_per_second=1"]);
+    rig.succeeds(&["set", "rows_per_second=1"]);
     queued.iter().for_each(|(start, _)| start());
 
     source::run(server, MEANWHILE);
-    engine.wait_until("the changes", || site.is_equal("rel.live") && rig.row_count("log_rel", "live") == 4);
-    let op = if site.form == Form::ObjectStore { Op::Load } else { Op::Commit };
+    engine.wait_until("the changes", || is_equal(rig, "rel.live") && rig.row_count("log_rel", "live") == 4);
+    let op = if form == Form::ObjectStore { Op::Load } else { Op::Commit };
     rig.sim().set(Knob::always(Fault::NotMaster { op, text: None }).table("up_rel.live"));
     source::run(server, LAST);
     engine.wait_until("half of the last epoch", || rig.row_count("log_rel", "live") == 6);
-    println!("{:?}:\n{}", site.form, site.run(&["status"]).stdout);
+    println!("{form:?}:\n{}", rig.status_text());
     engine.kill9().unwrap();
 }
