@@ -105,7 +105,7 @@ fn replicate(server: &Server, database: &str, xa: bool) {
     let mut open = server.session().unwrap();
     open.sql(&format!("BEGIN; INSERT INTO `{database}`.bag VALUES (100, 100, 'open')")).unwrap();
     let mut engine = rig.spawn();
-    engine.wait_for_log("that it waits", PATIENCE, |log| log.contains("blocks its full table scan"));
+    engine.logs("blocks its full table scan");
     let (up, log) = (format!("up_{database}"), format!("log_{database}"));
     engine
         .wait_until("rows of the other tables", || rig.row_count(&log, "keyed") > 0 && rig.row_count(&up, "pages") > 0);
@@ -135,14 +135,14 @@ fn replicate(server: &Server, database: &str, xa: bool) {
     engine.kill9().unwrap();
     rig.snapshot = String::new();
     let mut engine = rig.spawn();
-    engine.wait_for_log("live tables", PATIENCE, |log| log.contains("every table is live"));
+    engine.logs("every table is live");
     // The scan's completion is durable once a later change is visible.
     server.sql(&format!("INSERT INTO `{database}`.bag VALUES (102, 102, 'later')"));
     let is_later = |row: &TextRow| row.iter().flatten().any(|value| value == "later");
     engine.wait_until("a later row", || rig.rows(&log, "bag").iter().any(is_later));
     engine.kill9().unwrap();
     let mut engine = rig.spawn();
-    engine.wait_for_log("its start", PATIENCE, |log| log.contains("live=3"));
+    engine.logs("live=3");
     engine.sigterm().unwrap();
     assert!(engine.finish(PATIENCE).exit.success());
     writer.stop();
@@ -213,7 +213,7 @@ fn tables_larger_than_memory_are_scanned_and_resynced() {
         "USE keyless_large; UPDATE large SET n = n + 100000 WHERE n < 1000; DELETE FROM large WHERE n < 1500 LIMIT 500;
          DELETE FROM pages WHERE n MOD 3 = 0; INSERT INTO pages SELECT CONCAT(LPAD(n - 1, 5, '0'), 'new'), n, 'new' FROM pages WHERE n MOD 12 = 1",
     );
-    engine.wait_for_log("live tables", PATIENCE, |log| log.contains("every table is live"));
+    engine.logs("every table is live");
     let peak = engine.peak_rss();
     println!("two tables of 126 MB: peak {} MiB", peak >> 20);
     assert!(peak < 112 << 20, "{} MiB of memory", peak >> 20);
@@ -254,7 +254,7 @@ fn huge_rows_and_their_deletes_arrive_during_a_scan() {
     let is_later = |row: &TextRow| row.iter().flatten().any(|value| value == "later");
     engine.wait_until("a later row", || rig.rows("up_keyless_huge", "pages").iter().any(is_later));
     assert!(rig.control(&["set", "rows_per_second=0"]).exit.success());
-    engine.wait_for_log("live tables", PATIENCE, |log| log.contains("every table is live"));
+    engine.logs("every table is live");
     engine.sigterm().unwrap();
     assert!(engine.finish(PATIENCE).exit.success());
     rig.assert_exact(&server.endpoint(), "keyless_huge", &["pages"]);
@@ -401,7 +401,7 @@ fn new_keyless_table_is_added_and_unsupported_settings_are_rejected() {
     let mut rig = rig(server, "keyless_new", &["bag", "late"]);
     rig.sink = "delivery = \"label\"".to_owned();
     let mut engine = rig.spawn();
-    engine.wait_for_log("live tables", PATIENCE, |log| log.contains("every table is live"));
+    engine.logs("every table is live");
     let writer = Writer::start(server, "keyless_new");
     server.sql(
         "CREATE TABLE keyless_new.late SELECT g, t FROM keyless_new.bag; CREATE TABLE keyless_new.later LIKE keyless_new.pages;

@@ -112,9 +112,7 @@ fn secrets_come_from_the_environment_and_show_nowhere() {
     assert!(line.contains("millstream") && !line.contains("pw"), "{line}");
     let statements = server.sql("SELECT COALESCE(info, '') FROM information_schema.processlist");
     assert!(!format!("{statements:?}").contains("sim:@"), "{statements:?}");
-    engine.sigterm().unwrap();
-    let output = engine.finish(PATIENCE);
-    assert!(output.exit.success(), "{}", output.stderr);
+    let output = engine.stop();
     clean(&output);
 }
 
@@ -205,7 +203,7 @@ fn missing_tls_and_unsupported_server_settings_are_reported() {
 
     // During a run, one session logs partial row images. The append target needs a column that is in neither image.
     let mut engine = rig.home.spawn(Some(&plain), &["run"]).unwrap();
-    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running"));
+    engine.logs("running");
     server.sql("SET SESSION binlog_row_image = 'MINIMAL'; DELETE FROM bi_set.t WHERE id = 1");
     assert_error(&engine.finish(PATIENCE), STOPPED, &["bi_set.t", "column `v`", "binlog_row_image = FULL"]);
 }
@@ -462,7 +460,7 @@ fn unsupported_statement_stops_the_run_after_delivering_earlier_changes() {
         rig.top = "[schema]\nchanges = \"stop\"".to_owned();
         rig.run_well();
         let mut engine = rig.spawn();
-        engine.wait_for_log("its start", PATIENCE, |log| log.contains("running"));
+        engine.logs("running");
         let before = "INSERT INTO DB.t VALUES (3, 30); DELETE FROM DB.t WHERE id = 1;";
         let after = if statement.starts_with("ALTER") { "; INSERT INTO DB.t VALUES (4, 40, 0)" } else { "" };
         server.sql(&format!("{before}{statement}{after}").replace("DB", &database));
@@ -543,9 +541,9 @@ fn duplicate_replica_id_is_reported_and_loses_nothing() {
         std::fs::copy(one.path().join(file), two.path().join(file)).unwrap();
     }
     let mut first = one.spawn(Some(&config), &["run"]).unwrap();
-    first.wait_for_log("its start", PATIENCE, |log| log.contains("running"));
+    first.logs("running");
     let mut second = two.spawn(Some(&config), &["run"]).unwrap();
-    second.wait_for_log("its start", PATIENCE, |log| log.contains("running"));
+    second.logs("running");
     let named = |log: &str| log.contains("another replica uses the same server_id or UUID");
     let deadline = Instant::now() + PATIENCE;
     let mut id = 10;
@@ -599,13 +597,11 @@ fn full_quota_and_dropped_target_are_reported() {
     // The engine logs a full quota, and resumes automatically when there is space.
     rig.sim().set_quota_full("log_bi_quota", true);
     server.sql("INSERT INTO bi_quota.t VALUES (3, 30)");
-    engine.wait_for_log("the refusal", PATIENCE, |log| log.contains("quota"));
+    engine.logs("quota");
     assert_eq!(rig.sim().row_count("log_bi_quota", "t"), 2);
     rig.sim().set_quota_full("log_bi_quota", false);
     rig.wait_for_rows(&mut engine, "log_bi_quota", "t", 3);
-    engine.sigterm().unwrap();
-    let output = engine.finish(PATIENCE);
-    assert!(output.exit.success(), "{}", output.stderr);
+    let output = engine.stop();
     clean(&output);
     assert_recovers(&rig, server, "bi_quota", &["t"]);
 

@@ -153,10 +153,7 @@ fn commands_need_no_passwords_name_the_real_file_and_accept_patterns() {
     };
 
     engine.signal("HUP").unwrap();
-    logged(
-        &mut engine,
-        "reload is not supported. To apply a changed configuration, run `millstream check -c 'my shop.toml'`",
-    );
+    engine.logs("reload is not supported. To apply a changed configuration, run `millstream check -c 'my shop.toml'`");
     until_status(0);
     expect(&bare(&["pause"]), 0, &[]);
     expect(&bare(&["status", "--exit-code"]), 1, &["Run `millstream resume -c millstream.toml`"]);

@@ -134,7 +134,7 @@ impl BigTable for Rig {
         for shard in ["big1", "big2"].into_iter().filter(|_| !self.routes.is_empty()) {
             self.source_sql(&format!("INSERT INTO big SELECT * FROM {shard}"));
         }
-        let compare = if self.appends { Rig::assert_exact } else { Rig::assert_upsert_equal };
+        let compare = if self.appends { Self::assert_exact } else { Self::assert_upsert_equal };
         compare(self, &self.server.endpoint(), self.database, &["big", "small"]);
     }
 }

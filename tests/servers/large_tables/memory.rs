@@ -11,7 +11,7 @@ use millstream_test_runner::is_long;
 use millstream_tests::doris::{Fault, Knob, Profile, SimOptions, TxnState};
 use millstream_tests::engine::{Home, Output};
 use millstream_tests::rig::Rig;
-use millstream_tests::server::{Server, ServerOptions};
+use millstream_tests::server::{self, Server, ServerOptions};
 
 const MIB: u64 = 1 << 20;
 /// The default of `memory`.

@@ -192,7 +192,7 @@ fn rows_deleted_during_a_paused_rebuild_are_kept_with_their_last_values() {
         "{}; UPDATE big SET n = 7; DELETE FROM big WHERE id IN (1, 2, 9); DELETE FROM busy",
         insert("big", 9..10)
     ));
-    engine.wait_for_log("the rebuild", PATIENCE, |log| log.contains("rebuild done"));
+    engine.logs("rebuild done");
     let marked = rig
         .sim()
         .sql(&format!("SELECT id, n FROM {}.big WHERE _ms_deleted_at IS NOT NULL ORDER BY id", rig.up))

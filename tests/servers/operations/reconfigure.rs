@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use millstream_tests::doris::{Fault, Knob};
-use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::rig::Rig;
 use millstream_tests::server;
 use millstream_tests::workload::Workload;
 
@@ -243,9 +243,9 @@ fn resync_ends_a_quarantine() {
     rig.sim().clear_knobs();
     server.sql("INSERT INTO any6.a VALUES (4); DELETE FROM any6.a WHERE id = 1");
     let mut engine = rig.spawn();
-    engine.wait_for_log("the stream", PATIENCE, |log| log.contains("running"));
+    engine.logs("running");
     done(&rig, &["resync", "--truncate", "any6.a"]);
-    engine.wait_for_log("the target", PATIENCE, |log| log.contains("released from quarantine"));
+    engine.logs("released from quarantine");
     engine.wait_until("live tables", || {
         let output = rig.control(&["status"]);
         output.exit.success() && output.stdout.contains("any6.a  live") && !output.stdout.contains("quarantined")
@@ -275,7 +275,7 @@ fn kills_while_adding_and_resyncing_tables_lose_nothing() {
     for life in 0..10 {
         let mut engine = rig.spawn();
         if rng.bool() || life <= 1 {
-            engine.wait_for_log("the stream", PATIENCE, |log| log.contains("running"));
+            engine.logs("running");
         }
         let table = format!("made_{life}");
         if life % 2 == 0 {
@@ -288,13 +288,13 @@ fn kills_while_adding_and_resyncing_tables_lose_nothing() {
             engine.signal("CONT").unwrap();
             tables.push(table);
             if life == 0 {
-                engine.wait_for_log("the new table", PATIENCE, |log| log.contains("added"));
+                engine.logs("added");
             }
         } else {
             // The engine may be starting or dead, so the request may either fail or be saved.
             rig.control(&["resync", "--truncate", "any5.stock", "any5.orders"]);
             if life == 1 {
-                engine.wait_for_log("an emptied target", PATIENCE, |log| log.contains("emptied"));
+                engine.logs("emptied");
             }
         }
         std::thread::sleep(Duration::from_millis(rng.u64(0..500)));

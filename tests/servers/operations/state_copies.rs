@@ -28,8 +28,7 @@ fn target_database(rig: &Rig) -> String {
 
 #[track_caller]
 fn catch_up(rig: &Rig) {
-    let output = rig.command(&["run", "--until", "current"]);
-    assert!(output.exit.success(), "{}", output.stderr);
+    rig.succeeds(&["run", "--until", "current"]);
 }
 
 #[track_caller]
@@ -274,8 +273,7 @@ fn old_state_is_detected_from_rows_without_marks() {
         }
         (rig.cluster.user, rig.cluster.password) = ("poor".to_owned(), "Ms_pw1".to_owned());
         rig.source_sql("UPDATE t SET n = 10");
-        let output = rig.command(&["run", "--until", "current"]);
-        assert!(output.exit.success(), "{}", output.stderr);
+        let output = rig.succeeds(&["run", "--until", "current"]);
         assert_eq!(
             output.stderr.matches("cannot record which process runs the pipeline").count(),
             1,

@@ -6,7 +6,7 @@ use millstream_tests::doris::{Fault, Op};
 use millstream_tests::http::request;
 use millstream_tests::rig::Rig;
 
-use super::two_tables::{REJECTED, Recovery as _, assert_in_no_file, long, on_mariadb, on_mysql, variants};
+use super::two_tables::{REJECTED, Recovery as _, assert_in_no_file, on_mariadb, on_mysql, variants};
 
 const SETTINGS: &str = "on_bad_value = \"null\"\nstring_limit = \"2KiB\"\n";
 const TOO_LONG: &str = "REPEAT('x', 3000)";

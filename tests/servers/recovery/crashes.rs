@@ -9,7 +9,7 @@ use millstream_tests::doris::{Fault, Op};
 use millstream_tests::rig::{PATIENCE, Rig};
 
 use super::resuming::{SMALL_BATCHES, quarantine_for_a_value};
-use super::two_tables::{Recovery as _, long, on_mysql, variants};
+use super::two_tables::{Recovery as _, on_mysql, variants};
 use crate::support::script::{Run, Script};
 
 const POINTS: [Point; 8] = [
@@ -45,7 +45,7 @@ fn quarantine_and_crash(rig: &mut Rig, table: &str, point: Point) {
         is_replaying.update(|before| before || seen.point == Point::BeforeLoad && seen.table != "b");
         is_replaying.get() && seen.point == point && seen.table != "b"
     });
-    let run = Run::scripted(&rig, RunOptions::default(), script);
+    let run = Run::scripted(rig, RunOptions::default(), script);
     run.script.reached(gate);
     run.script.open(gate, Action::Die);
     assert!(run.finish_within(PATIENCE).unwrap().is_err());

@@ -6,7 +6,7 @@ use millstream_tests::rig::Rig;
 use millstream_tests::server::{Flavor, REPL_PASSWORD, Server, ServerOptions, or_skip};
 
 use super::slices::stall_in_a_replay;
-use super::two_tables::{REJECTED, Recovery as _, gtids, long, on_mysql, own_server, two_tables};
+use super::two_tables::{REJECTED, Recovery as _, gtids, on_mysql, own_server, two_tables};
 use redb::{ReadableTable as _, TableDefinition};
 
 #[track_caller]

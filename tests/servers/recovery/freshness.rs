@@ -9,8 +9,7 @@ use millstream_tests::server::{self, Flavor, Server};
 use millstream_tests::wait;
 
 use super::two_tables::{
-    REJECTED, Recovery as _, gtids, long, on_mariadb, on_mysql, own_server, replicate, two_tables, variants,
-    wait_for_replica,
+    REJECTED, Recovery as _, gtids, on_mariadb, on_mysql, own_server, replicate, two_tables, variants, wait_for_replica,
 };
 use crate::support::gate::Gate;
 

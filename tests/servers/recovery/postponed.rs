@@ -7,7 +7,7 @@ use millstream_tests::doris::{Fault, TxnState};
 use millstream_tests::rig::Rig;
 
 use super::resuming::{SMALL_BATCHES, quarantine_for_a_value};
-use super::two_tables::{Recovery as _, long, on_mysql};
+use super::two_tables::{Recovery as _, on_mysql};
 
 /// Quarantines `a`, and commits a load of `stuck` that Doris does not publish.
 fn quarantine_and_hold_a_publish(rig: &Rig) {

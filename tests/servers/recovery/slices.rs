@@ -8,7 +8,7 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server;
 
 use super::two_tables::{
-    REJECTED, Recovery as _, long, on_mariadb, on_mysql, own_server, replicate, two_tables, variants, wait_for_replica,
+    REJECTED, Recovery as _, on_mariadb, on_mysql, own_server, replicate, two_tables, variants, wait_for_replica,
 };
 use crate::support::gate::Gate;
 use redb::{ReadableDatabase as _, TableDefinition};

@@ -1,7 +1,5 @@
 //! Schema change policies: keeping dropped data, waiting for the user, and keeping columns excluded.
 
-use millstream_tests::rig::PATIENCE;
-
 use millstream_tests::rig::{assert_says, plain, report, rigs};
 
 #[test]
@@ -102,7 +100,7 @@ fn a_table_that_cannot_be_captured_for_a_while_stops_no_other() {
         rig.run_well();
         rig.source_sql("ALTER TABLE t DROP PRIMARY KEY; DELETE FROM t WHERE id = 1; DELETE FROM other WHERE id = 1");
         let mut engine = rig.start();
-        engine.wait_for_log("word of it", PATIENCE, |log| log.contains("its rows are skipped"));
+        engine.logs("its rows are skipped");
         engine.wait_until("equal table", || rig.differences("other").is_empty());
         rig.source_sql("ALTER TABLE t ADD PRIMARY KEY (v)");
         rig.stop_when_equal(engine, &["t"]);

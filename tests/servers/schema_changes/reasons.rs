@@ -1,7 +1,7 @@
 //! `status` and the log stay accurate after a schema change.
 
 use millstream_tests::doris::{Profile, SimOptions};
-use millstream_tests::rig::{PATIENCE, Rig, assert_says, plain, rigs};
+use millstream_tests::rig::{Rig, assert_says, plain, rigs};
 use millstream_tests::server;
 
 /// A table's `reason` in `status --json`.
@@ -37,7 +37,7 @@ fn status_shows_the_servers_error_when_where_names_a_renamed_column() {
         rig.run_well();
         let mut engine = rig.start();
         rig.source_sql("ALTER TABLE t RENAME COLUMN v TO x; ALTER TABLE t ADD e INT DEFAULT (id + 1)");
-        engine.wait_for_log("the failed read", PATIENCE, |log| log.contains("Unknown column"));
+        engine.logs("Unknown column");
         engine.wait_until("error in status", || reason(&rig, "t").contains("Unknown column 'v'"));
         rig.source_sql("INSERT INTO other (id) VALUES (3)");
         rig.wait_for_rows(&mut engine, &rig.up, "other", 3);

@@ -40,9 +40,9 @@ fn quarantine_recovery_ends_equal_without_a_restart() {
         rig.source_sql(&format!("GRANT LOCK TABLES ON rc_equal.* TO repl@'%'; CREATE TABLE bag (i INT); {rows}"));
         rig.snapshot = "rows_per_second = 5".to_owned();
         let mut engine = rig.start();
-        engine.wait_for_log("a full scan", PATIENCE, |log| log.contains("starting a full table scan"));
+        engine.logs("starting a full table scan");
         assert_eq!(rig.follow_advice("t"), ["resync rc_equal.t"]);
-        engine.wait_for_log("the recovery", PATIENCE, |log| log.contains("released from quarantine"));
+        engine.logs("released from quarantine");
         rig.succeeds(&["set", "rows_per_second=0"]);
         engine.wait_for_log("both swaps", PATIENCE, |log| log.matches("rebuild done").count() == 2);
         rig.source_sql("INSERT INTO t (id, z) VALUES (3, 'paid')");

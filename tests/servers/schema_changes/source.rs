@@ -1,6 +1,6 @@
 //! Schema changes combined with XA and failover, two-phase ALTERs, and unlogged ALTERs.
 
-use millstream_tests::rig::{PATIENCE, Rig, assert_says, plain, rigs};
+use millstream_tests::rig::{Rig, assert_says, plain, rigs};
 use millstream_tests::server::{self, Flavor, REPL_PASSWORD, Server, ServerOptions};
 
 const SWAP: &str = "ALTER TABLE t RENAME COLUMN v TO w, RENAME COLUMN w TO v";
@@ -45,7 +45,7 @@ fn a_failover_to_a_server_that_is_behind_the_statement() {
     closed.refuse();
     rig.source_url = rig.source_url.replace(&format!(":{},", first.port()), &format!(":{},", closed.port()));
     let mut engine = rig.spawn();
-    engine.wait_for_log("the other server", PATIENCE, |log| log.contains("the source is now a different server"));
+    engine.logs("the source is now a different server");
     second.sql(&format!("START REPLICA; DO WAIT_FOR_EXECUTED_GTID_SET('{all}', 60); STOP REPLICA; RESET REPLICA ALL"));
     rig.server = (&second).into();
     rig.source_sql("INSERT INTO t VALUES (3, 30, 300)");

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use millstream_tests::rig::{PATIENCE, assert_says, plain, report, rigs};
+use millstream_tests::rig::{assert_says, plain, report, rigs};
 use millstream_tests::server;
 
 /// The statements that gh-ost runs before it copies rows.
@@ -95,7 +95,7 @@ fn the_comparison_of_a_copy_outlives_a_crash_and_respects_reread_ask() {
         let unthrottled = std::mem::replace(&mut rig.snapshot, "rows_per_second = 1".to_owned());
         let mut engine = rig.start();
         rig.source_sql(&swap("t", "INSERT INTO _$_new SELECT * FROM $ WHERE id < 150"));
-        engine.wait_for_log("the comparison", PATIENCE, |log| log.contains("comparing the table with Doris"));
+        engine.logs("comparing the table with Doris");
         assert_says(&rig.status_text(), &["being compared with the source"]);
         engine.kill9().unwrap();
         rig.snapshot = unthrottled;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use millstream_test_runner::is_long;
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::http::request;
-use millstream_tests::rig::{PATIENCE, Rig, assert_says};
+use millstream_tests::rig::{Rig, assert_says};
 
 use super::merged_table::{COLUMNS, MergedTable as _, kill, sharded};
 
@@ -72,7 +72,7 @@ fn shards_with_the_same_ids_are_exact_through_kills_and_share_one_load() {
     let at = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     rig.top = format!("http.listen = \"{at}\"");
     let mut engine = rig.start();
-    engine.wait_for_log("the endpoint", PATIENCE, |log| log.contains("status page"));
+    engine.logs("status page");
     let status = rig.succeeds(&["status"]).stdout;
     let live = if is_long() { "shards: 1,000 live" } else { "shards: 40 live" };
     assert!(!status.contains("many.t_") && status.contains(live), "{status}");
@@ -141,7 +141,7 @@ fn a_merged_table_that_takes_no_loads_delays_no_other_table_and_loses_nothing() 
         rig.source_sql(&format!(
             "UPDATE t_0 SET v = v + 1; UPDATE t_1 SET v = v + 1; INSERT INTO other VALUES ({round}1, 0, '')"
         ));
-        engine.wait_for_log("a late table", PATIENCE, |log| log.contains("closing the epoch without this table"));
+        engine.logs("closing the epoch without this table");
         // These shards have no rows in the load that is stuck.
         rig.source_sql(&format!(
             "UPDATE t_3 SET v = v + 1; UPDATE t_1 SET v = v + 1; INSERT INTO other VALUES ({round}2, 0, '')"

@@ -22,7 +22,7 @@ fn two_tables(database: &str, sink: &str) -> Option<(&'static Server, Rig)> {
 
 fn running(rig: &Rig) -> Engine {
     let mut engine = rig.spawn();
-    engine.wait_for_log("its stream", PATIENCE, |log| log.contains("running"));
+    engine.logs("running");
     engine
 }
 
@@ -123,9 +123,9 @@ fn quarantine_is_retried_automatically_only_for_upsert_targets() {
     rig.sink = "retry_quarantined = \"1s\"".to_owned();
     rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table("up_de_retry.ms_new_"));
     let mut engine = rig.spawn();
-    engine.wait_for_log("a failed attempt", PATIENCE, |log| log.contains("(attempt 2)"));
+    engine.logs("(attempt 2)");
     rig.sim().clear_knobs();
-    engine.wait_for_log("the recovery", PATIENCE, |log| log.contains("rebuild done"));
+    engine.logs("rebuild done");
     rig.assert_upsert_equal(&server.endpoint(), "de_retry", &["a", "b"]);
     assert_eq!(rig.row_count("log_de_retry", "a"), 1);
     assert!(status(&rig).contains("\"quarantined\""), "{}", status(&rig));
@@ -196,7 +196,7 @@ fn many_partitions_are_logged_and_a_truncate_frees_them() {
     rig.run_well();
     let mut engine = rig.start();
     rig.source_sql("DELETE FROM t WHERE id = 1");
-    engine.wait_for_log("the warning", PATIENCE, |log| log.contains("up_de_days.t has 1600 partitions"));
+    engine.logs("up_de_days.t has 1600 partitions");
     rig.source_sql("TRUNCATE t; INSERT INTO t VALUES (1, '2030-01-01')");
     engine.wait_until("the new row", || rig.differences("t").is_empty());
     assert_eq!(rig.sim().sql("SHOW PARTITIONS FROM up_de_days.t").unwrap().len(), 1);

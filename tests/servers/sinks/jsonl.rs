@@ -165,7 +165,7 @@ fn huge_rows_stay_in_order() {
             change();
             home.wait_for_counter(&engine, "changes", 6);
             assert!(home.finish(None, &["set", "-c", "millstream.toml", "rows_per_second=0"], PATIENCE).exit.success());
-            engine.wait_for_log("live tables", PATIENCE, |log| log.contains("every table is live"));
+            engine.logs("every table is live");
             engine.sigterm().unwrap();
             assert!(engine.finish(PATIENCE).exit.success());
         } else {
@@ -386,7 +386,7 @@ fn full_scan_is_written_only_when_complete() {
     }
     let fast = slow.replace("rows_per_second = 500", "");
     let mut engine = home.spawn(Some(&fast), &["run"]).unwrap();
-    engine.wait_for_log("live tables", PATIENCE, |log| log.contains("every table is live"));
+    engine.logs("every table is live");
     let peak = engine.peak_rss();
     println!("two tables of 40 MB: peak {} MiB", peak >> 20);
     assert!(peak < 72 << 20, "{} MiB of memory", peak >> 20);

@@ -34,7 +34,7 @@ fn wait_for(rig: &Rig, engine: &mut Engine, table: &str) {
 
 fn start_streaming(rig: &Rig) -> Engine {
     let mut engine = rig.spawn();
-    engine.wait_for_log("its stream", PATIENCE, |log| log.contains("running"));
+    engine.logs("running");
     engine
 }
 
@@ -85,7 +85,7 @@ fn other_table_continues(rig: &Rig, fault: Fault, killed: bool) {
         engine = start_streaming(rig);
         write(rig);
         wait_for(rig, &mut engine, "fast");
-        engine.wait_for_log("that it goes on", PATIENCE, |log| log.contains("closing the epoch without this table"));
+        engine.logs("closing the epoch without this table");
     }
     // Shutdown does not wait for the failing table.
     let output = engine.stop();

@@ -187,7 +187,7 @@ fn password_is_never_printed_at_any_log_level() {
     clean("check", &output);
     // Check the process list. Wait for the start first, because the command line is empty during exec.
     let mut engine = rig.spawn();
-    engine.wait_for_log("the run", PATIENCE, |log| log.contains("running"));
+    engine.logs("running");
     let shown = std::fs::read(format!("/proc/{}/cmdline", engine.pid())).unwrap();
     let shown = String::from_utf8_lossy(&shown).into_owned();
     assert!(shown.contains("run") && all.iter().all(|secret| !shown.contains(secret.as_str())), "{shown}");
@@ -324,7 +324,7 @@ fn externally_dropped_column_is_detected_before_commit() {
         rig.sink = format!("delivery = \"{delivery}\"\nallow_duplicates = {}", delivery == "at-least-once");
         rig.run_well();
         let mut engine = rig.spawn();
-        engine.wait_for_log("its stream", PATIENCE, |log| log.contains("running"));
+        engine.logs("running");
         let sim = rig.sim();
         sim.sql(&format!("ALTER TABLE up_{database}.dropped DROP COLUMN v")).unwrap();
         sim.sql(&format!("ALTER TABLE log_{database}.renamed DROP COLUMN v")).unwrap();

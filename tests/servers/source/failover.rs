@@ -3,8 +3,8 @@
 
 use std::sync::atomic::AtomicU64;
 
-use millstream_tests::engine::{self};
-use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::engine;
+use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, REPL_PASSWORD, Server, ServerOptions};
 use millstream_tests::workload::Workload;
 
@@ -66,12 +66,10 @@ fn failover_resumes_from_a_promoted_replica_and_rejects_one_that_lost_transactio
     promote(&second);
     workload.run(&second.endpoint(), 100).unwrap();
     let writers = workload.start(&second.endpoint(), Some(300.0));
-    engine.wait_for_log("another server", PATIENCE, |log| log.contains("the source is now a different server"));
-    engine.wait_for_log("live tables", PATIENCE, |log| log.contains("every table is live"));
+    engine.logs("the source is now a different server");
+    engine.logs("every table is live");
     let (mut workload, _) = writers.stop();
-    engine.sigterm().unwrap();
-    let output = engine.finish(PATIENCE);
-    assert!(output.exit.success(), "{}", output.stderr);
+    engine.stop();
     rig.run_well();
     rig.assert_exact(&second.endpoint(), "fo", &Workload::TABLES);
 

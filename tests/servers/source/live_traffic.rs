@@ -2,7 +2,7 @@
 
 use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
 use millstream_tests::lab::traffic::Traffic;
-use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Server};
 
 /// To let events accumulate, the binlog reader sleeps with its socket deregistered from the runtime. It must not miss
@@ -16,7 +16,7 @@ fn steady_traffic_arrives_exactly_once_through_a_lost_connection_and_a_kill() {
     server.sql("CREATE USER steady IDENTIFIED BY 'pw'; GRANT ALL ON *.* TO steady");
     rig.source_url = format!("mysql://steady:pw@127.0.0.1:{}", server.port());
     let mut engine = rig.spawn();
-    engine.wait_for_log("the end of the snapshot", PATIENCE, |log| log.contains("every table is live"));
+    engine.logs("every table is live");
     traffic.steady(500, 1).unwrap();
     rig.wait_for_rows(&mut engine, "log_live_steady", "t", 500);
 

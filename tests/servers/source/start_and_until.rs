@@ -63,8 +63,7 @@ fn snapshot_mode_only_exits_after_the_snapshot_and_a_later_run_resumes() {
     table(server, "su_only");
     let Some(mut rig) = Rig::simulated(server, &["su_only.*"]) else { return };
     rig.snapshot = "mode = \"only\"".to_owned();
-    let output = rig.command(&["run", "--json"]);
-    assert!(output.exit.success(), "{}", output.stderr);
+    let output = rig.succeeds(&["run", "--json"]);
     assert_eq!(report(&output)["snapshot_rows"], 2);
     assert_eq!(ops(&log(rig.sim(), "log_su_only", "t")), ["r 1 10", "r 2 20"]);
     server.sql("UPDATE su_only.t SET v = 11 WHERE id = 1; DELETE FROM su_only.t WHERE id = 2");
@@ -166,7 +165,7 @@ fn until_a_set_or_a_position_delivers_what_is_before_it() {
     let next: u64 = executed(server).rsplit(['-', ':']).next().unwrap().parse().unwrap();
     let until = format!("{uuid}:{}", next + 3);
     let mut engine = rig.home.spawn(Some(&rig.config()), &["run", "--until", &until]).unwrap();
-    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running"));
+    engine.logs("running");
     let mut v = 20;
     while engine.try_wait().unwrap().is_none() {
         server.sql(&format!("UPDATE su_until.t SET v = {v} WHERE id = 1"));
@@ -196,7 +195,7 @@ fn sigterm_leaves_nothing_pending() {
     for wait in [1, 500, 2000, 6000, 6200, 6400] {
         let mut engine = rig.spawn();
         // Wait for startup to finish, because an earlier signal ends the process immediately.
-        engine.wait_for_log("its start", PATIENCE, |log| log.contains("running"));
+        engine.logs("running");
         let rows = |rig: &Rig| Workload::TABLES.iter().map(|t| rig.sim().row_count("log_su_term", t)).sum::<u64>();
         let deadline = Instant::now() + PATIENCE;
         while rows(&rig) < wait {
@@ -248,12 +247,10 @@ fn rows_of_a_new_table_are_counted_as_skipped_until_it_is_added() {
          UPDATE su_new.born SET id = id + 10; INSERT INTO su_new.t VALUES (3, 30)",
     );
     rig.wait_for_rows(&mut engine, "log_su_new", "t", 3);
-    engine.wait_for_log("a warning", PATIENCE, |log| log.contains("cannot be captured"));
+    engine.logs("cannot be captured");
     server.sql("ALTER TABLE su_new.born DROP PRIMARY KEY, ADD PRIMARY KEY (id)");
     rig.wait_for_rows(&mut engine, "log_su_new", "born", 2);
-    engine.sigterm().unwrap();
-    let output = engine.finish(PATIENCE);
-    assert!(output.exit.success(), "{}", output.stderr);
+    let output = engine.stop();
     let report = report(&output);
     let skipped = report["skipped"]["table_appeared_later"].as_u64();
     assert_eq!(skipped, Some(2), "{}", output.stdout);

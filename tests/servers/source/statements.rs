@@ -67,8 +67,7 @@ fn disallowed_schema_change_quarantines_its_table_until_a_resync() {
     assert_eq!(rig.row_count("up_st_ddl", "t"), 2, "all of what came before is there");
     rig.assert_exact(&endpoint, "st_ddl", &["log"]);
     // Apply the suggested fix.
-    let asked = rig.command(&["resync", "--truncate", "st_ddl.t"]);
-    assert!(asked.exit.success(), "{}", asked.stderr);
+    rig.succeeds(&["resync", "--truncate", "st_ddl.t"]);
     rig.run_well();
     server.sql("UPDATE st_ddl.t SET v = 4");
     rig.run_well();

@@ -170,7 +170,7 @@ fn sweep_repeats_only_unfinished_cells_after_a_kill() {
     let settled = |rig: &Rig| rig.saved()["once"]["targets"][0]["outcome"]["tally"]["equal"].as_u64().unwrap_or(0);
     assert_says(&rig.says("verify killed.nothing", 2), &["not captured", "killed.t"]);
     let mut first = rig.spawn_client("verify up_killed.t --rows-per-second 100");
-    first.wait_for_log("progress", PATIENCE, |log| log.contains(" left "));
+    first.logs(" left ");
     assert_says(&rig.says("verify --repair", 2), &["another verification"]);
     wait::until("settled cell", || settled(&rig) > 0);
     rig.kill();
@@ -187,7 +187,7 @@ fn sweep_repeats_only_unfinished_cells_after_a_kill() {
     assert_eq!(rig.verify("--repair", 3).ids(), ["1 missing", "6000 missing"]);
 
     let mut interrupted = rig.spawn_client("verify --rows-per-second 10");
-    interrupted.wait_for_log("progress", PATIENCE, |log| log.contains("0 differ"));
+    interrupted.logs("0 differ");
     interrupted.sigterm().unwrap();
     assert_says(&rig.ends(interrupted, 1).stdout, &["it was stopped"]);
     let sampled = rig.verify("--sample 10%", 0).target("up_killed.t")["rows"].as_u64().unwrap();
@@ -272,9 +272,9 @@ fn a_sweep_waits_for_a_rebuild_or_a_replacement_of_its_table() {
     ] {
         rig.says("set rows_per_second=1", 0);
         let mut sweep = rig.spawn_client("verify --json rebuilt.t --rows-per-second 2");
-        sweep.wait_for_log("progress", PATIENCE, |log| log.contains("0 differ"));
+        sweep.logs("0 differ");
         server.sql(&format!("USE rebuilt; {statements}"));
-        sweep.wait_for_log("the wait", PATIENCE, |log| log.contains("waiting: the table is being resynced"));
+        sweep.logs("waiting: the table is being resynced");
         assert_says(
             &rig.says("verify up_rebuilt.t", 2),
             &["rebuilt.t -> up_rebuilt.t", "its snapshot is not complete"],

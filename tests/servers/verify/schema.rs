@@ -34,7 +34,7 @@ fn an_unlogged_schema_change_is_a_difference() {
     rig.verify("", 0);
 
     let mut sweep = rig.spawn_client("verify up_unlogged.t --rows-per-second 1");
-    sweep.wait_for_log("progress", PATIENCE, |log| log.contains("0 differ"));
+    sweep.logs("0 differ");
     sql("ADD c INT");
     rig.says("verify up_unlogged.t --detach", 0);
     assert_says(&rig.ends(sweep, 3).stdout, &["has a column `c`"]);
@@ -47,7 +47,7 @@ fn a_stream_that_is_behind_an_alter_is_waited_for() {
     rig.says("pause", 0);
     server.sql("SET NAMES utf8mb4; ALTER TABLE lagging.t DROP v, ADD e ENUM('a', '🌱') FIRST");
     let mut sweep = rig.spawn_client("verify --json");
-    sweep.wait_for_log("the wait", PATIENCE, |log| log.contains("waiting: replication is lagging"));
+    sweep.logs("waiting: replication is lagging");
     rig.says("resume", 0);
     assert_eq!(Results::of(&rig.ends(sweep, 0)).target("up_lagging.t")["equal"], 3);
 }

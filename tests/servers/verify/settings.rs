@@ -65,7 +65,7 @@ fn table_in_its_snapshot_cannot_be_verified() {
     let Some((_, mut rig)) = rig("unread", 1000) else { return };
     rig.snapshot = "rows_per_second = 1".to_owned();
     let mut engine = rig.spawn();
-    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running tables"));
+    engine.logs("running tables");
     let output = rig.command(&["verify"]);
     assert_eq!(output.exit.code, 2);
     assert_says(&output.stderr, &["unread.t", "its snapshot is not complete"]);
@@ -116,7 +116,7 @@ fn quarantine_clears_the_verified_status_and_fails_a_sweep_that_had_passed_the_t
     assert!(!rig.status_of("spoiled.a")["verified"]["proved_since"].is_null());
 
     let mut sweep = rig.spawn_client("verify --json --rows-per-second 2");
-    sweep.wait_for_log("the second table", PATIENCE, |log| log.contains("(target 3 of 4)"));
+    sweep.logs("(target 3 of 4)");
     server
         .sql("USE spoiled; CREATE TABLE odd (id DOUBLE PRIMARY KEY); SET sql_mode = ''; UPDATE a SET d = '2024-00-00'");
     wait::until("quarantine", || rig.status_of("spoiled.a")["state"] == "quarantined");

@@ -110,7 +110,7 @@ fn damage(rig: &Rig, rng: &mut Rng) -> Keys {
         keys.extend(changed.map(|key| (format!("up_hot.{}", table.name), key.clone())));
     }
     assert!(keys.len() > TABLES.len());
-    make_late(&rig, rng);
+    make_late(rig, rng);
     keys
 }
 
@@ -165,7 +165,7 @@ fn with_a_failover(mut rng: Rng) {
     };
     let writers = Writers::start(&first.endpoint(), "hot", rng.u64(..), 2);
     let mut slow = rig.spawn_client("verify --json --rows-per-second 4");
-    slow.wait_for_log("progress", PATIENCE, |log| log.contains("0 differ"));
+    slow.logs("0 differ");
     writers.stop();
     let executed = first.value("SELECT @@GLOBAL.gtid_executed").replace('\n', "");
     assert_eq!(second.value(&format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', 100)")), "0");

@@ -171,7 +171,7 @@ fn run_with_faults(rig: &Rig, writer: &mut Writer, look: impl Fn(&DorisSim) -> R
         for wait in [20, 60, 120, 200] {
             let mut engine = rig.spawn();
             writer.transfer(20);
-            engine.wait_for_log("its stream", PATIENCE, |log| log.contains("running"));
+            engine.logs("running");
             writer.transfer(20);
             std::thread::sleep(Duration::from_millis(wait));
             engine.kill9().unwrap();

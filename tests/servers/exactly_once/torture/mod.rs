@@ -1,8 +1,8 @@
 //! Random workloads with difficult keys on every server, with kills, disconnects and Doris faults.
 //!
 //! Each round ends without writes or faults, and both targets of every table must then be exact. A failure prints its
-//! seed. `TORTURE_SEED=n` repeats the random choices, but not the timing. `MILLSTREAM_LONG=1` runs many more rounds
-//! from a random seed, and `TORTURE_SERVER=name` selects one server.
+//! seed. `TORTURE_SEED=n` repeats the random choices, but not the timing. `MILLSTREAM_LONG=1` runs many more rounds,
+//! and `TORTURE_SERVER=name` selects one server.
 
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};

@@ -88,7 +88,7 @@ fn own_types(server: &Server, database: &str) {
     let mut rig = Rig::new(server, &[&format!("{database}.*")]);
     rig.snapshot = "chunk_rows = 7\nrows_per_second = 1000".to_owned();
     let mut engine = rig.spawn();
-    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running tables"));
+    engine.logs("running tables");
     for round in 0..10 {
         each(&format!(
             "UPDATE NAME SET k = NEW, v = v + 1000 WHERE v % 10 = {round}; DELETE FROM NAME WHERE v % 50 = {round}; \

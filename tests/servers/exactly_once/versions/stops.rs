@@ -76,7 +76,7 @@ fn purge(server: &Server, id: u32) {
 fn a_log_that_is_not_the_same(server: &Server) {
     let purged = rig(server, "purged");
     let mut engine = purged.spawn();
-    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running tables"));
+    engine.logs("running tables");
     engine.signal("STOP").unwrap();
     server.end_dumps();
     purge(server, 3);

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use millstream_test_runner::is_long;
-use millstream_tests::rig::{PATIENCE, Rig, plain, report, rigs};
+use millstream_tests::rig::{Rig, plain, report, rigs};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
 use super::{VERIFY, expect, grant_locks};
@@ -35,7 +35,7 @@ fn a_myisam_table_is_copied_exactly_under_writes() {
         // The snapshot delivers one row per second. Writers on the source must not have to wait for it.
         rig.snapshot = "rows_per_second = 1".to_owned();
         let mut engine = rig.start();
-        engine.wait_for_log("the scan", PATIENCE, |log| log.contains("starting a full table scan"));
+        engine.logs("starting a full table scan");
         rig.source_sql("SET lock_wait_timeout = 100; DELETE FROM m WHERE id = 8000");
         engine.kill9().unwrap();
 

@@ -128,7 +128,7 @@ fn an_application_is_replicated_from_two_urls() {
             });
             for kill in 0..3 {
                 let mut engine = home.spawn(None, &["run"]).unwrap();
-                engine.wait_for_log("its start", PATIENCE, |log| log.contains("begins_at"));
+                engine.logs("begins_at");
                 // The first run is killed during its snapshot.
                 let goal = if kill == 0 { 0 } else { written.load(Ordering::SeqCst) };
                 let has = |row: &Vec<Option<String>>| row[0].as_deref().unwrap().parse::<u64>().unwrap() >= goal;

@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use base64::prelude::BASE64_STANDARD;
+use base64::prelude::Engine;
 use millstream_tests::rig::{PATIENCE, Rig, assert_says, plain, rigs};
 
 use super::{VERIFY, expect};

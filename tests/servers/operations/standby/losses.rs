@@ -60,7 +60,7 @@ fn a_takeover_ends_the_verify_command_of_the_old_owner() {
     owner.start();
     owner.becomes("alone", "running");
     let mut verify = owner.home.spawn(Some(&owner.config), &["verify", "--rows-per-second", "1"]).unwrap();
-    verify.wait_for_log("progress", PATIENCE, |log| log.contains("0 differ"));
+    verify.logs("0 differ");
     owner.store.freeze();
     standby.start();
     standby.becomes("alone", "running");

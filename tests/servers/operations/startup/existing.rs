@@ -1,6 +1,6 @@
 //! `check` and a first start agree about tables that Doris already has.
 
-use millstream_tests::rig::{PATIENCE, assert_says};
+use millstream_tests::rig::assert_says;
 
 use super::fixture;
 
@@ -56,10 +56,10 @@ fn a_column_is_renamed_while_a_table_is_taken_over() {
     (rig.sink, rig.snapshot) = ("on_existing = 'replace'".to_owned(), "rows_per_second = 1\nchunk_rows = 2".to_owned());
     let mut engine = rig.start();
     rig.source_sql("ALTER TABLE t RENAME COLUMN v TO renamed");
-    engine.wait_for_log("the ALTER", PATIENCE, |log| log.contains("RENAME COLUMN"));
+    engine.logs("RENAME COLUMN");
     assert_eq!(rig.row_count(&rig.up, "t"), 2);
     rig.succeeds(&["set", "rows_per_second=0"]);
-    engine.wait_for_log("the swap", PATIENCE, |log| log.contains("rebuild done"));
+    engine.logs("rebuild done");
     rig.stop_when_equal(engine, &["t"]);
     assert_eq!(rig.columns("t"), "id renamed w");
 }

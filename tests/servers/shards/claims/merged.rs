@@ -7,7 +7,7 @@ use millstream_test_runner::is_long;
 use millstream_tests::doris::TxnState;
 use millstream_tests::engine::{Engine, Home};
 use millstream_tests::object_store::Store;
-use millstream_tests::rig::{Machine, PATIENCE};
+use millstream_tests::rig::Machine;
 use millstream_tests::server::{self, Flavor, Seaweed, Server, lease_of};
 use serde_json::Value;
 
@@ -109,7 +109,7 @@ fn a_shard_moves_to_a_pipeline_with_a_lower_era() {
     (0..4).for_each(|_| drop(old.run()));
     let mut engine = new.spawn();
     rig.create_table("era_b", "t");
-    engine.wait_for_log("the refusal", PATIENCE, |log| log.contains("of ods.merged belongs to pipeline"));
+    engine.logs("of ods.merged belongs to pipeline");
 
     rig.server.sql("DROP TABLE era_a.t");
     old.run();

@@ -90,7 +90,7 @@ fn pipelines_that_shared_a_table_before_continue_and_never_empty_it() {
     second.run().expect(0, &["WARN", "old_a", "also writes to ods.t"]);
 
     rig.server.sql("TRUNCATE old_a.t");
-    engine.wait_for_log("the quarantine", PATIENCE, |log| log.contains("would lose its data"));
+    engine.logs("would lose its data");
     engine.kill9().unwrap();
     second.command(&["resync", "--all", "--truncate"]).expect(0, &[]);
     assert!(second.try_run(&second.config).stderr.contains("would lose its data"));
@@ -111,7 +111,7 @@ fn unreadable_claims_do_not_stop_the_owner_but_block_other_pipelines() {
     rig.sim().set(Knob::always(Fault::StatementFails { message }).table("ms_claims"));
     let config = second.with("[sink]", "on_existing = \"truncate\"");
     let mut engine = second.home.spawn(Some(&config), &["run"]).unwrap();
-    engine.wait_for_log("a failed read", PATIENCE, |log| log.contains("no queryable replicas"));
+    engine.logs("no queryable replicas");
 
     rig.server.sql("DELETE FROM blind_a.t; INSERT INTO blind_a.t VALUES (3, 'new')");
     first.run().expect(0, &["cannot check this pipeline's claims"]);
@@ -157,7 +157,7 @@ fn tables_dropped_on_both_sides_are_forgotten_and_an_old_state_cannot_take_them_
     }
     rig.server.sql("DROP TABLE prune_a.w");
     let mut engine = first.spawn();
-    engine.wait_for_log("the pruning", PATIENCE, |log| log.contains("the source and Doris tables=2"));
+    engine.logs("the source and Doris tables=2");
     assert_eq!(["t", "u", "v"].map(|table| rig.claims(table).join("")), ["", "", "prune_a released"]);
 
     rig.create_table("prune_a", "u");
@@ -187,7 +187,7 @@ fn verification_forgets_tables_dropped_on_both_sides() {
     }
     rig.server.sql("DROP TABLE prune_c.v");
     let mut engine = pipeline.spawn();
-    engine.wait_for_log("the pruning", PATIENCE, |log| log.contains("the source and Doris tables=1"));
+    engine.logs("the source and Doris tables=1");
     let read = |name| std::fs::read_to_string(pipeline.home.path().join("state").join(name)).unwrap();
     assert_eq!(["u", "v"].map(|table| read("verify.json").contains(&format!("\"prune_c.{table}\":"))), [false, true]);
     assert!(read("load-sums.jsonl").contains(r#"{"dropped":"ods.history"}"#));

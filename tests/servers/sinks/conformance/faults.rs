@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use millstream_binlog::{Column, ColumnType, ColumnValue, Date, DateTime, TableSchema, Time, Timestamp};
+use millstream_binlog::{Column, ColumnType, ColumnValue, Date, DateTime, JsonBinary, TableSchema, Time, Timestamp};
 use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{

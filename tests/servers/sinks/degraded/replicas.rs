@@ -1,7 +1,7 @@
 //! Replicas on clusters with dead BEs, shared hosts and resource tags.
 
 use millstream_tests::doris::{BeHosts, SimOptions};
-use millstream_tests::rig::{PATIENCE, Rig, assert_says, plain, report};
+use millstream_tests::rig::{Rig, assert_says, plain, report};
 use millstream_tests::server;
 
 use super::{default_cluster, fixture};
@@ -43,7 +43,7 @@ fn table_changes_wait_for_a_dead_be_while_other_tables_continue() {
     engine.wait_until("the other table", || rig.differences("other").is_empty());
 
     rig.sim().start_be(2);
-    engine.wait_for_log("the rebuild", PATIENCE, |log| log.contains("rebuild done"));
+    engine.logs("rebuild done");
     let output = rig.stop_when_equal(engine, &[&tables[..], &["early", "late"]].concat());
     assert!(report(&output)["snapshot_rows"] == 6 && report(&output)["restarts"] == 0, "{output:?}");
     assert_allocation(&rig, "default: 3");

@@ -62,7 +62,7 @@ fn a_standby_finishes_the_round_of_a_killed_process() {
         let first = home();
         assert!(first.finish(Some(&config), &["run", "--until", "current"], PATIENCE).exit.success());
         let mut owner = first.spawn(Some(&config), &["run"]).unwrap();
-        owner.wait_for_log("its start", PATIENCE, |log| log.contains("begins_at"));
+        owner.logs("begins_at");
         // Loads into the child's target fail, so only the parent's delete is committed.
         rig.sim().set(Knob::always(Fault::Cut { at: 0 }).table("up_fk_standby.c"));
         rig.source_sql("DELETE FROM p WHERE id = 1");

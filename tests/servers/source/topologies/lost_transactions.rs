@@ -30,7 +30,7 @@ fn reused_gtids_are_noticed_on_the_server_and_on_its_replica() {
         let proxy = millstream_tests::proxy::Proxy::to_port(primary.port()).unwrap();
         rig.source_url = primary.url("repl").replace(&format!(":{}", primary.port()), &format!(":{}", proxy.port()));
         let mut engine = rig.spawn();
-        engine.wait_for_log("its start", PATIENCE, |log| log.contains("begins_at"));
+        engine.logs("begins_at");
         proxy.refuse();
         primary.kill().unwrap();
         std::fs::remove_dir_all(primary.data_dir()).unwrap();

@@ -11,7 +11,6 @@ use millstream_test_runner::is_long;
 use millstream_tests::engine::{Engine, Output};
 use millstream_tests::rig::{PATIENCE, Rig, assert_says};
 use millstream_tests::server::{self, Flavor, REPL_PASSWORD, Server, ServerOptions};
-use millstream_tests::wait;
 
 const TABLE: &str = "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, v INT); INSERT INTO d.t VALUES (1, 1)";
 

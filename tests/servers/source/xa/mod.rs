@@ -165,7 +165,7 @@ fn snapshot_waits_for_transactions_prepared_before_the_start() {
     server.sql("SET sql_log_bin = 0; XA START 'xa3-no'; UPDATE xa3.t SET v = 0 WHERE id = 9; XA END 'xa3-no'; XA PREPARE 'xa3-no'");
     let rig = Rig::new(server, &["xa3.*"]);
     let mut engine = rig.spawn();
-    engine.wait_for_log("that it waits", PATIENCE, |log| log.contains("were prepared before this pipeline started"));
+    engine.logs("were prepared before this pipeline started");
     server.sql("XA COMMIT 'xa3-commit'");
     prepare(server, "'xa3-later'", "UPDATE xa3.t SET v = 300 WHERE id = 3");
     // The engine knows only the XIDs of transactions prepared before its first run, and still waits for them after a
@@ -173,9 +173,9 @@ fn snapshot_waits_for_transactions_prepared_before_the_start() {
     engine.kill9().unwrap();
     assert_eq!(rig.row_count("up_xa3", "t"), 0);
     let mut engine = rig.spawn();
-    engine.wait_for_log("that it waits", PATIENCE, |log| log.contains("were prepared before this pipeline started"));
+    engine.logs("were prepared before this pipeline started");
     server.sql("XA ROLLBACK 'xa3-back'; XA ROLLBACK 'xa3-no'");
-    engine.wait_for_log("the snapshot", PATIENCE, |log| log.contains("every table is live"));
+    engine.logs("every table is live");
     engine.wait_until("its rows", || value(&rig, "xa3", "3").is_some());
     assert_eq!(value(&rig, "xa3", "3").as_deref(), Some("3"));
     server.sql("XA COMMIT 'xa3-later'");
@@ -196,7 +196,7 @@ fn a_restart_passes_the_commit_of_a_transaction_prepared_before_the_start() {
     rig.sim().set(Knob::always(Fault::TabletError { err: -235, above_rows: 0 }).table("log_xa_replayed.t"));
     prepare(server, "'xa-replayed'", "UPDATE xa_replayed.t SET v = 100 WHERE id = 1");
     let mut engine = rig.spawn();
-    engine.wait_for_log("that it waits", PATIENCE, |log| log.contains("were prepared before this pipeline started"));
+    engine.logs("were prepared before this pipeline started");
     decide(server, "COMMIT", "'xa-replayed'");
     engine.wait_until("the row", || value(&rig, "xa_replayed", "1").as_deref() == Some("100"));
     engine.kill9().unwrap();
@@ -286,7 +286,7 @@ fn prepared_while_chunks_are_read(server: &Server, database: &str, collation: &s
     rig.snapshot = "chunk_rows = 40\nworkers = 2".to_owned();
     // Start the engine first, because it would wait for transactions prepared before its start.
     let mut engine = rig.spawn();
-    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running"));
+    engine.logs("running");
     let mut rng = fastrand::Rng::with_seed(6);
     let mut undecided = Vec::new();
     for n in 0..transactions {

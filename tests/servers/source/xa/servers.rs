@@ -1,7 +1,7 @@
 //! XA transactions on the other server versions, which log the two phases differently.
 
 use millstream_tests::engine::Engine;
-use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
 use super::{decide, ended, pass, prepare, prepared_while_chunks_are_read, tables, value};
@@ -11,7 +11,7 @@ fn own(options: ServerOptions) -> Option<Server> {
 }
 
 fn waits_for_prepared(engine: &mut Engine) {
-    engine.wait_for_log("that it waits", PATIENCE, |log| log.contains("were prepared before this pipeline started"));
+    engine.logs("were prepared before this pipeline started");
 }
 
 /// Tests XA transactions that are prepared before the start, finished during a run or during downtime, or committed in
@@ -143,7 +143,7 @@ fn mysql_5_6_logs_nothing_before_the_commit() {
     // The chunk waits for the row that this transaction locks.
     let mut early = prepared("early", "UPDATE old.t SET v = 100 WHERE id = 1");
     let mut engine = rig.spawn();
-    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running"));
+    engine.logs("running");
     early.sql("XA COMMIT 'early'").unwrap();
     engine.wait_until("the snapshot", || rig.row_count("up_old", "t") == 10);
     assert_eq!(value(&rig, database, "1").as_deref(), Some("100"));

@@ -63,10 +63,10 @@ async fn starts_by_position_and_by_gtid(flavor: Flavor) {
     let mut id = None;
     loop {
         let seen = log.next().await.unwrap().unwrap();
-        if seen.id.is_some() {
-            if let Some(done) = core::mem::replace(&mut id, seen.id) {
-                first_place.add(done);
-            }
+        if seen.id.is_some()
+            && let Some(done) = core::mem::replace(&mut id, seen.id)
+        {
+            first_place.add(done);
         }
         if seen.is_rows() && seen.has("starts-00") {
             first_place.add(id.unwrap());
