@@ -56,6 +56,9 @@ fn walk(index: &Value, module: u64, at: &[String], found: &mut BTreeMap<u64, Vec
     }
 }
 
+/// Stands for a `#[doc(hidden)]` item, which has no path in rustdoc's output. Signatures that contain one are not pinned.
+pub(crate) const HIDDEN: &str = "<hidden>";
+
 /// Names that need no import.
 const PRELUDE: &[&str] = &[
     "AsRef",
@@ -135,6 +138,7 @@ impl<'a> Names<'a> {
             "bitflags" | "tokio" => &[first, &defined[1], last],
             "rustls" if last == "ResolvesClientCert" => &["rustls", "client", last],
             "clap_builder" => &["clap", last],
+            "futures_core" => &["futures_util", last],
             "serde_core" => &["serde", last],
             other => &[other, last],
         };
@@ -142,7 +146,7 @@ impl<'a> Names<'a> {
     }
 
     pub(crate) fn short(&mut self, path: &[String]) -> String {
-        let last = path.last().cloned().unwrap_or_default();
+        let Some(last) = path.last().cloned() else { return HIDDEN.to_owned() };
         let of_std =
             path.first().is_some_and(|first| first == "std") && path.get(1).is_none_or(|m| m != "fmt" && m != "io");
         if of_std && PRELUDE.contains(&last.as_str()) {

@@ -5,8 +5,11 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::Crate;
-use crate::names::{Names, list, text, variant};
+use crate::names::{HIDDEN, Names, list, text, variant};
 use crate::types::{Generics, Place, Types};
+
+/// The start of every generated file.
+pub(crate) const HEADER: &str = "// Written by .ci/api: do not edit.\n\nuse super::is;\n";
 
 /// Structs that gain fields with the `mutants` feature, which our tests enable. The generated program cannot construct
 /// them or rely on their functions being `const`.
@@ -53,7 +56,7 @@ pub(crate) fn write(from: &Crate, crates: &[Crate]) -> String {
         }
     }
     let Program { types, out } = program;
-    format!("// Written by .ci/api: do not edit.\n\nuse super::is;\n{}{}\n{out}", types.names.imports(), lines(&others))
+    format!("{HEADER}{}{}\n{out}", types.names.imports(), lines(&others))
 }
 
 /// One `use` statement per module.
@@ -81,6 +84,9 @@ fn name_lifetimes(value: &Value, named: &mut Vec<String>) -> Value {
 
 impl Program<'_> {
     fn line(&mut self, line: &str) {
+        if line.contains(HIDDEN) {
+            return eprintln!("not pinned: {line}");
+        }
         self.out.push_str(line);
         self.out.push('\n');
     }
@@ -200,6 +206,8 @@ impl Program<'_> {
             let field = &self.types.from.index[id.to_string()];
             let field_name = text(&field["name"]);
             let ty = self.types.of(variant(&field["inner"]).1, &place);
+            // The compiler infers a hidden type here, so the field itself can be pinned.
+            let ty = if ty.contains(HIDDEN) { "_".to_owned() } else { ty };
             reached.push_str(&format!("is::<&mut {ty}>(&mut x.{field_name}); "));
             if kind == "tuple" {
                 taken.push(letter.to_string());

@@ -1,12 +1,18 @@
 // Written by .ci/api: do not edit.
 
 use super::is;
+
+mod since_44d15e7 {
+use super::is;
 use bytes::{Bytes};
 use millstream_binlog::{BinlogFile, Charset, CharsetError, Column, ColumnHint, ColumnType, ColumnValue, CompleteError, Date, DateTime, Decimal, DecoderOptions, Error, EventDecoder, EventHeader, EventType, Gap, Gtid, GtidSet, GtidTextError, Intervals, JsonBinary, JsonDiffs, MariaGtid, MariaGtidList, MariaGtidPos, Position, PositionTracker, Row, RowChange, Rows, SchemaMismatch, SharedRow, Step, TableSchema, Tag, Time, Timestamp, Tsid, Uuid};
 use millstream_binlog::event::{CharsetCollations, Checksum, CompressedQuery, CompressedRows, Compression, Databases, Event, EventBody, FormatDescription, GtidEvent, GtidList, Heartbeat, Inflater, IntVar, IntVarKind, MariaGtidEvent, PayloadEvents, PayloadPlace, PayloadReader, PreviousGtids, Query, Rand, Rotate, RowsEvent, RowsExtra, RowsKind, StartEncryption, StatusVar, StatusVars, TableMap, TransactionPayload, TwoPhaseAlter, UserValue, UserValueKind, UserVar, XaId, XaPrepare};
-use millstream_binlog::file::{RawEvent};
-use millstream_binlog::row::{Values};
-use millstream_binlog::value::{Compressed, DecimalTextError, JsonDiff, JsonDiffError, JsonOperation};
+use millstream_binlog::file::{RawEvent, BinlogFile as _};
+use millstream_binlog::gtid::{Gtid as _, GtidSet as _, GtidTextError as _, Intervals as _, MariaGtid as _, MariaGtidList as _, MariaGtidPos as _, Tag as _, Tsid as _, Uuid as _};
+use millstream_binlog::position::{Position as _, PositionTracker as _};
+use millstream_binlog::row::{Values, CompleteError as _, Gap as _, Row as _, RowChange as _, Rows as _, SharedRow as _, Step as _};
+use millstream_binlog::table::{Charset as _, CharsetError as _, Column as _, ColumnHint as _, ColumnType as _, SchemaMismatch as _, TableSchema as _};
+use millstream_binlog::value::{Compressed, DecimalTextError, JsonDiff, JsonDiffError, JsonOperation, ColumnValue as _, Date as _, DateTime as _, Decimal as _, JsonBinary as _, JsonDiffs as _, Time as _, Timestamp as _};
 use millstream_wire::codec::{ParseError};
 use std::error::{Error as error_Error};
 use std::fmt::{Debug, Display};
@@ -14,12 +20,6 @@ use std::hash::{Hash};
 use std::io::{Read};
 use std::str::{FromStr};
 use std::sync::{Arc};
-use millstream_binlog::file::{BinlogFile as _};
-use millstream_binlog::gtid::{Gtid as _, GtidSet as _, GtidTextError as _, Intervals as _, MariaGtid as _, MariaGtidList as _, MariaGtidPos as _, Tag as _, Tsid as _, Uuid as _};
-use millstream_binlog::position::{Position as _, PositionTracker as _};
-use millstream_binlog::row::{CompleteError as _, Gap as _, Row as _, RowChange as _, Rows as _, SharedRow as _, Step as _};
-use millstream_binlog::table::{Charset as _, CharsetError as _, Column as _, ColumnHint as _, ColumnType as _, SchemaMismatch as _, TableSchema as _};
-use millstream_binlog::value::{ColumnValue as _, Date as _, DateTime as _, Decimal as _, JsonBinary as _, JsonDiffs as _, Time as _, Timestamp as _};
 
 const _: () = { // millstream_binlog::BinlogFile
 fn new<R: Read>(a: R, b: usize) -> Result<BinlogFile<R>, Error> { <BinlogFile<R>>::new(a, b) }
@@ -805,3 +805,66 @@ fn write_inet6(a: [u8; 16], b: &mut Vec<u8>) -> () { millstream_binlog::value::w
 const _: () = { // millstream_binlog::value::write_uuid
 fn write_uuid(a: [u8; 16], b: &mut Vec<u8>) -> () { millstream_binlog::value::write_uuid(a, b) }
 };
+}
+
+mod since_afdbf27 {
+use super::is;
+use millstream_binlog::{Charset, ColumnValue, Error, EventHeader, JsonBinary, RowLayout, TableSchema};
+use millstream_binlog::event::{Databases, PayloadEvents, RowsEvent, StatusVars};
+use millstream_binlog::row::{RowLayout as _};
+use millstream_wire::codec::{ParseError};
+use std::fmt::{Debug, Display};
+
+const _: () = { // millstream_binlog::Charset
+const fn max_char_bytes(a: Charset) -> u32 { Charset::max_char_bytes(a) }
+};
+const _: () = { // millstream_binlog::ColumnValue
+fn has1<'_0>(x: ColumnValue<'_0>) -> impl Display { x }
+fn has2<'a>(x: ColumnValue<'a>) -> impl Send + Sync + Unpin + Copy + Debug + PartialEq { x }
+};
+const _: () = { // millstream_binlog::EventHeader
+fn of(a: &[u8]) -> Option<EventHeader> { EventHeader::of(a) }
+};
+const _: () = { // millstream_binlog::JsonBinary
+fn write_in_pieces<'_0>(a: &JsonBinary<'_0>, b: usize, c: &mut dyn FnMut(&[u8])) -> Result<(), ParseError> { <JsonBinary<'_0>>::write_in_pieces(a, b, c) }
+};
+const _: () = { // millstream_binlog::RowLayout
+fn new(a: &TableSchema) -> Option<RowLayout> { RowLayout::new(a) }
+fn split<'a>(a: &RowLayout, b: &'a [u8]) -> Option<(&'a [u8], &'a [u8])> { RowLayout::split(a, b) }
+fn begin_alike(a: &RowLayout, b: &[u8], c: &[u8]) -> bool { RowLayout::begin_alike(a, b, c) }
+fn has1(x: RowLayout) -> impl Send + Sync + Unpin + Clone + Debug { x }
+};
+const _: () = { // millstream_binlog::event::PayloadEvents
+fn peek<'_0, '_1, 'own>(a: &'own mut PayloadEvents<'_0, '_1>, b: usize) -> Result<&'own [u8], Error> { <PayloadEvents<'_0, '_1>>::peek(a, b) }
+fn skip_event<'_0, '_1>(a: &mut PayloadEvents<'_0, '_1>) -> Result<bool, Error> { <PayloadEvents<'_0, '_1>>::skip_event(a) }
+};
+const _: () = { // millstream_binlog::event::RowsEvent
+fn with_plain_doubles<'a>(a: &RowsEvent<'a>, b: &TableSchema) -> Result<Option<Vec<u8>>, Error> { <RowsEvent<'a>>::with_plain_doubles(a, b) }
+fn with_data<'a, 'b>(a: &RowsEvent<'a>, b: &'b [u8]) -> RowsEvent<'b> where 'a: 'b { <RowsEvent<'a>>::with_data(a, b) }
+};
+const _: () = { // millstream_binlog::event::StatusVars
+fn databases<'a>(a: &StatusVars<'a>) -> Option<Databases<'a>> { <StatusVars<'a>>::databases(a) }
+};
+const _: () = { // millstream_binlog::value::push_signed
+fn push_signed(a: &mut Vec<u8>, b: i64) -> () { millstream_binlog::value::push_signed(a, b) }
+};
+const _: () = { // millstream_binlog::value::push_unsigned
+fn push_unsigned(a: &mut Vec<u8>, b: u64) -> () { millstream_binlog::value::push_unsigned(a, b) }
+};
+}
+
+mod since_24aeca15 {
+use super::is;
+use millstream_binlog::{ColumnPicker, RowLayout, TableSchema};
+use millstream_binlog::row::{ColumnPicker as _};
+use std::fmt::{Debug};
+
+const _: () = { // millstream_binlog::ColumnPicker
+fn new(a: &TableSchema, b: &[usize]) -> Option<ColumnPicker> { ColumnPicker::new(a, b) }
+fn find<'a>(a: &ColumnPicker, b: &'a [u8]) -> impl Iterator<Item = (usize, Option<&'a [u8]>)> { ColumnPicker::find(a, b) }
+fn has1(x: ColumnPicker) -> impl Send + Sync + Unpin + Clone + Debug { x }
+};
+const _: () = { // millstream_binlog::RowLayout
+fn has1(x: RowLayout) -> impl Send + Sync + Unpin + Clone + Debug + Eq { x }
+};
+}

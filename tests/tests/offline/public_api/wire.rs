@@ -1,20 +1,24 @@
 // Written by .ci/api: do not edit.
 
 use super::is;
+
+mod since_44d15e7 {
+use super::is;
 use bitflags::iter::{Iter, IterNames};
 use bytes::{Bytes, BytesMut};
 use millstream_wire::{BinlogDump, BinlogStream, ByteStream, ColumnDefinition, ColumnType, Compression, ConnectOptions, Connection, Cursor, Dial, Dialer, Dialing, DumpChecksum, DumpStart, Error, Flavor, LargePackets, OkPacket, Password, ResultSet, Row, RowFormat, Rows, ServerError, ServerVersion, SessionChange, SessionChanges, SslMode, Statement, TransactionStart, TransactionState, Value, Values};
 use millstream_wire::auth::{ParsecParameters};
 use millstream_wire::codec::{Bitmap, Bits, LengthMark, ParseError, ParseErrorKind, Reader, Writer};
-use millstream_wire::compress::{CompressedFrames};
+use millstream_wire::compress::{CompressedFrames, Compression as _};
 use millstream_wire::connect::{Action, Certificate, Connect, Identity, Login, Session, TlsUse};
-use millstream_wire::dump::{DumpEvent, DumpReader};
+use millstream_wire::dump::{DumpEvent, DumpReader, BinlogDump as _, DumpChecksum as _, DumpStart as _};
 use millstream_wire::flags::{CapabilityFlags, ColumnFlags, StatusFlags};
 use millstream_wire::handshake::{HandshakeResponse41, HandshakeV10, SslRequest};
 use millstream_wire::packet::{PacketCodec};
 use millstream_wire::prepare::{PrepareReader, Prepared};
 use millstream_wire::query::{QueryEvent, ResultReader};
-use millstream_wire::response::{EofPacket, Phase, Reply};
+use millstream_wire::response::{EofPacket, Phase, Reply, ColumnDefinition as _, ColumnType as _, OkPacket as _, Row as _, RowFormat as _, SessionChange as _, SessionChanges as _, TransactionStart as _, TransactionState as _, Value as _, Values as _};
+use millstream_wire::server::{check_native_password as _, HandshakeResponse41 as _, err as _, text_row as _};
 use millstream_wire::statements::{Ask, ReplicaVariable};
 use std::borrow::{Cow};
 use std::error::{Error as error_Error};
@@ -29,10 +33,6 @@ use std::sync::{Arc};
 use std::time::{Duration};
 use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::{Zeroizing};
-use millstream_wire::compress::{Compression as _};
-use millstream_wire::dump::{BinlogDump as _, DumpChecksum as _, DumpStart as _};
-use millstream_wire::response::{ColumnDefinition as _, ColumnType as _, OkPacket as _, Row as _, RowFormat as _, SessionChange as _, SessionChanges as _, TransactionStart as _, TransactionState as _, Value as _, Values as _};
-use millstream_wire::server::{check_native_password as _, HandshakeResponse41 as _, err as _, text_row as _};
 
 const _: () = { // millstream_wire::BinlogDump
 fn fields(x: BinlogDump) -> BinlogDump { match x { BinlogDump { start, server_id, replica_uuid, checksum, heartbeat, silence, non_blocking, register, semi_sync, annotate_rows, gtid_strict, net_write_timeout } => BinlogDump { start: is::<DumpStart>(start), server_id: is::<u32>(server_id), replica_uuid: is::<String>(replica_uuid), checksum: is::<DumpChecksum>(checksum), heartbeat: is::<Duration>(heartbeat), silence: is::<Option<Duration>>(silence), non_blocking: is::<bool>(non_blocking), register: is::<bool>(register), semi_sync: is::<bool>(semi_sync), annotate_rows: is::<bool>(annotate_rows), gtid_strict: is::<bool>(gtid_strict), net_write_timeout: is::<Duration>(net_write_timeout) } } }
@@ -892,3 +892,59 @@ fn statement(a: Ask, b: ServerVersion) -> &'static str { millstream_wire::statem
 const _: () = { // millstream_wire::statements::variable
 fn variable(a: ReplicaVariable, b: ServerVersion) -> &'static str { millstream_wire::statements::variable(a, b) }
 };
+}
+
+mod since_afdbf27 {
+use super::is;
+use bytes::{Bytes, BytesMut};
+use millstream_wire::{BinlogStream, ClientCertificate, ConnectOptions, Error, ResultSet, Value};
+use millstream_wire::packet::{PacketCodec};
+use rustls::client::{ResolvesClientCert};
+use std::collections::{BTreeMap};
+use std::fmt::{Debug, Display};
+use std::future::{Future};
+use std::path::{PathBuf};
+
+const _: () = { // millstream_wire::BinlogStream
+const fn HEAD() -> usize { BinlogStream::HEAD }
+fn next_skipping(a: &mut BinlogStream, b: impl Fn(&[u8]) -> bool) -> impl Future<Output = Result<Option<Bytes>, Error>> { BinlogStream::next_skipping(a, b) }
+fn try_many(a: &mut BinlogStream, b: impl FnMut(usize, &[u8]) -> bool) -> Bytes { BinlogStream::try_many(a, b) }
+};
+const _: () = { // millstream_wire::ClientCertificate
+fn new(a: impl Into<PathBuf>, b: impl Into<PathBuf>) -> ClientCertificate { ClientCertificate::new(a, b) }
+fn check(a: &ClientCertificate) -> Result<(), Error> { ClientCertificate::check(a) }
+fn has1(x: ClientCertificate) -> impl Send + Sync + Unpin + Clone + Debug + Eq + ResolvesClientCert { x }
+};
+const _: () = { // millstream_wire::ConnectOptions
+fn client_certificate(a: ConnectOptions, b: Option<ClientCertificate>) -> ConnectOptions { ConnectOptions::client_certificate(a, b) }
+fn allow_extra_values(a: ConnectOptions, b: bool) -> ConnectOptions { ConnectOptions::allow_extra_values(a, b) }
+};
+const _: () = { // millstream_wire::ResultSet
+fn group_by<K: Ord>(a: ResultSet, b: impl Fn(&ResultSet, usize) -> K) -> BTreeMap<K, ResultSet> { ResultSet::group_by(a, b) }
+fn has1(x: ResultSet) -> impl Send + Sync + Unpin + Clone + Debug + Default + Eq { x }
+};
+const _: () = { // millstream_wire::Value
+fn has1<'_0>(x: Value<'_0>) -> impl Display { x }
+fn has2<'a>(x: Value<'a>) -> impl Send + Sync + Unpin + Copy + Debug + PartialEq { x }
+};
+const _: () = { // millstream_wire::packet::PacketCodec
+fn decode_many(a: &mut PacketCodec, b: &mut BytesMut, c: impl FnMut(usize, &[u8]) -> bool) -> Bytes { PacketCodec::decode_many(a, b, c) }
+fn gathered<'own>(a: &'own PacketCodec) -> &'own [u8] { PacketCodec::gathered(a) }
+fn skip_rest(a: &mut PacketCodec, b: usize) -> () { PacketCodec::skip_rest(a, b) }
+fn expect_size(a: &mut PacketCodec, b: usize) -> () { PacketCodec::expect_size(a, b) }
+};
+}
+
+mod since_24aeca15 {
+use super::is;
+use millstream_wire::{BinlogStream, Connection, Error};
+use std::future::{Future};
+
+const _: () = { // millstream_wire::BinlogStream
+fn is_drained(a: &BinlogStream) -> bool { BinlogStream::is_drained(a) }
+fn suspend(a: &BinlogStream) -> Result<(), Error> { BinlogStream::suspend(a) }
+};
+const _: () = { // millstream_wire::Connection
+fn refresh_version(a: &mut Connection) -> impl Future<Output = Result<(), Error>> + Send { Connection::refresh_version(a) }
+};
+}

@@ -1,6 +1,9 @@
 // Written by .ci/api: do not edit.
 
 use super::is;
+
+mod since_44d15e7 {
+use super::is;
 use bytes::{Bytes};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use millstream_binlog::{Charset, Column, ColumnValue, Date, DateTime, Error as millstream_binlog_Error, EventType, Gtid, GtidSet, MariaGtid, Position, Row, TableSchema, Time, Timestamp};
@@ -11,7 +14,7 @@ use millstream_engine::checkpoint::{Again, Backend, FileBackend, MemoryBackend, 
 use millstream_engine::cli::{CheckArgs, Cli, Command, Failure, LogFormat, ResyncArgs, RunArgs, SetArgs, StatusArgs};
 use millstream_engine::config::{Address, Backfill, Config, ConfigError, Delivery, Doris, Flush, HostPort, HttpEndpoint, Jsonl, NameCase, OnExisting, OnInvalidDate, OnPoison, Password, Pattern, Problem, Route, Routes, Sink, Snapshot, SnapshotMode, Source, SourceUrl, SslMode, Start, TableMode, TablePatterns, TableRule, TableRules, Target, TargetClash, Template, Until};
 use millstream_engine::control_cmd::{Setting};
-use millstream_engine::delivery::{CommitPermit, Coordinate, Delivery as delivery_Delivery, EpochRecord, Extra, Inconsistent, LoadAction, LoadEnd, LoadFate, LoadId, LoadRecord, LogPlace, MoveStep, Partial, Passed, PrecommitAge, RecoveryPlan, Sealed, SourceKind, Step, TargetChange, TargetNo, TargetPlan, TargetState, TxnFact, TxnId, Waiting, XaChange};
+use millstream_engine::delivery::{CommitPermit, Coordinate, Delivery as delivery_Delivery, EpochRecord, Extra, Inconsistent, LoadAction, LoadEnd, LoadFate, LoadId, LoadRecord, LogPlace, MoveStep, Partial, Passed, PrecommitAge, RecoveryPlan, Sealed, SourceKind, Step, TargetChange, TargetNo, TargetPlan, TargetState, TxnFact, TxnId, Waiting, XaChange, TableMode as _};
 use millstream_engine::key::{Collation, Collations, KeyCodec, KeyError, KeyValue, UnsupportedKey, WeighedPart};
 use millstream_engine::merge::{Broken, ChangeKind, ChunkId, Covered, Decision, DropRule, Entry, Key, KeyRange, Merge, Onto, Opening, RangeSet, RangeState, Rules, TableId, Verdict, Waits, Watermark, XaBook, XaCommit, XaDecided, XaPlace, XaPlaces, Xid};
 use millstream_engine::pipeline::{Quarantined, Report, RunError, RunErrorKind, RunOptions};
@@ -45,7 +48,6 @@ use std::pin::{Pin};
 use std::str::{FromStr};
 use std::sync::{Arc};
 use std::time::{Duration};
-use millstream_engine::delivery::{TableMode as _};
 
 const _: () = { // millstream_engine::binlog_cmd::Amount
 fn fields(x: &mut Amount) { is::<&mut u64>(&mut x.events); is::<&mut u64>(&mut x.bytes);  }
@@ -1671,3 +1673,1128 @@ fn file_created(a: &ConnectOptions, b: u32, c: &str) -> impl Future<Output = Res
 const _: () = { // millstream_engine::stream::gtids_at
 fn gtids_at(a: &ConnectOptions, b: u32, c: &Position) -> impl Future<Output = Result<GtidSet, ScanError>> + Send { millstream_engine::stream::gtids_at(a, b, c) }
 };
+}
+
+mod since_afdbf27 {
+use super::is;
+use bytes::{Bytes};
+use clap::{Args, Parser, ValueEnum};
+use millstream_binlog::{ColumnValue, Error as millstream_binlog_Error, EventType, GtidSet, MariaGtid, Position, TableSchema};
+use millstream_doris_sink::{DorisClient, SinkError};
+use millstream_engine::checkpoint::{Again, Backend, Claims, FileBackend, Mark, NoMark, NotFollowed, Quarantine, Reach, ResyncRequest, SourceState, Standing, Store, StoreError, StoredState, StoredTable, StoredTarget};
+use millstream_engine::cli::{CheckArgs, Command, Failure, Program, ResyncArgs, RunArgs, SetArgs, StatusArgs};
+use millstream_engine::cli::binlog::{Amount, BinlogArgs, Error as binlog_Error, Filter, Format, GtidFilter, Input, Live, LiveStart, Offset, Options, Summary, TableCount, TableFilter, Tls, TypeFilter, When};
+use millstream_engine::cli::control::{Setting};
+use millstream_engine::config::{Config, ConfigError, Delivery, Operation, Routes, Snapshot, Target, TargetClash, Until};
+use millstream_engine::control::protocol::{Reply, Request, Resync, Speed, Status, TableState, TableStatus};
+use millstream_engine::delivery::{BinlogOffset, Coordinate, Delivery as delivery_Delivery, EpochRecord, Extra, LoadEnd, LoadId, LoadRecord, LogPlace, MoveStep, Partial, PartialTxn, Passed, PublishStep, PutOff, SourceKind, SourceOffset, TargetChange, TargetNo, TargetOffset, TargetState, TxnFact, TxnId, Waiting, XaChange};
+use millstream_engine::failpoint::{Action, Hook, Hooks, Pause, Place, Point, Subject};
+use millstream_engine::key::{Key, KeyCodec, KeyError, KeyRange, KeyValue, UnsupportedKey};
+use millstream_engine::merge::{Broken, ChangeKind, ChunkId, Covered, Decision, DeferPolicy, Entry, GroupId, Merge, Onto, Opening, RangeSet, RangeState, RecentXaDecisions, Rules, Verdict, Waits, Watermark, XaBook, XaCheckpoint, XaCommit, XaDecided, XaPlace, XaPlaces, XaTracker, Xid};
+use millstream_engine::offset::{BinlogOffset as _, PartialTxn as _, SourceKind as _, SourceOffset as _, TargetOffset as _, TxnId as _, XaCheckpoint as _, Xid as _};
+use millstream_engine::pipeline::{Quarantined, RunError, RunOptions};
+use millstream_engine::preflight::{Checked, Refused};
+use millstream_engine::reason::{StopReason};
+use millstream_engine::schema::catalog::{CatalogError};
+use millstream_engine::schema::ddl::{Captured, SkipRule};
+use millstream_engine::schema::default::{ColumnDefault};
+use millstream_engine::snapshot::{ReadError};
+use millstream_engine::snapshot::dialect::{ChunkReadMode, Dialect, DialectFacts};
+use millstream_engine::snapshot::reader::{ChunkRows, ChunkTable};
+use millstream_engine::snapshot::sql::{Dive, TableSql};
+use millstream_engine::snapshot::watermark::{Fence, WatermarkReader};
+use millstream_engine::source::{Batch, RawEvent, ScanError, SourceReader, StreamEnd, StreamPlan};
+use millstream_wire::{ConnectOptions, Connection, Error as millstream_wire_Error, Row as millstream_wire_Row, Rows, ServerVersion};
+use serde::{Deserialize, Serialize};
+use std::borrow::{Borrow};
+use std::collections::{BTreeMap, BTreeSet};
+use std::error::{Error};
+use std::fmt::{Debug, Display};
+use std::future::{Future};
+use std::hash::{Hash};
+use std::io::{Error as io_Error, Write};
+use std::net::{SocketAddr};
+use std::ops::{Deref};
+use std::path::{Path, PathBuf};
+use std::pin::{Pin};
+use std::str::{FromStr};
+use std::sync::{Arc};
+use std::time::{Duration};
+
+const _: () = { // millstream_engine::checkpoint::Claims
+fn fields(x: &mut Claims) { is::<&mut i64>(&mut x.known); is::<&mut u32>(&mut x.begun); is::<&mut Vec<Mark>>(&mut x.marks); is::<&mut bool>(&mut x.behind); is::<&mut bool>(&mut x.early);  }
+const fn without(a: u32) -> Claims { Claims::without(a) }
+fn standing(a: &Claims, b: &Mark) -> Standing { Claims::standing(a, b) }
+fn next_era<'m>(a: &Claims, b: impl IntoIterator<Item = &'m Mark>, c: Option<i64>) -> u32 { Claims::next_era(a, b, c) }
+fn has1(x: Claims) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Serialize { x }
+fn has2<'de>(x: Claims) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::checkpoint::FileBackend
+fn not_followed(a: &Path) -> Vec<NotFollowed> { FileBackend::not_followed(a) }
+};
+const _: () = { // millstream_engine::checkpoint::MEND
+const C: &str = millstream_engine::checkpoint::MEND;
+};
+const _: () = { // millstream_engine::checkpoint::Mark
+fn fields(x: Mark) -> Mark { match x { Mark { era, bits } => Mark { era: is::<u32>(era), bits: is::<u64>(bits) } } }
+fn has1(x: Mark) -> impl Send + Sync + Unpin + Copy + Debug + Ord + Hash + Display + FromStr<Err = NoMark> + Serialize { x }
+fn has2<'de>(x: Mark) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::checkpoint::NoMark
+fn has1(x: NoMark) -> impl Send + Sync + Unpin + Copy + Eq + Error { x }
+};
+const _: () = { // millstream_engine::checkpoint::NotFollowed
+fn fields(x: &mut NotFollowed) { is::<&mut String>(&mut x.database); is::<&mut String>(&mut x.table); is::<&mut String>(&mut x.reason);  }
+fn has1(x: NotFollowed) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Serialize { x }
+fn has2<'de>(x: NotFollowed) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::checkpoint::Quarantine
+fn fields(x: Quarantine) -> Quarantine { match x { Quarantine { at, reason, since } => Quarantine { at: is::<TargetOffset>(at), reason: is::<String>(reason), since: is::<u64>(since) } } }
+};
+const _: () = { // millstream_engine::checkpoint::Reach
+fn fields(x: Reach) -> Reach { match x { Reach { number, rows } => Reach { number: is::<i64>(number), rows: is::<bool>(rows) } } }
+fn has1(x: Reach) -> impl Send + Sync + Unpin + Copy + Debug + Eq { x }
+};
+const _: () = { // millstream_engine::checkpoint::SEQUENCE_BITS
+const C: u32 = millstream_engine::checkpoint::SEQUENCE_BITS;
+};
+const _: () = { // millstream_engine::checkpoint::Standing
+fn variants(x: Standing) -> Standing {
+match x {
+Standing::Beyond => Standing::Beyond,
+Standing::Current => Standing::Current,
+Standing::Behind => Standing::Behind,
+} }
+fn has1(x: Standing) -> impl Send + Sync + Unpin + Copy + Debug + Ord { x }
+};
+const _: () = { // millstream_engine::checkpoint::Store
+fn was_emptied<B: Backend>(a: &Store<B>) -> Result<bool, StoreError> { <Store<B>>::was_emptied(a) }
+fn begin_new<B: Backend>(a: &mut Store<B>) -> Result<(), StoreError> { <Store<B>>::begin_new(a) }
+fn claims<B: Backend>(a: &Store<B>) -> Result<Claims, StoreError> { <Store<B>>::claims(a) }
+fn claim<B: Backend>(a: &mut Store<B>, b: Mark, c: bool) -> Result<(), StoreError> { <Store<B>>::claim(a, b, c) }
+fn accept<B: Backend>(a: &mut Store<B>, b: u32, c: bool, d: &[Mark]) -> Result<(), StoreError> { <Store<B>>::accept(a, b, c, d) }
+fn reached<B: Backend>(a: &Store<B>) -> Result<BTreeMap<TargetNo, Reach>, StoreError> { <Store<B>>::reached(a) }
+fn set_not_followed<B: Backend>(a: &mut Store<B>, b: u32, c: &[NotFollowed]) -> Result<(), StoreError> { <Store<B>>::set_not_followed(a, b, c) }
+fn not_followed<B: Backend>(a: &Store<B>) -> Result<Vec<NotFollowed>, StoreError> { <Store<B>>::not_followed(a) }
+fn set_source<B: Backend>(a: &mut Store<B>, b: u32, c: &SourceState, d: &TargetOffset) -> Result<(), StoreError> { <Store<B>>::set_source(a, b, c, d) }
+fn forget_past<B: Backend>(a: &mut Store<B>, b: u32, c: &TargetOffset) -> Result<(), StoreError> { <Store<B>>::forget_past(a, b, c) }
+fn settle<B: Backend>(a: &mut Store<B>, b: u32, c: &TargetOffset, d: &[(TargetNo, TargetState)]) -> Result<(), StoreError> { <Store<B>>::settle(a, b, c, d) }
+};
+const _: () = { // millstream_engine::checkpoint::StoreError
+fn variants(x: StoreError) -> StoreError {
+match x {
+StoreError::Locked { path } => StoreError::Locked { path: is::<String>(path) },
+StoreError::Corrupt { key, reason } => StoreError::Corrupt { key: is::<String>(key), reason: is::<String>(reason) },
+StoreError::Format { found, known } => StoreError::Format { found: is::<u32>(found), known: is::<u32>(known) },
+StoreError::Superseded { stored, ours } => StoreError::Superseded { stored: is::<u32>(stored), ours: is::<u32>(ours) },
+StoreError::EraOverflow => StoreError::EraOverflow,
+StoreError::TakenBy { owner } => StoreError::TakenBy { owner: is::<String>(owner) },
+StoreError::Unreachable { place, reason } => StoreError::Unreachable { place: is::<String>(place), reason: is::<String>(reason) },
+StoreError::Unusable { place, reason } => StoreError::Unusable { place: is::<String>(place), reason: is::<String>(reason) },
+StoreError::Moved { to } => StoreError::Moved { to: is::<String>(to) },
+StoreError::Io { path, action, source } => StoreError::Io { path: is::<String>(path), action: is::<&'static str>(action), source: is::<Box<dyn Error + Send + Sync>>(source) },
+x => x,
+} }
+fn has2(x: StoreError) -> impl Send + Sync + Unpin + Error { x }
+};
+const _: () = { // millstream_engine::checkpoint::StoredState
+fn fields(x: StoredState) -> StoredState { match x { StoredState { pipeline, replica_uuid, name, era, source, stream, xa, tables, targets, record, resync } => StoredState { pipeline: is::<u64>(pipeline), replica_uuid: is::<String>(replica_uuid), name: is::<String>(name), era: is::<u32>(era), source: is::<Option<SourceState>>(source), stream: is::<TargetOffset>(stream), xa: is::<XaCheckpoint>(xa), tables: is::<Vec<StoredTable>>(tables), targets: is::<Vec<StoredTarget>>(targets), record: is::<Option<EpochRecord>>(record), resync: is::<Vec<ResyncRequest>>(resync) } } }
+fn is_left_out(a: &StoredState, b: &str, c: &str) -> bool { StoredState::is_left_out(a, b, c) }
+fn xa_at<'own>(a: &'own StoredState, b: &SourceOffset) -> &'own XaCheckpoint { StoredState::xa_at(a, b) }
+};
+const _: () = { // millstream_engine::checkpoint::era_of
+fn era_of(a: i64) -> u32 { millstream_engine::checkpoint::era_of(a) }
+};
+const _: () = { // millstream_engine::checkpoint::first_number
+const fn first_number(a: u32) -> i64 { millstream_engine::checkpoint::first_number(a) }
+};
+const _: () = { // millstream_engine::cli::Command
+fn variants(x: Command) -> Command {
+match x {
+Command::Run(a) => Command::Run(is::<RunArgs>(a)),
+Command::Check(a) => Command::Check(is::<CheckArgs>(a)),
+Command::Status(a) => Command::Status(is::<StatusArgs>(a)),
+Command::Set(a) => Command::Set(is::<SetArgs>(a)),
+Command::Resync(a) => Command::Resync(is::<ResyncArgs>(a)),
+Command::Binlog(a) => Command::Binlog(is::<Box<BinlogArgs>>(a)),
+} }
+};
+const _: () = { // millstream_engine::cli::Failure
+fn print(a: &Failure) -> () { Failure::print(a) }
+};
+const _: () = { // millstream_engine::cli::NEEDS_A_PERSON
+const C: u8 = millstream_engine::cli::NEEDS_A_PERSON;
+};
+const _: () = { // millstream_engine::cli::Program
+fn execute(a: Program) -> Result<(), Failure> { Program::execute(a) }
+fn has1(x: Program) -> impl Send + Sync + Unpin + Debug + Parser + Args { x }
+};
+const _: () = { // millstream_engine::cli::SetArgs
+fn fields(x: SetArgs) -> SetArgs { match x { SetArgs { config, settings } => SetArgs { config: is::<PathBuf>(config), settings: is::<Vec<Setting>>(settings) } } }
+};
+const _: () = { // millstream_engine::cli::binlog::Amount
+fn fields(x: &mut Amount) { is::<&mut u64>(&mut x.events); is::<&mut u64>(&mut x.bytes);  }
+fn has1(x: Amount) -> impl Send + Sync + Unpin + Copy + Debug + Default + Eq { x }
+};
+const _: () = { // millstream_engine::cli::binlog::BinlogArgs
+fn fields(x: BinlogArgs) -> BinlogArgs { match x { BinlogArgs { sources, format, stats, tables, types, start_time, stop_time, gtid, exclude_gtid, start_pos, stop_pos, from, from_gtid, follow, password_file, ssl_mode, ssl_ca, allow_public_key_retrieval, server_id } => BinlogArgs { sources: is::<Vec<PathBuf>>(sources), format: is::<Format>(format), stats: is::<bool>(stats), tables: is::<Vec<String>>(tables), types: is::<Vec<String>>(types), start_time: is::<Option<When>>(start_time), stop_time: is::<Option<When>>(stop_time), gtid: is::<Option<GtidFilter>>(gtid), exclude_gtid: is::<Option<GtidFilter>>(exclude_gtid), start_pos: is::<Option<Offset>>(start_pos), stop_pos: is::<Option<Offset>>(stop_pos), from: is::<Option<LiveStart>>(from), from_gtid: is::<Option<String>>(from_gtid), follow: is::<bool>(follow), password_file: is::<Option<PathBuf>>(password_file), ssl_mode: is::<Tls>(ssl_mode), ssl_ca: is::<Option<PathBuf>>(ssl_ca), allow_public_key_retrieval: is::<bool>(allow_public_key_retrieval), server_id: is::<Option<u32>>(server_id) } } }
+fn options(a: &BinlogArgs) -> Result<Options, binlog_Error> { BinlogArgs::options(a) }
+fn has1(x: BinlogArgs) -> impl Send + Sync + Unpin + Debug + Args { x }
+};
+const _: () = { // millstream_engine::cli::binlog::Error
+fn variants(x: binlog_Error) -> binlog_Error {
+match x {
+binlog_Error::Usage(a) => binlog_Error::Usage(is::<String>(a)),
+binlog_Error::Open { file, source } => binlog_Error::Open { file: is::<String>(file), source: is::<io_Error>(source) },
+binlog_Error::Event { file, offset, event, inner, source } => binlog_Error::Event { file: is::<String>(file), offset: is::<u64>(offset), event: is::<Option<EventType>>(event), inner: is::<bool>(inner), source: is::<millstream_binlog_Error>(source) },
+binlog_Error::NoTable { file, offset, event, table_id, live } => binlog_Error::NoTable { file: is::<String>(file), offset: is::<u64>(offset), event: is::<EventType>(event), table_id: is::<u64>(table_id), live: is::<bool>(live) },
+binlog_Error::Server { at, doing, source } => binlog_Error::Server { at: is::<String>(at), doing: is::<&'static str>(doing), source: is::<millstream_wire_Error>(source) },
+binlog_Error::Output(a) => binlog_Error::Output(is::<io_Error>(a)),
+x => x,
+} }
+fn is_broken_pipe(a: &binlog_Error) -> bool { binlog_Error::is_broken_pipe(a) }
+const fn is_usage(a: &binlog_Error) -> bool { binlog_Error::is_usage(a) }
+fn has1(x: binlog_Error) -> impl Send + Sync + Unpin + Error + From<io_Error> { x }
+};
+const _: () = { // millstream_engine::cli::binlog::Filter
+fn fields(x: &mut Filter) { is::<&mut Option<TableFilter>>(&mut x.tables); is::<&mut Option<When>>(&mut x.start_time); is::<&mut Option<When>>(&mut x.stop_time); is::<&mut Option<GtidFilter>>(&mut x.gtids); is::<&mut Option<GtidFilter>>(&mut x.exclude_gtids); is::<&mut Option<TypeFilter>>(&mut x.types);  }
+fn has1(x: Filter) -> impl Send + Sync + Unpin + Clone + Debug + Default { x }
+};
+const _: () = { // millstream_engine::cli::binlog::Format
+fn variants(x: Format) -> Format {
+match x {
+Format::Text => Format::Text,
+Format::Json => Format::Json,
+Format::None => Format::None,
+} }
+fn has1(x: Format) -> impl Send + Sync + Unpin + Copy + Debug + Default + Eq + ValueEnum { x }
+};
+const _: () = { // millstream_engine::cli::binlog::GtidFilter
+fn variants(x: GtidFilter) -> GtidFilter {
+match x {
+GtidFilter::MySql(a) => GtidFilter::MySql(is::<GtidSet>(a)),
+GtidFilter::Maria(a) => GtidFilter::Maria(is::<Vec<(MariaGtid, u64)>>(a)),
+x => x,
+} }
+fn has1(x: GtidFilter) -> impl Send + Sync + Unpin + Clone + Debug + Eq + FromStr<Err = String> { x }
+};
+const _: () = { // millstream_engine::cli::binlog::Input
+fn variants(x: Input) -> Input {
+match x {
+Input::Stdin => Input::Stdin,
+Input::File(a) => Input::File(is::<PathBuf>(a)),
+x => x,
+} }
+fn expand(a: &[PathBuf]) -> Result<Vec<Input>, binlog_Error> { Input::expand(a) }
+fn has1(x: Input) -> impl Send + Sync + Unpin + Clone + Debug + Eq { x }
+};
+const _: () = { // millstream_engine::cli::binlog::Live
+fn fields(x: &mut Live) { is::<&mut ConnectOptions>(&mut x.connect); is::<&mut String>(&mut x.at); is::<&mut LiveStart>(&mut x.start); is::<&mut bool>(&mut x.follow); is::<&mut u32>(&mut x.server_id);  }
+fn has1(x: Live) -> impl Send + Sync + Unpin + Clone + Debug { x }
+};
+const _: () = { // millstream_engine::cli::binlog::LiveStart
+fn variants(x: LiveStart) -> LiveStart {
+match x {
+LiveStart::Current => LiveStart::Current,
+LiveStart::Earliest => LiveStart::Earliest,
+LiveStart::Position(a) => LiveStart::Position(is::<Position>(a)),
+LiveStart::Gtids(a) => LiveStart::Gtids(is::<String>(a)),
+x => x,
+} }
+fn has1(x: LiveStart) -> impl Send + Sync + Unpin + Clone + Debug + Default + Eq + FromStr<Err = String> { x }
+};
+const _: () = { // millstream_engine::cli::binlog::Offset
+fn fields(x: Offset) -> Offset { match x { Offset { file, pos } => Offset { file: is::<Option<String>>(file), pos: is::<u64>(pos) } } }
+fn has1(x: Offset) -> impl Send + Sync + Unpin + Clone + Debug + Eq + FromStr<Err = String> { x }
+};
+const _: () = { // millstream_engine::cli::binlog::Options
+fn fields(x: &mut Options) { is::<&mut Vec<Input>>(&mut x.inputs); is::<&mut Option<Live>>(&mut x.live); is::<&mut Filter>(&mut x.filter); is::<&mut Format>(&mut x.format); is::<&mut bool>(&mut x.stats); is::<&mut Option<Offset>>(&mut x.start_pos); is::<&mut Option<Offset>>(&mut x.stop_pos);  }
+fn has1(x: Options) -> impl Send + Sync + Unpin + Clone + Debug + Default { x }
+};
+const _: () = { // millstream_engine::cli::binlog::Summary
+fn fields(x: &mut Summary) { is::<&mut Amount>(&mut x.read); is::<&mut u64>(&mut x.transactions); is::<&mut Amount>(&mut x.shown); is::<&mut u64>(&mut x.opened_bytes); is::<&mut u64>(&mut x.checksums); is::<&mut u64>(&mut x.rows); is::<&mut u64>(&mut x.values); is::<&mut BTreeMap<EventType, Amount>>(&mut x.types); is::<&mut Vec<TableCount>>(&mut x.tables); is::<&mut BTreeMap<&'static str, u64>>(&mut x.skipped); is::<&mut Vec<String>>(&mut x.notes); is::<&mut Duration>(&mut x.elapsed);  }
+fn has1(x: Summary) -> impl Send + Sync + Unpin + Clone + Debug + Default { x }
+};
+const _: () = { // millstream_engine::cli::binlog::TableCount
+fn fields(x: &mut TableCount) { is::<&mut String>(&mut x.database); is::<&mut String>(&mut x.table); is::<&mut u64>(&mut x.inserts); is::<&mut u64>(&mut x.updates); is::<&mut u64>(&mut x.deletes); is::<&mut u64>(&mut x.bytes);  }
+fn has1(x: TableCount) -> impl Send + Sync + Unpin + Clone + Debug + Default + Eq { x }
+};
+const _: () = { // millstream_engine::cli::binlog::TableFilter
+fn parse<S: AsRef<str>>(a: &[S]) -> Result<TableFilter, String> { TableFilter::parse(a) }
+fn has1(x: TableFilter) -> impl Send + Sync + Unpin + Clone + Debug + Default + Eq + Captured { x }
+};
+const _: () = { // millstream_engine::cli::binlog::Tls
+fn variants(x: Tls) -> Tls {
+match x {
+Tls::Disabled => Tls::Disabled,
+Tls::Preferred => Tls::Preferred,
+Tls::Required => Tls::Required,
+Tls::VerifyCa => Tls::VerifyCa,
+Tls::VerifyIdentity => Tls::VerifyIdentity,
+} }
+fn has1(x: Tls) -> impl Send + Sync + Unpin + Copy + Debug + Default + Eq + ValueEnum { x }
+};
+const _: () = { // millstream_engine::cli::binlog::TypeFilter
+fn parse<S: AsRef<str>>(a: &[S]) -> Result<TypeFilter, String> { TypeFilter::parse(a) }
+fn has1(x: TypeFilter) -> impl Send + Sync + Unpin + Clone + Debug + Eq { x }
+};
+const _: () = { // millstream_engine::cli::binlog::When
+fn fields(x: When) -> When { match x { When(a) => When(is::<u64>(a)) } }
+const fn from_seconds(a: u32) -> When { When::from_seconds(a) }
+fn has1(x: When) -> impl Send + Sync + Unpin + Copy + Debug + Ord + FromStr<Err = String> + Display { x }
+};
+const _: () = { // millstream_engine::cli::binlog::run
+fn run(a: &Options, b: &mut impl Write) -> (Summary, Result<(), binlog_Error>) { millstream_engine::cli::binlog::run(a, b) }
+};
+const _: () = { // millstream_engine::cli::control::Setting
+fn variants(x: Setting) -> Setting {
+match x {
+Setting::RowsPerSecond(a) => Setting::RowsPerSecond(is::<u64>(a)),
+Setting::Workers(a) => Setting::Workers(is::<usize>(a)),
+} }
+fn has1(x: Setting) -> impl Send + Sync + Unpin + Copy + Debug + Eq + FromStr<Err = String> { x }
+};
+const _: () = { // millstream_engine::cli::control::resync
+fn resync(a: &Config, b: Resync) -> Result<String, String> { millstream_engine::cli::control::resync(a, b) }
+};
+const _: () = { // millstream_engine::cli::control::set
+fn set(a: &Config, b: &[Setting]) -> Result<String, String> { millstream_engine::cli::control::set(a, b) }
+};
+const _: () = { // millstream_engine::cli::control::status
+fn status(a: &Config) -> Result<Status, String> { millstream_engine::cli::control::status(a) }
+};
+const _: () = { // millstream_engine::cli::control::text
+fn text(a: &Status) -> String { millstream_engine::cli::control::text(a) }
+};
+const _: () = { // millstream_engine::config::Config
+fn doris_client(a: &Config) -> Result<Option<DorisClient>, SinkError> { Config::doris_client(a) }
+const fn operation<'own>(a: &'own Config) -> &'own Operation { Config::operation(a) }
+};
+const _: () = { // millstream_engine::config::ConfigError
+fn has1(x: ConfigError) -> impl Send + Sync + Unpin + Error { x }
+};
+const _: () = { // millstream_engine::config::Operation
+fn fields(x: &mut Operation) { is::<&mut Duration>(&mut x.shutdown_timeout); is::<&mut Duration>(&mut x.connect_timeout); is::<&mut bool>(&mut x.log_values); is::<&mut Option<SocketAddr>>(&mut x.listen);  }
+fn has1(x: Operation) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Default { x }
+};
+const _: () = { // millstream_engine::config::Routes
+fn compute_group<'own>(a: &'own Routes) -> Option<&'own str> { Routes::compute_group(a) }
+};
+const _: () = { // millstream_engine::config::TargetClash
+fn has1(x: TargetClash) -> impl Send + Sync + Unpin + Clone + Eq + Error { x }
+};
+const _: () = { // millstream_engine::control::ask
+fn ask(a: &Path, b: &Request) -> Result<Option<Reply>, String> { millstream_engine::control::ask(a, b) }
+};
+const _: () = { // millstream_engine::control::protocol::REPLY_LIMIT
+const C: usize = millstream_engine::control::protocol::REPLY_LIMIT;
+};
+const _: () = { // millstream_engine::control::protocol::REQUEST_LIMIT
+const C: usize = millstream_engine::control::protocol::REQUEST_LIMIT;
+};
+const _: () = { // millstream_engine::control::protocol::Reply
+fn variants(x: Reply) -> Reply {
+match x {
+Reply::Done(a) => Reply::Done(is::<String>(a)),
+Reply::Status(a) => Reply::Status(is::<Box<Status>>(a)),
+Reply::Error(a) => Reply::Error(is::<String>(a)),
+} }
+fn line(a: &Reply) -> Vec<u8> { Reply::line(a) }
+fn has1(x: Reply) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Serialize { x }
+fn has2<'de>(x: Reply) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::control::protocol::Request
+fn variants(x: Request) -> Request {
+match x {
+Request::Status => Request::Status,
+Request::Set(a) => Request::Set(is::<Speed>(a)),
+Request::Resync(a) => Request::Resync(is::<Resync>(a)),
+} }
+fn parse(a: &[u8]) -> Result<Request, String> { Request::parse(a) }
+fn has1(x: Request) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Serialize { x }
+fn has2<'de>(x: Request) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::control::protocol::Resync
+fn fields(x: Resync) -> Resync { match x { Resync { tables, all, truncate } => Resync { tables: is::<Vec<String>>(tables), all: is::<bool>(all), truncate: is::<bool>(truncate) } } }
+fn has1(x: Resync) -> impl Send + Sync + Unpin + Clone + Debug + Default + Eq + Serialize { x }
+fn has2<'de>(x: Resync) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::control::protocol::Speed
+fn fields(x: Speed) -> Speed { match x { Speed { rows_per_second, workers } => Speed { rows_per_second: is::<Option<u64>>(rows_per_second), workers: is::<Option<usize>>(workers) } } }
+fn has1(x: Speed) -> impl Send + Sync + Unpin + Copy + Debug + Default + Eq + Serialize { x }
+fn has2<'de>(x: Speed) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::control::protocol::Status
+fn fields(x: Status) -> Status { match x { Status { pipeline, running, era, position, durable, undecided, rows_per_second, workers, left_out, tables } => Status { pipeline: is::<String>(pipeline), running: is::<bool>(running), era: is::<u32>(era), position: is::<Option<String>>(position), durable: is::<String>(durable), undecided: is::<Vec<String>>(undecided), rows_per_second: is::<Option<u64>>(rows_per_second), workers: is::<Option<usize>>(workers), left_out: is::<Vec<String>>(left_out), tables: is::<Vec<TableStatus>>(tables) } } }
+fn has1(x: Status) -> impl Send + Sync + Unpin + Clone + Debug + Default + Eq + Serialize { x }
+fn has2<'de>(x: Status) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::control::protocol::TABLES_LIMIT
+const C: usize = millstream_engine::control::protocol::TABLES_LIMIT;
+};
+const _: () = { // millstream_engine::control::protocol::TableState
+fn variants(x: TableState) -> TableState {
+match x {
+TableState::Live => TableState::Live,
+TableState::Snapshot => TableState::Snapshot,
+TableState::Resync => TableState::Resync,
+TableState::Requested => TableState::Requested,
+TableState::Adding => TableState::Adding,
+TableState::Refused => TableState::Refused,
+} }
+const fn name(a: TableState) -> &'static str { TableState::name(a) }
+fn has1(x: TableState) -> impl Send + Sync + Unpin + Copy + Debug + Eq + Serialize { x }
+fn has2<'de>(x: TableState) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::control::protocol::TableStatus
+fn fields(x: TableStatus) -> TableStatus { match x { TableStatus { table, state, targets, ranges, snapshot_rows, reason } => TableStatus { table: is::<String>(table), state: is::<TableState>(state), targets: is::<Vec<String>>(targets), ranges: is::<[usize; 3]>(ranges), snapshot_rows: is::<Option<u64>>(snapshot_rows), reason: is::<Option<String>>(reason) } } }
+fn has1(x: TableStatus) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Serialize { x }
+fn has2<'de>(x: TableStatus) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::control::request_when_stopped
+fn request_when_stopped<B: Backend>(a: &Config, b: &mut Store<B>, c: &StoredState, d: &Resync) -> Result<String, String> { millstream_engine::control::request_when_stopped(a, b, c, d) }
+};
+const _: () = { // millstream_engine::control::stored_status
+fn stored_status(a: &StoredState) -> Status { millstream_engine::control::stored_status(a) }
+};
+const _: () = { // millstream_engine::delivery::BinlogOffset
+fn fields(x: BinlogOffset) -> BinlogOffset { match x { BinlogOffset { position, created } => BinlogOffset { position: is::<Position>(position), created: is::<Option<u32>>(created) } } }
+fn has1(x: BinlogOffset) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Serialize { x }
+fn has2<'de>(x: BinlogOffset) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::delivery::Coordinate
+fn alias(x: Coordinate) -> TargetOffset { x }
+};
+const _: () = { // millstream_engine::delivery::Delivery
+fn is_over_for(a: &delivery_Delivery, b: TargetNo, c: u64) -> bool { delivery_Delivery::is_over_for(a, b, c) }
+fn put_off(a: &mut delivery_Delivery, b: TargetNo) -> Option<PutOff> { delivery_Delivery::put_off(a, b) }
+fn is_late(a: &delivery_Delivery, b: TargetNo) -> bool { delivery_Delivery::is_late(a, b) }
+fn has_late(a: &delivery_Delivery) -> bool { delivery_Delivery::has_late(a) }
+fn late_places<'own>(a: &'own delivery_Delivery) -> impl Iterator<Item = &'own TargetOffset> { delivery_Delivery::late_places(a) }
+fn first_uncommitted(a: &delivery_Delivery) -> BTreeMap<TargetNo, u64> { delivery_Delivery::first_uncommitted(a) }
+fn wants_record(a: &delivery_Delivery) -> bool { delivery_Delivery::wants_record(a) }
+fn close(a: &mut delivery_Delivery, b: TargetOffset, c: TargetOffset, d: Vec<TargetChange>, e: Extra) -> bool { delivery_Delivery::close(a, b, c, d, e) }
+fn gather(a: &mut delivery_Delivery) -> Option<Vec<TargetNo>> { delivery_Delivery::gather(a) }
+fn is_at_rest(a: &delivery_Delivery) -> bool { delivery_Delivery::is_at_rest(a) }
+fn superseded<'own>(a: &'own delivery_Delivery) -> impl Iterator<Item = &'own str> { delivery_Delivery::superseded(a) }
+};
+const _: () = { // millstream_engine::delivery::EpochRecord
+fn fields(x: EpochRecord) -> EpochRecord { match x { EpochRecord { epoch, era, committed, previous, next, targets, loads, output_bytes, xa } => EpochRecord { epoch: is::<u64>(epoch), era: is::<u32>(era), committed: is::<bool>(committed), previous: is::<TargetOffset>(previous), next: is::<TargetOffset>(next), targets: is::<Vec<TargetChange>>(targets), loads: is::<Vec<LoadRecord>>(loads), output_bytes: is::<Option<u64>>(output_bytes), xa: is::<XaChange>(xa) } } }
+};
+const _: () = { // millstream_engine::delivery::LoadEnd
+fn fields(x: LoadEnd) -> LoadEnd { match x { LoadEnd { coordinate, done } => LoadEnd { coordinate: is::<TargetOffset>(coordinate), done: is::<Vec<KeyRange>>(done) } } }
+};
+const _: () = { // millstream_engine::delivery::LogPlace
+fn alias(x: LogPlace) -> BinlogOffset { x }
+};
+const _: () = { // millstream_engine::delivery::MoveStep
+fn alias(x: MoveStep) -> PublishStep { x }
+};
+const _: () = { // millstream_engine::delivery::Partial
+fn alias(x: Partial) -> PartialTxn { x }
+};
+const _: () = { // millstream_engine::delivery::PartialTxn
+fn fields(x: PartialTxn) -> PartialTxn { match x { PartialTxn { txn, rows } => PartialTxn { txn: is::<TxnId>(txn), rows: is::<u32>(rows) } } }
+fn has1(x: PartialTxn) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Serialize { x }
+fn has2<'de>(x: PartialTxn) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::delivery::Passed
+fn alias(x: Passed) -> SourceOffset { x }
+};
+const _: () = { // millstream_engine::delivery::PublishStep
+fn variants(x: PublishStep) -> PublishStep {
+match x {
+PublishStep::Done => PublishStep::Done,
+PublishStep::Wait => PublishStep::Wait,
+PublishStep::Abort => PublishStep::Abort,
+PublishStep::Again => PublishStep::Again,
+PublishStep::Move => PublishStep::Move,
+PublishStep::Commit => PublishStep::Commit,
+PublishStep::Lost => PublishStep::Lost,
+} }
+fn has1(x: PublishStep) -> impl Send + Sync + Unpin + Copy + Debug + Eq { x }
+};
+const _: () = { // millstream_engine::delivery::PutOff
+fn fields(x: &mut PutOff) { is::<&mut TargetOffset>(&mut x.stands); is::<&mut TargetState>(&mut x.next);  }
+fn has1(x: PutOff) -> impl Send + Sync + Unpin + Clone + Debug + Eq { x }
+};
+const _: () = { // millstream_engine::delivery::SourceOffset
+fn variants(x: SourceOffset) -> SourceOffset {
+match x {
+SourceOffset::Gtids(a) => SourceOffset::Gtids(is::<GtidSet>(a)),
+SourceOffset::Position(a) => SourceOffset::Position(is::<BinlogOffset>(a)),
+} }
+const fn kind(a: &SourceOffset) -> SourceKind { SourceOffset::kind(a) }
+const fn gtids<'own>(a: &'own SourceOffset) -> Option<&'own GtidSet> { SourceOffset::gtids(a) }
+const fn place<'own>(a: &'own SourceOffset) -> Option<&'own BinlogOffset> { SourceOffset::place(a) }
+fn contains(a: &SourceOffset, b: &TxnId) -> bool { SourceOffset::contains(a, b) }
+fn is_superset(a: &SourceOffset, b: &SourceOffset) -> bool { SourceOffset::is_superset(a, b) }
+fn pass(a: &mut SourceOffset, b: &TxnId, c: &Position) -> () { SourceOffset::pass(a, b, c) }
+fn reach(a: &mut SourceOffset, b: &Position) -> () { SourceOffset::reach(a, b) }
+fn file_created(a: &mut SourceOffset, b: &str, c: u32) -> Result<(), u32> { SourceOffset::file_created(a, b, c) }
+fn union(a: &mut SourceOffset, b: &SourceOffset) -> () { SourceOffset::union(a, b) }
+fn intersect(a: &mut SourceOffset, b: &SourceOffset) -> () { SourceOffset::intersect(a, b) }
+fn has1(x: SourceOffset) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Serialize + Default + From<GtidSet> + From<Position> + Display { x }
+fn has2<'de>(x: SourceOffset) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::delivery::TargetOffset
+fn fields(x: TargetOffset) -> TargetOffset { match x { TargetOffset { passed, partial } => TargetOffset { passed: is::<SourceOffset>(passed), partial: is::<Option<PartialTxn>>(partial) } } }
+fn boundary(a: impl Into<SourceOffset>) -> TargetOffset { TargetOffset::boundary(a) }
+fn covers(a: &TargetOffset, b: &TxnId, c: u32) -> bool { TargetOffset::covers(a, b, c) }
+fn joined(a: &TargetOffset, b: &TargetOffset) -> Option<TargetOffset> { TargetOffset::joined(a, b) }
+fn is_reached_by(a: &TargetOffset, b: &SourceOffset) -> bool { TargetOffset::is_reached_by(a, b) }
+fn has1(x: TargetOffset) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Default + Serialize { x }
+fn has2<'de>(x: TargetOffset) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::delivery::TargetState
+fn fields(x: TargetState) -> TargetState { match x { TargetState { ahead, done, may_hold_more } => TargetState { ahead: is::<Option<TargetOffset>>(ahead), done: is::<Vec<KeyRange>>(done), may_hold_more: is::<bool>(may_hold_more) } } }
+};
+const _: () = { // millstream_engine::delivery::XaChange
+fn fields(x: XaChange) -> XaChange { match x { XaChange { previous, next } => XaChange { previous: is::<XaCheckpoint>(previous), next: is::<XaCheckpoint>(next) } } }
+};
+const _: () = { // millstream_engine::delivery::next_move
+const fn next_move(a: Option<TxnFact>, b: bool, c: Waiting) -> PublishStep { millstream_engine::delivery::next_move(a, b, c) }
+};
+const _: () = { // millstream_engine::delivery::resume
+fn resume(a: &TargetOffset, b: &mut BTreeMap<TargetNo, TargetState>) -> TargetOffset { millstream_engine::delivery::resume(a, b) }
+};
+const _: () = { // millstream_engine::delivery::smallest
+fn smallest<'a>(a: impl IntoIterator<Item = &'a TargetOffset>) -> Option<SourceOffset> { millstream_engine::delivery::smallest(a) }
+};
+const _: () = { // millstream_engine::failpoint::Action
+fn variants(x: Action) -> Action {
+match x {
+Action::GoOn => Action::GoOn,
+Action::Fail => Action::Fail,
+Action::Die => Action::Die,
+x => x,
+} }
+fn has1(x: Action) -> impl Send + Sync + Unpin + Copy + Debug + Eq { x }
+};
+const _: () = { // millstream_engine::failpoint::Hook
+fn bounds<X: Hook>(x: X) -> impl Send + Sync { x }
+fn at<'a, X: Hook>(a: &'a X, b: Place<'a>) -> Pause<'a> { X::at(a, b) }
+fn may_open<X: Hook>(a: &X, b: &str, c: &str, d: &KeyRange) -> bool { X::may_open(a, b, c, d) }
+fn may_judge<X: Hook>(a: &X) -> bool { X::may_judge(a) }
+#[derive(Clone, Debug, Default)]
+struct Own;
+impl Hook for Own {
+fn at<'a>(self: &'a Self, b: Place<'a>) -> Pause<'a> { unreachable!() }
+fn may_open(self: &Self, b: &str, c: &str, d: &KeyRange) -> bool { unreachable!() }
+fn may_judge(self: &Self) -> bool { unreachable!() }
+}
+};
+const _: () = { // millstream_engine::failpoint::Hooks
+fn new(a: Arc<dyn Hook>) -> Hooks { Hooks::new(a) }
+fn has1(x: Hooks) -> impl Send + Sync + Unpin + Clone + Default + Debug { x }
+};
+const _: () = { // millstream_engine::failpoint::Pause
+fn alias<'a>(x: Pause<'a>) -> Pin<Box<dyn Future<Output = Action> + Send + 'a>> { x }
+};
+const _: () = { // millstream_engine::failpoint::Place
+fn fields<'a>(x: &mut Place<'a>) { is::<&mut Point>(&mut x.point); is::<&mut Subject<'a>>(&mut x.subject);  }
+fn has1<'a>(x: Place<'a>) -> impl Send + Sync + Unpin + Copy + Debug { x }
+};
+const _: () = { // millstream_engine::failpoint::Point
+fn variants(x: Point) -> Point {
+match x {
+Point::BeforeLowWatermark => Point::BeforeLowWatermark,
+Point::AfterLowWatermark => Point::AfterLowWatermark,
+Point::BeforeSelect => Point::BeforeSelect,
+Point::AfterSelect => Point::AfterSelect,
+Point::BeforeHighWatermark => Point::BeforeHighWatermark,
+Point::AfterHighWatermark => Point::AfterHighWatermark,
+Point::Read => Point::Read,
+Point::BeforeEntry => Point::BeforeEntry,
+Point::AfterEntry => Point::AfterEntry,
+Point::BeforeLoad => Point::BeforeLoad,
+Point::AfterLoad => Point::AfterLoad,
+Point::BeforeRecord => Point::BeforeRecord,
+Point::AfterRecord => Point::AfterRecord,
+Point::BeforeCommit => Point::BeforeCommit,
+Point::AfterCommit => Point::AfterCommit,
+Point::BeforeSqlCommit => Point::BeforeSqlCommit,
+Point::AfterSqlCommit => Point::AfterSqlCommit,
+Point::BeforeMark => Point::BeforeMark,
+Point::AfterMark => Point::AfterMark,
+Point::BeforeWeights => Point::BeforeWeights,
+Point::Boundary => Point::Boundary,
+Point::BeforeSchemaChange => Point::BeforeSchemaChange,
+Point::AfterSchemaChange => Point::AfterSchemaChange,
+Point::BeforeStep => Point::BeforeStep,
+Point::AfterStep => Point::AfterStep,
+x => x,
+} }
+fn has1(x: Point) -> impl Send + Sync + Unpin + Copy + Debug + Ord + Hash { x }
+};
+const _: () = { // millstream_engine::failpoint::Subject
+fn variants<'a>(x: Subject<'a>) -> Subject<'a> {
+match x {
+Subject::Chunk { chunk, database, table, range, rows, bytes } => Subject::Chunk { chunk: is::<ChunkId>(chunk), database: is::<&'a str>(database), table: is::<&'a str>(table), range: is::<&'a KeyRange>(range), rows: is::<usize>(rows), bytes: is::<usize>(bytes) },
+Subject::Load { load, database, table } => Subject::Load { load: is::<LoadId>(load), database: is::<&'a str>(database), table: is::<&'a str>(table) },
+Subject::Record { epoch } => Subject::Record { epoch: is::<u64>(epoch) },
+Subject::Target { database, table } => Subject::Target { database: is::<&'a str>(database), table: is::<&'a str>(table) },
+Subject::Weights { texts } => Subject::Weights { texts: is::<usize>(texts) },
+Subject::Stream { position } => Subject::Stream { position: is::<Option<&'a Position>>(position) },
+x => x,
+} }
+fn has1<'a>(x: Subject<'a>) -> impl Send + Sync + Unpin + Copy + Debug { x }
+};
+const _: () = { // millstream_engine::key::Key
+fn with_text(a: &[u8], b: &[u8]) -> Key { Key::with_text(a, b) }
+fn order<'own>(a: &'own Key) -> &'own [u8] { Key::order(a) }
+fn text<'own>(a: &'own Key) -> &'own [u8] { Key::text(a) }
+fn has1(x: Key) -> impl Send + Sync + Unpin + Clone + Default + Deref<Target = [u8]> + Borrow<[u8]> + Ord + Hash + Debug + From<Vec<u8>> + for<'any> From<&'any [u8]> { x }
+fn has2<const N: usize>(x: Key) -> impl From<[u8; N]> { x }
+};
+const _: () = { // millstream_engine::key::KeyCodec
+fn bound<'v>(a: &KeyCodec, b: &[u8], c: impl FnMut(usize) -> Option<ColumnValue<'v>>) -> Key { KeyCodec::bound(a, b, c) }
+fn decode(a: &KeyCodec, b: &Key) -> Result<Vec<KeyValue>, KeyError> { KeyCodec::decode(a, b) }
+fn literals(a: &KeyCodec, b: &Key) -> Result<Vec<String>, KeyError> { KeyCodec::literals(a, b) }
+};
+const _: () = { // millstream_engine::key::KeyError
+fn has1(x: KeyError) -> impl Send + Sync + Unpin + Clone + Eq + Error { x }
+};
+const _: () = { // millstream_engine::key::KeyRange
+fn fields(x: KeyRange) -> KeyRange { match x { KeyRange { lo, hi } => KeyRange { lo: is::<Option<Key>>(lo), hi: is::<Option<Key>>(hi) } } }
+fn contains(a: &KeyRange, b: &[u8]) -> bool { KeyRange::contains(a, b) }
+fn has1(x: KeyRange) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Default { x }
+};
+const _: () = { // millstream_engine::key::UnsupportedKey
+fn has1(x: UnsupportedKey) -> impl Send + Sync + Unpin + Clone + Eq + Error { x }
+};
+const _: () = { // millstream_engine::merge::Broken
+fn variants(x: Broken) -> Broken {
+match x {
+Broken::LwCoversD => Broken::LwCoversD,
+Broken::Normalize => Broken::Normalize,
+Broken::EntryAtHw => Broken::EntryAtHw,
+Broken::CoverLastRow => Broken::CoverLastRow,
+Broken::ForgetOlder => Broken::ForgetOlder,
+Broken::StartFence => Broken::StartFence,
+Broken::OnlyDoneDurable => Broken::OnlyDoneDurable,
+Broken::BehindTable => Broken::BehindTable,
+Broken::KeepEmitting => Broken::KeepEmitting,
+Broken::DeliveredInDoneOnly => Broken::DeliveredInDoneOnly,
+Broken::CutUnreadOnly => Broken::CutUnreadOnly,
+Broken::BetweenTransactions => Broken::BetweenTransactions,
+Broken::CommitInOrder => Broken::CommitInOrder,
+Broken::MarkBeforeLw => Broken::MarkBeforeLw,
+Broken::LwBeforeSelect => Broken::LwBeforeSelect,
+Broken::HwAfterSelect => Broken::HwAfterSelect,
+Broken::SpentWatermark => Broken::SpentWatermark,
+Broken::XaNotInLw => Broken::XaNotInLw,
+Broken::DeletesWait => Broken::DeletesWait,
+Broken::LateHasPlace => Broken::LateHasPlace,
+Broken::LateInOrder => Broken::LateInOrder,
+Broken::LateStaysRecorded => Broken::LateStaysRecorded,
+Broken::LateIsUnmarked => Broken::LateIsUnmarked,
+Broken::SchemaPlace => Broken::SchemaPlace,
+Broken::SchemaSteps => Broken::SchemaSteps,
+Broken::SchemaHolds => Broken::SchemaHolds,
+Broken::SchemaIntent => Broken::SchemaIntent,
+x => x,
+} }
+};
+const _: () = { // millstream_engine::merge::Covered
+fn variants(x: Covered) -> Covered {
+match x {
+Covered::UpTo(a) => Covered::UpTo(is::<Key>(a)),
+Covered::ToEnd => Covered::ToEnd,
+x => x,
+} }
+};
+const _: () = { // millstream_engine::merge::DeferPolicy
+fn variants(x: DeferPolicy) -> DeferPolicy {
+match x {
+DeferPolicy::Nothing => DeferPolicy::Nothing,
+DeferPolicy::Deletes => DeferPolicy::Deletes,
+DeferPolicy::Everything => DeferPolicy::Everything,
+} }
+fn has1(x: DeferPolicy) -> impl Send + Sync + Unpin + Copy + Debug + Eq { x }
+};
+const _: () = { // millstream_engine::merge::Entry
+fn fields<R>(x: Entry<R>) -> Entry<R> { match x { Entry { table, chunk, range, rows } => Entry { table: is::<GroupId>(table), chunk: is::<ChunkId>(chunk), range: is::<KeyRange>(range), rows: is::<Vec<(Key, R)>>(rows) } } }
+};
+const _: () = { // millstream_engine::merge::GroupId
+fn fields(x: GroupId) -> GroupId { match x { GroupId(a) => GroupId(is::<u32>(a)) } }
+fn has1(x: GroupId) -> impl Send + Sync + Unpin + Copy + Debug + Ord + Hash { x }
+};
+const _: () = { // millstream_engine::merge::Merge
+fn open_whole<R>(a: &mut Merge<R>, b: GroupId, c: Position) -> bool { <Merge<R>>::open_whole(a, b, c) }
+fn open_whole_with<R>(a: &mut Merge<R>, b: GroupId, c: Position, d: BTreeSet<Xid>) -> bool { <Merge<R>>::open_whole_with(a, b, c, d) }
+fn reads_whole<R>(a: &Merge<R>, b: GroupId) -> bool { <Merge<R>>::reads_whole(a, b) }
+fn judge_whole<R>(a: &Merge<R>, b: GroupId, c: &Position) -> Option<Verdict> { <Merge<R>>::judge_whole(a, b, c) }
+fn is_behind_rows<R>(a: &Merge<R>, b: DeferPolicy, c: bool) -> bool { <Merge<R>>::is_behind_rows(a, b, c) }
+fn seen_whole<'own, R>(a: &'own Merge<R>, b: GroupId) -> impl Iterator<Item = &'own Xid> { <Merge<R>>::seen_whole(a, b) }
+fn prepared<R>(a: &mut Merge<R>, b: &Xid, c: &Position) -> () { <Merge<R>>::prepared(a, b, c) }
+fn whole_read<R>(a: &mut Merge<R>, b: GroupId) -> () { <Merge<R>>::whole_read(a, b) }
+fn whole_due<'own, R>(a: &'own Merge<R>) -> impl Iterator<Item = GroupId> + 'own { <Merge<R>>::whole_due(a) }
+fn finish_whole<R>(a: &mut Merge<R>, b: GroupId) -> () { <Merge<R>>::finish_whole(a, b) }
+fn whole_ahead<'own, R>(a: &'own Merge<R>) -> impl Iterator<Item = GroupId> + 'own { <Merge<R>>::whole_ahead(a) }
+const fn new<R>(a: SourceOffset, b: Option<Position>, c: Rules) -> Merge<R> { <Merge<R>>::new(a, b, c) }
+fn add_table<R>(a: &mut Merge<R>, b: GroupId, c: &[KeyRange], d: bool, e: Option<TargetOffset>) -> () { <Merge<R>>::add_table(a, b, c, d, e) }
+fn drop_table<R>(a: &mut Merge<R>, b: GroupId) -> () { <Merge<R>>::drop_table(a, b) }
+fn restart<R>(a: &mut Merge<R>, b: GroupId, c: bool) -> () { <Merge<R>>::restart(a, b, c) }
+const fn judged<'own, R>(a: &'own Merge<R>) -> &'own SourceOffset { <Merge<R>>::judged(a) }
+fn ranges<'own, R>(a: &'own Merge<R>, b: GroupId) -> Option<&'own RangeSet> { <Merge<R>>::ranges(a, b) }
+fn durable_ranges<R>(a: &Merge<R>, b: GroupId) -> Vec<KeyRange> { <Merge<R>>::durable_ranges(a, b) }
+fn is_live<R>(a: &Merge<R>, b: GroupId) -> bool { <Merge<R>>::is_live(a, b) }
+fn needs_key<R>(a: &Merge<R>, b: GroupId) -> bool { <Merge<R>>::needs_key(a, b) }
+fn started<'own, R>(a: &'own Merge<R>) -> impl Iterator<Item = GroupId> + 'own { <Merge<R>>::started(a) }
+fn keeps_emitting<R>(a: &Merge<R>, b: GroupId) -> bool { <Merge<R>>::keeps_emitting(a, b) }
+fn ahead<'own, R>(a: &'own Merge<R>, b: GroupId) -> Option<&'own TargetOffset> { <Merge<R>>::ahead(a, b) }
+fn place<R>(a: &Merge<R>, b: GroupId, c: TargetOffset) -> TargetOffset { <Merge<R>>::place(a, b, c) }
+fn may_cut<R>(a: &Merge<R>, b: GroupId) -> bool { <Merge<R>>::may_cut(a, b) }
+fn checkpoint<R>(a: &Merge<R>, b: GroupId) -> TargetState { <Merge<R>>::checkpoint(a, b) }
+fn may_open<R>(a: &Merge<R>, b: GroupId) -> bool { <Merge<R>>::may_open(a, b) }
+fn unread<R>(a: &Merge<R>, b: GroupId) -> Vec<KeyRange> { <Merge<R>>::unread(a, b) }
+fn cut<R>(a: &mut Merge<R>, b: GroupId, c: &Key) -> bool { <Merge<R>>::cut(a, b, c) }
+fn open<R>(a: &mut Merge<R>, b: GroupId, c: KeyRange) -> Option<Opening> { <Merge<R>>::open(a, b, c) }
+fn fence<R>(a: &mut Merge<R>, b: ChunkId, c: SourceOffset) -> bool { <Merge<R>>::fence(a, b, c) }
+fn read<R>(a: &mut Merge<R>, b: ChunkId, c: Vec<(Key, R)>, d: Covered, e: Position) -> bool { <Merge<R>>::read(a, b, c, d, e) }
+fn read_at_once<R>(a: &mut Merge<R>, b: ChunkId, c: Vec<(Key, R)>, d: Covered) -> bool { <Merge<R>>::read_at_once(a, b, c, d) }
+fn hold_back<R>(a: &mut Merge<R>, b: ChunkId, c: bool) -> () { <Merge<R>>::hold_back(a, b, c) }
+fn decides<R>(a: &mut Merge<R>, b: Xid) -> () { <Merge<R>>::decides(a, b) }
+fn change<R>(a: &mut Merge<R>, b: GroupId, c: &[u8], d: u32, e: ChangeKind, f: impl FnOnce() -> (R, usize)) -> Verdict { <Merge<R>>::change(a, b, c, d, e, f) }
+fn patch<R>(a: &mut Merge<R>, b: GroupId, c: &[u8], d: u32, e: bool, f: impl FnOnce() -> (R, usize), g: Onto<R>) -> Verdict { <Merge<R>>::patch(a, b, c, d, e, f, g) }
+fn has_watermarks<R>(a: &Merge<R>, b: GroupId) -> bool { <Merge<R>>::has_watermarks(a, b) }
+fn entry_due<R>(a: &Merge<R>) -> Option<GroupId> { <Merge<R>>::entry_due(a) }
+};
+const _: () = { // millstream_engine::merge::Opening
+fn fields(x: Opening) -> Opening { match x { Opening { chunk, covers } => Opening { chunk: is::<ChunkId>(chunk), covers: is::<SourceOffset>(covers) } } }
+};
+const _: () = { // millstream_engine::merge::RangeSet
+fn with_done(a: &[KeyRange]) -> RangeSet { RangeSet::with_done(a) }
+fn is_one(a: &RangeSet, b: &KeyRange, c: &RangeState) -> bool { RangeSet::is_one(a, b, c) }
+fn iter<'own>(a: &'own RangeSet) -> impl Iterator<Item = (KeyRange, &'own RangeState)> { RangeSet::iter(a) }
+fn matching(a: &RangeSet, b: impl Fn(&RangeState) -> bool) -> Vec<KeyRange> { RangeSet::matching(a, b) }
+fn done(a: &RangeSet) -> Vec<KeyRange> { RangeSet::done(a) }
+fn cut(a: &mut RangeSet, b: &Key) -> () { RangeSet::cut(a, b) }
+fn assign(a: &mut RangeSet, b: &KeyRange, c: RangeState) -> () { RangeSet::assign(a, b, c) }
+};
+const _: () = { // millstream_engine::merge::RecentXaDecisions
+fn new(a: bool, b: &BTreeSet<Xid>, c: &XaCheckpoint) -> RecentXaDecisions { RecentXaDecisions::new(a, b, c) }
+fn recent(a: &RecentXaDecisions) -> Arc<BTreeSet<Xid>> { RecentXaDecisions::recent(a) }
+fn prepared(a: &mut RecentXaDecisions, b: &Xid) -> () { RecentXaDecisions::prepared(a, b) }
+fn decided(a: &mut RecentXaDecisions, b: &Xid) -> () { RecentXaDecisions::decided(a, b) }
+fn has1(x: RecentXaDecisions) -> impl Send + Sync + Unpin + Debug + Default { x }
+};
+const _: () = { // millstream_engine::merge::Waits
+fn alias(x: Waits) -> DeferPolicy { x }
+};
+const _: () = { // millstream_engine::merge::Watermark
+fn variants(x: Watermark) -> Watermark {
+match x {
+Watermark::Position(a) => Watermark::Position(is::<Position>(a)),
+Watermark::Set(a) => Watermark::Set(is::<SourceOffset>(a)),
+x => x,
+} }
+};
+const _: () = { // millstream_engine::merge::XaBook
+fn alias(x: XaBook) -> XaTracker { x }
+};
+const _: () = { // millstream_engine::merge::XaCheckpoint
+fn fields(x: XaCheckpoint) -> XaCheckpoint { match x { XaCheckpoint { read_from, without_rows } => XaCheckpoint { read_from: is::<Option<SourceOffset>>(read_from), without_rows: is::<BTreeSet<Xid>>(without_rows) } } }
+fn is_empty(a: &XaCheckpoint) -> bool { XaCheckpoint::is_empty(a) }
+fn has1(x: XaCheckpoint) -> impl Send + Sync + Unpin + Clone + Debug + Default + Eq + Serialize { x }
+fn has2<'de>(x: XaCheckpoint) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::merge::XaCommit
+fn variants(x: XaCommit) -> XaCommit {
+match x {
+XaCommit::Judge => XaCommit::Judge,
+XaCommit::Nothing => XaCommit::Nothing,
+XaCommit::Seen => XaCommit::Seen,
+XaCommit::Missing(a) => XaCommit::Missing(is::<GroupId>(a)),
+x => x,
+} }
+};
+const _: () = { // millstream_engine::merge::XaDecided
+fn alias(x: XaDecided) -> RecentXaDecisions { x }
+};
+const _: () = { // millstream_engine::merge::XaPlace
+fn alias(x: XaPlace) -> XaCheckpoint { x }
+};
+const _: () = { // millstream_engine::merge::XaPlaces
+fn new(a: SourceOffset, b: XaCheckpoint) -> XaPlaces { XaPlaces::new(a, b) }
+fn stands(a: &mut XaPlaces, b: &SourceOffset) -> () { XaPlaces::stands(a, b) }
+fn close<'a>(a: &mut XaPlaces, b: &XaTracker, c: &SourceOffset, d: impl Iterator<Item = &'a SourceOffset>) -> XaChange { XaPlaces::close(a, b, c, d) }
+};
+const _: () = { // millstream_engine::merge::XaTracker
+fn new(a: XaCheckpoint, b: Position, c: bool) -> XaTracker { XaTracker::new(a, b, c) }
+fn read_from(a: &XaTracker, b: &SourceOffset) -> SourceOffset { XaTracker::read_from(a, b) }
+fn connection_lost(a: &mut XaTracker) -> bool { XaTracker::connection_lost(a) }
+fn passed(a: &mut XaTracker, b: &Position) -> () { XaTracker::passed(a, b) }
+fn prepared(a: &mut XaTracker, b: Xid, c: TxnId, d: &SourceOffset, e: bool, f: u64) -> () { XaTracker::prepared(a, b, c, d, e, f) }
+fn decision(a: &XaTracker, b: &Xid) -> Decision { XaTracker::decision(a, b) }
+fn decided(a: &mut XaTracker, b: &Xid) -> () { XaTracker::decided(a, b) }
+fn commit(a: &XaTracker, b: &Xid, c: &Position, d: bool, e: impl IntoIterator<Item = GroupId>) -> XaCommit { XaTracker::commit(a, b, c, d, e) }
+fn fence(a: &mut XaTracker, b: GroupId) -> () { XaTracker::fence(a, b) }
+fn may_open(a: &XaTracker, b: GroupId) -> bool { XaTracker::may_open(a, b) }
+fn wants_list(a: &XaTracker) -> bool { XaTracker::wants_list(a) }
+fn listed(a: &mut XaTracker, b: BTreeSet<Xid>, c: Position) -> () { XaTracker::listed(a, b, c) }
+fn not_listed(a: &mut XaTracker) -> () { XaTracker::not_listed(a) }
+fn undecided<'own>(a: &'own XaTracker) -> impl Iterator<Item = &'own Xid> { XaTracker::undecided(a) }
+fn place(a: &XaTracker, b: &SourceOffset) -> XaCheckpoint { XaTracker::place(a, b) }
+fn overdue(a: &mut XaTracker, b: u64, c: u64) -> Vec<(Xid, u64)> { XaTracker::overdue(a, b, c) }
+fn has1(x: XaTracker) -> impl Send + Sync + Unpin + Debug { x }
+};
+const _: () = { // millstream_engine::pipeline::RunError
+fn reason(a: &RunError) -> Option<StopReason> { RunError::reason(a) }
+fn is_passing(a: &RunError) -> bool { RunError::is_passing(a) }
+fn with_source(a: RunError, b: impl Into<Box<dyn Error + Send + Sync>>) -> RunError { RunError::with_source(a, b) }
+fn into_fatal(a: RunError) -> RunError { RunError::into_fatal(a) }
+fn has1(x: RunError) -> impl Send + Sync + Unpin + Error + From<StoreError> { x }
+};
+const _: () = { // millstream_engine::pipeline::RunOptions
+fn fields(x: &mut RunOptions) { is::<&mut Option<Until>>(&mut x.until); is::<&mut Hooks>(&mut x.hooks);  }
+};
+const _: () = { // millstream_engine::pipeline::check
+fn check(a: &Config) -> impl Future<Output = Result<Checked, Refused>> + Send { millstream_engine::pipeline::check(a) }
+};
+const _: () = { // millstream_engine::preflight::Refused
+fn has1(x: Refused) -> impl Send + Sync + Unpin + Error { x }
+};
+const _: () = { // millstream_engine::reason::StopReason
+fn variants(x: StopReason) -> StopReason {
+match x {
+StopReason::Preflight => StopReason::Preflight,
+StopReason::SourceRefuses => StopReason::SourceRefuses,
+StopReason::OtherSource => StopReason::OtherSource,
+StopReason::LogPurged => StopReason::LogPurged,
+StopReason::GtidsTurnedOff => StopReason::GtidsTurnedOff,
+StopReason::StartPosition => StopReason::StartPosition,
+StopReason::PreparedXa => StopReason::PreparedXa,
+StopReason::UnreadableLog => StopReason::UnreadableLog,
+StopReason::Statement => StopReason::Statement,
+StopReason::PartialRows => StopReason::PartialRows,
+StopReason::KeyOrder => StopReason::KeyOrder,
+StopReason::SnapshotRow => StopReason::SnapshotRow,
+StopReason::DorisRefuses => StopReason::DorisRefuses,
+StopReason::TargetChanged => StopReason::TargetChanged,
+StopReason::TargetHasRows => StopReason::TargetHasRows,
+StopReason::LoadRefused => StopReason::LoadRefused,
+StopReason::ValueRefused => StopReason::ValueRefused,
+StopReason::Quarantined => StopReason::Quarantined,
+StopReason::TransactionsChanged => StopReason::TransactionsChanged,
+StopReason::TooManyLoads => StopReason::TooManyLoads,
+StopReason::OldState => StopReason::OldState,
+StopReason::TakenOver => StopReason::TakenOver,
+StopReason::OtherPipeline => StopReason::OtherPipeline,
+StopReason::StateDirectory => StopReason::StateDirectory,
+StopReason::StateDamaged => StopReason::StateDamaged,
+StopReason::OutputFile => StopReason::OutputFile,
+StopReason::StateStore => StopReason::StateStore,
+StopReason::TableRefused => StopReason::TableRefused,
+StopReason::StoppedInside => StopReason::StoppedInside,
+StopReason::Unreachable => StopReason::Unreachable,
+StopReason::Fault => StopReason::Fault,
+x => x,
+} }
+const fn ALL() -> &'static [StopReason] { StopReason::ALL }
+const fn code(a: StopReason) -> &'static str { StopReason::code(a) }
+const fn title(a: StopReason) -> &'static str { StopReason::title(a) }
+const fn cause(a: StopReason) -> &'static str { StopReason::cause(a) }
+const fn way_on(a: StopReason) -> &'static str { StopReason::way_on(a) }
+fn parse(a: &str) -> Option<StopReason> { StopReason::parse(a) }
+fn has1(x: StopReason) -> impl Send + Sync + Unpin + Copy + Debug + Eq + Display { x }
+};
+const _: () = { // millstream_engine::schema::catalog::CatalogError
+fn has1(x: CatalogError) -> impl Send + Sync + Unpin + Error + From<millstream_wire_Error> { x }
+};
+const _: () = { // millstream_engine::schema::ddl::SkipRule
+fn variants(x: SkipRule) -> SkipRule {
+match x {
+SkipRule::TransactionControl => SkipRule::TransactionControl,
+SkipRule::Xa => SkipRule::Xa,
+SkipRule::Account => SkipRule::Account,
+SkipRule::Administration => SkipRule::Administration,
+SkipRule::IndexOnly => SkipRule::IndexOnly,
+SkipRule::View => SkipRule::View,
+SkipRule::Routine => SkipRule::Routine,
+SkipRule::OtherObject => SkipRule::OtherObject,
+SkipRule::Database => SkipRule::Database,
+SkipRule::TemporaryTable => SkipRule::TemporaryTable,
+SkipRule::OtherTable => SkipRule::OtherTable,
+SkipRule::OtherDml => SkipRule::OtherDml,
+SkipRule::NewTable => SkipRule::NewTable,
+SkipRule::NotUnderstood => SkipRule::NotUnderstood,
+x => x,
+} }
+};
+const _: () = { // millstream_engine::schema::default::ColumnDefault
+fn variants(x: ColumnDefault) -> ColumnDefault {
+match x {
+ColumnDefault::Unknown => ColumnDefault::Unknown,
+ColumnDefault::Null => ColumnDefault::Null,
+ColumnDefault::Text(a) => ColumnDefault::Text(is::<String>(a)),
+ColumnDefault::Zero => ColumnDefault::Zero,
+ColumnDefault::Generated { logged } => ColumnDefault::Generated { logged: is::<bool>(logged) },
+ColumnDefault::RowStart { hidden } => ColumnDefault::RowStart { hidden: is::<bool>(hidden) },
+ColumnDefault::RowEnd { hidden } => ColumnDefault::RowEnd { hidden: is::<bool>(hidden) },
+ColumnDefault::Unseen => ColumnDefault::Unseen,
+ColumnDefault::Hashes => ColumnDefault::Hashes,
+ColumnDefault::Excluded => ColumnDefault::Excluded,
+x => x,
+} }
+};
+const _: () = { // millstream_engine::snapshot::ReadError
+fn is_altered(a: &ReadError) -> bool { ReadError::is_altered(a) }
+fn has1(x: ReadError) -> impl Send + Sync + Unpin + Error { x }
+};
+const _: () = { // millstream_engine::snapshot::dialect::ChunkReadMode
+fn variants(x: ChunkReadMode) -> ChunkReadMode {
+match x {
+ChunkReadMode::ExecutedSet => ChunkReadMode::ExecutedSet,
+ChunkReadMode::ExecutedSetWithoutXa => ChunkReadMode::ExecutedSetWithoutXa,
+ChunkReadMode::LockingRead => ChunkReadMode::LockingRead,
+ChunkReadMode::LogStatus => ChunkReadMode::LogStatus,
+ChunkReadMode::ConsistentSnapshot => ChunkReadMode::ConsistentSnapshot,
+x => x,
+} }
+fn choose(a: &DialectFacts) -> ChunkReadMode { ChunkReadMode::choose(a) }
+const fn describe(a: ChunkReadMode) -> &'static str { ChunkReadMode::describe(a) }
+const fn covers_xa(a: ChunkReadMode) -> bool { ChunkReadMode::covers_xa(a) }
+const fn locks(a: ChunkReadMode) -> bool { ChunkReadMode::locks(a) }
+fn suffix(a: ChunkReadMode, b: ServerVersion) -> &'static str { ChunkReadMode::suffix(a, b) }
+fn setup(a: ChunkReadMode, b: ServerVersion) -> Vec<String> { ChunkReadMode::setup(a, b) }
+fn has1(x: ChunkReadMode) -> impl Send + Sync + Unpin + Copy + Debug + Eq + Hash { x }
+};
+const _: () = { // millstream_engine::snapshot::dialect::Dialect
+fn alias(x: Dialect) -> ChunkReadMode { x }
+};
+const _: () = { // millstream_engine::snapshot::reader::ChunkRows
+fn fields(x: ChunkRows) -> ChunkRows { match x { ChunkRows { rows, covered, bytes, abandon_connection } => ChunkRows { rows: is::<Vec<(Key, millstream_wire_Row)>>(rows), covered: is::<Covered>(covered), bytes: is::<usize>(bytes), abandon_connection: is::<bool>(abandon_connection) } } }
+};
+const _: () = { // millstream_engine::snapshot::reader::ChunkTable
+fn fields<'t>(x: ChunkTable<'t>) -> ChunkTable<'t> { match x { ChunkTable { schema, codec, sql, dialect } => ChunkTable { schema: is::<&'t TableSchema>(schema), codec: is::<&'t KeyCodec>(codec), sql: is::<&'t TableSql>(sql), dialect: is::<ChunkReadMode>(dialect) } } }
+};
+const _: () = { // millstream_engine::snapshot::reader::read_chunk
+fn read_chunk(a: &mut Connection, b: ChunkTable<'_>, c: Option<&Key>, d: Option<&Key>, e: u64, f: usize) -> impl Future<Output = Result<ChunkRows, ReadError>> + Send { millstream_engine::snapshot::reader::read_chunk(a, b, c, d, e, f) }
+};
+const _: () = { // millstream_engine::snapshot::reader::read_key
+fn read_key(a: &mut Connection, b: ChunkTable<'_>, c: &str) -> impl Future<Output = Result<Option<Key>, ReadError>> + Send { millstream_engine::snapshot::reader::read_key(a, b, c) }
+};
+const _: () = { // millstream_engine::snapshot::reader::session_setup
+fn session_setup(a: &mut Connection, b: ChunkReadMode) -> impl Future<Output = Result<(), ReadError>> + Send { millstream_engine::snapshot::reader::session_setup(a, b) }
+};
+const _: () = { // millstream_engine::snapshot::sql::TableSql
+fn chunk(a: &TableSql, b: Option<&Key>, c: Option<&Key>, d: u64) -> Result<String, KeyError> { TableSql::chunk(a, b, c, d) }
+fn end_of_chunk(a: &TableSql, b: Option<&Key>, c: Option<&Key>, d: u64) -> Result<Option<String>, KeyError> { TableSql::end_of_chunk(a, b, c, d) }
+fn found(a: &TableSql, b: u64, c: u64) -> () { TableSql::found(a, b, c) }
+const fn is_filtered(a: &TableSql) -> bool { TableSql::is_filtered(a) }
+fn dives(a: &TableSql, b: &Key, c: &Key, d: usize) -> Result<Vec<Dive>, KeyError> { TableSql::dives(a, b, c, d) }
+};
+const _: () = { // millstream_engine::snapshot::table_lock::LOCK_PATIENCE
+const C: u32 = millstream_engine::snapshot::table_lock::LOCK_PATIENCE;
+};
+const _: () = { // millstream_engine::snapshot::table_lock::begin
+fn begin(a: &mut Connection, b: &mut Connection, c: &TableSql) -> impl Future<Output = Result<Position, ReadError>> + Send { millstream_engine::snapshot::table_lock::begin(a, b, c) }
+};
+const _: () = { // millstream_engine::snapshot::table_lock::lock
+fn lock(a: &mut Connection, b: &TableSql) -> impl Future<Output = Result<(), ReadError>> + Send { millstream_engine::snapshot::table_lock::lock(a, b) }
+};
+const _: () = { // millstream_engine::snapshot::table_lock::lock_setup
+fn lock_setup(a: &mut Connection) -> impl Future<Output = Result<(), ReadError>> + Send { millstream_engine::snapshot::table_lock::lock_setup(a) }
+};
+const _: () = { // millstream_engine::snapshot::table_lock::next_rows
+fn next_rows(a: &mut Rows<'_>, b: &TableSchema, c: u64, d: usize) -> impl Future<Output = Result<(Vec<millstream_wire_Row>, usize, bool), ReadError>> + Send { millstream_engine::snapshot::table_lock::next_rows(a, b, c, d) }
+};
+const _: () = { // millstream_engine::snapshot::table_lock::read_setup
+fn read_setup(a: &mut Connection) -> impl Future<Output = Result<(), ReadError>> + Send { millstream_engine::snapshot::table_lock::read_setup(a) }
+};
+const _: () = { // millstream_engine::snapshot::table_lock::unlock
+fn unlock(a: &mut Connection) -> impl Future<Output = Result<(), ReadError>> + Send { millstream_engine::snapshot::table_lock::unlock(a) }
+};
+const _: () = { // millstream_engine::snapshot::watermark::Fence
+fn alias(x: Fence) -> WatermarkReader { x }
+};
+const _: () = { // millstream_engine::snapshot::watermark::WatermarkReader
+fn fields(x: &mut WatermarkReader) { is::<&mut ChunkReadMode>(&mut x.dialect); is::<&mut SourceKind>(&mut x.kind);  }
+fn new(a: ChunkReadMode, b: SourceKind) -> WatermarkReader { WatermarkReader::new(a, b) }
+fn low(a: &WatermarkReader, b: &mut Connection, c: &SourceOffset, d: &BTreeSet<Xid>) -> impl Future<Output = Result<SourceOffset, ReadError>> + Send { WatermarkReader::low(a, b, c, d) }
+fn leave(a: &WatermarkReader, b: &mut Connection) -> impl Future<Output = Result<(), ReadError>> + Send { WatermarkReader::leave(a, b) }
+fn unlogged(a: &WatermarkReader, b: &mut Connection) -> impl Future<Output = Result<BTreeSet<Xid>, ReadError>> + Send { WatermarkReader::unlogged(a, b) }
+fn high(a: &WatermarkReader, b: &mut Connection, c: &SourceOffset) -> impl Future<Output = Result<Position, ReadError>> + Send { WatermarkReader::high(a, b, c) }
+fn has1(x: WatermarkReader) -> impl Send + Sync + Unpin + Copy + Debug { x }
+};
+const _: () = { // millstream_engine::snapshot::watermark::dialect_facts
+fn dialect_facts(a: &mut Connection, b: SourceKind) -> impl Future<Output = Result<DialectFacts, ReadError>> + Send { millstream_engine::snapshot::watermark::dialect_facts(a, b) }
+};
+const _: () = { // millstream_engine::snapshot::watermark::log_status
+fn log_status(a: &mut Connection) -> impl Future<Output = Result<Position, ReadError>> + Send { millstream_engine::snapshot::watermark::log_status(a) }
+};
+const _: () = { // millstream_engine::snapshot::watermark::prepared_xa
+fn prepared_xa(a: &mut Connection) -> impl Future<Output = Result<BTreeSet<Xid>, ReadError>> + Send { millstream_engine::snapshot::watermark::prepared_xa(a) }
+};
+const _: () = { // millstream_engine::snapshot::watermark::unlogged
+fn unlogged(a: &mut Connection) -> impl Future<Output = Result<BTreeSet<Xid>, ReadError>> + Send { millstream_engine::snapshot::watermark::unlogged(a) }
+};
+const _: () = { // millstream_engine::source::Batch
+fn fields(x: &mut Batch) { is::<&mut Vec<RawEvent>>(&mut x.events);  }
+fn has1(x: Batch) -> impl Send + Sync + Unpin + Debug { x }
+};
+const _: () = { // millstream_engine::source::RawEvent
+fn variants(x: RawEvent) -> RawEvent {
+match x {
+RawEvent::Logged(a) => RawEvent::Logged(is::<Bytes>(a)),
+RawEvent::Inner(a) => RawEvent::Inner(is::<Bytes>(a)),
+RawEvent::Broken(a) => RawEvent::Broken(is::<millstream_binlog_Error>(a)),
+} }
+fn has1(x: RawEvent) -> impl Send + Sync + Unpin + Debug { x }
+};
+const _: () = { // millstream_engine::source::ScanError
+fn variants(x: ScanError) -> ScanError {
+match x {
+ScanError::Wire(a) => ScanError::Wire(is::<millstream_wire_Error>(a)),
+ScanError::Binlog(a) => ScanError::Binlog(is::<millstream_binlog_Error>(a)),
+ScanError::NoPrevious(a) => ScanError::NoPrevious(is::<String>(a)),
+ScanError::Inside(a, b) => ScanError::Inside(is::<String>(a), is::<String>(b)),
+ScanError::Beyond(a) => ScanError::Beyond(is::<String>(a)),
+x => x,
+} }
+fn has1(x: ScanError) -> impl Send + Sync + Unpin + Error + From<millstream_wire_Error> + From<millstream_binlog_Error> { x }
+};
+const _: () = { // millstream_engine::source::SourceReader
+fn open(a: StreamPlan, b: SourceOffset, c: usize) -> SourceReader { SourceReader::open(a, b, c) }
+fn next(a: &mut SourceReader) -> impl Future<Output = Option<Result<Batch, StreamEnd>>> + Send { SourceReader::next(a) }
+fn has1(x: SourceReader) -> impl Send + Sync + Unpin + Debug { x }
+};
+const _: () = { // millstream_engine::source::StreamEnd
+fn variants(x: StreamEnd) -> StreamEnd {
+match x {
+StreamEnd::Wire(a) => StreamEnd::Wire(is::<millstream_wire_Error>(a)),
+StreamEnd::Read(a) => StreamEnd::Read(is::<ReadError>(a)),
+StreamEnd::OtherServer(a) => StreamEnd::OtherServer(is::<String>(a)),
+x => x,
+} }
+fn has1(x: StreamEnd) -> impl Send + Sync + Unpin + Debug { x }
+};
+const _: () = { // millstream_engine::source::StreamPlan
+fn fields(x: StreamPlan) -> StreamPlan { match x { StreamPlan { connect, server_id, replica_uuid, server_uuid } => StreamPlan { connect: is::<ConnectOptions>(connect), server_id: is::<u32>(server_id), replica_uuid: is::<String>(replica_uuid), server_uuid: is::<String>(server_uuid) } } }
+fn has1(x: StreamPlan) -> impl Send + Sync + Unpin + Clone + Debug { x }
+};
+const _: () = { // millstream_engine::source::file_created
+fn file_created(a: &ConnectOptions, b: u32, c: &str) -> impl Future<Output = Result<u32, ScanError>> + Send { millstream_engine::source::file_created(a, b, c) }
+};
+const _: () = { // millstream_engine::source::gtids_at
+fn gtids_at(a: &ConnectOptions, b: u32, c: &Position) -> impl Future<Output = Result<GtidSet, ScanError>> + Send { millstream_engine::source::gtids_at(a, b, c) }
+};
+}
+
+mod since_24aeca15 {
+use super::is;
+use millstream_engine::merge::{Broken};
+use millstream_engine::pipeline::{Quarantined};
+use millstream_engine::reason::{StopReason};
+use millstream_engine::schema::default::{ColumnDefault};
+use millstream_engine::snapshot::{ReadError};
+use millstream_engine::source::{StreamEnd};
+use millstream_wire::{Error as millstream_wire_Error};
+
+const _: () = { // millstream_engine::merge::Broken
+fn variants(x: Broken) -> Broken {
+match x {
+Broken::LwCoversD => Broken::LwCoversD,
+Broken::Normalize => Broken::Normalize,
+Broken::EntryAtHw => Broken::EntryAtHw,
+Broken::CoverLastRow => Broken::CoverLastRow,
+Broken::ForgetOlder => Broken::ForgetOlder,
+Broken::StartFence => Broken::StartFence,
+Broken::OnlyDoneDurable => Broken::OnlyDoneDurable,
+Broken::BehindTable => Broken::BehindTable,
+Broken::KeepEmitting => Broken::KeepEmitting,
+Broken::DeliveredInDoneOnly => Broken::DeliveredInDoneOnly,
+Broken::CutUnreadOnly => Broken::CutUnreadOnly,
+Broken::BetweenTransactions => Broken::BetweenTransactions,
+Broken::CommitInOrder => Broken::CommitInOrder,
+Broken::MarkBeforeLw => Broken::MarkBeforeLw,
+Broken::LwBeforeSelect => Broken::LwBeforeSelect,
+Broken::HwAfterSelect => Broken::HwAfterSelect,
+Broken::SpentWatermark => Broken::SpentWatermark,
+Broken::XaNotInLw => Broken::XaNotInLw,
+Broken::DeletesWait => Broken::DeletesWait,
+Broken::LateHasPlace => Broken::LateHasPlace,
+Broken::LateInOrder => Broken::LateInOrder,
+Broken::LateStaysRecorded => Broken::LateStaysRecorded,
+Broken::LateIsUnmarked => Broken::LateIsUnmarked,
+Broken::LaneCommitsInOrder => Broken::LaneCommitsInOrder,
+Broken::LaneIsLateTogether => Broken::LaneIsLateTogether,
+Broken::LaneReturnsTogether => Broken::LaneReturnsTogether,
+Broken::LaneKeepsSharedLoads => Broken::LaneKeepsSharedLoads,
+Broken::SchemaPlace => Broken::SchemaPlace,
+Broken::SchemaSteps => Broken::SchemaSteps,
+Broken::SchemaHolds => Broken::SchemaHolds,
+Broken::SchemaIntent => Broken::SchemaIntent,
+x => x,
+} }
+};
+const _: () = { // millstream_engine::reason::StopReason
+fn variants(x: StopReason) -> StopReason {
+match x {
+StopReason::Preflight => StopReason::Preflight,
+StopReason::SourceRefuses => StopReason::SourceRefuses,
+StopReason::OtherSource => StopReason::OtherSource,
+StopReason::LogPurged => StopReason::LogPurged,
+StopReason::GtidsTurnedOff => StopReason::GtidsTurnedOff,
+StopReason::StartPosition => StopReason::StartPosition,
+StopReason::PreparedXa => StopReason::PreparedXa,
+StopReason::UnreadableLog => StopReason::UnreadableLog,
+StopReason::Statement => StopReason::Statement,
+StopReason::PartialRows => StopReason::PartialRows,
+StopReason::KeyOrder => StopReason::KeyOrder,
+StopReason::SnapshotRow => StopReason::SnapshotRow,
+StopReason::DorisRefuses => StopReason::DorisRefuses,
+StopReason::TargetChanged => StopReason::TargetChanged,
+StopReason::TargetHasRows => StopReason::TargetHasRows,
+StopReason::LoadRefused => StopReason::LoadRefused,
+StopReason::ValueRefused => StopReason::ValueRefused,
+StopReason::Quarantined => StopReason::Quarantined,
+StopReason::TransactionsChanged => StopReason::TransactionsChanged,
+StopReason::TooManyLoads => StopReason::TooManyLoads,
+StopReason::Claimed => StopReason::Claimed,
+StopReason::OldState => StopReason::OldState,
+StopReason::TakenOver => StopReason::TakenOver,
+StopReason::OtherPipeline => StopReason::OtherPipeline,
+StopReason::StateDirectory => StopReason::StateDirectory,
+StopReason::StateDamaged => StopReason::StateDamaged,
+StopReason::OutputFile => StopReason::OutputFile,
+StopReason::StateStore => StopReason::StateStore,
+StopReason::Retired => StopReason::Retired,
+StopReason::TableRefused => StopReason::TableRefused,
+StopReason::StoppedInside => StopReason::StoppedInside,
+StopReason::Unreachable => StopReason::Unreachable,
+StopReason::Fault => StopReason::Fault,
+x => x,
+} }
+};
+const _: () = { // millstream_engine::schema::default::ColumnDefault
+fn variants(x: ColumnDefault) -> ColumnDefault {
+match x {
+ColumnDefault::Unknown => ColumnDefault::Unknown,
+ColumnDefault::Null => ColumnDefault::Null,
+ColumnDefault::Text(a) => ColumnDefault::Text(is::<String>(a)),
+ColumnDefault::Zero => ColumnDefault::Zero,
+ColumnDefault::Generated { logged } => ColumnDefault::Generated { logged: is::<bool>(logged) },
+ColumnDefault::RowStart { hidden } => ColumnDefault::RowStart { hidden: is::<bool>(hidden) },
+ColumnDefault::RowEnd { hidden } => ColumnDefault::RowEnd { hidden: is::<bool>(hidden) },
+ColumnDefault::Unseen => ColumnDefault::Unseen,
+ColumnDefault::Hashes => ColumnDefault::Hashes,
+ColumnDefault::Booleans(a) => ColumnDefault::Booleans(is::<Vec<usize>>(a)),
+ColumnDefault::TableCollation(a) => ColumnDefault::TableCollation(is::<u16>(a)),
+ColumnDefault::Excluded => ColumnDefault::Excluded,
+x => x,
+} }
+};
+const _: () = { // millstream_engine::source::StreamEnd
+fn variants(x: StreamEnd) -> StreamEnd {
+match x {
+StreamEnd::Wire(a) => StreamEnd::Wire(is::<millstream_wire_Error>(a)),
+StreamEnd::Read(a) => StreamEnd::Read(is::<ReadError>(a)),
+StreamEnd::OtherServer(a) => StreamEnd::OtherServer(is::<String>(a)),
+StreamEnd::BinlogChanged(a) => StreamEnd::BinlogChanged(is::<String>(a)),
+x => x,
+} }
+};
+}
