@@ -868,3 +868,8 @@ const _: () = { // millstream_binlog::RowLayout
 fn has1(x: RowLayout) -> impl Send + Sync + Unpin + Clone + Debug + Eq { x }
 };
 }
+
+mod since_e0ccb8b7 {
+use super::is;
+
+}

@@ -1216,3 +1216,84 @@ const _: () = { // millstream_doris_sink::response::NoReply
 fn has1(x: NoReply) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Display { x }
 };
 }
+
+mod since_e0ccb8b7 {
+use super::is;
+use millstream_doris_sink::{Cluster, DorisClient, Load, LoadStyle, Loaded, Replication, SinkError, TargetTable};
+use millstream_doris_sink::classify::{FatalCause};
+use millstream_doris_sink::client::{Claim, ClaimTable};
+use millstream_doris_sink::layout::{Comments, Period, TableLayout};
+use millstream_doris_sink::response::{Backend};
+use millstream_wire::{PasswordSource};
+use std::fmt::{Debug, Display};
+use std::future::{Future};
+use std::sync::{Arc};
+
+const _: () = { // millstream_doris_sink::Cluster
+fn has_partition_bugs(a: Cluster) -> bool { Cluster::has_partition_bugs(a) }
+};
+const _: () = { // millstream_doris_sink::DorisClient
+fn tables(a: &DorisClient, b: &str, c: &str) -> impl Future<Output = Result<Vec<String>, SinkError>> + Send { DorisClient::tables(a, b, c) }
+fn has_rows(a: &DorisClient, b: &str, c: &str) -> impl Future<Output = Result<bool, SinkError>> + Send { DorisClient::has_rows(a, b, c) }
+fn partition_buckets(a: &DorisClient, b: &str, c: &str) -> impl Future<Output = Result<Vec<u64>, SinkError>> + Send { DorisClient::partition_buckets(a, b, c) }
+fn load_awaiting_group(a: &DorisClient, b: &Load<'_>, c: LoadStyle, d: &(dyn Fn(&str) + Send + Sync), e: &(dyn Fn() + Send + Sync)) -> impl Future<Output = Result<Loaded, SinkError>> + Send { DorisClient::load_awaiting_group(a, b, c, d, e) }
+fn create_mark(a: &DorisClient, b: &str, c: &str, d: &str, e: impl Into<Replication>) -> impl Future<Output = Result<(), SinkError>> { DorisClient::create_mark(a, b, c, d, e) }
+fn with_replication(a: DorisClient, b: Option<Replication>) -> DorisClient { DorisClient::with_replication(a, b) }
+fn replication(a: &DorisClient, b: &str) -> impl Future<Output = Result<Replication, SinkError>> + Send { DorisClient::replication(a, b) }
+fn replication_of(a: &DorisClient, b: &str, c: &str) -> impl Future<Output = Result<Option<Replication>, SinkError>> + Send { DorisClient::replication_of(a, b, c) }
+fn registered_backends(a: &DorisClient) -> impl Future<Output = Result<Vec<Backend>, SinkError>> + Send { DorisClient::registered_backends(a) }
+fn create_positions(a: &DorisClient, b: &str, c: impl Into<Replication>) -> impl Future<Output = Result<(), SinkError>> { DorisClient::create_positions(a, b, c) }
+fn create_staging(a: &DorisClient, b: &TargetTable, c: impl Into<Replication>, d: Option<u32>) -> impl Future<Output = Result<(), SinkError>> { DorisClient::create_staging(a, b, c, d) }
+fn with_password_source(a: DorisClient, b: Arc<dyn PasswordSource>) -> DorisClient { DorisClient::with_password_source(a, b) }
+};
+const _: () = { // millstream_doris_sink::Replication
+fn variants(x: Replication) -> Replication {
+match x {
+Replication::Count(a) => Replication::Count(is::<u16>(a)),
+Replication::Allocation(a) => Replication::Allocation(is::<String>(a)),
+x => x,
+} }
+fn of(a: &[(String, String)]) -> Option<Replication> { Replication::of(a) }
+fn total(a: &Replication) -> u16 { Replication::total(a) }
+fn property(a: &Replication) -> (String, String) { Replication::property(a) }
+fn has1(x: Replication) -> impl Send + Sync + Unpin + Clone + Debug + Eq + From<u16> + Display { x }
+};
+const _: () = { // millstream_doris_sink::SinkError
+fn lacks_backends(a: &SinkError) -> bool { SinkError::lacks_backends(a) }
+fn waits_for_schema_change(a: &SinkError) -> bool { SinkError::waits_for_schema_change(a) }
+};
+const _: () = { // millstream_doris_sink::classify::FatalCause
+fn variants(x: FatalCause) -> FatalCause {
+match x {
+FatalCause::DataQuality => FatalCause::DataQuality,
+FatalCause::TooManySegments => FatalCause::TooManySegments,
+FatalCause::TooLarge => FatalCause::TooLarge,
+FatalCause::Auth => FatalCause::Auth,
+FatalCause::UnknownTable => FatalCause::UnknownTable,
+FatalCause::UnknownColumn => FatalCause::UnknownColumn,
+FatalCause::TwoPhaseUnsupported => FatalCause::TwoPhaseUnsupported,
+FatalCause::TransactionUnsupported => FatalCause::TransactionUnsupported,
+FatalCause::Disobeyed => FatalCause::Disobeyed,
+FatalCause::BadRequest => FatalCause::BadRequest,
+FatalCause::LabelFinished => FatalCause::LabelFinished,
+FatalCause::WrongState => FatalCause::WrongState,
+FatalCause::Unknown => FatalCause::Unknown,
+FatalCause::WholeRowsOnly => FatalCause::WholeRowsOnly,
+FatalCause::NoComputeGroup => FatalCause::NoComputeGroup,
+FatalCause::Redirect => FatalCause::Redirect,
+FatalCause::ColumnNames => FatalCause::ColumnNames,
+FatalCause::TooManyPartitions => FatalCause::TooManyPartitions,
+FatalCause::VariantPaths => FatalCause::VariantPaths,
+x => x,
+} }
+};
+const _: () = { // millstream_doris_sink::client::ClaimTable
+fn create<'a>(a: ClaimTable<'a>, b: impl Into<Replication>) -> impl Future<Output = Result<(), SinkError>> { <ClaimTable<'a>>::create(a, b) }
+fn delete<'a>(a: ClaimTable<'a>, b: &[Claim]) -> impl Future<Output = Result<(), SinkError>> + Send { <ClaimTable<'a>>::delete(a, b) }
+};
+const _: () = { // millstream_doris_sink::layout::TableLayout
+fn fields(x: &mut TableLayout) { is::<&mut Option<u16>>(&mut x.replicas); is::<&mut Option<u32>>(&mut x.buckets); is::<&mut bool>(&mut x.computes_buckets); is::<&mut Option<u64>>(&mut x.estimated_bytes); is::<&mut Option<(String, Period)>>(&mut x.partition); is::<&mut Vec<String>>(&mut x.distribute); is::<&mut Vec<String>>(&mut x.indexes); is::<&mut Vec<(String, String)>>(&mut x.properties); is::<&mut Comments>(&mut x.comments);  }
+fn replicated(a: TableLayout, b: &Replication) -> TableLayout { TableLayout::replicated(a, b) }
+fn bucket_count(a: &TableLayout) -> Option<u32> { TableLayout::bucket_count(a) }
+};
+}

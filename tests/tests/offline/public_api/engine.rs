@@ -2798,3 +2798,95 @@ x => x,
 } }
 };
 }
+
+mod since_e0ccb8b7 {
+use super::is;
+use millstream_binlog::{Gtid, GtidSet, Position};
+use millstream_engine::config::{NameCase, TableMode, Until};
+use millstream_engine::offset::{BinlogOffset, PartialTxn, SourceKind, SourceOffset, TargetOffset, TxnId, XaCheckpoint, Xid};
+use millstream_engine::pipeline::{RunError, RunOptions};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeSet};
+use std::error::{Error};
+use std::fmt::{Debug, Display};
+use std::hash::{Hash};
+
+const _: () = { // millstream_engine::config::NameCase
+fn has1(x: NameCase) -> impl Send + Sync + Unpin + Copy + Debug + Default + Eq { x }
+};
+const _: () = { // millstream_engine::config::TableMode
+use millstream_engine::config::TableMode as _x;
+};
+const _: () = { // millstream_engine::offset::BinlogOffset
+fn fields(x: BinlogOffset) -> BinlogOffset { match x { BinlogOffset { position, created } => BinlogOffset { position: is::<Position>(position), created: is::<Option<u32>>(created) } } }
+fn has1(x: BinlogOffset) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Serialize { x }
+fn has2<'de>(x: BinlogOffset) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::offset::PartialTxn
+fn fields(x: PartialTxn) -> PartialTxn { match x { PartialTxn { txn, rows } => PartialTxn { txn: is::<TxnId>(txn), rows: is::<u32>(rows) } } }
+fn has1(x: PartialTxn) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Serialize { x }
+fn has2<'de>(x: PartialTxn) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::offset::SourceKind
+fn variants(x: SourceKind) -> SourceKind {
+match x {
+SourceKind::Gtid => SourceKind::Gtid,
+SourceKind::Position => SourceKind::Position,
+} }
+fn has1(x: SourceKind) -> impl Send + Sync + Unpin + Copy + Debug + Eq { x }
+};
+const _: () = { // millstream_engine::offset::SourceOffset
+fn variants(x: SourceOffset) -> SourceOffset {
+match x {
+SourceOffset::Gtids(a) => SourceOffset::Gtids(is::<GtidSet>(a)),
+SourceOffset::Position(a) => SourceOffset::Position(is::<BinlogOffset>(a)),
+} }
+const fn kind(a: &SourceOffset) -> SourceKind { SourceOffset::kind(a) }
+const fn gtids<'own>(a: &'own SourceOffset) -> Option<&'own GtidSet> { SourceOffset::gtids(a) }
+const fn place<'own>(a: &'own SourceOffset) -> Option<&'own BinlogOffset> { SourceOffset::place(a) }
+fn contains(a: &SourceOffset, b: &TxnId) -> bool { SourceOffset::contains(a, b) }
+fn is_superset(a: &SourceOffset, b: &SourceOffset) -> bool { SourceOffset::is_superset(a, b) }
+fn pass(a: &mut SourceOffset, b: &TxnId, c: &Position) -> () { SourceOffset::pass(a, b, c) }
+fn reach(a: &mut SourceOffset, b: &Position) -> () { SourceOffset::reach(a, b) }
+fn file_created(a: &mut SourceOffset, b: &str, c: u32) -> Result<(), u32> { SourceOffset::file_created(a, b, c) }
+fn union(a: &mut SourceOffset, b: &SourceOffset) -> () { SourceOffset::union(a, b) }
+fn intersect(a: &mut SourceOffset, b: &SourceOffset) -> () { SourceOffset::intersect(a, b) }
+fn has1(x: SourceOffset) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Serialize + Default + From<GtidSet> + From<Position> + Display { x }
+fn has2<'de>(x: SourceOffset) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::offset::TargetOffset
+fn fields(x: TargetOffset) -> TargetOffset { match x { TargetOffset { passed, partial } => TargetOffset { passed: is::<SourceOffset>(passed), partial: is::<Option<PartialTxn>>(partial) } } }
+fn boundary(a: impl Into<SourceOffset>) -> TargetOffset { TargetOffset::boundary(a) }
+fn covers(a: &TargetOffset, b: &TxnId, c: u32) -> bool { TargetOffset::covers(a, b, c) }
+fn joined(a: &TargetOffset, b: &TargetOffset) -> Option<TargetOffset> { TargetOffset::joined(a, b) }
+fn is_reached_by(a: &TargetOffset, b: &SourceOffset) -> bool { TargetOffset::is_reached_by(a, b) }
+fn has1(x: TargetOffset) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Default + Serialize { x }
+fn has2<'de>(x: TargetOffset) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::offset::TxnId
+fn variants(x: TxnId) -> TxnId {
+match x {
+TxnId::Gtid(a) => TxnId::Gtid(is::<Gtid>(a)),
+TxnId::At(a) => TxnId::At(is::<Position>(a)),
+} }
+fn has1(x: TxnId) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Serialize + From<Gtid> + Display { x }
+fn has2<'de>(x: TxnId) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::offset::XaCheckpoint
+fn fields(x: XaCheckpoint) -> XaCheckpoint { match x { XaCheckpoint { read_from, without_rows } => XaCheckpoint { read_from: is::<Option<SourceOffset>>(read_from), without_rows: is::<BTreeSet<Xid>>(without_rows) } } }
+fn is_empty(a: &XaCheckpoint) -> bool { XaCheckpoint::is_empty(a) }
+fn has1(x: XaCheckpoint) -> impl Send + Sync + Unpin + Clone + Debug + Default + Eq + Serialize { x }
+fn has2<'de>(x: XaCheckpoint) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::offset::Xid
+fn new(a: i64, b: &[u8], c: &[u8]) -> Xid { Xid::new(a, b, c) }
+fn has1(x: Xid) -> impl Send + Sync + Unpin + Clone + Debug + Ord + Hash + Serialize + Display { x }
+fn has2<'de>(x: Xid) -> impl Deserialize<'de> { x }
+};
+const _: () = { // millstream_engine::pipeline::RunError
+fn has1(x: RunError) -> impl Send + Sync + Unpin + Error { x }
+};
+const _: () = { // millstream_engine::pipeline::RunOptions
+fn fields(x: &mut RunOptions) { is::<&mut Option<Until>>(&mut x.until); is::<&mut _>(&mut x.hooks);  }
+};
+}

@@ -948,3 +948,83 @@ const _: () = { // millstream_wire::Connection
 fn refresh_version(a: &mut Connection) -> impl Future<Output = Result<(), Error>> + Send { Connection::refresh_version(a) }
 };
 }
+
+mod since_e0ccb8b7 {
+use super::is;
+use bytes::{Bytes};
+use futures_util::{Stream};
+use millstream_wire::{BinlogPosition, BinlogStream, ColumnDefinition, ColumnIndex, ConnectOptions, Connection, DumpStart, Error, FromValue, PasswordSource, PendingPassword, Row, Rows, Value};
+use millstream_wire::response::{ColumnIndex as _, FromValue as _};
+use std::fmt::{Debug, Display};
+use std::future::{Future};
+use std::io::{Result as io_Result};
+use std::panic::{RefUnwindSafe};
+use std::pin::{Pin};
+use std::str::{FromStr};
+use std::sync::{Arc};
+use std::time::{Duration};
+
+const _: () = { // millstream_wire::BinlogPosition
+fn fields(x: &mut BinlogPosition) { is::<&mut String>(&mut x.file); is::<&mut u64>(&mut x.position); is::<&mut Option<String>>(&mut x.gtids);  }
+fn has1(x: BinlogPosition) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Display { x }
+fn has2(x: DumpStart) -> impl From<BinlogPosition> { x }
+};
+const _: () = { // millstream_wire::BinlogStream
+fn into_stream(a: BinlogStream) -> impl Stream<Item = Result<Bytes, Error>> + Send + Unpin { BinlogStream::into_stream(a) }
+};
+const _: () = { // millstream_wire::ColumnIndex
+fn bounds<X: ColumnIndex>(x: X) -> impl Debug { x }
+fn index_in<X: ColumnIndex>(a: &X, b: &[ColumnDefinition]) -> Option<usize> { X::index_in(a, b) }
+#[derive(Clone, Debug, Default)]
+struct Own;
+impl ColumnIndex for Own {
+fn index_in(self: &Self, b: &[ColumnDefinition]) -> Option<usize> { unreachable!() }
+}
+};
+const _: () = { // millstream_wire::ConnectOptions
+fn password_source(a: ConnectOptions, b: Arc<dyn PasswordSource>) -> ConnectOptions { ConnectOptions::password_source(a, b) }
+fn from_url(a: &str) -> Result<ConnectOptions, Error> { ConnectOptions::from_url(a) }
+fn has1(x: ConnectOptions) -> impl Send + Sync + Unpin + Clone + Debug + FromStr<Err = Error> { x }
+};
+const _: () = { // millstream_wire::Connection
+fn binlog_position(a: &mut Connection) -> impl Future<Output = Result<BinlogPosition, Error>> + Send { Connection::binlog_position(a) }
+};
+const _: () = { // millstream_wire::DumpStart
+fn has1(x: DumpStart) -> impl Send + Sync + Unpin + Clone + Debug + Eq + From<BinlogPosition> { x }
+};
+const _: () = { // millstream_wire::FromValue
+fn bounds<'a, X: FromValue<'a>>(x: X) -> impl Sized { x }
+fn from_value<'a, X: FromValue<'a>>(a: Value<'a>, b: &ColumnDefinition) -> Option<X> { X::from_value(a, b) }
+#[derive(Clone, Debug, Default)]
+struct Own;
+impl<'a> FromValue<'a> for Own {
+fn from_value(a: Value<'a>, b: &ColumnDefinition) -> Option<Self> { unreachable!() }
+}
+};
+const _: () = { // millstream_wire::PasswordSource
+fn bounds<X: PasswordSource>(x: X) -> impl Debug + Send + Sync + RefUnwindSafe { x }
+fn password<'own, X: PasswordSource>(a: &'own X) -> PendingPassword<'own> { X::password(a) }
+fn denied<X: PasswordSource>(a: &X) -> Option<Duration> { X::denied(a) }
+#[derive(Clone, Debug, Default)]
+struct Own;
+impl PasswordSource for Own {
+fn password(self: &Self) -> PendingPassword<'_> { unreachable!() }
+fn denied(self: &Self) -> Option<Duration> { unreachable!() }
+}
+};
+const _: () = { // millstream_wire::PendingPassword
+fn alias<'s>(x: PendingPassword<'s>) -> Pin<Box<dyn Future<Output = io_Result<String>> + Send + 's>> { x }
+};
+const _: () = { // millstream_wire::Row
+fn get<'a, T: FromValue<'a>>(a: &'a Row, b: impl ColumnIndex) -> Result<T, Error> { Row::get(a, b) }
+};
+const _: () = { // millstream_wire::Rows
+fn into_stream<'c>(a: Rows<'c>) -> impl Stream<Item = Result<Row, Error>> + Send + Unpin + 'c { <Rows<'c>>::into_stream(a) }
+};
+const _: () = { // millstream_wire::Value
+fn has1<'_0, T: Into<Value<'_0>>>(x: Value<'_0>) -> impl From<Option<T>> { x }
+fn has2<'_0>(x: Value<'_0>) -> impl From<bool> + From<i8> + From<i16> + From<i32> + From<i64> + From<u8> + From<u16> + From<u32> + From<u64> + From<f32> + From<f64> + From<usize> + Display { x }
+fn has3<'a, const N: usize>(x: Value<'a>) -> impl From<&'a [u8; N]> { x }
+fn has4<'a>(x: Value<'a>) -> impl Send + Sync + Unpin + FromValue<'a> + From<&'a str> + From<&'a String> + From<&'a [u8]> + From<&'a Vec<u8>> + Copy + Debug + PartialEq { x }
+};
+}
