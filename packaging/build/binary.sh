@@ -9,7 +9,6 @@ build_binary() {
   compiler=$(compiler_for "$1")
   # Messages of panics name files: not those of the machine that built it.
   RUSTC=$compiler RUSTFLAGS="--remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=/cargo" CARGO_INCREMENTAL=0 \
-    CARGO_PROFILE_RELEASE_DEBUG=false CARGO_PROFILE_RELEASE_STRIP=symbols \
     cargo zigbuild --locked --release -p millstream-engine --bin millstream --target "$triple.$OLDEST_GLIBC" --target-dir "$2"
   install -D "$2/$triple/release/millstream" "$3"
 }

@@ -16,7 +16,7 @@ use crate::wait;
 /// The path of the `millstream` binary, built with the same cargo profile as the running program.
 ///
 /// Cargo builds it once per process and reports the path, so the binary is never stale. Set `MILLSTREAM_BINARY` to use
-/// a prebuilt one, as CI does. Panics with cargo's messages if the build fails.
+/// a prebuilt one. Panics with cargo's messages if the build fails.
 pub fn binary() -> &'static Path {
     try_binary().unwrap_or_else(|error| panic!("{error}"))
 }
@@ -43,6 +43,9 @@ fn build() -> Result<PathBuf, String> {
     if cfg!(debug_assertions) {
         // Building an example enables the features of dev-dependencies. Otherwise the libraries would be rebuilt.
         command.args(["--example", "instructions"]);
+        if let Ok(level) = std::env::var("MILLSTREAM_OPT_LEVEL") {
+            command.arg(format!("--config=profile.dev.package.millstream-engine.opt-level={level}"));
+        }
     } else if std::env::current_exe().is_ok_and(|program| program.starts_with(target.join("demo"))) {
         command.arg("--profile=demo");
     } else {

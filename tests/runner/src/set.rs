@@ -35,7 +35,7 @@ pub(crate) fn selected(arguments: &Arguments, has_filter: bool) -> RangeInclusiv
 /// Says how to run the tests that were omitted because of their set.
 pub(crate) fn report_omitted(omitted: &[Set]) {
     for (set, name, advice) in [
-        (Set::Full, "full", "to run them: cargo test -- --ignored"),
+        (Set::Full, "full", "to run them: cargo full"),
         (Set::Long, "long", "to run them, set MILLSTREAM_LONG=1 or see .ci/long"),
     ] {
         let count = omitted.iter().filter(|omitted| **omitted == set).count();
