@@ -1,8 +1,10 @@
-//! The test runner: a test without its server is never counted as passed.
+//! The test runner: its sets, its reuse of servers, and that a test without its server is never counted as passed.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use millstream_tests::guard::DirGuard;
+use millstream_tests::server::{self, Flavor, Installation};
 
 /// Runs tests of this program on a machine that has no server and cannot fetch one. Returns the success and the output.
 fn run_without_mysql(filters: &[&str], required: bool) -> (bool, String) {
@@ -22,7 +24,7 @@ fn run_without_mysql(filters: &[&str], required: bool) -> (bool, String) {
 fn a_test_without_its_server_is_ignored_with_the_reason() {
     let (success, output) = run_without_mysql(&["catalog::", "oracles::a_target_is_the_simulator"], false);
     assert!(success && output.contains(" 1 passed; 0 failed; 2 ignored;"), "{output}");
-    // Both tests of the suite report the missing server, although only the first one looked for the server.
+    // Each test reports the missing server.
     assert_eq!(output.matches("install micromamba or conda").count(), 2, "{output}");
 }
 
@@ -31,4 +33,39 @@ fn in_ci_a_test_without_its_server_fails() {
     let (success, output) = run_without_mysql(&["server::sql_runs_and_errors", "oracles::every_type_reads"], true);
     assert!(!success && output.contains(" 0 passed; 2 failed; 0 ignored;"), "{output}");
     assert!(output.contains("not skipped because MILLSTREAM_REQUIRE_SERVERS is set"), "{output}");
+}
+
+/// Runs this program, and returns its standard output and standard error.
+fn run(arguments: &[&str]) -> [String; 2] {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    let output = command.args(arguments).env_remove("MILLSTREAM_LONG").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap())
+}
+
+#[test(quick)]
+fn the_quick_set_and_the_rest_make_up_the_full_set() {
+    let list = |arguments: &[&str]| BTreeSet::from_iter(run(arguments)[0].lines().map(str::to_owned));
+    let (quick, rest) = (list(&["--list"]), list(&["--list", "--ignored"]));
+    assert!(quick.is_disjoint(&rest));
+    assert_eq!(&quick | &rest, list(&["--list", "--include-ignored"]));
+    assert_eq!(&quick | &rest, list(&["--list", "::"]));
+    assert!(quick.contains("harness::runner::the_quick_set_and_the_rest_make_up_the_full_set: test"));
+    assert!(rest.contains("harness::runner::in_ci_a_test_without_its_server_fails: test"));
+    let advice = format!("skipped {} of the full set's tests; to run them: cargo full", rest.len());
+    assert!(run(&["--list"])[1].contains(&advice));
+}
+
+#[test]
+fn a_server_is_reused_unless_a_test_has_changed_its_settings() {
+    let flavors = [server::mysql(), Flavor::Mariadb1011];
+    if flavors.iter().any(|flavor| server::or_skip(Installation::locate(*flavor)).is_none()) {
+        return;
+    }
+    let [output, _] = run(&["--test-threads=1", "--nocapture", "harness::server::lease_"]);
+    for flavor in flavors {
+        let prefix = format!("{flavor} has the ID ");
+        let ids = Vec::from_iter(output.lines().filter_map(|line| Some(line.split_once(&prefix)?.1)));
+        assert!(matches!(ids[..], [first, second, third] if first == second && second != third), "{output}");
+    }
 }

@@ -248,3 +248,29 @@ fn a_killed_test_leaves_nothing_behind() {
         }
     }
 }
+
+/// Fails if an earlier test has left anything on the leased servers. Leaves a database, a user and the effect of `more`.
+fn use_clean_servers(more: &str) {
+    for server in [server::mysql(), Flavor::Mariadb1011].into_iter().filter_map(server::lease_of) {
+        let executed = if server.flavor().is_mariadb() { "gtid_binlog_pos" } else { "gtid_executed" };
+        let found = server.sql(&format!("SELECT @@GLOBAL.{executed}, @@GLOBAL.binlog_row_image"));
+        assert_eq!(found, [["", "FULL"]]);
+        server.sql(&format!("CREATE DATABASE `left`; CREATE USER leftover; {more}"));
+        println!("{} has the ID {}", server.flavor(), server.server_id());
+    }
+}
+
+#[test]
+fn lease_1_leaves_data() {
+    use_clean_servers("DO 1");
+}
+
+#[test]
+fn lease_2_leaves_a_setting() {
+    use_clean_servers("SET GLOBAL binlog_row_image = 'MINIMAL'");
+}
+
+#[test]
+fn lease_3_finds_neither() {
+    use_clean_servers("DO 1");
+}

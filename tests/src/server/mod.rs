@@ -443,6 +443,11 @@ impl Server {
             let metadata = if self.options.full_row_metadata { "FULL" } else { "MINIMAL" };
             flag("binlog-row-metadata", &metadata);
         }
+        if flavor.is_mysql_since((8, 4)) && !self.options.durable {
+            // DDL would otherwise spend most of its time waiting for the disk.
+            flag("innodb-flush-method", &"nosync");
+            flag("innodb-log-writer-threads", &"OFF");
+        }
         match flavor {
             _ if flavor.is_mysql_since((8, 0)) => {
                 flag("mysqlx", &"OFF");

@@ -2,6 +2,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use super::template::REPL_GRANT;
 use super::{Flavor, Server, ServerOptions, Session, SessionError, StartError, mysql, or_skip};
 
 /// How many servers of earlier tests a worker keeps running.
@@ -77,7 +78,10 @@ impl Pooled {
                 WHERE user NOT IN ('root', 'repl', 'admin', 'mariadb.sys') AND user NOT LIKE 'mysql.%'",
         )?;
         let (drops, reset_binlog) = (drops.concat().concat(), self.server.flavor().reset_statement());
-        session.sql(&format!("{drops} TRUNCATE mysql.general_log; FLUSH PRIVILEGES; {reset_binlog}"))?;
+        session.sql(&format!(
+            "{drops} REVOKE ALL PRIVILEGES, GRANT OPTION FROM repl; {REPL_GRANT};
+             TRUNCATE mysql.general_log; FLUSH PRIVILEGES; {reset_binlog}"
+        ))?;
         Ok(true)
     }
 }
@@ -95,7 +99,7 @@ fn settings(session: &mut Session) -> Result<Vec<Vec<String>>, SessionError> {
     const POSITIONS: [&str; 5] =
         ["gtid_executed", "gtid_purged", "gtid_binlog_pos", "gtid_binlog_state", "gtid_current_pos"];
     let mut rows = session.sql(
-        "SHOW GLOBAL VARIABLES; SHOW PLUGINS; XA RECOVER; SHOW GRANTS FOR repl; SHOW GRANTS FOR admin;
+        "SHOW GLOBAL VARIABLES; SHOW PLUGINS; XA RECOVER; SHOW GRANTS FOR admin;
          SELECT user, host, plugin, ssl_type, max_user_connections, HEX(authentication_string) FROM mysql.user
             WHERE user IN ('root', 'repl', 'admin') ORDER BY 1, 2",
     )?;

@@ -17,6 +17,8 @@ use crate::guard::{DirGuard, Guarded};
 /// Increment this when the contents of the template data directory change, to invalidate cached copies.
 const VERSION: u32 = 2;
 
+pub(super) const REPL_GRANT: &str = "GRANT REPLICATION SLAVE, REPLICATION CLIENT, SELECT ON *.* TO 'repl'@'%'";
+
 /// Copies an initialised data directory to `to`, which must not exist.
 pub(super) fn copy_to(installation: &Installation, to: &Path) -> Result<(), StartError> {
     copy(&template(installation)?, to)
@@ -68,7 +70,7 @@ fn setup_sql(flavor: Flavor) -> String {
     };
     format!(
         "{strangers}CREATE USER 'repl'@'%' {};\n\
-         GRANT REPLICATION SLAVE, REPLICATION CLIENT, SELECT ON *.* TO 'repl'@'%';\n\
+         {REPL_GRANT};\n\
          CREATE USER 'admin'@'%' {};\n\
          GRANT ALL ON *.* TO 'admin'@'%' WITH GRANT OPTION;\n",
         identified(REPL_PASSWORD),
