@@ -25,8 +25,8 @@ use std::process::ExitCode;
 /// Most tests spend much of their time waiting for a flush interval, a timeout or a server.
 const THREADS_PER_CORE: usize = 3;
 
-/// The suites with the longest tests.
-const FIRST: &[&str] = &["operations", "big", "standby", "torture", "topologies", "failover", "cuts"];
+/// The modules with the longest tests.
+const FIRST: &[&str] = &["exactly_once::chaos", "exactly_once::combinations", "verify::torture", "verify::types"];
 
 fn main() -> ExitCode {
     if std::env::var_os(harness::server::HOLD).is_some() {

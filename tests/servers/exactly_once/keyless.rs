@@ -368,7 +368,7 @@ fn filtered_scan_continues_when_one_target_is_quarantined() {
 }
 
 /// In an atomic database, an epoch becomes visible in all tables at the same moment.
-#[test]
+#[test(quick)]
 fn full_scan_works_in_an_atomic_database() {
     let Some(server) = server::lease() else { return };
     bag(server, "keyless_atomic", 4);

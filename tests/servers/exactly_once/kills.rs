@@ -226,7 +226,7 @@ fn precommitted_loads_that_expire_during_downtime_are_resent() {
     finish(&rig);
 }
 
-#[test]
+#[test(quick)]
 fn precommitted_loads_that_are_still_there_are_committed() {
     let Some(rig) = killed_at_commit("kill3", 42, &[commits_held("")]) else { return };
     assert!(count(rig.sim(), "kill3", TxnState::PreCommitted) >= 2);

@@ -22,7 +22,7 @@ fn a_snapshot_and_live_changes_arrive_and_the_upsert_tables_equal_the_source() {
     rig.assert_exact(&endpoint, "rep1", &Workload::TABLES);
 }
 
-#[test]
+#[test(quick)]
 fn an_engine_killed_again_and_again_delivers_every_change_once() {
     let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();

@@ -13,7 +13,7 @@ fn rows_read(server: &Server) -> u64 {
     server.sql("SHOW GLOBAL STATUS LIKE 'Innodb_rows_read'")[0][1].parse().unwrap()
 }
 
-#[test]
+#[test(quick)]
 fn interrupted_snapshot_resumes_from_its_last_chunk() {
     let Some(server) = server::lease() else { return };
     let rows: Vec<String> = (0..ROWS).map(|id| format!("({id}, 'row')")).collect();

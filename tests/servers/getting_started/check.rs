@@ -44,7 +44,7 @@ fn refused(output: &Output, wants: &[&str]) {
 /// A cascading foreign key causes no warning if the server logs cascades.
 ///
 /// Conformance: E16
-#[test]
+#[test(quick)]
 fn a_good_source_is_described() {
     let Some(server) = server::lease() else { return };
     server.sql(

@@ -72,7 +72,7 @@ fn rejected_start_exits_with_2() {
     assert_eq!(home.finish(None, &["frobnicate"], LIMIT).exit.code, 2);
 }
 
-#[test]
+#[test(quick)]
 fn binlog_command_prints_counts_and_reports_errors() {
     let Some(server) = server::lease() else { return };
     let home = Home::new().unwrap();

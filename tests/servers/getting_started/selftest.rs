@@ -33,7 +33,7 @@ fn selftest(config: &str, args: &[&str]) -> Output {
     Home::new().unwrap().finish(Some(config), &[&["selftest"], args].concat(), LIMIT)
 }
 
-#[test]
+#[test(quick)]
 fn a_failure_is_one_line_with_its_consequence_and_exit_code_1() {
     let (_runtime, doris) = cluster();
     let config = config(&doris, doris.password());

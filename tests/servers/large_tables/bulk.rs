@@ -253,7 +253,7 @@ fn a_rejected_bulk_load_quarantines_only_its_table_until_a_retry() {
     }
 }
 
-#[test]
+#[test(quick)]
 fn a_partial_row_during_bulk_loading_keeps_the_other_columns() {
     for delivery in deliveries("exactly-once") {
         let Some(mut rig) = pipeline(delivery, ROWS / 2) else { return };

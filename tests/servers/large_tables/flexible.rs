@@ -68,7 +68,7 @@ fn updates_of_36_column_sets_need_two_loads_and_distinguish_null_from_absent() {
     }
 }
 
-#[test]
+#[test(quick)]
 fn flexible_updates_continue_after_a_kill_a_column_rename_and_a_layout_change() {
     let Some(server) = minimal_server() else { return };
     let Some(mut rig) = pipeline(server, Profile::V4_0) else { return };

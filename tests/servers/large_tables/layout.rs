@@ -31,7 +31,7 @@ fn spawn_with_held_copy(rig: &mut Rig) -> Engine {
     engine
 }
 
-#[test]
+#[test(quick)]
 fn all_layout_settings_apply_to_both_targets_without_reading_the_source() {
     let Some(server) = server::lease() else { return };
     let Some(mut rig) = big_table_on(server, SimOptions { be_ports: vec![0; 3], ..SimOptions::default() }, 60) else {

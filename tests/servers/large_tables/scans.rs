@@ -82,7 +82,7 @@ fn take_inserts(rig: &Rig) -> Vec<String> {
     rig.sim().take_statements().into_iter().filter(|sql| sql.starts_with("INSERT") && sql.contains(&from)).collect()
 }
 
-#[test]
+#[test(quick)]
 fn a_sweep_removes_stale_rows_range_by_range() {
     for (is_merged, ranges) in [(false, 5), (true, 2)] {
         let Some(mut rig) = big_table(90) else { return };

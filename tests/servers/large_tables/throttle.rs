@@ -95,7 +95,7 @@ fn a_throttled_cascade_survives_a_kill_on_mysql_8_4() {
     rig.assert_both_exact();
 }
 
-#[test]
+#[test(quick)]
 fn a_snapshot_waits_while_too_many_threads_run() {
     let Some(server) = server::lease() else { return };
     let Some(mut rig) = big_table_on(server, SimOptions::default(), 50) else { return };

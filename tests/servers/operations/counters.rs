@@ -4,7 +4,7 @@ use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::{Rig, plain};
 use millstream_tests::server;
 
-#[test]
+#[test(quick)]
 fn snapshot_rows_of_a_table_survive_a_restart_inside_the_process() {
     let Some(server) = server::lease() else { return };
     let tables = plain(&["t", "wide"]) + "ALTER TABLE wide ADD pad TEXT";

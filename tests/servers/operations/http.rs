@@ -9,8 +9,25 @@ use millstream_tests::paths::repo_root;
 
 use super::{Traffic as _, behind_proxies};
 
-#[test]
+#[test(quick)]
 fn metrics_health_and_page_agree_with_status() {
+    check_endpoints(|_| {});
+}
+
+#[test]
+fn the_page_works_in_a_browser() {
+    let Some(tools) = std::env::var_os("MILLSTREAM_PAGE_TOOLS") else {
+        return millstream_test_runner::missing(
+            "needs Chromium: run `.ci/monitoring DIR` and set MILLSTREAM_PAGE_TOOLS=DIR",
+        );
+    };
+    check_endpoints(|url| {
+        assert!(Command::new("node").current_dir(tools).args(["browse.js", url]).status().unwrap().success());
+    });
+}
+
+/// Checks the HTTP endpoints of a pipeline, and then calls `visit` with its URL while it still runs.
+fn check_endpoints(visit: impl FnOnce(&str)) {
     let Some(mut rig) = behind_proxies("ops_http") else { return };
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let at = taken.local_addr().unwrap();
@@ -60,11 +77,5 @@ fn metrics_health_and_page_agree_with_status() {
             assert!(metrics.contains(&format!("# TYPE {} ", name.trim_end_matches("_total"))), "{file} names {name}");
         }
     }
-    let Some(tools) = std::env::var_os("MILLSTREAM_PAGE_TOOLS") else {
-        return millstream_test_runner::missing(
-            "needs Chromium: run `.ci/monitoring DIR` and set MILLSTREAM_PAGE_TOOLS=DIR",
-        );
-    };
-    let looked = Command::new("node").current_dir(tools).arg("browse.js").arg(format!("http://{at}/")).status();
-    assert!(looked.unwrap().success());
+    visit(&format!("http://{at}/"));
 }

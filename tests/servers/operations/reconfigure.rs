@@ -226,7 +226,7 @@ fn tables_are_added_and_removed_without_restarting_the_stream() {
     rig.assert_exact(&endpoint, "any4", &all);
 }
 
-#[test]
+#[test(quick)]
 fn resync_ends_a_quarantine() {
     let Some(server) = server::lease() else { return };
     server.sql(

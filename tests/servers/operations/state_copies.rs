@@ -94,7 +94,7 @@ fn upsert_target_converges_after_restoring_an_old_state() {
     assert_right(&rig);
 }
 
-#[test]
+#[test(quick)]
 fn an_append_target_refuses_an_old_copy_each_time() {
     let Some(rig) = one_target("copy_log", "append") else { return };
     catch_up(&rig);

@@ -197,7 +197,7 @@ fn input_of_a_failed_mask_appears_in_no_record_log_or_file() {
     assert_in_no_file(rig.home.path(), secret);
 }
 
-#[test]
+#[test(quick)]
 fn bad_value_is_counted_and_a_repair_restores_it_after_the_limit_is_raised() {
     let Some(mut rig) = on_mysql() else { return };
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();

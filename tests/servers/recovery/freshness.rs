@@ -191,7 +191,7 @@ fn time_stops_while_the_receiver_of_a_replica_is_stalled() {
     rig.expect(&format!("wait --until {}", time_goal(&replica)), 2, "cannot prove a time");
 }
 
-#[test]
+#[test(quick)]
 fn emptied_table_never_looks_complete() {
     for how in ["resync --truncate $db.a", "resync --all --truncate", "a new state"] {
         let Some(mut rig) = on_mysql() else { return };

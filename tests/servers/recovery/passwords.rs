@@ -71,7 +71,7 @@ fn password_command_supplies_rotated_passwords() {
     survives_rotation(rig, "password_command = [\"cat\", \"PATH\"]");
 }
 
-#[test]
+#[test(quick)]
 fn password_file_supplies_rotated_passwords_on_mariadb_10_11() {
     let Some(rig) = on_mariadb() else { return };
     survives_rotation(rig, "password_file = \"PATH\"");

@@ -57,7 +57,7 @@ fn purge_shortens_the_retention_and_on_purged_rebuilds_upsert_targets_on_mariadb
     rebuilds_only_if_configured(Flavor::Mariadb1011);
 }
 
-#[test]
+#[test(quick)]
 fn purged_resume_point_stops_no_other_table_on_mariadb_10_11() {
     let Some(rig) = on_mariadb() else { return };
     rig.go_live();

@@ -44,7 +44,7 @@ fn rejected_loads_resume_automatically_with_label_delivery_on_mariadb_10_11() {
     resumes_automatically(rig, "label");
 }
 
-#[test]
+#[test(quick)]
 fn advised_retry_resumes_one_target_while_its_sibling_is_ahead() {
     let Some(rig) = on_mysql() else { return };
     rig.go_live();

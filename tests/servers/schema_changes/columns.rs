@@ -38,7 +38,7 @@ fn no_row_is_missing_during_refills() {
     }
 }
 
-#[test]
+#[test(quick)]
 fn keys_change() {
     let tables = plain(&["wide", "text", "named"])
         + "CREATE TABLE lost (id INT PRIMARY KEY, v INT NOT NULL, UNIQUE u (v)); INSERT INTO lost VALUES (1, 10), (2, 20);
@@ -66,7 +66,7 @@ fn keys_change() {
 
 /// Each table is altered twice, so the engine cannot look up the intermediate schema in the catalog, even if it cannot
 /// derive that schema from the first ALTER.
-#[test]
+#[test(quick)]
 fn ten_alters_on_five_tables_while_no_engine_runs() {
     const SWAP: &str = "RENAME COLUMN v TO w, RENAME COLUMN w TO v";
     const TABLES: [&str; 5] = ["a", "b", "c", "d", "e"];

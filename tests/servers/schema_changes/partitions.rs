@@ -50,7 +50,7 @@ fn rows_move(rig: &mut Rig) {
     assert_each_once(rig);
 }
 
-#[test]
+#[test(quick)]
 fn a_row_whose_partition_value_changes_exists_once_and_the_layout_survives_truncate_and_rebuilds() {
     for mut rig in rigs("part_moves", TABLE) {
         let settings = "indexes = [\"INDEX by_v (v) USING INVERTED\"]\nproperties.compression = \"zlib\"";

@@ -66,7 +66,7 @@ fn many_rows(table: &str) -> String {
     format!("INSERT INTO {table} VALUES {};", rows.join(", "))
 }
 
-#[test]
+#[test(quick)]
 fn a_copy_is_not_trusted_by_its_name() {
     let labeled = "CREATE TABLE labels (id INT PRIMARY KEY, e ENUM('a','b')); INSERT INTO labels VALUES (1, 'a');";
     for mut rig in rigs("sc_copy", &(plain(&["few", "many"]) + &many_rows("many") + labeled)) {

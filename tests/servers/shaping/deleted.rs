@@ -13,7 +13,7 @@ fn keys(rig: &Rig) -> String {
     rows(rig, "t").iter().map(show).collect::<Vec<_>>().join(" ")
 }
 
-#[test]
+#[test(quick)]
 fn old_rows_are_marked_and_young_ones_deleted() {
     let tables =
         "CREATE TABLE t (id INT PRIMARY KEY, created DATETIME, v INT); INSERT INTO t VALUES (1, '2020-01-01', 1),

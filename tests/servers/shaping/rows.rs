@@ -61,7 +61,7 @@ fn rows_enter_and_leave_a_filter_during_a_snapshot_with_kills() {
     }
 }
 
-#[test]
+#[test(quick)]
 fn verify_finds_and_repairs_computed_values_and_rows_outside_the_filter() {
     let sections = SHAPE.replace("region = ", "seen = \"change_time()\", region = ");
     for rig in shaped(server::database(), ORDERS, &sections) {

@@ -35,7 +35,7 @@ fn assert_never_clear(rig: &Rig) {
     }
 }
 
-#[test]
+#[test(quick)]
 fn a_masked_value_appears_in_no_target_file_or_output() {
     let tables = "CREATE TABLE t (id INT PRIMARY KEY, secret LONGTEXT, n INT); INSERT INTO t VALUES (1, 'S3CRET 1', 1), (2, 'S3CRET 2', 2);
         CREATE TABLE poison (id INT PRIMARY KEY, secret TEXT)";

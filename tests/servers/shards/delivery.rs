@@ -159,7 +159,7 @@ fn a_merged_table_that_takes_no_loads_delays_no_other_table_and_loses_nothing() 
     }
 }
 
-#[test]
+#[test(quick)]
 fn filters_masks_and_partitions_apply_to_every_shard() {
     let Some(mut rig) = sharded("shaped", 3) else { return };
     rig.each(3, |n| format!("ALTER TABLE t_{n} ADD day DATE NOT NULL DEFAULT '2026-01-01'"));

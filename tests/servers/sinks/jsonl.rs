@@ -61,7 +61,7 @@ fn wait_for_lines(engine: &mut Engine, path: &Path, lines: usize) {
     });
 }
 
-#[test]
+#[test(quick)]
 fn each_operation_is_written_in_the_exact_format() {
     let Some(server) = server::lease() else { return };
     server.sql(

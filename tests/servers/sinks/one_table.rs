@@ -111,7 +111,7 @@ fn rejected_load_does_not_block_other_tables() {
     other_table_continues(&rig, Fault::TabletError { err: -235, above_rows: 0 }, true);
 }
 
-#[test]
+#[test(quick)]
 fn rejected_commit_does_not_block_other_tables() {
     let Some(rig) = two_tables(server::database(), "exactly-once") else { return };
     other_table_continues(&rig, refused(Op::Commit), true);

@@ -253,7 +253,7 @@ fn killed_again_and_again(rig: &Rig, seed: u64, times: usize) {
 
 /// A cluster without two-phase commit for upsert tables causes a specific error. With `delivery = "label"`, every
 /// change arrives once despite kills and lost replies.
-#[test]
+#[test(quick)]
 fn delivery_by_label_is_exact_where_two_phases_are_refused() {
     let Some(server) = server::lease() else { return };
     let endpoint = server.endpoint();

@@ -42,7 +42,7 @@ fn both(one: &Server, other: &Server) -> String {
     format!("{},127.0.0.1:{}", one.url("repl"), other.port())
 }
 
-#[test]
+#[test(quick)]
 fn failover_resumes_from_a_promoted_replica_and_rejects_one_that_lost_transactions() {
     let (Some(first), Some(second)) = (start(), start()) else { return };
     // Build the binary before the writers start.

@@ -59,7 +59,7 @@ fn compressed(server: &Server, database: &str, compression: &str, profile: Profi
     Some(kinds)
 }
 
-#[test]
+#[test(quick)]
 fn loads_are_compressed_where_doris_accepts_it() {
     let Some(server) = server::lease() else { return };
     for (database, compression, profile, csv, json) in

@@ -103,7 +103,7 @@ fn transaction(rng: &mut fastrand::Rng) -> String {
 /// Uses concurrent writers, small chunks, small loads and repeated kills.
 ///
 /// Conformance: E7
-#[test]
+#[test(quick)]
 fn partial_images_are_completed_to_full_rows() {
     let Some(server) = server() else { return };
     server.sql(

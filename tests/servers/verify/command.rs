@@ -19,7 +19,7 @@ pub(crate) fn rig(database: &str, rows: u32) -> Option<(&'static Server, Rig)> {
     Some((server, Rig::simulated(server, &[&format!("{database}.*")])?))
 }
 
-#[test]
+#[test(quick)]
 fn each_kind_of_damage_is_named_and_repaired() {
     let Some((server, rig)) = rig("kinds", 3000) else { return };
     let rig = after_snapshot(rig, "");

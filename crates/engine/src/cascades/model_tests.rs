@@ -361,6 +361,7 @@ fn ends_equal(graph: &Graph, tables: &[&str], seed: u64, mutant: Option<Mutant>)
 }
 
 #[test]
+#[ignore = "in the full set: cargo full"]
 fn every_history_ends_equal() {
     let (graph, seeds) = (graph(), if std::env::var_os("MILLSTREAM_LONG").is_some() { 100_000 } else { 600 });
     assert_eq!(
@@ -370,6 +371,7 @@ fn every_history_ends_equal() {
 }
 
 #[test]
+#[ignore = "in the full set: cargo full"]
 fn every_rule_is_needed() {
     use Mutant as M;
     let graph = graph();

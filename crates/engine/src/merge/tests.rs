@@ -295,6 +295,7 @@ fn resync_keeps_emitting_changes_and_resets_all_ranges() {
 
 #[test]
 #[allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
+#[ignore = "in the full set: cargo full"]
 fn the_state_of_a_table_stays_small_however_many_chunks_were_walked() {
     // Eight readers scan a million single-key chunks in random order. A reader that finishes its range steals half of
     // another's remainder.

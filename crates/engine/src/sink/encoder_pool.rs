@@ -500,6 +500,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "in the full set: cargo full"]
     fn jobs_with_many_targets_are_larger_and_keep_the_order_of_each() {
         let (history, schema) = (history(), schema());
         let run = |targets: usize| {

@@ -455,6 +455,7 @@ fn seeds(few: u64) -> impl Iterator<Item = u64> {
 }
 
 #[test]
+#[ignore = "in the full set: cargo full"]
 fn a_crash_after_any_one_action_ends_equal() {
     for seed in seeds(10) {
         for fuse in 1..=World::new(seed, None).play(150, false) {
@@ -464,6 +465,7 @@ fn a_crash_after_any_one_action_ends_equal() {
 }
 
 #[test]
+#[ignore = "in the full set: cargo full"]
 fn long_histories_with_many_crashes_end_equal() {
     let actions: usize = seeds(200).map(|seed| World::new(seed, None).play(400, seed % 4 > 0)).sum();
     assert!(actions > 10_000, "{actions}");

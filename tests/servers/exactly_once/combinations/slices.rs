@@ -13,7 +13,7 @@ fn live() {
     );
 }
 
-#[test]
+#[test(long)]
 fn snapshot() {
     run("snapshot/add_column,retype,swap_columns,drop_create,rename/plain,history,shard,filter+mask,myisam");
 }
@@ -32,34 +32,34 @@ fn quarantined() {
     );
 }
 
-#[test]
+#[test(long)]
 fn stopped() {
     run(
         "stopped/add_default,reuse_renamed_name,drop_partition_follow,migration,rename/plain,keyless,shard,filter+mask,partitioned",
     );
 }
 
-#[test]
+#[test(long)]
 fn purged() {
     run("purged/add_column,retype,drop_create,truncate,swap/plain,history,shard,filter+mask,myisam+taken_over");
 }
 
-#[test]
+#[test(long)]
 fn corrected() {
     run("corrected/add_column,widen,retype,truncate,rename/plain,history,shard,filter+mask,keep_deleted");
 }
 
-#[test]
+#[test(long)]
 fn rejected() {
     run("rejected/add_index,add_column,rename_column,swap/bulk,history+bulk,shard+bulk");
 }
 
-#[test]
+#[test(long)]
 fn throttled() {
     run("throttled/resync_layout,add_target,toggle_mask/bad_value,history+bad_value,shard+bad_value");
 }
 
-#[test]
+#[test(long)]
 fn autorebuild() {
     run("autorebuild/add_column,retype,truncate,swap/minimal,shard+minimal,mask+minimal");
 }

@@ -59,7 +59,7 @@ fn a_myisam_table_is_copied_exactly_under_writes() {
     }
 }
 
-#[test]
+#[test(quick)]
 fn rows_that_were_rolled_back_do_not_arrive() {
     let others = [Flavor::Mariadb105, Flavor::Mariadb118, Flavor::Mysql56, Flavor::Mysql57, Flavor::Mysql84];
     for server in flavors(Flavor::Mariadb1011, &others).into_iter().filter_map(server::lease_of) {

@@ -92,7 +92,7 @@ fn requests(n: u64) -> String {
     sql + "DO SLEEP(0.02)"
 }
 
-#[test]
+#[test(quick)]
 fn an_application_is_replicated_from_two_urls() {
     let flavors = [Flavor::Mariadb1011, Flavor::Mysql57, Flavor::Mysql84];
     for flavor in flavors.into_iter().take(if is_long() { 3 } else { 1 }) {

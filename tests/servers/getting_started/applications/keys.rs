@@ -11,7 +11,7 @@ fn assert_history(rig: &Rig, table: &str) {
     assert_eq!(rig.bag_faults(&rig.server.endpoint(), &rig.up, (rig.database, table)), Vec::<String>::new());
 }
 
-#[test]
+#[test(quick)]
 fn keyless_tables_get_append_targets() {
     for mut rig in rigs("app_append", &format!("{}{BAG}", plain(&["t"]))) {
         grant_locks(&rig);

@@ -47,7 +47,7 @@ fn old_tool_loads(rig: &Rig, table: &str, id: u32) -> String {
     response
 }
 
-#[test]
+#[test(quick)]
 fn readers_see_the_old_table_until_the_new_one_is_complete() {
     for mut rig in rigs("app_replace", &plain(&["t", "odd"])) {
         rig.source_sql("INSERT INTO t SELECT id + 2, v, w FROM t; INSERT INTO t SELECT id + 4, v, w FROM t");

@@ -38,7 +38,7 @@ fn password_files_work_and_a_password_in_a_readable_configuration_warns() {
     refused(&rig, &in_source(&from("mysql"), "password = \"x\""), &["set only one of them"]);
 }
 
-#[test]
+#[test(quick)]
 fn client_certificate_is_sent_to_the_source() {
     for flavor in [Flavor::Mysql9, Flavor::Mariadb1011] {
         let authorities = tempfile::NamedTempFile::new().unwrap();

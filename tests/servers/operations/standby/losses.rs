@@ -51,7 +51,7 @@ fn a_standby_takes_over_after_each_failure_and_the_old_owner_becomes_standby() {
     group.ends_exact(&standby);
 }
 
-#[test]
+#[test(quick)]
 fn a_takeover_ends_the_verify_command_of_the_old_owner() {
     let Some(group) = StandbyGroup::open(server::database()) else { return };
     group.rig.source_sql(&format!("INSERT INTO t (v) VALUES (0){}", ", (0)".repeat(1000)));

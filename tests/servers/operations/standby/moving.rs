@@ -24,7 +24,7 @@ fn killed_before_its_loads(group: &StandbyGroup, machine: &mut Member) {
     group.rig.sim().clear_knobs();
 }
 
-#[test]
+#[test(quick)]
 fn state_moves_to_a_store_and_back_with_its_pending_loads() {
     let Some(mut group) = StandbyGroup::open(server::database()) else { return };
     group.rig.sink = "delivery = \"label\"".to_owned();

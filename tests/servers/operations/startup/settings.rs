@@ -4,7 +4,7 @@ use millstream_tests::rig::{assert_says, report};
 
 use super::{fixture, predicted};
 
-#[test]
+#[test(quick)]
 fn a_new_exclude_drops_the_column_and_reads_nothing() {
     let Some(mut rig) = fixture(&["t", "u"]) else { return };
     rig.run_well();

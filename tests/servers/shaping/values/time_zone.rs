@@ -6,7 +6,7 @@ use millstream_tests::server::{self, Server, ServerOptions, or_skip};
 
 use super::{lose_and_repair, rows, verify};
 
-#[test]
+#[test(quick)]
 fn timestamps_are_local_times_across_clock_changes() {
     let Some(server) = or_skip(Server::start(ServerOptions::new().flag("--default-time-zone=+03:00"))) else { return };
     // New York's clocks went forward at 07:00 UTC on 10 March 2024, and back at 06:00 UTC on 3 November.

@@ -39,7 +39,7 @@ fn a_retired_pipeline_that_wakes_up_commits_nothing() {
     assert_eq!(rig.ods_rows("t"), ["4 later"]);
 }
 
-#[test]
+#[test(quick)]
 fn a_new_pipeline_retires_its_predecessor_only_if_it_may_start() {
     let Some(rig) = shared_cluster() else { return };
     let (old, new) = (rig.pipeline("heir"), rig.pipeline_on(rig.server.leased(), "heir"));

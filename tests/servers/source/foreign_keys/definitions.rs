@@ -9,7 +9,7 @@ const CHILD: &str =
     "CREATE TABLE late (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE);
                      INSERT INTO late VALUES (1, 1), (2, 2)";
 
-#[test]
+#[test(quick)]
 fn new_foreign_keys_are_followed() {
     for rig in rigs(server::database(), &plain(&["p", "c"])) {
         rig.run_well();

@@ -24,7 +24,7 @@ async fn refused(options: &ConnectOptions) -> Error {
     Connection::connect(options).await.map(|_| ()).unwrap_err()
 }
 
-#[test]
+#[test(quick)]
 async fn caching_sha2_full_and_fast_authentication_work_on_every_transport() {
     let Some(server) = server::lease() else { return };
     let by = format!("BY '{PASSWORD}'");

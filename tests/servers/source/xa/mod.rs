@@ -123,7 +123,7 @@ fn rows_appear_at_the_commit_and_never_at_the_prepare() {
     assert_eq!(of, want);
 }
 
-#[test]
+#[test(quick)]
 fn an_engine_killed_between_prepare_and_commit_delivers_the_rows_once() {
     let Some(server) = server() else { return };
     tables(server, "xa2");

@@ -512,6 +512,7 @@ impl World {
 }
 
 #[test]
+#[ignore = "in the full set: cargo full"]
 fn with_every_rule_the_target_equals_its_source() {
     let histories = if std::env::var_os("MILLSTREAM_LONG").is_some() { 20_000 } else { 500 };
     // With seed 18,246, a restart during a refill finds an already delivered row, and the next restart begins after its delete.
@@ -522,6 +523,7 @@ fn with_every_rule_the_target_equals_its_source() {
 }
 
 #[test]
+#[ignore = "in the full set: cargo full"]
 fn each_broken_rule_is_noticed_and_explained() {
     let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/internals/schema-changes.md"))
         .unwrap();

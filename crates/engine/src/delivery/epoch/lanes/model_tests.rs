@@ -252,6 +252,7 @@ fn run(seed: u64, mut delivery: Delivery) -> Result<usize, String> {
 }
 
 #[test]
+#[ignore = "in the full set: cargo full"]
 fn every_shard_has_its_rows_once_after_a_crash_at_any_step() {
     let seeds = if std::env::var_os("MILLSTREAM_LONG").is_some() { 20 * SEEDS } else { SEEDS };
     let committed: usize = (0..seeds).map(|seed| run(seed, Delivery::new(1, 1)).unwrap()).sum();

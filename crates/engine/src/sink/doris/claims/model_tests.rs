@@ -352,6 +352,7 @@ fn with_every_rule_rows_have_one_owner() {
 }
 
 #[test]
+#[ignore = "in the full set: cargo full"]
 fn each_broken_rule_is_noticed_and_explained() {
     let page = include_str!("../../../../../../docs/internals/ownership.md");
     let is_missed = |broken: &&'static str| {
