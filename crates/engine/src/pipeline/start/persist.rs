@@ -121,7 +121,7 @@ fn store_tables(
     }
     // Remove targets that are no longer configured before marking the checkpoint as committed, because recovery skipped
     // their loads.
-    if past != StartMode::Dropped {
+    if survey.removes_first(past) {
         store.write_tables(*era, &core::mem::take(removal), Vec::new())?;
     }
     store.settle(*era, stream, &Vec::from_iter(recovered.clone()))?;

@@ -107,6 +107,17 @@ impl Survey {
         self.plan.routing.targets.iter().filter(|target| !self.continued.contains(&target.target))
     }
 
+    /// Whether the writes of [`Self::unroute`] must be stored before the start position.
+    ///
+    /// A full resync stores them later, with its plan, unless it removes a table that has no truncate request. If that
+    /// table were configured again after a crash, it would continue from the new position and miss changes.
+    pub(super) fn removes_first(&self, past: StartMode) -> bool {
+        let is_truncated = |table: &TableKey| {
+            self.pending.requests.get(&QualifiedName::from(table)).is_some_and(|request| request.truncate)
+        };
+        past != StartMode::Dropped || !self.plan.forgotten.iter().all(is_truncated)
+    }
+
     /// Removes tables and targets that are no longer configured from the topology. Returns the state writes, which the
     /// caller saves only after all startup checks have passed.
     ///
