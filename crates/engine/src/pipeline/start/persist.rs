@@ -35,13 +35,12 @@ pub(crate) async fn persist(
     hold: &mut Hold,
 ) -> Result<BTreeSet<TargetNo>, RunError> {
     let (config, past, era) = (&known.config, known.past, layout.era);
-    let stream = TargetOffset::boundary(offset.begin.clone());
     let new: BTreeSet<TargetNo> = layout.survey.new_targets().map(|target| target.target).collect();
     if config.snapshot.mode == SnapshotMode::Never && (past == StartMode::New || !new.is_empty()) {
         check_xa(&mut known.control).await?;
     }
     store.set_lineage(era, &layout.survey.pending.lineage)?;
-    store_tables((config, past), layout, &stream, store)?;
+    store_tables((config, past), layout, offset, store)?;
     store.begin_new()?;
     if let Some(marks) = &layout.marks {
         store.accept(era, is_early(config), &marks.left())?;
@@ -54,12 +53,9 @@ pub(crate) async fn persist(
             .stopped(format!("cannot clean up {}: {e}", config.state_dir.display()))
             .with_source(e)
     })?;
-    // Save the binlog's fingerprint before the source's identity, so that a crash cannot leave this source paired with
-    // the fingerprint of another binlog.
-    if store.metadata(MetadataKey::History)?.as_ref() != Some(&offset.history) {
-        store.set_metadata(MetadataKey::History, &offset.history)?;
+    if past != StartMode::Dropped {
+        store_source(offset, era, store)?;
     }
-    store.set_source(era, &offset.source, &stream)?;
     store.clear_metadata(MetadataKey::Rebuild)?;
     store.clear_metadata(MetadataKey::RebuildIsAutomatic)?;
     if store.begins_to_follow(era)? && past == StartMode::Kept {
@@ -71,7 +67,6 @@ pub(crate) async fn persist(
     release_vanished(known, layout).await?;
     if past == StartMode::Dropped {
         // The resync requests stay stored until all of this is durable, so a crash repeats the resync.
-        store.forget_past(era, &stream)?;
         layout.executor.apply(layout.survey.plan.resync_begun(&layout.survey.pending))?;
         store.write_tables(era, &layout.executor.take_writes(), Vec::new())?;
         tracing::warn!("resyncing all tables into emptied targets, starting from the current binlog position");
@@ -83,6 +78,15 @@ pub(crate) async fn persist(
     }
     layout.executor.persist(store)?;
     Ok(new)
+}
+
+fn store_source(offset: &Offset, era: u32, store: &mut DynStore<'_>) -> Result<(), RunError> {
+    // Save the binlog's fingerprint before the source's identity, so that a crash cannot leave this source paired with
+    // the fingerprint of another binlog.
+    if store.metadata(MetadataKey::History)?.as_ref() != Some(&offset.history) {
+        store.set_metadata(MetadataKey::History, &offset.history)?;
+    }
+    Ok(store.set_source(era, &offset.source, &TargetOffset::boundary(offset.begin.clone()))?)
 }
 
 async fn release_vanished(known: &mut Known, layout: &mut Layout) -> Result<(), RunError> {
@@ -104,11 +108,12 @@ fn is_early(config: &Config) -> bool {
 fn store_tables(
     (config, past): (&Config, StartMode),
     layout: &mut Layout,
-    stream: &TargetOffset,
+    offset: &Offset,
     store: &mut DynStore<'_>,
 ) -> Result<(), RunError> {
     let Layout { era, survey, executor, removal, recovered, unfit, .. } = layout;
     let Survey { plan, pending, former, .. } = &*survey;
+    let stream = &TargetOffset::boundary(offset.begin.clone());
     let reshaped = survey.reshaped(config, store)?;
     // With at-least-once delivery, targets may contain rows beyond the checkpoint. Targets of full table scans are
     // exempt, because an interrupted scan empties them.
@@ -125,6 +130,12 @@ fn store_tables(
         store.write_tables(*era, &core::mem::take(removal), Vec::new())?;
     }
     store.settle(*era, stream, &Vec::from_iter(recovered.clone()))?;
+    if past == StartMode::Dropped {
+        // A new table has no resync request. Once it is stored, a restart continues from `stream` instead of repeating
+        // the full resync, so the XA state and the source must already match that position.
+        store.forget_past(*era, stream)?;
+        store_source(offset, *era, store)?;
+    }
     for planned in plan.to_store((config, past), (pending, &survey.stored_notes), survey.new_targets(), &holds_more) {
         recovered.extend(planned.targets.iter().map(|target| (target.no, target.state.clone())));
         executor.apply(TableEvent::Planned(Box::new(planned)))?;
