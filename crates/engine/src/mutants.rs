@@ -80,6 +80,10 @@ pub enum Broken {
     SchemaHolds,
     /// The remaining schema change steps for a target are not stored.
     SchemaIntent,
+    /// A resync with truncation is stored without the step that empties the target.
+    TruncateIntent,
+    /// Startup keeps the rows of an interrupted full table scan.
+    PartialScanIsCleared,
 }
 
 /// Which rules are broken, if any.

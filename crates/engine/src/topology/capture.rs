@@ -16,6 +16,7 @@ use crate::config::{Drops, Reread};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::key::KeyRange;
+use crate::mutants::Broken;
 use crate::schema::ident::{QualifiedName, quoted};
 
 impl Topology {
@@ -315,6 +316,7 @@ impl Topology {
         let mut update = self.update(name, source.targets.iter().map(|no| (*no, Some(state.clone()))))?;
         for target in &mut update.targets {
             target.last = lasts.iter().find(|(no, _)| *no == target.no).and_then(|(_, last)| *last);
+            target.altering.take_if(|_| request.truncate && !self.policy.rules.hold(Broken::TruncateIntent));
         }
         let served = self.targets_of(source).filter(|(_, d)| !d.is_quarantined());
         let targets: Vec<_> = served.map(|(no, _)| (no, state.clone())).collect();

@@ -10,6 +10,7 @@ use crate::checkpoint::Altering;
 use crate::checkpoint::{PendingChanges, Rebuild, Request, Step, StoredState, StoredTarget, TableUpdate};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
+use crate::mutants::Broken;
 use crate::schema::ident::QualifiedName;
 
 impl Topology {
@@ -114,7 +115,9 @@ impl Topology {
         // Only the recovery of the last checkpoint shows whether a full table scan was complete.
         for (no, _) in states.iter().filter(|(no, state)| state.done.is_empty() && !new.contains(no)) {
             let source = self.source_of(*no).and_then(|name| self.source(name));
-            if source.is_ok_and(|source| matches!(source.state, CaptureState::Captured { whole: true, .. })) {
+            if source.is_ok_and(|source| matches!(source.state, CaptureState::Captured { whole: true, .. }))
+                && self.policy.rules.hold(Broken::PartialScanIsCleared)
+            {
                 let destination = self.destination_mut(*no)?;
                 destination.interrupted = !destination.is_quarantined() && !destination.begins_empty();
             }

@@ -1,30 +1,31 @@
-//! Models startup: querying the server, raising the era, recovering from the last checkpoint, removing and resyncing
-//! tables, cleaning up leftover loads and choosing the start position. A crash may occur between any two steps.
+//! Models startup in the order of `pipeline::start`: querying the server, planning, raising the era, recovering from the
+//! last checkpoint, storing the plan and the start position, and cleaning up leftover loads. The real planner and
+//! topology decide which tables are added, removed and resynced. A crash may occur between any two steps.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::error::Error;
 
 use millstream_binlog::Position;
-use millstream_engine::checkpoint::{
-    Mark, SourceState, StoreError, StoredState, StoredTarget, restarted, with_interrupted,
-};
+use millstream_engine::checkpoint::{Mark, SourceState, StoredState, restarted};
 use millstream_engine::delivery::{
     EpochRecord, LoadAction, LoadFate, RecoveryPlan, SourceOffset, TableMode, TargetNo, TargetOffset, TargetState,
     TxnFact, fate, plan, resume,
 };
 use millstream_engine::merge::XaCheckpoint;
+use millstream_engine::pipeline::facade::{Startup, Write};
 
 use crate::model::copies::Taking;
 use crate::model::doris::State;
 use crate::model::driver::{Engine, Run};
 use crate::model::flaws::Flaw;
-use crate::model::tables;
 use crate::model::world::{World, say};
 
 /// The information that startup collects for the stream.
 pub(crate) struct Begin {
+    pub startup: Startup,
     pub era: u32,
     pub epoch: u64,
-    /// The queried server, the start position of a new pipeline (S0), and the binlog end read after it.
+    /// The queried server, the start position of a new pipeline or a full resync (S0), and the binlog end read after it.
     pub server: u8,
     s0: SourceOffset,
     pub end: Position,
@@ -44,19 +45,25 @@ pub(crate) struct Begin {
     pub emptied: BTreeSet<TargetNo>,
 }
 
-/// What is left to do before the stream begins, in order.
+impl Begin {
+    fn removes_first(&self, world: &World) -> bool {
+        self.startup.removes_first() && !(world.cfg.flaw == Flaw::RemovedAfterSkip && self.startup.is_full_resync())
+    }
+}
+
+/// A step between recovery and the start of the stream.
+#[derive(Debug)]
 pub(crate) enum Task {
-    Add,
+    /// Removes tables that are no longer configured. A full resync may do that as part of `Plan`.
+    Remove,
     Settle,
+    /// Stores new tables, and those of a full resync.
+    Plan,
     Accept,
     Source,
-    Forget,
-    Again,
-    Visible(Vec<TargetNo>),
-    Empty(TargetNo),
-    Emptied(Vec<TargetNo>),
+    ForgetPast,
+    ResyncBegun,
     Leftovers,
-    Connect,
 }
 
 /// The current step of startup.
@@ -65,7 +72,7 @@ pub(crate) enum Boot {
     #[default]
     Server,
     /// The start position for a new pipeline has been read. The next step reads the binlog end.
-    End(u8, SourceOffset),
+    End(u8, SourceOffset, Box<Startup>),
     Era(Box<Begin>),
     /// Mutant: the state was read before raising the era.
     ReadBeforeEra(Box<Begin>, Box<StoredState>),
@@ -73,6 +80,8 @@ pub(crate) enum Boot {
     Read(Box<Begin>),
     Act(Box<Begin>, Box<EpochRecord>, RecoveryPlan, VecDeque<(u64, LoadAction)>),
     Tasks(Box<Begin>, VecDeque<Task>),
+    /// Resyncs the tables that are ready before the first binlog event.
+    Barriers(Box<Run>),
 }
 
 impl Boot {
@@ -80,15 +89,20 @@ impl Boot {
         let next = match self {
             Self::Server => {
                 say!(world, "engine: S0={}", world.server.start());
-                if world.store.read().unwrap().unwrap().source.is_none() {
+                let state = world.store.read().unwrap().unwrap();
+                let startup =
+                    Startup::new(world.configuration(), &world.catalog(), &world.store, &state, world.cfg.rules)
+                        .map_err(|e| e.to_string())?;
+                if !startup.resumes() {
                     world.in_flight = world.server.in_flight();
                 }
-                Self::End(world.server.number, world.server.start())
+                Self::End(world.server.number, world.server.start(), Box::new(startup))
             }
-            Self::End(server, s0) => {
+            Self::End(server, s0, startup) => {
                 let end = world.server.end();
                 let source = SourceState { server_uuid: String::new(), fence: None };
                 Self::Era(Box::new(Begin {
+                    startup: *startup,
                     era: 0,
                     epoch: 1,
                     server,
@@ -121,30 +135,34 @@ impl Boot {
             }
             Self::Act(begin, record, plan, actions) => act(world, begin, record, plan, actions),
             Self::Tasks(mut begin, mut tasks) => match tasks.pop_front() {
-                Some(Task::Connect) | None => {
-                    if begin.server != world.server.number {
-                        return Ok(Engine::Down); // Another server answers.
-                    }
-                    say!(world, "engine: reads from {} with {:?}", begin.stream, begin.states);
-                    return Ok(Engine::Run(Box::new(Run::new(*begin, world))));
+                Some(task) => {
+                    task.run(world, &mut begin).map_err(|e| e.to_string())?;
+                    Self::Tasks(begin, tasks)
                 }
-                Some(task) => match task.run(world, &mut begin, &mut tasks) {
-                    Ok(()) => Self::Tasks(begin, tasks),
-                    // Another process has started in the meantime.
-                    Err(StoreError::Superseded { .. }) => return Ok(Engine::Down),
-                    Err(e) => return Err(e.to_string()),
-                },
+                // Another server answers.
+                None if begin.server != world.server.number => return Ok(Engine::Down),
+                None => {
+                    say!(world, "engine: reads from {}", begin.stream);
+                    Self::Barriers(Box::new(Run::start(*begin, world)?))
+                }
             },
+            Self::Barriers(mut run) if run.wants_barrier() => {
+                run.barrier(world)?;
+                Self::Barriers(run)
+            }
+            Self::Barriers(run) => return Ok(Engine::Run(run)),
         };
         Ok(Engine::Boot(next))
     }
 }
 
 fn read(world: &mut World, begin: Box<Begin>, state: StoredState) -> Result<Boot, String> {
-    let Some(record) = state.record.clone().filter(|r| !r.committed) else {
+    let Some(mut record) = state.record.clone().filter(|r| !r.committed && !begin.startup.is_full_resync()) else {
         let states = state.targets.iter().map(|t| (t.target, t.state.clone())).collect();
         return Ok(recovered(world, begin, &state, states));
     };
+    record.targets.retain(|change| begin.startup.continues(change.target));
+    record.loads.retain(|load| begin.startup.continues(load.id.target));
     let mut fates = BTreeMap::new();
     for load in &record.loads {
         let fact = world.doris.fact(load.txn);
@@ -217,14 +235,15 @@ fn recovered(
     state: &StoredState,
     mut states: BTreeMap<TargetNo, TargetState>,
 ) -> Boot {
-    states.retain(|target, _| world.is_wanted(world.target(*target).source));
-    begin.source = SourceState::followed(state.source.as_ref(), &begin.server.to_string(), &begin.end);
+    states.retain(|target, _| begin.startup.continues(*target));
+    let before = state.source.as_ref().filter(|_| begin.startup.resumes());
+    begin.source = SourceState::followed(before, &begin.server.to_string(), &begin.end);
     if world.cfg.flaw == Flaw::FenceOutlivesFailover
-        && let Some(before) = &state.source
+        && let Some(before) = before
     {
         begin.source.fence.clone_from(&before.fence);
     }
-    if state.source.is_none() {
+    if before.is_none() {
         if world.cfg.flaw == Flaw::StartFromBothColumns {
             // The mutant assumes that the position and the GTID set are consistent, and starts the dump at the
             // position.
@@ -232,14 +251,12 @@ fn recovered(
             begin.below = Some(begin.end.clone());
         }
         begin.stream = begin.s0.clone();
-        let first = |i: &usize| world.captured[*i];
-        states
-            .extend((0..world.captured.len()).filter(first).map(|i| (TargetNo(i as u32 + 1), TargetState::default())));
     } else {
         begin.stream = resume(&state.stream, &mut states).passed;
         if world.cfg.flaw == Flaw::RestartAtStream {
             begin.stream = state.stream.passed.clone();
         }
+        begin.xa = state.xa_at(&begin.stream).clone();
     }
     for target in &begin.emptied {
         states.entry(*target).and_modify(|state| *state = restarted(TableMode::Upsert, state, false));
@@ -247,74 +264,42 @@ fn recovered(
     for target in begin.more.iter().filter(|target| !world.cfg.whole[world.target(**target).source]) {
         states.entry(*target).and_modify(|state| state.may_hold_more = true);
     }
-    begin.xa = state.xa_at(&begin.stream).clone();
     begin.epoch = state.record.as_ref().map_or(1, |r| r.epoch + 1);
     begin.states = states;
-    let tasks = [
-        Task::Add,
-        Task::Settle,
-        Task::Accept,
-        Task::Source,
-        Task::Forget,
-        Task::Again,
-        Task::Leftovers,
-        Task::Connect,
-    ];
+    let mut tasks = Vec::from_iter(begin.removes_first(world).then_some(Task::Remove));
+    if begin.startup.is_full_resync() {
+        tasks.extend([Task::Settle, Task::ForgetPast, Task::Source, Task::Plan, Task::Accept, Task::ResyncBegun]);
+    } else {
+        tasks.extend([Task::Settle, Task::Plan, Task::Accept, Task::Source]);
+    }
+    tasks.push(Task::Leftovers);
     Boot::Tasks(begin, tasks.into())
 }
 
 impl Task {
-    fn run(self, world: &mut World, begin: &mut Begin, tasks: &mut VecDeque<Self>) -> Result<(), StoreError> {
+    fn run(self, world: &mut World, begin: &mut Begin) -> Result<(), Box<dyn Error>> {
+        say!(world, "engine: {self:?}");
         let era = begin.era;
         let stream = TargetOffset::boundary(begin.stream.clone());
         match self {
-            Self::Add => {
-                let state = world.store.read()?.unwrap();
-                let new = begin.states.iter().filter(|(no, _)| !state.targets.iter().any(|t| t.target == **no));
-                let new: Vec<_> = new.map(|(no, state)| tables::stored(world, *no, state.clone())).collect();
-                world.store.add_tables(era, &[], &new)?;
-            }
+            Self::Remove => Write::store_all(begin.startup.unroute()?, &mut world.store, era)?,
             Self::Settle => {
                 let states: Vec<_> = begin.states.iter().map(|(no, state)| (*no, state.clone())).collect();
                 say!(world, "engine: resumes at {}: {states:?}", begin.stream);
                 world.store.settle(era, &stream, &states)?;
+            }
+            Self::Plan => {
+                let mut writes = if begin.removes_first(world) { Vec::new() } else { begin.startup.unroute()? };
+                writes.extend(begin.startup.add_planned(&mut begin.states)?);
+                Write::store_all(writes, &mut world.store, era)?;
             }
             Self::Accept => {
                 world.store.accept(era, false, &[])?;
                 world.is_known = true;
             }
             Self::Source => world.store.set_source(era, &begin.source, &stream)?,
-            Self::Forget => {
-                let state = world.store.read()?.unwrap();
-                let gone = state.targets.iter().map(|t| t.target).filter(|t| !begin.states.contains_key(t));
-                let gone: Vec<TargetNo> = gone.collect();
-                let names: Vec<_> = gone.iter().map(|t| tables::name(world.target(*t).source)).collect();
-                world.store.forget(era, &names, &gone)?;
-                world.forgotten(&gone);
-            }
-            Self::Again => {
-                let state = world.store.read()?.unwrap();
-                let is_whole = |t: &StoredTarget| {
-                    world.cfg.flaw != Flaw::WholePartStays && world.cfg.whole[world.target(t.target).source]
-                };
-                let requests = with_interrupted(&state.resync, &state.targets, &begin.states, is_whole);
-                let again = tables::plan(world, &state.targets, &requests, &mut begin.states);
-                world.store.begin_again(era, &again.changes, &state.resync)?;
-                if !again.emptied.is_empty() {
-                    world.will_empty(era, &mut begin.mark)?;
-                    say!(world, "engine: reads again {again:?}");
-                    tasks.push_front(Self::Emptied(again.emptied.clone()));
-                    again.emptied.iter().for_each(|target| tasks.push_front(Self::Empty(*target)));
-                    tasks.push_front(Self::Visible(again.emptied));
-                }
-            }
-            Self::Visible(targets) => {
-                if !tables::may_empty(world, &targets) {
-                    tasks.push_front(Self::Visible(targets));
-                }
-            }
-            Self::Empty(target) => world.empty(target),
-            Self::Emptied(targets) => world.store.emptied(era, &targets)?,
+            Self::ForgetPast => world.store.forget_past(era, &stream)?,
+            Self::ResyncBegun => Write::store_all(begin.startup.resync_begun()?, &mut world.store, era)?,
             Self::Leftovers => {
                 for i in 0..world.doris.txns.len() {
                     if matches!(world.doris.txns[i].state, State::Prepare | State::PreCommitted) {
@@ -323,7 +308,6 @@ impl Task {
                     }
                 }
             }
-            Self::Connect => {}
         }
         Ok(())
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use millstream_engine::delivery::{TableMode, TargetNo};
 use millstream_engine::merge::RangeState;
 
+use crate::model::catalog::name;
 use crate::model::doris::{OutRow, State, fold};
 use crate::model::driver::{Engine, OnWay, Run};
 use crate::model::server::{KEYS, Val, What};
@@ -88,10 +89,13 @@ impl World {
             Engine::Run(run) => Some(&**run),
             _ => None,
         };
-        for (i, cfg) in self.cfg.targets.iter().enumerate() {
-            if !self.is_kept(i) {
-                continue;
-            }
+        let wanted = || self.cfg.targets.iter().enumerate().filter(|(_, cfg)| self.wanted[cfg.source]);
+        let stored = self.store.read().unwrap().unwrap().targets;
+        let routes = wanted().map(|(i, cfg)| (TargetNo(i as u32 + 1), name(cfg.source), cfg.mode));
+        if !routes.eq(stored.iter().map(|t| (t.target, t.source.clone(), t.mode))) {
+            return Err(format!("the stored targets differ from the configured ones: {stored:?}"));
+        }
+        for (i, cfg) in wanted() {
             let target = TargetNo(i as u32 + 1);
             let truth = &self.server.visible[cfg.source];
             let table = fold(cfg.mode, self.rows(target, run));

@@ -142,7 +142,7 @@ impl World {
             worker.step(world, run);
             run.workers[i] = worker;
             run.let_chunks_in(world);
-            if !run.is_pausing(world) && !run.is_changing() {
+            if !run.is_pausing(world) {
                 run.enter(world);
                 run.finish_whole(world);
             }
@@ -245,12 +245,12 @@ impl Worker {
     }
 
     fn open(&self, world: &mut World, run: &mut Run) -> Stage {
-        if run.groups.is_empty() || run.is_pausing(world) || run.is_changing() {
+        if run.groups.is_empty() || run.is_pausing(world) {
             return Stage::Idle;
         }
         let group = world.rng.below(run.groups.len());
         let (table, source) = (run.groups[group].table, run.groups[group].source);
-        if world.cfg.whole[source] {
+        if world.cfg.whole[source] || !run.may_fill(table) {
             return Stage::Idle;
         }
         if world.rng.percent(25) && !world.draining {

@@ -112,7 +112,7 @@ impl Taking {
                     }
                     return Engine::Down;
                 }
-                let Unknown { more, emptied, .. } = world.unknown(begin.behind);
+                let Unknown { more, emptied, .. } = world.unknown(&begin);
                 if !more.is_empty() || !emptied.is_empty() {
                     say!(world, "engine: {more:?} hold more than the state says, {emptied:?} were emptied");
                 }
@@ -129,20 +129,18 @@ impl Taking {
 
 impl World {
     /// Compares the targets with the saved state, ignoring targets that are about to be truncated.
-    fn unknown(&self, behind: bool) -> Unknown {
+    fn unknown(&self, begin: &Begin) -> Unknown {
         let state = self.store.read().unwrap().unwrap();
         let reached = self.store.reached().unwrap();
         let begins_anew = |t: &&StoredTarget| {
-            let asked =
-                state.resync.iter().any(|r| r.truncate && (&r.database, &r.table) == (&t.source.0, &t.source.1));
-            t.emptying || asked || t.state.done.is_empty() && self.cfg.whole[self.target(t.target).source]
+            begin.startup.begins_empty(t) || t.state.done.is_empty() && self.cfg.whole[self.target(t.target).source]
         };
         let mut unknown = Unknown { append: Vec::new(), more: BTreeSet::new(), emptied: BTreeSet::new() };
-        for t in state.targets.iter().filter(|t| !begins_anew(t)) {
+        for t in state.targets.iter().filter(|t| begin.startup.continues(t.target) && !begins_anew(t)) {
             let reach = reached[&t.target];
             let more = self.doris.sees(t.target, (reach.number + 1, i64::MAX));
             let had_rows = if t.mode == TableMode::Append { reach.rows } else { !t.state.done.is_empty() };
-            let emptied = behind && had_rows && !self.doris.sees(t.target, (i64::MIN, reach.number));
+            let emptied = begin.behind && had_rows && !self.doris.sees(t.target, (i64::MIN, reach.number));
             if t.mode == TableMode::Append {
                 unknown.append.extend((more || emptied).then(|| t.clone()));
                 continue;
@@ -168,7 +166,7 @@ impl World {
     /// Whether the start is rejected because it would duplicate rows. The user may then request a resync with
     /// truncation.
     fn refuses(&mut self, begin: &Begin) -> bool {
-        let unknown = self.unknown(begin.behind).append;
+        let unknown = self.unknown(begin).append;
         if unknown.is_empty() || self.cfg.flaw == Flaw::CopyIsTaken {
             return false;
         }
@@ -181,8 +179,7 @@ impl World {
                 truncate: true,
             };
             let requests: Vec<ResyncRequest> = unknown.iter().map(request).collect();
-            say!(self, "USER: {requests:?}");
-            self.store.request_resync(&requests).unwrap();
+            self.request_offline(&requests);
         }
         true
     }

@@ -1,14 +1,15 @@
-//! A model engine that drives the real merge and delivery code.
+//! A model engine that drives the real merge, delivery and topology code.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_binlog::Position;
-use millstream_engine::checkpoint::{Mark, ResyncRequest};
+use millstream_engine::checkpoint::Mark;
 use millstream_engine::delivery::{
     Delivery, EpochRecord, Extra, LoadEnd, LoadId, PartialTxn, Sealed, TableMode, TargetChange, TargetNo, TargetOffset,
     TargetState,
 };
 use millstream_engine::merge::{ChunkId, GroupId, KeyRange, Merge, RangeSet, RangeState, Xid};
+use millstream_engine::pipeline::facade::{Event, Tables};
 
 use crate::model::boot::{Begin, Boot};
 use crate::model::chunks::Worker;
@@ -16,7 +17,7 @@ use crate::model::doris::OutRow;
 use crate::model::flaws::Flaw;
 use crate::model::server::Val;
 use crate::model::stream::{Dump, Half};
-use crate::model::tables::Changing;
+use crate::model::tables::Background;
 use crate::model::whole::Reading;
 use crate::model::world::{World, say};
 use crate::model::xa::Xa;
@@ -94,10 +95,8 @@ pub(crate) struct Run {
     pub dump: Dump,
     pub half: Option<Half>,
     pub xa: Xa,
-    /// Requested resyncs, a table to add, and the progress of these changes.
-    pub asked: Vec<ResyncRequest>,
-    pub adding: Option<usize>,
-    pub changing: Changing,
+    pub tables: Tables,
+    pub background: Background,
     pub buffers: BTreeMap<TargetNo, Vec<OutRow>>,
     /// The full table scan in progress, and its deferred changes.
     pub reading: Option<Reading>,
@@ -113,7 +112,7 @@ pub(crate) struct Run {
     pub place: TargetOffset,
     n: i64,
     below: i64,
-    next_table: u32,
+    pub next_group: u32,
     /// The table that each opened chunk belongs to.
     pub chunks: BTreeMap<ChunkId, GroupId>,
     /// Chunks waiting for XA commits that the SELECT may have seen, but that may be logged after HW.
@@ -125,7 +124,7 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    pub(crate) fn new(begin: Begin, world: &World) -> Self {
+    pub(crate) fn start(begin: Begin, world: &mut World) -> Result<Self, String> {
         let rules = world.cfg.rules;
         let lacks_xa = !world.cfg.server.fence.covers_xa();
         let listed = lacks_xa && !world.server.prepared().is_empty();
@@ -135,6 +134,7 @@ impl Run {
             merge.lw_lacks_xa();
         }
         let xa = Xa::new(begin.xa, begin.stream.clone(), begin.end, world);
+        let (new, appeared) = (begin.startup.new_targets(), begin.startup.appeared().to_vec());
         let mut run = Self {
             era: begin.era,
             mark: begin.mark,
@@ -146,9 +146,8 @@ impl Run {
             dump: Dump::new(xa.book.read_from(&begin.stream), begin.below),
             half: None,
             xa,
-            asked: Vec::new(),
-            adding: None,
-            changing: Changing::default(),
+            tables: begin.startup.finish(),
+            background: Background::default(),
             buffers: BTreeMap::new(),
             reading: None,
             late: BTreeMap::new(),
@@ -157,47 +156,18 @@ impl Run {
             listed: BTreeSet::new(),
             late_commits: Vec::new(),
             place: TargetOffset::boundary(begin.stream),
-            last: begin.states.clone(),
+            last: BTreeMap::new(),
             n: 0,
             below: 0,
-            next_table: 1,
+            next_group: 1,
             chunks: BTreeMap::new(),
             unlogged: BTreeMap::new(),
             rows: BTreeMap::new(),
             finished: Vec::new(),
         };
-        for (target, state) in begin.states {
-            let source = world.target(target).source;
-            let peer = run
-                .groups
-                .iter_mut()
-                .find(|g| g.source == source && g.targets.first().is_some_and(|t| run.last.get(t) == Some(&state)));
-            if let Some(group) = peer {
-                group.targets.push(target);
-                continue;
-            }
-            let table = run.add_group(source, vec![target], &state, world.cfg.flaw);
-            if state.done.is_empty() {
-                run.xa.book.fence(table);
-            }
-        }
-        run
-    }
-
-    /// Starts replicating to a group of targets that share a source table and a binlog position.
-    pub(crate) fn add_group(
-        &mut self,
-        source: usize,
-        targets: Vec<TargetNo>,
-        state: &TargetState,
-        flaw: Flaw,
-    ) -> GroupId {
-        let table = GroupId(self.next_table);
-        self.next_table += 1;
-        let ahead = state.ahead.clone().filter(|_| flaw != Flaw::AheadIsForgotten);
-        self.merge.add_table(table, &state.done, state.may_hold_more, ahead);
-        self.groups.push(Group { table, source, targets });
-        table
+        run.apply(world, Event::Started { states: begin.states, new })?;
+        appeared.into_iter().try_for_each(|table| run.apply(world, Event::Appeared(table)))?;
+        Ok(run)
     }
 
     /// Loads that have no Doris transaction yet, and buffered rows.
@@ -211,15 +181,25 @@ impl Run {
         TargetOffset::boundary(self.merge.judged().clone())
     }
 
-    pub(crate) fn sequence(&mut self) -> i64 {
-        self.n += 1;
-        (i64::from(self.era) << 44) | self.n
+    /// The next sequence numbers for a full scan row and for a change. The former is below all changes of this era, and
+    /// above those of earlier eras.
+    pub(crate) fn upcoming(&self) -> (i64, i64) {
+        let first = (i64::from(self.era) << 44) + 1;
+        (first + self.below - (1 << 43), first + self.n)
     }
 
-    /// The next sequence number for a full scan row: below all changes of this era, and above those of earlier eras.
+    /// Takes the next sequence number for a change.
+    pub(crate) fn sequence(&mut self) -> i64 {
+        let (_, next) = self.upcoming();
+        self.n += 1;
+        next
+    }
+
+    /// Takes the next sequence number for a full scan row.
     pub(crate) fn sequence_below(&mut self) -> i64 {
+        let (next, _) = self.upcoming();
         self.below += 1;
-        (i64::from(self.era) << 44) + self.below - (1 << 43)
+        next
     }
 
     fn is_live(&self, group: &Group) -> bool {
@@ -278,7 +258,7 @@ impl Run {
         }
         let done = self.merge.durable_ranges(table);
         for target in self.groups[group].targets.clone() {
-            if world.rng.percent(70) {
+            if world.rng.percent(70) && !self.tables.holds_loads(target) {
                 self.seal(world, target, place.clone(), done.clone());
             }
         }
@@ -341,15 +321,13 @@ impl Run {
             && self.reading.is_none()
             && self.half.is_none()
             && self.dump.next == world.server.binlog.len()
-            && self.asked.is_empty()
-            && !self.is_changing()
+            && !self.tables.is_busy()
             && self.buffers.values().all(Vec::is_empty)
             && self.uploads.is_empty()
             && !self.delivery.has_loads()
             && self.delivery.is_at_rest()
             && self.late_commits.is_empty()
-            && world.captured.iter().all(|c| *c)
-            && !self.is_pausing(world)
+            && !world.listed.contains(&false)
             && self.server == world.server.number
     }
 }
@@ -359,7 +337,7 @@ impl World {
     pub(crate) fn engine_waits_for(&self) -> String {
         match &self.engine {
             Engine::Run(r) => format!(
-                "live {:?}, ahead {:?}, workers {:?}, half {:?}, event {} of {}, buffers {:?}, uploads {:?}, loads {}, idle {}, server {} of {}",
+                "live {:?}, ahead {:?}, workers {:?}, half {:?}, event {} of {}, buffers {:?}, uploads {:?}, loads {}, idle {}, server {} of {}, {:?}",
                 r.groups.iter().map(|g| r.is_live(g)).collect::<Vec<_>>(),
                 r.groups.iter().map(|g| r.merge.ahead(g.table)).collect::<Vec<_>>(),
                 r.workers,
@@ -371,7 +349,8 @@ impl World {
                 r.delivery.has_loads(),
                 r.delivery.is_at_rest(),
                 r.server,
-                self.server.number
+                self.server.number,
+                r.background
             ),
             _ => "a start".to_owned(),
         }
@@ -415,14 +394,14 @@ pub(crate) enum Alive {
 }
 
 impl Run {
-    /// Whether there are rows, loads or state changes for a new epoch to record.
+    /// Whether there are rows, loads or state changes for a new epoch to record. Those of an altered target have to wait.
     pub(crate) fn has_news(&self) -> bool {
         self.delivery.has_loads()
             || self.delivery.wants_record()
-            || self.buffers.values().any(|b| !b.is_empty())
+            || self.buffers.iter().any(|(t, rows)| !rows.is_empty() && !self.tables.holds_loads(*t))
             || self.groups.iter().any(|g| {
                 let state = self.merge.checkpoint(g.table);
-                g.targets.iter().any(|t| self.last.get(t) != Some(&state))
+                g.targets.iter().any(|t| self.last.get(t) != Some(&state) && !self.tables.holds_loads(*t))
             })
     }
 
@@ -430,7 +409,7 @@ impl Run {
     pub(crate) fn close(&mut self, world: &mut World) {
         let is_pausing = self.is_pausing(world);
         let is_needed = self.has_news() || !(world.draining || is_pausing) || is_pausing && self.place != self.here();
-        if self.half.is_some() || self.is_changing() || !self.delivery.may_close() || !is_needed {
+        if self.half.is_some() || !self.delivery.may_close() || !is_needed {
             return;
         }
         self.merge.settle();
@@ -442,6 +421,15 @@ impl Run {
                 let is_late = self.delivery.is_late(target);
                 let last = self.last.get(&target).cloned().unwrap_or_default();
                 let loaded = self.delivery.next_load(target).is_some_and(|id| id.part > 0);
+                if self.tables.holds_loads(target) && !loaded {
+                    // The rows stay in the buffer, so the target keeps its position while the stream advances.
+                    if last.ahead.is_none() {
+                        let behind = TargetState { ahead: Some(self.place.clone()), ..last.clone() };
+                        self.last.insert(target, behind.clone());
+                        changes.push(TargetChange { target, previous: last, next: behind });
+                    }
+                    continue;
+                }
                 let waits = if world.cfg.bulk == Some(target) { 20 } else { 70 };
                 if is_late && !loaded && (world.draining || world.rng.percent(waits)) {
                     // A postponed target's rows stay in its buffer.

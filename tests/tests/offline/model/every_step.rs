@@ -1,8 +1,8 @@
 //! Injects a fault at every step of a history in turn, instead of at random steps.
 
 use crate::model::server::WatermarkReader;
+use crate::model::violating;
 use crate::model::world::{Config, Fault, World};
-use crate::model::{number, violating};
 
 /// Configures a short history without other faults.
 fn short(c: &mut Config, fault: Fault) {
@@ -18,9 +18,9 @@ fn short(c: &mut Config, fault: Fault) {
     (c.lose, c.forget) = (60, 60);
 }
 
-#[test]
+#[test(full)]
 fn a_fault_at_every_step_of_a_history_changes_nothing() {
-    let histories = if number("MILLSTREAM_LONG").is_some() { 1_000 } else { 3 };
+    let histories = if millstream_test_runner::is_long() { 1_000 } else { 3 };
     for fault in [Fault::Crash, Fault::CrashAndLoss, Fault::ConnectionLost, Fault::Failover] {
         let mut places = Vec::new();
         for seed in 1..=histories {

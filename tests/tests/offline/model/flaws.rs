@@ -64,8 +64,8 @@ pub(crate) enum Flaw {
     UnloggedEnters,
     /// A table is added or resynced while an epoch is in flight.
     ChangeAtOnce,
-    /// The intent to truncate a target is not persisted.
-    EmptyingNotDurable,
+    /// A full resync stores its start position before it removes the tables that are no longer configured.
+    RemovedAfterSkip,
     /// A target is emptied before everything committed is visible.
     EmptiedBeforeVisible,
     /// A full table scan starts without the table lock.
@@ -76,8 +76,6 @@ pub(crate) enum Flaw {
     WholeNotedLate,
     /// Rows of a full table scan get the same kind of sequence numbers as changes.
     WholeRowsAbove,
-    /// Startup keeps the rows of an interrupted full table scan.
-    WholePartStays,
     /// The checkpoint is marked committed, and the next one written, while its commits are in flight.
     MarkBeforeCommits,
     /// Loads are committed as soon as they are precommitted.

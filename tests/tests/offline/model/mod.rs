@@ -1,5 +1,5 @@
-//! The model test: runs the real merge and delivery code through random histories of a modeled server, engine and
-//! Doris.
+//! The model test: runs the real merge, delivery, planner and topology code through random histories of a modeled
+//! server, engine and Doris.
 //!
 //! - **Server**: MySQL with GTIDs, MySQL 5.6, and MySQL or MariaDB with file positions. Transactions have one to three
 //!   row operations on two tables of seven keys, and hold row locks until the storage engine commits. Flush, sync
@@ -16,7 +16,7 @@
 //! their own model in `crates/engine/src/sink/evolve/model_tests.rs`. Collation weights, partial row images and
 //! quarantine are not modeled.
 //!
-//! A violation prints its seed; `MODEL_SEED=n [MODEL_MUTANT=name] cargo test -p millstream-tests --test offline
+//! A violation prints its seed; `MODEL_SEED=n [MODEL_MUTANT=name] cargo test --test offline
 //! model::replay -- --nocapture` prints its trace. `MILLSTREAM_LONG=1` runs a million histories. `MODEL_MEASURE=n`
 //! counts the violations of each broken rule in n histories.
 
@@ -26,6 +26,7 @@
 )]
 
 mod boot;
+mod catalog;
 mod check;
 mod chunks;
 mod copies;
@@ -41,8 +42,9 @@ mod shape;
 mod standby;
 mod stream;
 mod tables;
-mod whole;
+mod user;
 mod verify;
+mod whole;
 mod world;
 mod xa;
 
@@ -50,6 +52,7 @@ use std::ops::Range;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use millstream_test_runner::is_long;
 use mutants::{MUTANTS, Mutant};
 use server::WatermarkReader;
 use world::{Config, Violation, World};
@@ -107,15 +110,20 @@ fn assert_none(seeds: Range<u64>, tune: impl Fn(&mut Config) + Sync) {
 }
 
 #[test]
+fn output_is_exact_in_a_short_run() {
+    assert_none(1..1_001, |_| {});
+}
+
+#[test(full)]
 fn output_is_exact_without_mutants() {
-    let histories = if number("MILLSTREAM_LONG").is_some() { 1_000_000 } else { 6_000 };
+    let histories = if is_long() { 1_000_000 } else { 6_000 };
     assert_none(1..1 + histories, |_| {});
 }
 
 /// Before MySQL 8.0.30, an XA COMMIT from another session runs its commit stages in a different order.
-#[test]
+#[test(full)]
 fn xa_commits_from_other_sessions_are_exact() {
-    let histories = if number("MILLSTREAM_LONG").is_some() { 100_000 } else { 1_000 };
+    let histories = if is_long() { 100_000 } else { 1_000 };
     for fence in [WatermarkReader::ListedEarly, WatermarkReader::LoggedLate] {
         assert_none(1..1 + histories, |c| {
             c.serve(fence);
@@ -124,18 +132,18 @@ fn xa_commits_from_other_sessions_are_exact() {
     }
 }
 
-#[test]
+#[test(full)]
 fn underestimated_low_watermark_is_safe() {
-    let histories = if number("MILLSTREAM_LONG").is_some() { 100_000 } else { 2_000 };
+    let histories = if is_long() { 100_000 } else { 2_000 };
     assert_none(1..1 + histories, |c| {
         c.serve(WatermarkReader::Executed);
         c.smaller_lw = true;
     });
 }
 
-#[test]
+#[test(full)]
 fn filtered_and_partitioned_targets_are_exact_when_loads_are_lost() {
-    let histories = if number("MILLSTREAM_LONG").is_some() { 100_000 } else { 500 };
+    let histories = if is_long() { 100_000 } else { 500 };
     for at_once in [false, true] {
         assert_none(1..1 + histories, |c| {
             c.at_once = at_once;
@@ -147,9 +155,9 @@ fn filtered_and_partitioned_targets_are_exact_when_loads_are_lost() {
 }
 
 /// One target uses bulk loads, which no epoch waits for, either before or after its checkpoint.
-#[test]
+#[test(full)]
 fn a_target_that_is_always_late_is_exact_and_checkpoints_stay_bounded() {
-    let histories = if number("MILLSTREAM_LONG").is_some() { 100_000 } else { 500 };
+    let histories = if is_long() { 100_000 } else { 500 };
     for target in [1, 2] {
         assert_none(1..1 + histories, |c| {
             c.bulk = Some(millstream_engine::delivery::TargetNo(target));
@@ -159,8 +167,15 @@ fn a_target_that_is_always_late_is_exact_and_checkpoints_stay_bounded() {
     }
 }
 
+/// Resyncs overlap each other, crashes and changes of the configuration.
+#[test(full)]
+fn tables_are_added_resynced_and_removed_exactly() {
+    let histories = if is_long() { 100_000 } else { 500 };
+    assert_none(1..1 + histories, mutants::restless);
+}
+
 /// Copies of the state directory are restored or used concurrently.
-#[test]
+#[test(full)]
 fn old_copies() {
     assert_none(1..2_000, |c| {
         c.serve(WatermarkReader::Executed);
@@ -173,7 +188,7 @@ fn old_copies() {
 ///
 /// One rule opens no chunk while a table's saved position is ahead of the stream. The other drops already delivered
 /// changes only in Done ranges.
-#[test]
+#[test(full)]
 fn either_of_two_redundant_rules_is_enough() {
     use millstream_engine::merge::{Broken, Rules};
     assert_none(1..1_000, |c| {
@@ -188,7 +203,7 @@ fn either_of_two_redundant_rules_is_enough() {
     });
 }
 
-#[test]
+#[test(full)]
 fn every_mutant_is_detected() {
     let measure = number("MODEL_MEASURE");
     let only = std::env::var("MODEL_MUTANT").ok();

@@ -95,6 +95,14 @@ fn late(c: &mut Config) {
     c.put_off = 30;
 }
 
+/// Many resyncs and changes of the configuration, and crashes while a start stores them.
+pub(crate) fn restless(c: &mut Config) {
+    (c.crashes, c.resyncs, c.forgets) = (6, 6, 2);
+    c.restless = true;
+    // The source keeps writing across the restarts.
+    (c.server.txns, c.speed[0]) = (15, 2);
+}
+
 /// Old copies of the state are used.
 pub(crate) fn copied(c: &mut Config) {
     calm(c);
@@ -565,7 +573,7 @@ pub(crate) const MUTANTS: &[Mutant] = &[
     mutant("whole_part_stays", 5_000, |c| {
         c.crashes = 3;
         full_scans(c);
-        flaw(c, Flaw::WholePartStays)
+        rule(c, Broken::PartialScanIsCleared)
     }),
     mutant("change_at_once", 5_000, |c| {
         c.crashes = 3;
@@ -575,7 +583,13 @@ pub(crate) const MUTANTS: &[Mutant] = &[
     mutant("emptying_not_durable", 20_000, |c| {
         c.crashes = 3;
         c.resyncs = 2;
-        flaw(c, Flaw::EmptyingNotDurable)
+        rule(c, Broken::TruncateIntent)
+    }),
+    mutant("removed_after_skip", 5_000, |c| {
+        restless(c);
+        all(c, Append);
+        c.resyncs = 1;
+        flaw(c, Flaw::RemovedAfterSkip)
     }),
     mutant("emptied_before_visible", 20_000, |c| {
         calm(c);

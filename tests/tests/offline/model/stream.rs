@@ -70,8 +70,8 @@ impl World {
             if run.server != world.server.number {
                 return Ok(Alive::No);
             }
-            if run.is_changing() {
-                return run.change_step(world);
+            if !run.background.is_idle() && world.rng.percent(60) {
+                return run.background_step(world).map(|()| Alive::Yes);
             }
             if !world.draining && world.rng.percent(world.cfg.cut_connection) {
                 say!(world, "engine: the connection is lost");
@@ -103,7 +103,7 @@ impl Run {
         }
         // The server may have lost transactions that a full table scan has seen.
         let ahead: Vec<GroupId> = self.merge.whole_ahead().collect();
-        self.begin_anew(world, &ahead);
+        self.interrupt_scans(world, &ahead);
     }
 
     /// One event of the dump.

@@ -1,204 +1,194 @@
-//! Models adding and resyncing tables while the engine runs, one action per step.
+//! Adds and resyncs tables while the engine runs. The real topology decides; this module sends it events and carries
+//! out its actions, as `pipeline::driver::lifecycle` does.
 
 use std::collections::BTreeMap;
 
-use millstream_engine::checkpoint::{Again, ResyncRequest, StoredTarget};
-use millstream_engine::delivery::{TableMode, TargetNo, TargetState};
-use millstream_engine::merge::KeyRange;
+use millstream_binlog::Position;
+use millstream_engine::delivery::{TargetNo, TargetOffset, TargetState};
+use millstream_engine::merge::{GroupId, KeyRange};
+use millstream_engine::pipeline::facade::{Action, DorisStep, Event, committed_state, forget_fence, has_uncommitted};
 
-use crate::model::driver::{Alive, Engine, Run};
+use crate::model::catalog::{name, source_of};
+use crate::model::driver::{Group, Run};
 use crate::model::flaws::Flaw;
 use crate::model::world::{World, say};
 
-/// The progress of a resync after it has been persisted.
+/// Work that runs while the stream continues.
 #[derive(Debug, Default)]
-pub(crate) enum Changing {
-    #[default]
-    Nothing,
-    /// Waits until the targets' committed loads are visible.
-    Visible(Vec<TargetNo>, Vec<ResyncRequest>),
-    /// Truncates targets one by one. The fields are the remaining targets, all targets and the requests.
-    Emptying(Vec<TargetNo>, Vec<TargetNo>, Vec<ResyncRequest>),
-    /// Resets every range to Unread.
-    Restart(Vec<ResyncRequest>),
+pub(crate) struct Background {
+    /// Catalog queries by source table: the ticket, and the binlog end once it is read.
+    descriptions: BTreeMap<usize, (u64, Option<Position>)>,
+    /// The next step of each altered target. `None`: Doris has run it, and the topology does not know that yet.
+    steps: BTreeMap<TargetNo, Option<DorisStep>>,
+    /// Whether a new ownership mark must be written before a target is emptied.
+    will_empty: bool,
 }
 
-/// A source table's name in the state.
-pub(crate) fn name(source: usize) -> (String, String) {
-    ("db".to_owned(), format!("t{source}"))
-}
-
-fn is_of(request: &ResyncRequest, source: usize) -> bool {
-    (request.database.clone(), request.table.clone()) == name(source)
-}
-
-/// Builds a target's entry in the saved state.
-pub(crate) fn stored(world: &World, target: TargetNo, state: TargetState) -> StoredTarget {
-    let cfg = world.target(target);
-    StoredTarget {
-        target,
-        source: name(cfg.source),
-        sink: (String::new(), String::new()),
-        mode: cfg.mode,
-        state,
-        quarantine: None,
-        emptying: false,
+impl Background {
+    pub(crate) fn is_idle(&self) -> bool {
+        self.descriptions.is_empty() && self.steps.is_empty()
     }
 }
 
-impl World {
-    /// The user requests a resync, while the engine is running or stopped.
-    pub(crate) fn ask_for_resync(&mut self) {
-        if matches!(self.engine, Engine::Boot(_)) || self.store.read().unwrap().unwrap().source.is_none() {
-            return;
-        }
-        let i = self.rng.below(self.cfg.targets.len());
-        let source = self.cfg.targets[i].source;
-        if !self.captured[i] || !self.is_wanted(source) {
-            return;
-        }
-        let append = self.cfg.targets.iter().any(|t| t.source == source && t.mode == TableMode::Append);
-        let is_emptied = append || self.cfg.whole[source];
-        let (database, table) = name(source);
-        let request = ResyncRequest { database, table, truncate: is_emptied || self.rng.percent(50) };
-        say!(self, "USER: {request:?}");
-        self.resyncs_left -= 1;
-        self.store.request_resync(std::slice::from_ref(&request)).unwrap();
-        if let Engine::Run(run) = &mut self.engine {
-            run.asked.push(request);
-        }
-    }
+const fn empties(step: DorisStep) -> bool {
+    matches!(step, DorisStep::Reset | DorisStep::Clear)
 }
 
 impl Run {
+    pub(crate) fn wants_barrier(&self) -> bool {
+        self.tables.wants_barrier(self.merge.position())
+    }
+
     /// Whether the stream pauses until everything processed is committed.
     pub(crate) fn is_pausing(&self, world: &World) -> bool {
-        world.cfg.flaw != Flaw::ChangeAtOnce && (!self.asked.is_empty() || self.adding.is_some())
+        world.cfg.flaw != Flaw::ChangeAtOnce && self.wants_barrier() && !self.delivery.has_late()
     }
 
-    pub(crate) const fn is_changing(&self) -> bool {
-        !matches!(self.changing, Changing::Nothing)
+    /// Whether all targets of a group are ready for snapshot rows.
+    pub(crate) fn may_fill(&self, table: GroupId) -> bool {
+        self.groups.iter().any(|g| g.table == table && g.targets.iter().all(|t| self.tables.may_read(*t)))
     }
 
-    /// Starts pending table additions and resyncs. Called between transactions.
+    /// Discovers new tables, and adds or resyncs one that is ready. Called between transactions.
     pub(crate) fn consider_changes(&mut self, world: &mut World) -> Result<(), String> {
-        let chance = if world.draining { 100 } else { 5 };
-        if self.adding.is_none()
-            && let Some(new) = world.captured.iter().position(|captured| !captured)
-            && world.rng.percent(chance)
+        if let Some(source) = world.listed.iter().position(|listed| !listed)
+            && world.rng.percent(if world.draining { 100 } else { 5 })
         {
-            self.adding = Some(world.cfg.targets[new].source);
+            world.listed[source] = true;
+            self.apply(world, Event::Appeared(name(source)))?;
         }
-        let is_settled = !self.has_news() && self.delivery.is_at_rest() && self.place == self.here();
-        if !is_settled && world.cfg.flaw != Flaw::ChangeAtOnce {
+        let is_settled = || !self.has_news() && self.delivery.is_at_rest() && self.place == self.here();
+        if self.wants_barrier() && (is_settled() || world.cfg.flaw == Flaw::ChangeAtOnce) {
+            self.barrier(world)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn barrier(&mut self, world: &mut World) -> Result<(), String> {
+        // The topology may use the number before the next one.
+        self.sequence();
+        self.apply(world, Event::Barrier { here: self.merge.position().cloned(), offset: Box::new(self.place.clone()) })
+    }
+
+    /// Applies an event and carries out its actions.
+    pub(crate) fn apply(&mut self, world: &mut World, event: Event) -> Result<(), String> {
+        say!(world, "topology: {event:?}");
+        let (is_added, sequence) = (matches!(event, Event::Created(_)), self.upcoming());
+        let committed = |no| {
+            let state = committed_state(&self.delivery, no).or_else(|| self.last.get(&no).cloned()).unwrap_or_default();
+            TargetState { ahead: Some(state.ahead.unwrap_or_else(|| self.place.clone())), ..state }
+        };
+        for action in self.tables.apply(event, &world.store, sequence, &committed).map_err(|e| e.to_string())? {
+            say!(world, "  {action:?}");
+            match action {
+                Action::Persist(write) => write.store(&mut world.store, self.era).map_err(|e| e.to_string())?,
+                Action::Describe { table, ticket } => {
+                    self.background.descriptions.insert(source_of(&table), (ticket, None));
+                }
+                Action::Create(table) => self.apply(world, Event::Created(table))?,
+                Action::Attach { targets, .. } => self.form_groups(world, targets, is_added),
+                Action::Detach(target) => self.detach(world, target),
+                Action::Reread(targets) => {
+                    targets.iter().for_each(|(target, _)| self.leave_group(*target));
+                    self.form_groups(world, targets, false);
+                }
+                Action::Advance(target) => {
+                    self.background.steps.remove(&target);
+                    if let Some(step) = self.tables.next_step(target).map_err(|e| e.to_string())? {
+                        self.background.steps.insert(target, Some(step));
+                        self.background.will_empty |= empties(step);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts replicating to targets of one table. Those with the same state share a group.
+    fn form_groups(&mut self, world: &World, targets: Vec<(TargetNo, TargetState)>, is_added: bool) {
+        let (first, flaw) = (self.groups.len(), world.cfg.flaw);
+        for (target, mut state) in targets {
+            let source = world.target(target).source;
+            if is_added
+                && flaw == Flaw::AboveMaxIsLive
+                && let Some(max) = world.server.visible[source].iter().rposition(Option::is_some)
+            {
+                state.done = vec![KeyRange { lo: Some(vec![max as u8].into()), hi: None }];
+            }
+            self.last.insert(target, state.clone());
+            if let Some(peers) = self.groups[first..].iter_mut().find(|g| self.last[&g.targets[0]] == state) {
+                peers.targets.push(target);
+                continue;
+            }
+            let table = GroupId(self.next_group);
+            self.next_group += 1;
+            let is_passed = |at: &TargetOffset| at.partial.is_none() && self.merge.judged().is_superset(&at.passed);
+            let ahead = state.ahead.filter(|at| !is_passed(at) && flaw != Flaw::AheadIsForgotten);
+            self.merge.add_table(table, &state.done, state.may_hold_more, ahead);
+            if state.done.is_empty() && !(is_added && flaw == Flaw::UndecidedAtAdding) {
+                self.xa.book.fence(table);
+            }
+            self.groups.push(Group { table, source, targets: vec![target] });
+        }
+    }
+
+    /// Removes a target from its group, and discards its rows that are not in a load.
+    fn leave_group(&mut self, target: TargetNo) {
+        self.buffers.remove(&target);
+        self.late.remove(&target);
+        self.last.remove(&target);
+        self.groups.iter_mut().for_each(|group| group.targets.retain(|other| *other != target));
+        for group in self.groups.extract_if(.., |group| group.targets.is_empty()) {
+            self.merge.drop_table(group.table);
+            forget_fence(&mut self.xa.book, group.table);
+        }
+    }
+
+    fn detach(&mut self, world: &mut World, target: TargetNo) {
+        self.leave_group(target);
+        self.background.steps.remove(&target);
+        let uploading =
+            self.uploads.extract_if(.., |upload| upload.id.target == target).filter_map(|upload| upload.txn);
+        for txn in uploading.chain(self.delivery.drop_target(target).0) {
+            world.doris.abort(txn).ok();
+        }
+    }
+
+    /// Advances one catalog query or one step in Doris. There must be one.
+    pub(crate) fn background_step(&mut self, world: &mut World) -> Result<(), String> {
+        let Background { descriptions, steps, .. } = &self.background;
+        let pick = world.rng.below(descriptions.len() + steps.len());
+        match steps.keys().nth(pick) {
+            Some(target) => self.alter(world, *target),
+            None => self.describe(world, *descriptions.keys().nth(pick - steps.len()).unwrap()),
+        }
+    }
+
+    fn describe(&mut self, world: &mut World, source: usize) -> Result<(), String> {
+        let (ticket, fence) = self.background.descriptions.remove(&source).unwrap();
+        let Some(fence) = fence else {
+            self.background.descriptions.insert(source, (ticket, Some(world.server.end())));
+            return Ok(());
+        };
+        let (table, routes) = (Box::new(world.definition(source).into()), world.routes(source));
+        self.apply(world, Event::Described { table, ticket, fence, routes })
+    }
+
+    fn alter(&mut self, world: &mut World, target: TargetNo) -> Result<(), String> {
+        let Some(step) = self.background.steps[&target] else { return self.apply(world, Event::StepDone(target)) };
+        if self.background.will_empty && self.delivery.is_idle() {
+            self.background.will_empty = false;
+            return world.will_empty(self.era, &mut self.mark).map_err(|e| e.to_string());
+        }
+        let is_visible = world.doris.is_visible(target) || world.cfg.flaw == Flaw::EmptiedBeforeVisible;
+        if has_uncommitted(&self.delivery, target) || empties(step) && (self.background.will_empty || !is_visible) {
             return Ok(());
         }
-        if !self.asked.is_empty() {
-            return self.read_again(world);
+        if empties(step) {
+            say!(world, "doris: target {} is emptied", target.0);
+            world.doris.truncate(target);
         }
-        match self.adding.take() {
-            Some(source) => self.capture(world, source),
-            None => Ok(()),
-        }
-    }
-
-    fn capture(&mut self, world: &mut World, source: usize) -> Result<(), String> {
-        let mut state = TargetState::default();
-        if world.cfg.flaw == Flaw::AboveMaxIsLive
-            && let Some(max) = world.server.visible[source].iter().rposition(Option::is_some)
-        {
-            state.done = vec![KeyRange { lo: Some(vec![max as u8].into()), hi: None }];
-        }
-        let new = |i: &usize| world.cfg.targets[*i].source == source && !world.captured[*i];
-        let targets: Vec<TargetNo> = (0..world.captured.len()).filter(new).map(|i| TargetNo(i as u32 + 1)).collect();
-        say!(world, "engine: {targets:?} are captured");
-        let durable: Vec<StoredTarget> = targets.iter().map(|t| stored(world, *t, state.clone())).collect();
-        world.store.add_tables(self.era, &[], &durable).map_err(|e| e.to_string())?;
-        for target in &targets {
-            world.captured[target.0 as usize - 1] = true;
-            self.last.insert(*target, state.clone());
-        }
-        let table = self.add_group(source, targets, &state, world.cfg.flaw);
-        if world.cfg.flaw != Flaw::UndecidedAtAdding {
-            self.xa.book.fence(table);
-        }
+        self.background.steps.insert(target, None);
         Ok(())
-    }
-
-    fn read_again(&mut self, world: &mut World) -> Result<(), String> {
-        let requests = std::mem::take(&mut self.asked);
-        let mut states: BTreeMap<TargetNo, TargetState> = BTreeMap::new();
-        for group in self.groups.iter().filter(|g| requests.iter().any(|r| is_of(r, g.source))) {
-            let before = self.merge.checkpoint(group.table);
-            states.extend(group.targets.iter().map(|target| (*target, before.clone())));
-        }
-        let stored = world.store.read().unwrap().unwrap();
-        let again = plan(world, &stored.targets, &requests, &mut states);
-        world.store.begin_again(self.era, &again.changes, &requests).map_err(|e| e.to_string())?;
-        say!(world, "engine: reads again {again:?}");
-        self.changing = match again.emptied {
-            none if none.is_empty() => Changing::Restart(requests),
-            emptied => {
-                world.will_empty(self.era, &mut self.mark).map_err(|e| e.to_string())?;
-                Changing::Visible(emptied, requests)
-            }
-        };
-        Ok(())
-    }
-
-    pub(crate) fn change_step(&mut self, world: &mut World) -> Result<Alive, String> {
-        self.changing = match std::mem::take(&mut self.changing) {
-            Changing::Visible(targets, requests) if may_empty(world, &targets) => {
-                Changing::Emptying(targets.clone(), targets, requests)
-            }
-            Changing::Emptying(mut left, all, requests) => match left.pop() {
-                Some(target) => {
-                    world.empty(target);
-                    Changing::Emptying(left, all, requests)
-                }
-                None => {
-                    world.store.emptied(self.era, &all).map_err(|e| e.to_string())?;
-                    Changing::Restart(requests)
-                }
-            },
-            Changing::Restart(requests) => {
-                for group in &self.groups {
-                    let Some(request) = requests.iter().find(|r| is_of(r, group.source)) else { continue };
-                    self.merge.restart(group.table, !request.truncate);
-                    let state = self.merge.checkpoint(group.table);
-                    group.targets.iter().for_each(|target| drop(self.late.remove(target)));
-                    self.last.extend(group.targets.iter().map(|target| (*target, state.clone())));
-                }
-                Changing::Nothing
-            }
-            other => other,
-        };
-        Ok(Alive::Yes)
-    }
-}
-
-/// Plans which targets to resync and which to truncate.
-pub(crate) fn plan(
-    world: &World,
-    targets: &[StoredTarget],
-    requests: &[ResyncRequest],
-    states: &mut BTreeMap<TargetNo, TargetState>,
-) -> Again {
-    let mut again = Again::plan(targets, requests, states);
-    if world.cfg.flaw == Flaw::EmptyingNotDurable {
-        again.changes.iter_mut().for_each(|(.., emptying)| *emptying = false);
-    }
-    again
-}
-
-/// Whether all committed loads of these targets are visible, so that the targets may be truncated.
-pub(crate) fn may_empty(world: &World, targets: &[TargetNo]) -> bool {
-    world.cfg.flaw == Flaw::EmptiedBeforeVisible || targets.iter().all(|t| world.doris.is_visible(*t))
-}
-
-impl World {
-    pub(crate) fn empty(&mut self, target: TargetNo) {
-        say!(self, "doris: target {} is emptied", target.0);
-        self.doris.truncate(target);
     }
 }

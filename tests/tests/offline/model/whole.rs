@@ -4,15 +4,15 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use millstream_binlog::Position;
-use millstream_engine::checkpoint::ResyncRequest;
 use millstream_engine::delivery::TargetNo;
 use millstream_engine::merge::{DeferPolicy, GroupId, Xid};
+use millstream_engine::pipeline::facade::Event;
 
+use crate::model::catalog::name;
 use crate::model::doris::OutRow;
-use crate::model::driver::{Alive, Run};
+use crate::model::driver::{Alive, Group, Run};
 use crate::model::flaws::Flaw;
 use crate::model::server::{KEYS, Val, WatermarkReader};
-use crate::model::tables::name;
 use crate::model::world::{World, say};
 
 /// Half of an era's sequence numbers. Scanned rows use the upper half of the previous era.
@@ -75,7 +75,7 @@ impl World {
                 Some(reading) if !world.draining && world.rng.percent(3) => {
                     world.server.unlock_table();
                     if run.merge.reads_whole(reading.table) {
-                        run.begin_anew(world, &[reading.table]);
+                        run.interrupt_scans(world, &[reading.table]);
                     }
                     None
                 }
@@ -98,14 +98,15 @@ impl World {
 
 impl Run {
     fn begin_whole(&self, world: &World) -> Option<Reading> {
-        if self.is_pausing(world) || self.is_changing() {
+        if self.is_pausing(world) {
             return None;
         }
         let is_next = |table| {
             let (merge, book) = (&self.merge, &self.xa.book);
             !merge.is_live(table) && !merge.reads_whole(table) && merge.may_open(table) && book.may_open(table)
         };
-        let next = self.groups.iter().find(|g| world.cfg.whole[g.source] && is_next(g.table))?;
+        let is_ready = |g: &Group| self.may_fill(g.table) && !self.tables.starts_over(&name(g.source));
+        let next = self.groups.iter().find(|g| world.cfg.whole[g.source] && is_next(g.table) && is_ready(g))?;
         Some(Reading::new(next.table, next.source, world.cfg.flaw))
     }
 
@@ -139,7 +140,7 @@ impl Run {
 
     /// Emits scanned rows, only between transactions.
     fn rows_of_whole(&mut self, world: &mut World, mut reading: Reading) -> Option<Reading> {
-        if self.half.is_some() || self.is_pausing(world) || self.is_changing() {
+        if self.half.is_some() || self.is_pausing(world) {
             return Some(reading);
         }
         let Some((key, val)) = reading.rows.pop() else {
@@ -176,26 +177,24 @@ impl Run {
         self.seal(world, target, place, self.merge.durable_ranges(table));
     }
 
-    /// Requests a resync with truncation for tables whose full scan was interrupted.
-    pub(crate) fn begin_anew(&mut self, world: &mut World, tables: &[GroupId]) {
-        for group in self.groups.iter().filter(|g| tables.contains(&g.table)) {
-            say!(world, "engine: reading table {} in one piece was interrupted", group.source);
-            let (database, table) = name(group.source);
-            let request = ResyncRequest { database, table, truncate: true };
-            // If this fails because the run was superseded, the next start detects the partial scan.
-            if world.store.request_resync(std::slice::from_ref(&request)).is_ok() {
-                self.asked.push(request);
-            }
+    /// Aborts the full table scans of these groups.
+    pub(crate) fn interrupt_scans(&mut self, world: &mut World, tables: &[GroupId]) {
+        if self.reading.take_if(|reading| tables.contains(&reading.table)).is_some() {
+            world.server.unlock_table();
+        }
+        let targets = self.groups.iter().filter(|g| tables.contains(&g.table)).flat_map(|g| g.targets.clone());
+        for target in targets.collect::<Vec<_>>() {
+            self.apply(world, Event::ScanInterrupted(target)).unwrap();
         }
     }
 
     /// Marks fully scanned tables as Done and emits their deferred changes, in one epoch.
     pub(crate) fn finish_whole(&mut self, world: &mut World) {
-        if self.is_pausing(world) || self.is_changing() {
+        if self.is_pausing(world) {
             return;
         }
         let is_logged = |run: &Self, table| !run.is_prepared(table, run.merge.seen_whole(table));
-        let next = |run: &Self| run.merge.whole_due().find(|table| is_logged(run, *table));
+        let next = |run: &Self| run.merge.whole_due().find(|table| run.may_fill(*table) && is_logged(run, *table));
         while let Some(table) = next(self) {
             let targets = self.groups.iter().filter(|g| g.table == table).flat_map(|g| g.targets.clone());
             for target in targets.collect::<Vec<_>>() {

@@ -6,6 +6,7 @@ use millstream_engine::checkpoint::{MemoryBackend, Store, StoredState};
 use millstream_engine::delivery::{SourceKind, SourceOffset, TableMode, TargetNo};
 use millstream_engine::merge::{Rules, Xid};
 
+use crate::model::boot::Boot;
 use crate::model::doris::Doris;
 use crate::model::driver::{Engine, Zombie};
 use crate::model::flaws::Flaw;
@@ -37,6 +38,8 @@ pub(crate) struct Config {
     /// The number of resync requests, and of table removals from the configuration.
     pub resyncs: usize,
     pub forgets: usize,
+    /// Whether the engine crashes often, also between the writes of a start, and the user acts while it is down.
+    pub restless: bool,
     /// How often an old copy of the state is used.
     pub copies: usize,
     /// Whether chunks are emitted without waiting for HW (`snapshot.backfill = "skip"`), which may duplicate changes.
@@ -118,6 +121,7 @@ impl Config {
             held_limit: [1000, 1000, 500, 200][rng.below(4)],
             resyncs: [0, 0, 1, 2][rng.below(4)],
             forgets: [0, 0, 0, 1][rng.below(4)],
+            restless: false,
             // Disabled, because restoring an old state is not exact yet in combination with prepared XA transactions
             // and `smaller_lw`. See the test `old_copies`.
             copies: 0,
@@ -218,8 +222,9 @@ pub(crate) struct World {
     pub failovers_left: usize,
     /// Whether the final phase has begun, in which no more faults are injected and the engine must finish.
     pub draining: bool,
-    /// Targets that are captured.
-    pub captured: Vec<bool>,
+    /// Tables that the source's catalog lists, and tables that the configuration names.
+    pub listed: [bool; TABLES],
+    pub wanted: [bool; TABLES],
     pub resyncs_left: usize,
     pub forgets_left: usize,
     pub copies_left: usize,
@@ -229,9 +234,6 @@ pub(crate) struct World {
     /// Whether the process has written its ownership mark, and whether it has checked the targets against its state.
     pub holds: bool,
     pub is_known: bool,
-    /// Tables that the configuration names, and targets that the engine has removed from its state.
-    wanted: [bool; TABLES],
-    gone: Vec<bool>,
     /// XA transactions that were being prepared when the start position S0 was read.
     pub in_flight: BTreeSet<Xid>,
     /// Whether the engine has stopped with an expected error.
@@ -268,7 +270,6 @@ impl World {
         let server = Server::new(cfg.server.clone(), &mut rng);
         let mut store = Store::new(MemoryBackend::default());
         store.create(&StoredState::new(1, "replica".to_owned(), "model".to_owned())).unwrap();
-        let captured: Vec<bool> = cfg.targets.iter().map(|t| !(cfg.add_later && t.source == 1)).collect();
         let mut world = Self {
             rng,
             server,
@@ -279,7 +280,7 @@ impl World {
             crashes_left: cfg.crashes,
             failovers_left: cfg.failovers,
             draining: false,
-            captured,
+            listed: std::array::from_fn(|source| !(cfg.add_later && source == 1)),
             resyncs_left: cfg.resyncs,
             forgets_left: cfg.forgets,
             copies_left: cfg.copies,
@@ -288,7 +289,6 @@ impl World {
             holds: false,
             is_known: false,
             wanted: [true; TABLES],
-            gone: vec![false; cfg.targets.len()],
             in_flight: BTreeSet::new(),
             is_stopped: false,
             steps: 0,
@@ -378,6 +378,9 @@ impl World {
             self.other_step();
             return Ok(());
         }
+        if self.cfg.restless && !self.draining {
+            self.disturb()?;
+        }
         if !matches!(self.engine, Engine::Run(_)) {
             // The table lock ends with the engine's session.
             self.server.unlock_table();
@@ -418,9 +421,30 @@ impl World {
             2 => self.zombie_step(),
             3 if self.crashes_left > 0 && !self.draining && self.rng.percent(20) => self.crash(),
             4 if self.failovers_left > 0 && !self.draining && self.rng.percent(15) => self.fail_over(),
-            5 if self.resyncs_left > 0 && !self.draining && self.rng.percent(20) => self.ask_for_resync(),
+            5 if self.resyncs_left > 0 && !self.draining && self.rng.percent(20) => self.ask_for_resync()?,
             6 if self.forgets_left > 0 && !self.draining && self.rng.percent(15) => self.configure(),
             _ => {}
+        }
+        Ok(())
+    }
+
+    fn disturb(&mut self) -> Result<(), String> {
+        let chance = match &self.engine {
+            Engine::Boot(Boot::Tasks(begin, _)) if begin.startup.is_full_resync() => 20,
+            Engine::Boot(Boot::Tasks(..) | Boot::Barriers(_)) => 4,
+            Engine::Run(_) if !self.doris.is_published() => 1,
+            _ => 0,
+        };
+        if self.crashes_left > 0 && self.rng.percent(chance) {
+            self.crash();
+        }
+        if matches!(self.engine, Engine::Down) && !self.doris.txns.is_empty() {
+            if self.resyncs_left > 0 && self.rng.percent(50) {
+                self.ask_for_resync()?;
+            }
+            if self.forgets_left > 0 && self.rng.percent(40) {
+                self.configure();
+            }
         }
         Ok(())
     }
@@ -446,48 +470,8 @@ impl World {
         }
     }
 
-    /// Whether the configuration names the table.
-    pub(crate) const fn is_wanted(&self, source: usize) -> bool {
-        self.wanted[source]
-    }
-
-    /// Whether the engine must keep this target in sync with its source.
-    pub(crate) fn is_kept(&self, target: usize) -> bool {
-        !self.gone[target] && self.wanted[self.cfg.targets[target].source]
-    }
-
-    /// Removes a table from the configuration or adds it back, and restarts the engine.
-    fn configure(&mut self) {
-        let source = TABLES - 1;
-        if matches!(self.engine, Engine::Boot(_)) || !self.captured.iter().all(|c| *c) {
-            return;
-        }
-        self.wanted[source] = !self.wanted[source];
-        self.ends();
-        say!(self, "USER: table {source} is {}", if self.wanted[source] { "named again" } else { "named no more" });
-        if self.wanted[source] {
-            self.forgets_left -= 1;
-            // The engine treats re-added targets as new, and truncates them.
-            for i in 0..self.cfg.targets.len() {
-                if self.cfg.targets[i].source == source && self.gone[i] {
-                    self.cfg.targets.push(self.cfg.targets[i]);
-                    self.captured.push(false);
-                    self.gone.push(false);
-                }
-            }
-        }
-    }
-
-    /// Records that targets were removed from the state.
-    pub(crate) fn forgotten(&mut self, targets: &[TargetNo]) {
-        for target in targets {
-            say!(self, "engine: forgets target {}", target.0);
-            self.gone[target.0 as usize - 1] = true;
-        }
-    }
-
     /// The engine's process ends.
-    fn ends(&mut self) {
+    pub(crate) fn ends(&mut self) {
         self.engine = Engine::Down;
         (self.holds, self.is_known) = (false, false);
     }

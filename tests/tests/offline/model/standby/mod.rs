@@ -37,9 +37,7 @@ const MUTANTS: [(&str, Case); 19] = [
     ("alter_forgotten", COLUMNS),
 ];
 
-#[test]
-fn every_row_arrives_exactly_once_without_mutants() {
-    let histories = if crate::model::number("MILLSTREAM_LONG").is_some() { 100_000 } else { 2_000 };
+fn assert_exactly_once(histories: u64) {
     for case in [ROWS, LABELS, EMPTYING, COLUMNS].into_iter().flat_map(|case| [case, Case { append: false, ..case }]) {
         for seed in 0..histories {
             history(case, seed).unwrap_or_else(|story| panic!("{case:?}, seed {seed}\n{story}"));
@@ -48,6 +46,16 @@ fn every_row_arrives_exactly_once_without_mutants() {
 }
 
 #[test]
+fn every_row_arrives_exactly_once_in_a_short_run() {
+    assert_exactly_once(200);
+}
+
+#[test(full)]
+fn every_row_arrives_exactly_once_without_mutants() {
+    assert_exactly_once(if millstream_test_runner::is_long() { 100_000 } else { 2_000 });
+}
+
+#[test(full)]
 fn every_mutant_is_detected_and_documented() {
     let page =
         std::fs::read_to_string(millstream_tests::paths::repo_root().join("docs/internals/ownership.md")).unwrap();

@@ -67,19 +67,28 @@ fn histories(usual: u64) -> std::ops::Range<u64> {
     0..if millstream_test_runner::is_long() { usual * 48 } else { usual }
 }
 
-#[test]
-fn no_false_alarm_and_no_missed_difference() {
+fn assert_accurate(seeds: std::ops::Range<u64>) {
     let mut reports = 0;
-    for seed in histories(500) {
+    for seed in seeds.clone() {
         let model = history(seed, Flaw::None);
         assert_eq!((model.wrong, model.needless_recounts), (None, 0), "seed {seed}");
         reports += model.reports;
     }
-    println!("{} histories, {reports} keys reported", histories(500).end);
-    assert!(reports > 1000);
+    println!("{} histories, {reports} keys reported", seeds.end);
+    assert!(reports > 2 * seeds.count());
 }
 
 #[test]
+fn no_false_alarm_and_no_missed_difference_in_a_short_run() {
+    assert_accurate(0..100);
+}
+
+#[test(full)]
+fn no_false_alarm_and_no_missed_difference() {
+    assert_accurate(histories(500));
+}
+
+#[test(full)]
 fn verification_tolerates_mixed_versions_missing_before_images_and_lost_changes() {
     for flaw in [Flaw::MixedVersions, Flaw::NoBeforeImages, Flaw::EngineLosesChanges] {
         for seed in histories(60) {
@@ -88,7 +97,7 @@ fn verification_tolerates_mixed_versions_missing_before_images_and_lost_changes(
     }
 }
 
-#[test]
+#[test(full)]
 fn every_mutant_is_detected() {
     for (flaw, what) in [
         (Flaw::LwLacksD, "false alarm"),

@@ -1,0 +1,71 @@
+//! Describes the model's tables to the real planner, as a configuration and a catalog.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
+use millstream_engine::config::{Config, NameCase};
+use millstream_engine::delivery::TableMode;
+use millstream_engine::pipeline::facade::Name;
+use millstream_engine::schema::catalog::{Catalog, CatalogTable};
+
+use crate::model::server::TABLES;
+use crate::model::world::World;
+
+/// A source table's name.
+pub(crate) fn name(source: usize) -> Name {
+    ("db".to_owned(), format!("t{source}"))
+}
+
+/// The index of the source table with this name.
+pub(crate) fn source_of(table: &Name) -> usize {
+    (0..TABLES).find(|source| name(*source) == *table).unwrap()
+}
+
+impl World {
+    /// The Doris tables of a source table.
+    pub(crate) fn routes(&self, source: usize) -> Vec<(Name, TableMode)> {
+        let targets = self.cfg.targets.iter().enumerate().filter(|(_, target)| target.source == source);
+        targets.map(|(i, target)| (("ods".to_owned(), format!("target{}", i + 1)), target.mode)).collect()
+    }
+
+    pub(crate) fn configuration(&self) -> Arc<Config> {
+        static PARSED: Mutex<BTreeMap<String, Arc<Config>>> = Mutex::new(BTreeMap::new());
+        let wanted = || (0..TABLES).filter(|source| self.wanted[*source]);
+        let tables = Vec::from_iter(wanted().map(|source| format!("db.t{source}")));
+        let mut text = format!(
+            "name = 'model'\n[source]\nurl = 'mysql://u@h'\ntables = {tables:?}\n[state]\ndir = 's'\n\
+             [sink]\ntype = 'doris'\nfe = ['http://h']\nsql = 'h:9030'\nuser = 'u'\n"
+        );
+        for source in wanted() {
+            for ((database, table), mode) in self.routes(source) {
+                text += &format!("[[route]]\nmatch = 'db.t{source}'\nto = '{database}.{table}'\nmode = '{mode}'\n");
+            }
+        }
+        let parse = |text: &String| Arc::new(Config::parse(Path::new("model.toml"), text, &|_| None).unwrap());
+        Arc::clone(PARSED.lock().unwrap().entry(text).or_insert_with_key(parse))
+    }
+
+    pub(crate) fn catalog(&self) -> Catalog {
+        let sources = (0..TABLES).filter(|source| self.wanted[*source] && self.listed[*source]);
+        let tables = sources.map(|source| self.definition(source)).collect();
+        let (collations, warnings, left_out) = Default::default();
+        Catalog { case: NameCase::Sensitive, tables, collations, warnings, left_out }
+    }
+
+    pub(crate) fn definition(&self, source: usize) -> CatalogTable {
+        let (database, table) = name(source);
+        let ty = ColumnType::Int { unsigned: false };
+        let id = Column { name: "id".into(), ty, nullable: false, charset: Charset::Binary, collation: 63 };
+        CatalogTable {
+            schema: TableSchema { database, table, columns: vec![id], key: vec![0] },
+            defaults: vec![Default::default()],
+            engine: "InnoDB".to_owned(),
+            prefix_column: None,
+            index: None,
+            unique: Vec::new(),
+            whole: self.cfg.whole[source],
+        }
+    }
+}
