@@ -15,7 +15,8 @@ pub fn test(set: TokenStream, item: TokenStream) -> TokenStream {
         "full" => quote!(Some(::millstream_test_runner::Set::Full)),
         "long" => quote!(Some(::millstream_test_runner::Set::Long)),
         _ => {
-            return Error::new_spanned(&function.sig, "the set must be quick, full or long").into_compile_error().into();
+            let message = "the set must be quick, full or long";
+            return Error::new_spanned(&function.sig, message).into_compile_error().into();
         }
     };
     let has = |name: &str| {
