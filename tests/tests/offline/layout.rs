@@ -58,7 +58,7 @@ fn every_long_variant_belongs_to_a_script() {
     let mut files =
         Vec::from_iter(["crates", "tests/servers", "tests/tests", "tests/doris-sim"].into_iter().flat_map(sources));
     files.retain(|(_, text)| {
-        ["is_long()", "#[test(long)]\n", "var_os(\"MILLSTREAM_LONG"].iter().any(|it| text.contains(it))
+        ["is_long()", " rigs(", "#[test(long)]\n", "var_os(\"MILLSTREAM_LONG"].iter().any(|it| text.contains(it))
     });
     assert!(!files.is_empty());
     let modules = files.iter().map(|(path, _)| path.replace('/', "::").replace(".rs", "::"));
