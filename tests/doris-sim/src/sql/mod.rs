@@ -113,7 +113,8 @@ enum Outcome {
     Scan(Vec<ColumnDef>, Scan),
 }
 
-static NEXT_THREAD: AtomicU32 = AtomicU32::new(1);
+/// The next connection ID. It has several digits from the start, so that comparisons with recordings always mask it.
+static NEXT_THREAD: AtomicU32 = AtomicU32::new(10);
 
 /// Serves one connection.
 pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>) {

@@ -45,7 +45,7 @@ const FLOORS: [(&str, Profile, f64, f64); 3] =
 
 /// The results for the checked-in subset. Update them when the simulator gives more of the recorded answers.
 const SUBSET: [(&str, Profile, Count); 3] = [
-    ("2.1", Profile::V2_1, Count { equal: 131, declared: 3, asked: 141 }),
+    ("2.1", Profile::V2_1, Count { equal: 133, declared: 3, asked: 141 }),
     ("3.0", Profile::V3_0, Count { equal: 129, declared: 3, asked: 141 }),
     ("4.0", Profile::V4_0, Count { equal: 249, declared: 3, asked: 257 }),
 ];
