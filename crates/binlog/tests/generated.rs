@@ -2,6 +2,7 @@
 
 use crate::common::fixtures;
 use crate::fuzz::{event, file, mariadb, rows};
+use millstream_test_runner::fuzz_seeds;
 use proptest::prelude::*;
 
 type Body = fn(&[u8]);
@@ -20,20 +21,11 @@ const TARGETS: [(&str, Body); 11] = [
     ("file", file::run),
 ];
 
-/// The checked-in seed corpus of a target.
-fn seeds(target: &str) -> Vec<Vec<u8>> {
-    let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus").join(target);
-    let mut files: Vec<_> = std::fs::read_dir(dir).unwrap().map(|e| e.unwrap().path()).collect();
-    files.sort();
-    assert!(!files.is_empty(), "{target} has no seeds");
-    files.iter().map(|path| std::fs::read(path).unwrap()).collect()
-}
-
 /// Conformance: P3
 #[test]
 fn fuzz_targets_pass_on_original_truncated_and_edited_seeds() {
     for (target, body) in TARGETS {
-        for seed in seeds(target) {
+        for seed in fuzz_seeds(target) {
             body(&seed);
             let step = 1 + seed.len() / 40;
             for at in (0..seed.len()).step_by(step) {

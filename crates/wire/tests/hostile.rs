@@ -5,6 +5,7 @@ mod bounded;
 #[path = "fuzz/url.rs"]
 mod url;
 
+use millstream_test_runner::fuzz_seeds;
 use millstream_wire::packet::{MAX_PACKET, PacketCodec};
 use millstream_wire::server;
 use proptest::prelude::*;
@@ -27,21 +28,12 @@ const TARGETS: &[(&str, Body)] = &[
     ("url", url::run),
 ];
 
-/// The checked-in seed corpus of a target.
-fn seeds(target: &str) -> Vec<Vec<u8>> {
-    let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus").join(target);
-    let mut files: Vec<_> = std::fs::read_dir(dir).unwrap().map(|e| e.unwrap().path()).collect();
-    files.sort();
-    assert!(!files.is_empty(), "{target} has no seeds");
-    files.iter().map(|path| std::fs::read(path).unwrap()).collect()
-}
-
 /// Conformance: P3
 /// Bug: 102, 103, 104
 #[test]
 fn fuzz_targets_pass_on_original_truncated_and_edited_seeds() {
     for (target, body) in TARGETS {
-        for seed in seeds(target) {
+        for seed in fuzz_seeds(target) {
             body(&seed);
             let step = 1 + seed.len() / 60;
             for at in (0..seed.len()).step_by(step) {

@@ -12,6 +12,7 @@
 
 mod current;
 mod pool;
+mod seeds;
 mod set;
 mod worker;
 
@@ -24,6 +25,7 @@ pub use current::{current_test, missing, recordings, skip};
 #[doc(hidden)]
 pub use inventory::submit;
 pub use millstream_test_macros::test;
+pub use seeds::fuzz_seeds;
 pub use set::{Set, is_long};
 
 use pool::Pool;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use allocation_counter::measure;
 use bytes::{Bytes, BytesMut};
 use fastrand::Rng;
-use millstream_test_runner::is_long;
+use millstream_test_runner::{fuzz_seeds, is_long};
 use millstream_wire::compress::{CompressedFrames, Compression};
 use millstream_wire::connect::{Action, Connect, Login};
 use millstream_wire::dump::DumpReader;
@@ -127,16 +127,14 @@ fn sorted(dir: &Path) -> Vec<PathBuf> {
 
 /// Conformance: P3
 /// Bug: 102, 116
-#[test]
+#[test(full)]
 fn corrupt_sessions_need_linear_memory_and_work() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus/packet");
-    let paths = sorted(&dir);
+    let seeds = fuzz_seeds("packet");
     // Allocations are counted per thread, so two workers can share the recordings.
     let next = AtomicUsize::new(0);
     let worker = || {
         let (mut logins, mut most) = (0, 0);
-        while let Some(path) = paths.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let recording = std::fs::read(path).unwrap();
+        while let Some(recording) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) {
             // Two bytes choose the target's options.
             let stream = &recording[2..];
             most = most.max(every(stream, answers, stream.len()));
@@ -213,9 +211,7 @@ fn corrupt_compressed_frames_need_linear_memory() {
         }
         steps
     }
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus/compressed");
-    for path in sorted(&dir) {
-        let recording = std::fs::read(&path).unwrap();
+    for recording in fuzz_seeds("compressed") {
         // The first byte selects the algorithm. Only the fuzz target uses the second.
         let frames = [&recording[..1], &recording[2..]].concat();
         let mut edited = frames.clone();
