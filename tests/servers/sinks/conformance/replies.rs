@@ -60,7 +60,8 @@ async fn t09_publish_timeout_counts_as_committed() {
     assert_eq!(sink.client.commit(&sink.database, two.txn_id.unwrap()).await.unwrap(), CommitOutcome::Done);
     assert_eq!((sink.loads().1.len(), sink.sequences("log").await.len()), (2, 0));
     for loaded in [one, two] {
-        assert!(!sink.client.wait_visible(&sink.database, loaded.txn_id.unwrap(), PATIENCE).await.unwrap());
+        let patience = Duration::from_millis(50);
+        assert!(!sink.client.wait_visible(&sink.database, loaded.txn_id.unwrap(), patience).await.unwrap());
     }
     sink.sim().release_publish();
     for loaded in [one, two] {
