@@ -97,6 +97,7 @@ fn random_expressions_agree_with_mysql() {
         configure(&mut rig, &sections);
         rig.appends = false;
         rig.sink.insert_str(0, "on_invalid_date = 'null'\n");
+        rig.timeout *= u32::try_from(count.div_ceil(1_000)).unwrap();
         rig.run_well();
         for (table, batch) in tables() {
             let list: Vec<&str> = batch.iter().map(|e| e.text.as_str()).collect();
