@@ -513,11 +513,9 @@ fn password_of(user: &str) -> &'static str {
 pub(crate) fn unescape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut chars = text.chars();
-    while let Some(c) = chars.next() {
-        if c != '\\' {
-            out.push(c);
-            continue;
-        }
+    while let Some((plain, rest)) = chars.as_str().split_once('\\') {
+        out.push_str(plain);
+        chars = rest.chars();
         match chars.next() {
             Some('t') => out.push('\t'),
             Some('n') => out.push('\n'),
@@ -526,5 +524,5 @@ pub(crate) fn unescape(text: &str) -> String {
             None => out.push('\\'),
         }
     }
-    out
+    out + chars.as_str()
 }
