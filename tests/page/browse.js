@@ -19,7 +19,7 @@ page.on("pageerror", (error) => faults.push(error.message));
 page.on("request", (request) => request.url().startsWith(url) || faults.push(request.url()));
 await page.goto(url);
 
-assert.match(await page.locator(".problem", { hasText: "up_ops_http.a is quarantined" }).innerText(), /E0204.*resync -c millstream\.toml ops_http\.a/s);
+assert.match(await page.locator(".problem", { hasText: "quarantined up_ops_http.a" }).innerText(), /E0204.*resync -c millstream\.toml ops_http\.a/s);
 assert.match(await page.locator(".problem", { hasText: "is not replicated" }).innerText(), /z<img src=x/);
 assert.equal(await page.locator("#state").getAttribute("class"), "badge bad");
 assert.match(await page.locator("#process").innerText(), /. · version \d/);
@@ -56,9 +56,9 @@ assert.ok((await top("#tables")) < (await top("#plots")), "on a phone, the table
 const real = await (await fetch(`${url}status`)).json();
 let mocked;
 await page.route("**/status", (route) => route.fulfill({ json: mocked }));
-async function show(name, changes) {
+async function show(name, changes, findings = [], health = findings.some(({ label }) => label === "problem") ? "needs_action" : "healthy") {
   const tables = Array.from({ length: 10_000 }, (_, i) => ({ table: `shop.t_${i}`, state: "live", targets: [`ods.t_${i} (upsert)`], ...changes(i) }));
-  mocked = { ...real, pipeline: name, config_file: "my shop.toml", disk: null, doing: null, snapshot: null, tables };
+  mocked = { ...real, pipeline: name, config_file: "my shop.toml", disk: null, doing: null, snapshot: null, tables, findings, health };
   await page.locator("#pipeline", { hasText: name }).waitFor();
   return page.locator("#state").getAttribute("class");
 }
@@ -68,16 +68,19 @@ const quarantine = [{ code: "E0205", reason: "a bad date", way_out: "Run `millst
 await page.setViewportSize({ width: 1200, height: 800 });
 await page.getByLabel("Filter tables").fill("");
 assert.equal(await show("healthy", () => ({})), "badge good");
-for (const [name, change, words] of [
-  ["different", differs, /shop\.t_9400 differs.*verify -c 'my shop\.toml' shop\.t_9400/s],
-  ["refused", refused, /shop\.t_9400 is not replicated.*no primary key/s],
-  ["requested", { state: "requested", quarantine }, /ods\.t is quarantined.*already requested/s],
-]) {
-  assert.equal(await show(name, (i) => (i === 9400 ? change : {})), "badge bad", name);
-  assert.match(await page.locator("#problems").innerText(), words);
+const finding = (kind, label = "problem") => ({ kind, label, text: `shop.t_9400 ${kind}`, fix: "Run `millstream verify -c FILE shop.t_9400`.", count: 1 });
+const delayed = { delayed: { seconds: 70, reason: "the cause is unknown" } };
+for (const [kind, change] of Object.entries({ differs, refused, delayed, quarantined: { state: "requested", quarantine } })) {
+  assert.equal(await show(kind, (i) => (i === 9400 ? change : {}), [finding(kind)]), "badge bad", kind);
+  assert.match(await page.locator("#problems").innerText(), new RegExp(`t_9400 ${kind}.*verify -c 'my shop.toml' shop.t_9400`, "s"));
   assert.match(await page.locator("#tables tr").first().innerText(), /t_9400/);
 }
-await show("many", (i) => (i < 5000 ? { state: "quarantined", quarantine } : i === 9400 ? differs : {}));
+// Every finding is shown, also one of a kind that the page does not know.
+assert.equal(await show("warnings", () => ({}), [finding("throttled", "waiting"), finding("bad_values", "warning"), finding("new", "warning")]), "badge good");
+assert.match(await page.locator("#problems").innerText(), /t_9400 throttled.*t_9400 bad_values.*t_9400 new/s);
+assert.equal(await show("unproven", () => ({}), [finding("unproven", "waiting")], "not_replicating"), "badge busy");
+const many = [...Array.from({ length: 10 }, () => finding("quarantined")), { ...finding("quarantined"), count: 4990 }, finding("differs")];
+await show("many", (i) => (i < 5000 ? { state: "quarantined", quarantine } : i === 9400 ? differs : {}), many);
 assert.equal(await page.locator("#state").innerText(), "running, 5,001 problems");
 assert.match(await page.locator("#problems").innerText(), /show 4,997 more.*t_9400 differs/s);
 await page.screenshot({ path: "many.png", fullPage: true, clip: { x: 0, y: 0, width: 1200, height: 1500 } });

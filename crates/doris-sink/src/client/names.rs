@@ -102,6 +102,37 @@ impl DorisClient {
         }
         Ok(stored.iter().map(|table| found.get(table).copied()).collect())
     }
+
+    /// Like [`name_sums`](Self::name_sums), but with at most one query for each database. If many tables of a database
+    /// are wanted, the FE describes all of its tables.
+    ///
+    /// # Errors
+    /// Fails if the SQL port is unreachable.
+    #[doc(hidden)]
+    pub async fn name_sums_by_database(&self, tables: &[(&str, &str)]) -> Result<Vec<Option<NameSum>>, SinkError> {
+        let mut by_database: HashMap<&str, Vec<&str>> = HashMap::new();
+        tables.iter().for_each(|(database, table)| by_database.entry(database).or_default().push(table));
+        by_database.retain(|_, names| names.len() > TABLES_AT_ONCE || !names.iter().all(|name| is_valid_pattern(name)));
+        let mut found = HashMap::new();
+        for database in by_database.keys() {
+            let sql = format!(
+                "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, COUNT(*) AS n, SUM(MURMUR_HASH3_32(COLUMN_NAME)) AS s \
+                 FROM information_schema.columns WHERE TABLE_SCHEMA = {} GROUP BY TABLE_SCHEMA, TABLE_NAME",
+                literal(database)
+            );
+            found.extend(sums(&self.sql.query("checking the columns of a database's tables", &sql).await?));
+        }
+        let few = Vec::from_iter(tables.iter().copied().filter(|(database, _)| !by_database.contains_key(database)));
+        let mut few = self.name_sums(&few).await?.into_iter();
+        let sum = |(database, table): &(&str, &str)| {
+            if by_database.contains_key(database) {
+                found.get(&((*database).to_owned(), self.stored_names.of(database, table))).copied()
+            } else {
+                few.next().flatten()
+            }
+        };
+        Ok(tables.iter().map(sum).collect())
+    }
 }
 
 #[cfg(test)]

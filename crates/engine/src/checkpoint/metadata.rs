@@ -23,6 +23,8 @@ pub(crate) enum MetadataKey {
     History,
     /// The GTIDs that `millstream accept` has declared harmless.
     Accepted,
+    /// The latest of those for `status`, also after a start has applied them.
+    AcceptedGaps,
     /// The minimum era for the next start. It is set if an existing Doris table that is to become a target contains
     /// higher sequence numbers than the current era's.
     LeastEra,
@@ -58,7 +60,12 @@ impl MetadataKey {
     /// Whether losing the value is harmless, because it only informs users or avoids repeated work.
     const fn is_expendable(self) -> bool {
         match self {
-            Self::LastStop | Self::SnapshotRows | Self::CheckedTargets | Self::Worker | Self::ProtectedTables => true,
+            Self::LastStop
+            | Self::SnapshotRows
+            | Self::CheckedTargets
+            | Self::Worker
+            | Self::ProtectedTables
+            | Self::AcceptedGaps => true,
             Self::History
             | Self::Accepted
             | Self::LeastEra
@@ -83,6 +90,7 @@ impl MetadataKey {
             Self::Lineage => "remark/lineage",
             Self::Exposures => "remark/exposures",
             Self::Accepted => "remark/accepted",
+            Self::AcceptedGaps => "remark/accepted_gaps",
             Self::Rebuild => "remark/rebuild",
             Self::LeastEra => "remark/least_era",
             Self::ClaimDatabases => "remark/claim_databases",

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Args;
 use millstream_doris_sink::DorisClient;
@@ -9,8 +10,9 @@ use millstream_doris_sink::DorisClient;
 use super::file::DEFAULT;
 use super::{FAILED, Failure, REFUSED, print_reply, runtime};
 use crate::config::Config;
-use crate::error::{RunError, RunErrorKind};
+use crate::error::{RunError, RunErrorKind, chain};
 use crate::sink::doris::claims;
+use crate::sink::doris::freshness::FreshnessTable;
 use crate::sink::unanswered;
 use crate::text::{plural, some_of};
 
@@ -61,7 +63,13 @@ pub(super) fn retire(args: &RetireArgs) -> Result<(), Failure> {
     let runtime = runtime()?;
     let owners = runtime.block_on(owners(&client)).map_err(failed)?;
     let (name, id) = choose(&owners, &args.pipeline).map_err(Failure::refused)?;
-    let done = runtime.block_on(Box::pin(claims::retire(&client, *id))).map_err(failed)?;
+    let mut done = runtime.block_on(Box::pin(claims::retire(&client, *id))).map_err(failed)?;
+    // The rows are stored by name. A successor with that name removes those that it does not use.
+    if owners.iter().filter(|(other, _)| other == name).count() == 1 {
+        let errors = runtime.block_on(Box::pin(FreshnessTable::retire(&Arc::new(client), name)));
+        let advice = |error| format!("{error}. Delete this pipeline's rows from ms_freshness yourself");
+        done.warnings.extend(errors.unwrap_or_else(|e| vec![chain(&e)]).into_iter().map(advice));
+    }
     done.warnings.iter().try_for_each(|warning| print_reply(Ok(format!("warning: {warning}"))))?;
     print_reply(Ok(format!(
         "Pipeline {name:?} ({id:016x}) is retired, with {}. Its rows stay in Doris.",

@@ -1,7 +1,7 @@
 //! Implements `millstream status`, which prints the status once or refreshes it with `--watch`.
 
 use std::io::{self, Write as _};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 
@@ -10,6 +10,8 @@ use crate::config::Locator;
 use crate::status::{Health, Overview, Screen, Time, View};
 
 const PAUSE: Duration = Duration::from_secs(2);
+/// How long `--exit-code` waits for the first watermarks of a process that has just started.
+const FIRST_PROOF: Duration = Duration::from_secs(3);
 
 /// The arguments of `millstream status` that are not in [`StatusArgs`].
 #[derive(Debug, Default, Args)]
@@ -17,8 +19,7 @@ pub(super) struct Options {
     /// Refresh every two seconds until you press Ctrl-C. The output is shortened to fit the terminal
     #[arg(long)]
     watch: bool,
-    /// Exit with 0 if the pipeline is healthy, 1 if it is not replicating, and 3 if a table is quarantined, refused or
-    /// different from the source
+    /// Exit with 0 if all targets are proven to be current, 1 if they are not, and 3 if a table needs manual action
     #[arg(long, conflicts_with = "watch")]
     exit_code: bool,
     /// List only these tables (names or patterns). The summary and the problems still cover all tables
@@ -31,16 +32,22 @@ pub(super) fn show(args: &StatusArgs, options: &Options) -> Result<(), Failure> 
     if options.watch {
         return watch(&pipeline, args, options);
     }
-    let overview = control::overview(&pipeline).map_err(Failure::refused)?;
+    let (mut overview, began) = (control::overview(&pipeline).map_err(Failure::refused)?, Instant::now());
+    while options.exit_code && overview.unproven && began.elapsed() < FIRST_PROOF {
+        std::thread::sleep(Duration::from_millis(200));
+        overview = control::overview(&pipeline).map_err(Failure::refused)?;
+    }
     let text = render(&overview, args, options, None)?;
     ignore_closed(write!(io::stdout().lock(), "{text}")).map_err(|e| Failure::new(FAILED, &e))?;
     if !overview.running && overview.ownership.owner.is_some() && pipeline.is_missing_here() {
         writeln!(io::stderr(), "note: state.dir is relative, so a process in another directory is not found").ok();
     }
     let (code, message) = match overview.health() {
-        Health::NotReplicating if options.exit_code => (FAILED, "the pipeline is not replicating"),
+        Health::NotReplicating if options.exit_code => {
+            (FAILED, "the pipeline is not replicating, or a table is delayed")
+        }
         Health::NeedsAction if options.exit_code => {
-            (NEEDS_A_PERSON, "a table is quarantined, refused or different from the source")
+            (NEEDS_A_PERSON, "a table is quarantined, refused or different from the source, or has a gap or clear text")
         }
         _ => return Ok(()),
     };
@@ -75,7 +82,7 @@ fn render(
     screen: Option<Screen>,
 ) -> Result<String, Failure> {
     if args.json {
-        return serde_json::to_string(overview).map(|json| json + "\n").map_err(|e| Failure::new(FAILED, &e));
+        return overview.json().map(|json| json + "\n").map_err(|e| Failure::new(FAILED, &e));
     }
     Ok(overview.text(Time::now(), View { file: file::name().as_deref(), tables: &options.tables, screen }))
 }

@@ -9,9 +9,10 @@ use clap::Args;
 use super::control::engine_dir;
 use super::file::DEFAULT;
 use super::{FAILED, Failure, print_reply};
-use crate::config::Locator;
+use crate::config::{Locator, Until};
 use crate::control::command::{Answer, Command};
 use crate::control::exchange;
+use crate::control::protocol::REQUEST_LIMIT;
 use crate::control::wait::{Goal, Wait};
 use crate::status::Time;
 
@@ -38,8 +39,17 @@ pub(super) struct WaitArgs {
 }
 
 pub(super) fn wait(pipeline: Locator, args: &WaitArgs) -> Result<(), Failure> {
-    Goal::parse(&args.until).map_err(|why| Failure::refused(format!("--until: {why}")))?;
-    let command = Command::Wait(Wait { until: args.until.clone(), began: Time::now().0, tables: args.tables.clone() });
+    let until = match Goal::parse(&args.until).map_err(|why| Failure::refused(format!("--until: {why}")))? {
+        Goal::Binlog(Until::Gtids(gtids)) if !gtids.is_empty() => gtids.to_string(),
+        _ => args.until.clone(),
+    };
+    let command = Command::Wait(Wait { until, began: Time::now().0, tables: args.tables.clone() });
+    if serde_json::to_vec(&command).is_ok_and(|request| request.len() >= REQUEST_LIMIT) {
+        return Err(Failure::refused(format!(
+            "--until and the table names are longer than {REQUEST_LIMIT} bytes. Pass only the GTIDs of the server that \
+             wrote the changes, and use patterns for the tables"
+        )));
+    }
     let ((sender, answers), began) = (mpsc::channel(), Instant::now());
     // Poll on a separate thread: a request to a pipeline that is starting can block for longer than `--timeout`.
     std::thread::spawn(move || {

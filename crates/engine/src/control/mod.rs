@@ -145,8 +145,7 @@ async fn serve(listener: UnixListener, observer: Observer) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => connections.add(converse(stream, observer.clone())),
-            // Wait and retry, for example if the process has run out of file descriptors.
-            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+            Err(e) => connections.failed("a connection on the control socket", &e).await,
         }
     }
 }
@@ -156,11 +155,21 @@ async fn serve(listener: UnixListener, observer: Observer) {
 pub(crate) struct Connections {
     tasks: JoinSet<()>,
     by_age: Vec<AbortHandle>,
+    is_failing: bool,
 }
 
 impl Connections {
+    /// Waits after a failed accept, for example if the process has run out of file descriptors.
+    pub(crate) async fn failed(&mut self, what: &str, error: &io::Error) {
+        if !core::mem::replace(&mut self.is_failing, true) {
+            tracing::warn!(reason = %error, "cannot accept {what}; retrying");
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+
     /// Spawns a connection task. Its result is ignored, because a failure affects only that client.
     pub(crate) fn add(&mut self, connection: impl Future + Send + 'static) {
+        self.is_failing = false;
         while self.tasks.try_join_next().is_some() {}
         self.by_age.retain(|task| !task.is_finished());
         if self.by_age.len() >= CONNECTIONS {

@@ -114,6 +114,7 @@ pub(crate) fn stored_tables(store: &DynStore<'_>, state: &StoredState) -> Result
     let (status, topology) = status_and_topology(store, state)?;
     let mut tables = Tables::from(status);
     tables.note_shards(&topology);
+    tables.note_gaps(&topology, store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default());
     tables.note_clear_text(&store.metadata::<Vec<_>>(MetadataKey::Exposures)?.unwrap_or_default());
     topology.quarantined().into_iter().for_each(|target| tables.quarantine(target));
     Ok(tables)
@@ -139,6 +140,7 @@ impl From<Status> for Tables {
             warnings: Vec::new(),
             target_owners: Vec::new(),
             clear_text: Vec::new(),
+            gaps: Vec::new(),
             era,
             position,
             durable,

@@ -4,6 +4,10 @@
 use millstream_binlog::{GtidSet, MariaGtidList};
 
 use crate::checkpoint::{DynStore, MetadataKey, RebuildWhen};
+use crate::status::gaps::Gap;
+
+/// How many accepted GTID sets `status` lists.
+const LISTED: usize = 10;
 
 /// Records that the pipeline may continue although the source lacks these transactions. Returns the reply for the user.
 pub(crate) fn accept(store: &mut DynStore<'_>, gtids: &str) -> Result<String, String> {
@@ -18,6 +22,11 @@ pub(crate) fn accept(store: &mut DynStore<'_>, gtids: &str) -> Result<String, St
         store.metadata(MetadataKey::Accepted).map_err(|e| e.to_string())?.unwrap_or_default();
     accepted.retain(|other| *other != gtids);
     accepted.push(gtids.clone());
+    let (gap, earlier) = (Gap::accepted(&gtids), store.metadata::<Vec<Gap>>(MetadataKey::AcceptedGaps));
+    let earlier = earlier.map_err(|e| e.to_string())?.unwrap_or_default();
+    let gaps =
+        Vec::from_iter([&gap].into_iter().chain(earlier.iter().filter(|it| it.reason != gap.reason)).take(LISTED));
+    store.set_metadata(MetadataKey::AcceptedGaps, &gaps).map_err(|e| e.to_string())?;
     store.set_metadata(MetadataKey::Accepted, &accepted).and_then(|()| store.flush()).map_err(|e| e.to_string())?;
     Ok(format!(
         "accepted {gtids}: the pipeline continues even if the source lacks these transactions or has purged them. \

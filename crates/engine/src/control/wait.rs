@@ -51,12 +51,13 @@ impl Goal {
         text.parse().map(Self::Binlog).map_err(|_| format!("{text:?} is not allowed: {form}"))
     }
 
-    /// Why this kind of `--until` value cannot be used with the source that `probe` describes.
-    pub(crate) const fn problem(&self, probe: &Probe, has_gtids: bool) -> Option<&'static str> {
+    /// Why this kind of `--until` value cannot be used with the source that `probe` describes. A source that recently
+    /// `was_primary` may be in a switchover.
+    pub(crate) const fn problem(&self, probe: &Probe, has_gtids: bool, was_primary: bool) -> Option<&'static str> {
         match self {
             Self::Binlog(Until::Gtids(_)) if !has_gtids => Some("a MySQL GTID set needs a source with gtid_mode = ON"),
             Self::MariaGtids(_) if probe.maria_gtids.is_none() => Some("a MariaDB GTID needs a MariaDB source"),
-            Self::Time(_) if matches!(probe.clock, Clock::Unknown) => Some(
+            Self::Time(_) if matches!(probe.clock, Clock::Unknown) && !was_primary => Some(
                 "this source is read-only, a replica or a cluster member, so it cannot prove a time. Use the primary's GTID",
             ),
             _ => None,
@@ -66,14 +67,17 @@ impl Goal {
     pub(crate) fn is_reached(&self, mark: &Watermark, began: Time) -> bool {
         match self {
             Self::Binlog(Until::Current) => mark.probe.asked > began,
-            Self::Binlog(Until::Gtids(gtids)) => mark.offset.is_superset(&gtids.clone().into()),
+            Self::Binlog(Until::Gtids(gtids)) => {
+                // The stream never receives the unlogged transactions that the user has accepted.
+                let mut logged = gtids.clone();
+                logged.subtract(&mark.probe.purged);
+                mark.offset.is_superset(&logged.into())
+            }
             Self::Binlog(Until::Position(position)) => mark.probe.end >= *position,
+            // Compare by server: a replica's own writes also raise the sequence number of their domain.
             Self::MariaGtids(gtids) => gtids.iter().all(|wanted| {
-                mark.probe
-                    .maria_gtids
-                    .as_ref()
-                    .and_then(|logged| logged.domain(wanted.domain))
-                    .is_some_and(|last| last.sequence >= wanted.sequence)
+                let last = mark.probe.maria_gtids.as_ref().and_then(|all| all.last_of(wanted.domain, wanted.server));
+                last >= Some(wanted.sequence)
             }),
             Self::Time(time) => mark.time.is_some_and(|reached| u128::from(reached) >= *time),
         }

@@ -1,6 +1,7 @@
 //! Encodes the status of a pipeline in OpenMetrics format. An unknown value has no sample.
 
 use core::fmt;
+use std::collections::BTreeMap;
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _, text};
@@ -9,7 +10,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
-use crate::status::{LinkState, Overview, Ownership, Phase, Role, Table, Time};
+use crate::status::{Health, LinkState, Overview, Ownership, Phase, Role, Table, Time};
 use crate::text::one_line;
 
 /// Up to this many tables with a problem get per-table metrics, even if that exceeds `http.table_metrics`.
@@ -39,7 +40,7 @@ struct Metrics(Overview, usize);
 impl Collector for Metrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut out = Writer(encoder);
-        [process, ownership, delivery, counters, cascades, snapshot, target_owners]
+        [health, process, ownership, delivery, counters, cascades, snapshot, target_owners]
             .iter()
             .try_for_each(|part| part(&self.0, &mut out))?;
         tables(&self.0, self.1, &mut out)
@@ -78,6 +79,17 @@ impl Writer<'_> {
         }
         Ok(())
     }
+}
+
+fn health(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
+    out.gauge("healthy", "1 if `status --exit-code` succeeds.", Some((of.health() == Health::Healthy).into()))?;
+    let (mut problems, mut warnings) = (BTreeMap::new(), BTreeMap::new());
+    for found in of.findings(Time::now()) {
+        let counts = if found.kind.health == Health::Healthy { &mut warnings } else { &mut problems };
+        *counts.entry(found.kind.name).or_insert(0.0) += found.count as f64;
+    }
+    out.family(Gauge, "problems", "The findings of `status` that make the pipeline unhealthy.", "kind", problems)?;
+    out.family(Gauge, "warnings", "The other findings of `status`.", "kind", warnings)
 }
 
 fn process(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
@@ -140,6 +152,7 @@ fn delivery(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     let away = links().map(|(side, link)| (side, link.outage(Time::now()).unwrap_or(0.0)));
     out.family(Gauge, "away_seconds", "How long the server has been unavailable; otherwise 0.", "side", away)?;
     out.gauge("replication_lag_seconds", "Age of the data visible in Doris; 0 when caught up.", of.lag_seconds)?;
+    out.gauge("source_delay_seconds", "How far the source is behind its own primary.", Some(of.source_delay_seconds))?;
     out.gauge(
         "resume_age_seconds",
         "Age of the oldest position from which a quarantined target can resume; otherwise 0.",
@@ -214,13 +227,16 @@ fn tables(of: &Overview, limit: usize, out: &mut Writer<'_>) -> fmt::Result {
     out.family(Gauge, "tables", "Number of source tables in each state.", "state", states)?;
     // Tables with a problem come first, so that their alerts fire. Ordering by name keeps the same tables selected from
     // one scrape to the next.
-    let has_series = |t: &&Table| t.changes.is_some_and(|n| n > 0) || t.verified.is_some() || !t.quarantine.is_empty();
+    let has_problem = |t: &Table| t.needs_action() || t.delayed.is_some();
+    let has_series = |t: &&Table| {
+        t.changes.is_some_and(|n| n > 0) || t.verified.is_some() || !t.quarantine.is_empty() || t.delayed.is_some()
+    };
     let merged = of.detail.merged();
     // Skip a source table with the same name as a merged table, because its time series would be duplicates.
     let own = tables.iter().filter(|table| !table.is_only_shard() && merged.iter().all(|m| m.table != table.table));
     let mut tables: Vec<&Table> = merged.iter().chain(own).filter(has_series).collect();
-    tables.sort_by_key(|table| !table.needs_action());
-    let kept = limit.max(tables.iter().take(PROBLEM_TABLES).filter(|table| table.needs_action()).count());
+    tables.sort_by_key(|table| (!table.needs_action(), !has_problem(table)));
+    let kept = limit.max(tables.iter().take(PROBLEM_TABLES).filter(|table| has_problem(table)).count());
     let omitted = tables.len().saturating_sub(kept);
     out.gauge(
         "tables_without_series",
@@ -233,6 +249,9 @@ fn tables(of: &Overview, limit: usize, out: &mut Writer<'_>) -> fmt::Result {
     };
     by_table(Counter, "table_changes", "Row changes of each table that has had a change.", |t| {
         t.changes.filter(|n| *n > 0).map(|n| n as f64)
+    })?;
+    by_table(Gauge, "table_delay_seconds", "How long each delayed table has been behind.", |t| {
+        Some(t.delayed.as_ref()?.seconds as f64)
     })?;
     by_table(Counter, "table_bad_values", "Bad values that were written as NULL.", |t| t.bad_values.map(|n| n as f64))?;
     by_table(Counter, "table_zero_dates", "Zero dates that were written as NULL.", |t| t.zero_dates.map(|n| n as f64))?;

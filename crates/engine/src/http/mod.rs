@@ -41,8 +41,7 @@ pub(crate) async fn serve(address: SocketAddr, observer: Observer) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => connections.add(converse(stream, observer.clone())),
-            // Wait and retry, for example if the process has run out of file descriptors.
-            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+            Err(e) => connections.failed("an HTTP connection", &e).await,
         }
     }
 }
@@ -95,7 +94,7 @@ async fn respond(method: &Method, path: &str, observer: &Observer) -> Response<F
         "/metrics" => {
             (StatusCode::OK, metrics::CONTENT_TYPE, metrics::encode(observer.overview().await, board.table_metrics()))
         }
-        "/status" => (StatusCode::OK, JSON, serde_json::to_string(&observer.overview().await).unwrap_or_default()),
+        "/status" => (StatusCode::OK, JSON, observer.overview().await.json().unwrap_or_default()),
         "/history" => (StatusCode::OK, JSON, serde_json::to_string(&board.history()).unwrap_or_default()),
         "/health/live" => board.why_dead().map_or_else(|| health(true, "alive"), |why| health(false, &why)),
         "/health/ready" => {

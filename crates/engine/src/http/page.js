@@ -11,15 +11,37 @@
  * @typedef {{pipeline: string, state: string, doing: ?string, paused: {stream: boolean, snapshots: boolean}, source: Link, doris: ?Link,
  *   host: ?string, version: ?string, config_file: ?string, store: ?Link, owner: ?string, standbys: ?string[],
  *   lag_seconds: ?number, backlog_bytes: ?number, last_commit: ?string, log_retention_seconds: ?number, snapshot: ?Snapshot,
- *   disk: ?{free_bytes: number, size_bytes: number}, position: ?string, durable: string, clear_text?: Problem[], tables: Table[]}} Status
- * @typedef {{title: string, reason: string, fix?: string, tone?: string, isWarning?: boolean}} Card
+ *   disk: ?{free_bytes: number, size_bytes: number}, position: ?string, durable: string, health: string, findings: Finding[],
+ *   tables: Table[]}} Status
+ * @typedef {{kind: string, label: string, text: string, fix: ?string, count: number}} Finding
+ * @typedef {{title: string, reason: string, fix: ?string, tone?: string}} Card
  * @typedef {{time: number, lag_seconds: ?number, changes: number, snapshot_rows: number, loads: number}} Sample
  */
 
 const REFRESH_MS = 2000;
 const MOST_TABLES = 200;
-/** Cards for each kind of table problem. */
+/** The kinds of findings that the list of tables also shows. Each gets at most `MOST_CARDS` cards. */
+const TABLE_KINDS = ["quarantined", "differs", "delayed", "refused"];
 const MOST_CARDS = 3;
+/** @type {Record<string, string>} A kind that is not listed has its label as the title. */
+const TITLES = {
+  unavailable: "A server is unavailable",
+  stalled: "The pipeline is stalled",
+  paused: "Paused",
+  unproven: "Catching up",
+  delayed: "A table is delayed",
+  quarantined: "A target is quarantined",
+  refused: "A table is not replicated",
+  differs: "A table differs from the source",
+  clear_text: "Doris has clear text of a hidden column",
+  gap: "Changes are missing",
+  accepted_gap: "Accepted gap",
+  throttled: "Table reads are waiting",
+  retention: "The source may purge binlogs that are still needed",
+  bad_values: "Bad values",
+  disk: "Low disk space",
+  other: "Warning",
+};
 /** From the most urgent to the least. */
 const TONES = {
   bad: ["unavailable", "waiting", "quarantined", "refused", "differs", "unreachable"],
@@ -141,61 +163,6 @@ function problem({ title, reason, fix, tone = "bad" }) {
 }
 
 /**
- * The problems of the whole pipeline.
- * @param {Status} status
- * @returns {Generator<Card>}
- */
-function* pipelineProblems(status) {
-  for (const [name, link] of Object.entries({ "The source": status.source, Doris: status.doris, "The state store": status.store })) {
-    if (link?.state !== "away" || !link.since) continue;
-    const fix = link.reason?.includes("source.server_id")
-      ? "Give each pipeline and replica its own server ID."
-      : "Restore the server. Replication then resumes automatically.";
-    yield { title: `${name} has been unavailable for ${age(link.since)}`, reason: link.reason ?? "", fix };
-  }
-  for (const { reason, way_out: fix } of status.clear_text ?? []) yield { title: "Doris has clear text of a hidden column", reason, fix };
-  if (status.state === "running" && status.doing) yield { title: "The pipeline is stalled", reason: status.doing };
-  if (status.paused.stream || status.paused.snapshots) {
-    const title = status.paused.stream ? "The stream is paused" : "Snapshots are paused";
-    yield { title, reason: "Someone ran `millstream pause`.", fix: "Run `millstream resume -c FILE`.", tone: "warn" };
-  }
-  const { lag_seconds: lag, log_retention_seconds: kept, disk } = status;
-  if (lag && kept !== null && lag > kept / 2) {
-    const reason = `The lag is more than half of the binlog retention (${span(kept)}).`;
-    yield { title: "The source may purge binlogs that are still needed", reason, fix: "Increase the binlog retention." };
-  }
-  if (disk && disk.free_bytes < disk.size_bytes / 10) {
-    const title = "The disk of the state directory is nearly full";
-    yield { title, reason: `Only ${bytes(disk.free_bytes)} is free.`, fix: "Free some space.", tone: "warn", isWarning: true };
-  }
-}
-
-/** @type {Record<string, (table: Table) => Card[]>} A table's problems of each kind. */
-const TABLE_PROBLEMS = {
-  quarantined: ({ table, state, quarantine = [] }) =>
-    quarantine.map(({ target, reason, way_out }) => ({
-      title: `${target ?? table} is quarantined`,
-      reason,
-      fix: state === "requested" ? "Wait: a resync is already requested." : way_out,
-    })),
-  differs({ table, verified }) {
-    if (!verified?.differing) return [];
-    const fix = `Run \`millstream verify -c FILE ${shellWord(table)}\` to list the keys. Add --repair to fix them.`;
-    return [{ title: `${table} differs from the source`, reason: `The last verification found that ${keysDiffer(verified.differing)}.`, fix }];
-  },
-  delayed({ table, delayed }) {
-    if (!delayed) return [];
-    const fix = "Fix the reported cause, or wait. The table then continues automatically.";
-    return [{ title: `${table} is delayed for ${span(delayed.seconds)}`, reason: delayed.reason, fix }];
-  },
-  refused({ table, state, reason = "", quarantine }) {
-    if (state !== "refused" || quarantine?.length) return [];
-    const fix = `Fix the cause and run \`millstream resync -c FILE ${shellWord(table)}\`, or exclude the table.`;
-    return [{ title: `${table} is not replicated`, reason, fix }];
-  },
-};
-
-/**
  * A button that lists the tables with a state or a problem.
  * @param {string} tag
  * @param {string} text
@@ -210,19 +177,23 @@ function filterButton(tag, text) {
  * Shows the first problems of every kind, so that many of one kind do not hide another.
  * @param {Status} status
  */
-function drawProblems(status) {
-  const general = [...pipelineProblems(status)];
-  const kinds = Object.entries(TABLE_PROBLEMS).map(([tag, find]) => ({ tag, cards: status.tables.flatMap(find) }));
-  const ofTables = kinds.flatMap(({ tag, cards }) => {
-    const more = cards.length - MOST_CARDS;
-    const rest = more > 0 ? [element("p", "more", filterButton(tag, `${tag}: show ${count(more)} more`))] : [];
-    return [...cards.slice(0, MOST_CARDS).map(problem), ...rest];
+function drawProblems({ state, health, findings }) {
+  /** @param {Finding} finding */
+  const color = ({ kind, label }) => (label === "problem" && kind !== "paused" ? "bad" : "warn");
+  /** @param {Finding[]} some */
+  const total = (some) => some.reduce((sum, finding) => sum + finding.count, 0);
+  const cards = [...new Set(findings.map(({ kind }) => kind))].flatMap((kind) => {
+    const all = findings.filter((finding) => finding.kind === kind);
+    const shown = TABLE_KINDS.includes(kind) ? all.slice(0, MOST_CARDS) : all;
+    const more = total(all) - total(shown);
+    const rest = more > 0 ? [element("p", "more", filterButton(kind, `${kind}: show ${count(more)} more`))] : [];
+    return [...shown.map((it) => problem({ title: TITLES[kind] ?? it.label, reason: it.text, fix: it.fix, tone: color(it) })), ...rest];
   });
-  fill("problems", [...general.map(problem), ...ofTables]);
-  const all = [...general.filter((card) => !card.isWarning), ...kinds.flatMap(({ cards }) => cards)];
-  if (!all.length) return drawState(status.state, tone(status.state));
-  const worst = tone(status.state) === "bad" || all.some((card) => card.tone !== "warn") ? "bad" : "warn";
-  drawState(`${status.state}, ${count(all.length)} ${all.length === 1 ? "problem" : "problems"}`, worst);
+  fill("problems", cards);
+  const problems = findings.filter(({ label }) => label === "problem");
+  if (!problems.length) return drawState(state, health !== "healthy" && tone(state) === "good" ? "busy" : tone(state));
+  const worst = tone(state) === "bad" || problems.some((finding) => color(finding) === "bad") ? "bad" : "warn";
+  drawState(`${state}, ${count(total(problems))} ${total(problems) === 1 ? "problem" : "problems"}`, worst);
 }
 
 /** @param {Status} status */
@@ -302,7 +273,7 @@ function row(table) {
   const { proved_since: since, differing } = table.verified ?? {};
   const proved = since && !differing ? `verified ${age(since)} ago` : "";
   const quarantines = (table.quarantine ?? []).map(({ reason, way_out }) => `${reason}. ${way_out}`);
-  const texts = [table.targets.join(", "), behind, proved, table.reason, ...quarantines];
+  const texts = [table.targets.join(", "), behind, proved, table.reason ?? table.delayed?.reason, ...quarantines];
   const notes = texts.flatMap((note) => (note ? [element("p", "dim", ...withCommands(note))] : []));
   const state = table.snapshot_percent === undefined ? table.state : `${table.state} ${table.snapshot_percent} %`;
   const cells = Object.entries({

@@ -12,21 +12,27 @@ use tokio::time::Instant;
 use crate::pipeline::add_table::TablePreparer;
 use crate::schema::catalog::{self, CatalogError};
 use crate::schema::storage;
+use crate::status::Board;
+use crate::status::failures::Task;
 
 /// The interval of pings, and of attempts to connect.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Returns after a source restart that may have emptied MEMORY tables without a binlog event. A restart is detected by
 /// the loss of an idle connection.
-pub(crate) async fn watch(preparer: Arc<TablePreparer>) {
+pub(crate) async fn watch(preparer: Arc<TablePreparer>, board: Board) {
     let mut last_seen = None;
-    while let Err(e) = Box::pin(open_and_wait(&preparer, &mut last_seen)).await {
-        tracing::debug!(reason = %e, "the connection that watches MEMORY tables has ended");
+    while let Err(e) = Box::pin(open_and_wait(&preparer, &board, &mut last_seen)).await {
+        board.note(Task::MemoryTables, Err(e));
         tokio::time::sleep(INTERVAL).await;
     }
 }
 
-async fn open_and_wait(preparer: &TablePreparer, last_seen: &mut Option<Instant>) -> Result<(), CatalogError> {
+async fn open_and_wait(
+    preparer: &TablePreparer,
+    board: &Board,
+    last_seen: &mut Option<Instant>,
+) -> Result<(), CatalogError> {
     let mut connection = crate::connect::connect(&preparer.connect).await?;
     let tables = catalog::memory_tables(&mut connection, &preparer.config.source.tables, preparer.case).await?;
     for (database, table) in &tables {
@@ -39,6 +45,7 @@ async fn open_and_wait(preparer: &TablePreparer, last_seen: &mut Option<Instant>
             return Ok(());
         }
     }
+    board.note(Task::MemoryTables, Ok::<_, CatalogError>(()));
     loop {
         *last_seen = Some(Instant::now());
         tokio::time::sleep(INTERVAL).await;

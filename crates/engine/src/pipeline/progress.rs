@@ -14,7 +14,7 @@ const TICK: Duration = Duration::from_millis(500);
 /// The timer interval while all tables are live and no progress line is shown. It is long because each wake-up costs as
 /// much as processing dozens of changes.
 const QUIET_TICK: Duration = Duration::from_millis(1700);
-/// How often the source is probed for status data while the stream is blocked or table sizes are unknown.
+/// How often the source is probed for status data while table sizes are unknown.
 const PROBE: Duration = Duration::from_secs(4);
 
 /// The interval between progress log lines in a phase.
@@ -46,7 +46,7 @@ pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
         let summary = board.summary();
         is_quiet = bar.is_none() && summary.state == Phase::Running && summary.snapshot.is_none();
         let lacks_sizes = summary.snapshot.as_ref().is_some_and(|progress| progress.percent.is_none());
-        if (lacks_sizes || board.is_stream_blocked()) && probed.elapsed() >= PROBE {
+        if lacks_sizes && probed.elapsed() >= PROBE {
             probed = Instant::now();
             drop(observer.probe());
         }

@@ -2,9 +2,9 @@
 //! settings from the control socket.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_wire::ConnectOptions;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -17,6 +17,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::doris::error_log;
 use crate::snapshot::rate_limit::RowRate;
+use crate::source::status_connection::StatusConnection;
 use crate::status::Board;
 use crate::status::CascadeStatus;
 use crate::status::table_totals::TableTotals;
@@ -43,7 +44,9 @@ pub(crate) struct RunContext {
     /// The counters for repairs of foreign key cascades.
     pub(crate) cascades: CascadeStatus,
     /// The source host that the pipeline most recently read from.
-    source: watch::Sender<Option<ConnectOptions>>,
+    source: watch::Sender<Option<Arc<StatusConnection>>>,
+    /// When a probe last found the source to be a writable primary.
+    pub(crate) primary_seen: Option<Instant>,
     _services: JoinSet<()>,
     began: Instant,
 }
@@ -76,14 +79,15 @@ impl RunContext {
             board,
             cascades: CascadeStatus::default(),
             source,
+            primary_seen: None,
             _services: services,
             began: Instant::now(),
         })
     }
 
     /// Records a successful start and the source host that it uses.
-    pub(crate) fn began_to_run(&self, source: &ConnectOptions) {
-        self.source.send_replace(Some(source.clone()));
+    pub(crate) fn began_to_run(&self, source: &Arc<StatusConnection>) {
+        self.source.send_replace(Some(Arc::clone(source)));
     }
 
     /// The time on the rate limiter's clock.

@@ -1,45 +1,57 @@
 //! Queries the source for facts that are not in the binlog stream: the end of the binlog, its retention time, and table
-//! sizes. The queries run only on request, on a temporary connection.
+//! sizes. The queries run only on request.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_wire::{ConnectOptions, Connection, Error};
+use millstream_wire::Connection;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::oldest_binlog::OldestBinlog;
-use crate::connect::connect;
 use crate::control::ProbeRequests;
-use crate::error::chain;
 use crate::preflight::retention;
-use crate::status::{Board, Side, Time};
+use crate::source::status_connection::{Failure, StatusConnection, TIMEOUT, within};
+use crate::status::failures::Task;
+use crate::status::{Board, Time};
 
 /// Cache lifetimes of the binlog end position and of the other results.
 const END_TTL: Duration = Duration::from_secs(1);
 const SETTINGS_TTL: Duration = Duration::from_secs(60);
-/// Timeouts for connecting and for the queries.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Serves probe requests: queries the host in `source` and writes the results to the board.
-pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOptions>>, mut requests: ProbeRequests) {
-    let (mut asked, mut settings_asked) = (None, None);
+/// Serves probe requests: queries `source` and writes the results to the board.
+pub(crate) async fn serve(
+    board: Board,
+    source: watch::Receiver<Option<Arc<StatusConnection>>>,
+    mut requests: ProbeRequests,
+) {
+    let (mut asked, mut settings_asked, mut has_failed) = (None, None, false);
     let mut oldest = OldestBinlog::default();
     let is_old = |at: Option<Instant>, holds| at.is_none_or(|at| at.elapsed() >= holds);
     while let Some(done) = requests.recv().await {
         let settings = is_old(settings_asked, SETTINGS_TTL);
         let wanted = settings
+            || has_failed
             || board.summary().lag_seconds != Some(0.0)
             || !board.snapshots(|all| all.without_size()).is_empty();
-        let options = source.borrow().clone().filter(|_| wanted && is_old(asked, END_TTL));
-        if let Some(options) = options {
-            if probe(&board, &options, settings).await.is_none() {
+        // After a failure, leave the connection to the monitor for a while.
+        let is_due = wanted && is_old(asked, if has_failed { TIMEOUT } else { END_TTL });
+        let source = source.borrow().clone();
+        if let Some(source) = source.filter(|_| is_due) {
+            let result = probe(&board, &source, settings).await;
+            has_failed = result.is_err();
+            board.note(Task::BinlogStatus, result);
+            if has_failed {
                 board.source_log(|log| log.files.clear());
             } else if settings {
                 settings_asked = Some(Instant::now());
                 let files = board.source_log(|log| log.files.clone());
-                let age = timeout(CONNECT_TIMEOUT, oldest.age(&options, &files)).await.ok().flatten();
-                board.source_log(|log| log.retention_seconds = log.retention_seconds.into_iter().chain(age).min());
+                let age = within(TIMEOUT, oldest.age(&source.options, &files)).await;
+                let shorten = |age| {
+                    board.source_log(|log| log.retention_seconds = log.retention_seconds.into_iter().chain(age).min());
+                };
+                board.note(Task::OldestBinlog, age.map(shorten));
             }
             asked = Some(Instant::now());
         }
@@ -47,24 +59,14 @@ pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOp
     }
 }
 
-async fn probe(board: &Board, options: &ConnectOptions, settings: bool) -> Option<()> {
-    let connected = timeout(CONNECT_TIMEOUT, Box::pin(connect(options))).await;
-    // Report the source's availability only while the stream is blocked. Otherwise the binlog connection is the better
-    // indicator.
-    if board.is_stream_blocked() {
-        match &connected {
-            Err(_) => board.away(Side::Source, CONNECT_TIMEOUT, "a new connection timed out"),
-            Ok(Err(e)) if e.server_error().is_none() => board.away(Side::Source, Duration::ZERO, &chain(e)),
-            Ok(_) => board.connected(Side::Source),
-        }
-    }
-    let mut connection = connected.ok()?.ok()?;
-    let answered = timeout(QUERY_TIMEOUT, ask(board, &mut connection, settings)).await.ok()?;
-    connection.close().await;
-    answered.inspect_err(|e| tracing::debug!(reason = %e, "cannot query the source's binlog status")).ok()
+async fn probe(board: &Board, source: &StatusConnection, settings: bool) -> Result<(), Failure> {
+    let mut lease = source.lease().await?;
+    within(QUERY_TIMEOUT, ask(board, &mut lease.connection, settings)).await?;
+    lease.release().await;
+    Ok(())
 }
 
-async fn ask(board: &Board, connection: &mut Connection, settings: bool) -> Result<(), Error> {
+async fn ask(board: &Board, connection: &mut Connection, settings: bool) -> Result<(), Failure> {
     let files = crate::source::files(connection).await?;
     board.source_log(|log| log.files = files);
     if settings {

@@ -90,6 +90,11 @@ impl Bulk {
         self.bulk_tables > 0 && self.tables.get(&lane).is_some_and(|table| table.is_bulk)
     }
 
+    /// How long a table's rows may wait for a bulk load to fill.
+    pub(crate) fn planned_wait(&self, lane: TargetNo) -> u64 {
+        if self.has(lane) { MAX_WAIT } else { 0 }
+    }
+
     pub(crate) fn lanes(&self) -> impl Iterator<Item = TargetNo> {
         self.tables.iter().filter(|(_, table)| table.is_bulk).map(|(lane, _)| *lane)
     }

@@ -195,6 +195,13 @@ impl Schedule {
         turn.max(self.strain_gap(database, target))
     }
 
+    /// The time between a target's loads that the settings cause: `loads_per_minute`, and a merged table's time slots.
+    pub(crate) fn planned_gap(&self, database: &str, target: TargetNo) -> u64 {
+        let paced = |recent: &Recent| recent.targets.len().saturating_mul(60_000).checked_div(self.limit(database));
+        let paced = self.recent.get(database).and_then(paced).unwrap_or(0) as u64;
+        paced.max(self.tick).max(self.turns.get(&target).map_or(0, |(turns, _)| turns.period))
+    }
+
     /// Like `gap`, but for an urgent load, which does not wait for the pipeline's time slot.
     pub(crate) fn strain_gap(&self, database: &str, target: TargetNo) -> u64 {
         let labels = self.recent.get(database).map_or(0, |recent| recent.gap(self.limit(database)));

@@ -63,14 +63,23 @@ impl Throttle {
         if close == Close::Regular {
             // The rows may have arrived just after the previous epoch closed, so count their age from then.
             let deadline = *self.deadline.get_or_insert_with(|| now.saturating_add(self.age).saturating_sub(tick));
-            // Partial updates need one load per set of columns. Wait longer after several, so that the average stays at
-            // two loads per flush interval.
-            let intervals = if self.partial_loads > 1 { self.partial_loads.saturating_add(1).div_ceil(2) } else { 0 };
-            let gap = gap.max(self.age.saturating_mul(intervals).min(MAX_PARTIAL_WAIT));
+            let gap = gap.max(self.partial_wait());
             let rests = self.is_held(now) || self.taken.is_some_and(|taken| now < taken.saturating_add(gap));
             self.overdue = deadline < now.saturating_add(tick) && !rests;
         }
         close == Close::Flush || self.overdue
+    }
+
+    /// Partial updates need one load per set of columns. Waiting this long after several keeps the average at two loads
+    /// per flush interval.
+    fn partial_wait(&self) -> u64 {
+        let intervals = if self.partial_loads > 1 { self.partial_loads.saturating_add(1).div_ceil(2) } else { 0 };
+        self.age.saturating_mul(intervals).min(MAX_PARTIAL_WAIT)
+    }
+
+    /// The time between the target's loads while Doris accepts them.
+    pub(crate) fn planned_interval(&self) -> u64 {
+        self.age.max(self.partial_wait())
     }
 
     /// Makes the pending rows due now, unless the target is backing off or was loaded less than `gap` ago. Returns

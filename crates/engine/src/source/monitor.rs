@@ -1,26 +1,29 @@
-//! Watches the source from separate connections. Heartbeats keep a binlog stream alive even if its server receives no
-//! changes any more, or if the host name leads to another server by now.
+//! Watches the source from a separate connection, and takes the probes for the targets' watermarks. Heartbeats keep a
+//! binlog stream alive even if its server receives no changes any more, or if the host name leads to another server.
 
 use std::collections::VecDeque;
-
+use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_wire::ConnectOptions;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::probe;
+use super::status_connection::{Failure, StatusConnection, TIMEOUT, within};
+use super::upstream::{Queue, Upstream};
 use crate::connect::connect;
-
 use crate::snapshot::reader::server_identity;
-use crate::source::upstream::{Queue, Upstream};
-use crate::status::Board;
+use crate::status::failures::Task;
+use crate::status::watermark::Probe;
+use crate::status::{Board, Side, Time};
 
+/// The interval between polls, and the shortest one while `wait` requests them.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// The number of consecutive failed checks (about a minute) before a warning. The stream reports shorter outages.
-const FAILURES_BEFORE_WARNING: u32 = 12;
-/// The timeout for polling one host.
-const POLL_TIMEOUT: Duration = Duration::from_secs(4);
+const MIN_INTERVAL: Duration = Duration::from_millis(500);
+/// The interval between new logins, which show where the host name or a proxy leads now.
+const LOGIN_INTERVAL: Duration = Duration::from_secs(15);
 
 /// An observation that the monitor sends to the main loop.
 #[derive(Debug)]
@@ -30,8 +33,8 @@ pub(crate) enum Finding {
     /// The current host no longer receives changes. Contains the index of a host that does, and the reason for the
     /// stall.
     BetterHost(usize, String),
-    /// The source's current replication settings.
-    Settings(Upstream),
+    /// The source's current replication settings, and the probe that was taken with them.
+    Polled(Box<(Probe, Upstream)>),
 }
 
 /// The monitor's settings: the hosts of `source.url`, and which of them is in use.
@@ -44,7 +47,9 @@ pub(crate) struct Watched {
 
 /// A handle to the monitor task. Dropping it ends the task.
 pub(crate) struct Monitor {
+    pub(crate) connection: Arc<StatusConnection>,
     findings: mpsc::Receiver<Finding>,
+    requests: watch::Sender<Option<Time>>,
     task: JoinHandle<()>,
 }
 
@@ -55,64 +60,124 @@ impl Drop for Monitor {
 }
 
 impl Monitor {
-    /// Starts the task. `first` is the replication status read from `server` at startup.
-    pub(crate) fn start(watched: Watched, server: String, first: &Upstream, board: Board) -> Self {
-        let (sender, findings) = mpsc::channel(4);
+    /// Starts the task. `first` is the replication status that was read at startup.
+    pub(crate) fn start(watched: Watched, connection: Arc<StatusConnection>, first: &Upstream, board: Board) -> Self {
+        let ((sender, findings), (requests, requested)) = (mpsc::channel(16), watch::channel(None));
         let mut delay = Delay::default();
         delay.observe(first, Instant::now());
         delay.report(&board);
-        Self { findings, task: tokio::spawn(watch(watched, server, delay, board, sender)) }
+        let poller = Poller {
+            watched,
+            connection: Arc::clone(&connection),
+            delay,
+            board,
+            findings: sender,
+            logged_in: (Instant::now(), Time::now()),
+            moved: None,
+            others_asked: None,
+        };
+        Self { connection, findings, requests, task: tokio::spawn(poller.run(requested)) }
     }
 
     pub(crate) fn take(&mut self) -> Option<Finding> {
         self.findings.try_recv().ok()
     }
+
+    /// Asks for a poll now. It uses a login that is newer than `since`, if the account's quota allows.
+    pub(crate) fn request(&self, since: Option<Time>) {
+        self.requests.send_modify(|latest| *latest = if since > *latest { since } else { *latest });
+    }
 }
 
-/// Reads a host's identity and replication status. `None` on failure; the stream reports outages.
-pub(crate) async fn look(host: &ConnectOptions) -> Option<(String, Upstream)> {
-    let ask = async {
-        let mut connection = connect(host).await.ok()?;
-        let seen = (server_identity(&mut connection).await.ok()?, Upstream::read(&mut connection).await.ok()?);
-        connection.close().await;
-        Some(seen)
-    };
-    timeout(POLL_TIMEOUT, Box::pin(ask)).await.ok()?
+pub(crate) async fn poll(source: &StatusConnection) -> Result<(Probe, Upstream), Failure> {
+    let mut lease = source.lease().await?;
+    let seen = within(TIMEOUT, Box::pin(probe::take(&mut lease.connection))).await?;
+    lease.release().await;
+    Ok(seen)
 }
 
-async fn watch(watched: Watched, server: String, mut delay: Delay, board: Board, findings: mpsc::Sender<Finding>) {
-    let Watched { hosts, current, patience } = watched;
-    let (mut was_other, mut failures) = (false, 0_u32);
-    while let Some(host) = hosts.get(current) {
-        sleep(INTERVAL).await;
-        let Some((identity, upstream)) = look(host).await else {
-            failures = failures.saturating_add(1);
-            if failures == FAILURES_BEFORE_WARNING {
-                tracing::warn!(
-                    "cannot read the source's replication status, so a stopped replica or a new replication filter is \
-                     not noticed. If the source is reachable, check that the account can open one more connection"
-                );
+/// Whether a host is another server than `current`, and receives changes.
+async fn is_better(host: &ConnectOptions, current: &str) -> Result<bool, Failure> {
+    let mut connection = connect(host).await?;
+    let (identity, upstream) = (server_identity(&mut connection).await?, Upstream::read(&mut connection).await?);
+    connection.close().await;
+    Ok(identity != current && upstream.stall.is_none())
+}
+
+struct Poller {
+    watched: Watched,
+    connection: Arc<StatusConnection>,
+    delay: Delay,
+    board: Board,
+    /// A finding is dropped if the main loop has not taken the earlier ones. The next poll repeats it.
+    findings: mpsc::Sender<Finding>,
+    logged_in: (Instant, Time),
+    /// Since when the address has led to another server.
+    moved: Option<Instant>,
+    others_asked: Option<Instant>,
+}
+
+impl Poller {
+    async fn run(mut self, mut requested: watch::Receiver<Option<Time>>) {
+        while !matches!(timeout(INTERVAL.saturating_sub(MIN_INTERVAL), requested.changed()).await, Ok(Err(_))) {
+            let since = *requested.borrow_and_update();
+            let quota = self.connection.login_interval().await;
+            let interval = if since > Some(self.logged_in.1) { quota } else { quota.max(LOGIN_INTERVAL) };
+            if self.logged_in.0.elapsed() >= interval {
+                self.logged_in = (Instant::now(), Time::now());
+                match self.connection.renew().await {
+                    // The poll logs in again, and finds the same.
+                    Err(Failure::OtherServer(_)) => {}
+                    result => self.board.note(Task::Login, result),
+                }
             }
-            continue;
+            let result = poll(&self.connection).await;
+            let pause = if result.is_ok() { MIN_INTERVAL } else { INTERVAL.div_f32(2.0) };
+            self.polled(result);
+            self.look_for_better_host(quota.max(INTERVAL)).await;
+            sleep(pause).await;
+        }
+    }
+
+    fn polled(&mut self, result: Result<(Probe, Upstream), Failure>) {
+        self.board.note(Task::Probe, result.as_ref().map(drop));
+        // While the stream is read, it shows better whether the source is available.
+        if self.board.is_stream_blocked() {
+            match &result {
+                Err(Failure::Unreachable(why)) => self.board.away(Side::Source, Duration::ZERO, why),
+                _ => self.board.connected(Side::Source),
+            }
+        }
+        match result {
+            Ok((probe, upstream)) => {
+                let upstream = upstream.last_written_by(self.board.writer());
+                self.moved = None;
+                self.delay.observe(&upstream, Instant::now());
+                self.delay.report(&self.board);
+                self.findings.try_send(Finding::Polled(Box::new((probe, upstream)))).ok();
+            }
+            // A host name may alternate between servers during a DNS change.
+            Err(Failure::OtherServer(other)) if self.moved.get_or_insert_with(Instant::now).elapsed() >= INTERVAL => {
+                self.findings.try_send(Finding::Moved(other)).ok();
+            }
+            Err(_) => {}
+        }
+    }
+
+    async fn look_for_better_host(&mut self, interval: Duration) {
+        let Watched { hosts, current, patience } = &self.watched;
+        let Some(stall) = self.delay.stalled_for(*patience) else {
+            return self.board.note(Task::OtherHosts, Ok::<_, Failure>(()));
         };
-        failures = 0;
-        // Require two consecutive results, because a host name may alternate between servers during a DNS change.
-        if core::mem::replace(&mut was_other, identity != server) && identity != server {
-            findings.try_send(Finding::Moved(identity)).ok();
+        if self.others_asked.is_some_and(|at| at.elapsed() < interval) {
+            return;
         }
-        if was_other {
-            continue;
-        }
-        let upstream = upstream.last_written_by(board.writer());
-        delay.observe(&upstream, Instant::now());
-        delay.report(&board);
-        findings.try_send(Finding::Settings(upstream)).ok();
-        let Some(stall) = delay.stalled_for(patience) else { continue };
-        for (index, other) in hosts.iter().enumerate().cycle().skip(current).take(hosts.len()).skip(1) {
-            let is_better = |(identity, upstream): (String, Upstream)| identity != server && upstream.stall.is_none();
-            if look(other).await.is_some_and(is_better) {
-                findings.try_send(Finding::BetterHost(index, stall.to_owned())).ok();
-                break;
+        self.others_asked = Some(Instant::now());
+        for (index, other) in hosts.iter().enumerate().cycle().skip(*current).take(hosts.len()).skip(1) {
+            match within(TIMEOUT, Box::pin(is_better(other, &self.connection.server))).await {
+                Ok(true) => return drop(self.findings.try_send(Finding::BetterHost(index, stall.to_owned()))),
+                Ok(false) => {}
+                Err(failure) => self.board.note(Task::OtherHosts, Err(failure)),
             }
         }
     }
@@ -164,27 +229,24 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_source_that_cannot_be_asked_is_reported_once_after_a_minute() {
+    async fn a_source_that_cannot_be_asked_is_reported_at_once_and_as_one_warning() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("log");
         let _logging = tracing::subscriber::set_default(
             tracing_subscriber::fmt().with_writer(std::fs::File::create(&log).unwrap()).finish(),
         );
         let hosts = vec![ConnectOptions::unix(dir.path().join("absent.sock"))];
+        let connection = StatusConnection::new(hosts[0].clone(), String::new());
         let watched = Watched { hosts, current: 0, patience: Duration::ZERO };
-        let _monitor = Monitor::start(
-            watched,
-            String::new(),
-            &Upstream::default(),
-            Board::named("p", true, dir.path().to_owned()),
-        );
+        let _monitor =
+            Monitor::start(watched, connection, &Upstream::default(), Board::named("p", true, dir.path().to_owned()));
         let mut warnings = Vec::new();
-        for seconds in [55, 60, 600] {
+        for seconds in [15, 60, 600] {
             sleep(Duration::from_secs(seconds)).await;
             warnings
                 .push(std::fs::read_to_string(&log).unwrap().matches("cannot read the source's replication").count());
         }
-        assert_eq!(warnings, [0, 1, 1]);
+        assert_eq!(warnings, [1, 2, 2]);
     }
 
     #[test]

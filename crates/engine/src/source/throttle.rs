@@ -47,6 +47,7 @@ async fn busy_reason(connection: &mut Connection, limits: &ReadLimits) -> Result
 struct Shared {
     /// The time and the result of the last poll, while the source is polled.
     last: Mutex<Option<(Instant, Option<String>)>>,
+    has_failed: std::sync::atomic::AtomicBool,
     wanted: Notify,
 }
 
@@ -80,6 +81,10 @@ impl ReadThrottle {
         while !self.allows_read() {
             sleep(Duration::from_millis(20)).await;
         }
+    }
+
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.0.as_ref()?.0.has_failed.load(std::sync::atomic::Ordering::Relaxed).then(|| self.reason())?
     }
 
     /// Why reads are waiting, if any are.
@@ -137,6 +142,7 @@ async fn poll(source: ConnectOptions, limits: ReadLimits, shared: Arc<Shared>) {
             shared.wanted.notified().await;
         }
         let answer = poll_once(&source, &limits, &mut kept).await;
+        shared.has_failed.store(answer.is_err(), std::sync::atomic::Ordering::Relaxed);
         let (pause, reason) = answer.map_or_else(|error| (TIMEOUT, Some(error)), |reason| (INTERVAL, reason));
         if reason.is_some() && logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
             logged = Some(Instant::now());

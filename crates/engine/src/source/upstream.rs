@@ -10,13 +10,17 @@ use millstream_wire::{Connection, Error, Flavor, ResultSet};
 use crate::config::NameCase;
 use crate::source::filters::{self, Filters};
 
-const VARIABLES: [&str; 8] = [
+const VARIABLES: [&str; 12] = [
     "group_replication_group_name",
     "gtid_binlog_pos",
     "gtid_slave_pos",
+    "innodb_read_only",
     "log_replica_updates",
     "log_slave_updates",
+    "read_only",
+    "replica_preserve_commit_order",
     "server_id",
+    "slave_preserve_commit_order",
     "super_read_only",
     "wsrep_on",
 ];
@@ -44,6 +48,8 @@ pub(crate) struct Upstream {
     pub(crate) purged: GtidSet,
     /// The missing privilege that is needed to read the delay, and the object to grant it on.
     pub(crate) missing_privilege: Option<(&'static str, &'static str)>,
+    pub(super) is_read_only: bool,
+    pub(super) preserves_commit_order: bool,
     /// Whether the source is a replica that does not write replicated changes to its own binlog.
     omits_updates: bool,
     channels: Vec<Filters>,
@@ -91,6 +97,9 @@ impl Upstream {
             this.purged = purged.scalar().and_then(|text| text.parse().ok()).unwrap_or_default();
         }
         let is_off = |name| variables.get(name) == "OFF";
+        let is_on = |name| !matches!(variables.get(name), "" | "OFF");
+        this.is_read_only = is_on("read_only") || is_on("innodb_read_only");
+        this.preserves_commit_order = is_on("replica_preserve_commit_order") || is_on("slave_preserve_commit_order");
         this.omits_updates =
             !this.channels.is_empty() && (is_off("log_replica_updates") || is_off("log_slave_updates"));
         let is_member = variables.get("wsrep_on") == "ON" || !variables.get("group_replication_group_name").is_empty();

@@ -39,17 +39,21 @@ pub(super) struct Roster {
     me: String,
     beat: u64,
     heard: BTreeMap<String, ObservedEntry>,
+    /// The number of consecutive failed exchanges.
+    failures: u32,
 }
 
 impl Roster {
     pub(super) const fn new(head: Head, me: String) -> Self {
-        Self { head, me, beat: 0, heard: BTreeMap::new() }
+        Self { head, me, beat: 0, heard: BTreeMap::new(), failures: 0 }
     }
 
     /// Publishes or withdraws this process' offer. Returns the offers of the others.
     pub(super) fn exchange(&mut self, offer: Option<Offer>) -> Vec<Offer> {
         let limit = self.head.heartbeat().saturating_mul(3).max(Duration::from_secs(3));
-        if let Ok(found) = self.head.bucket.get(OBJECT, None) {
+        let found = self.head.bucket.get(OBJECT, None);
+        let mut error = found.as_ref().err().map(ToString::to_string);
+        if let Ok(found) = found {
             let (body, version) = found.unzip();
             let entries: BTreeMap<String, Entry> =
                 body.and_then(|body| serde_json::from_slice(&body).ok()).unwrap_or_default();
@@ -60,9 +64,13 @@ impl Roster {
             let all: BTreeMap<_, _> =
                 alive.map(|(id, heard)| (id, &heard.entry)).chain(own.iter().map(|own| (&self.me, own))).collect();
             if let (true, Ok(body)) = (was_entered || own.is_some(), serde_json::to_vec(&all)) {
-                // A single missed heartbeat is harmless.
-                self.head.bucket.put(OBJECT, version.as_ref(), body.into()).ok();
+                error = self.head.bucket.put(OBJECT, version.as_ref(), body.into()).err().map(|e| e.to_string());
             }
+        }
+        // The writes of several processes collide at times, and a single missed heartbeat is harmless.
+        self.failures = error.as_ref().map_or(0, |_| self.failures.saturating_add(1));
+        if self.failures == 3 {
+            tracing::warn!(reason = error, "cannot read or write the list of standbys; retrying");
         }
         let alive = self.heard.values().filter(|heard| !heard.is_doubtful && heard.changed.elapsed() < limit);
         alive.map(|heard| heard.entry.offer.clone()).collect()

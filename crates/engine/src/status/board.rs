@@ -11,12 +11,14 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::config::{Config, Sink};
+use crate::status::failures::Task;
 use crate::status::freshness::Reached;
 use crate::status::link::{Link, LinkState};
-use crate::status::overview::{Counters, Disk, Overview, Paused, Phase, Tables};
+use crate::status::overview::{Counters, Disk, Overview, Paused, Phase, Table, Tables};
 use crate::status::ownership::{Ownership, Role};
 use crate::status::snapshot::Snapshots;
 use crate::status::time::Time;
+use crate::status::verdict::Proofs;
 use crate::status::watchdog::{Wait, Watchdog};
 use crate::text::rounded;
 
@@ -107,6 +109,9 @@ struct Notes {
     pulse: Pulse,
     log: SourceLog,
     snapshots: Snapshots,
+    proofs: Proofs,
+    /// Whether the main loop has begun to change a table since its last report.
+    changes_table: bool,
     history: VecDeque<Sample>,
     turned: Instant,
     /// When the main loop last reported its status.
@@ -129,11 +134,46 @@ impl Notes {
     fn wait(&self) -> Option<Wait> {
         let is_working =
             matches!(self.overview.state, Phase::Running | Phase::Stopping) && self.overview.away().is_empty();
-        let blocked = (self.pulsed.elapsed() >= BLOCKED).then_some(Wait::Short("a request to the source or to Doris"));
+        let request = if self.changes_table {
+            Wait::Long("a table to be changed")
+        } else {
+            Wait::Short("a request to the source or to Doris")
+        };
+        let blocked = (self.pulsed.elapsed() >= BLOCKED).then_some(request);
         blocked.or(self.pulse.wait).filter(|_| is_working)
     }
 
+    /// The stream's lag, or the age of a delayed target if that is greater.
     fn lag(&self, now: Time) -> Option<f64> {
+        let delayed = self.proofs.verdicts(Instant::now()).filter_map(|(_, verdict)| verdict.lag());
+        delayed.chain(self.stream_lag(now)).reduce(f64::max)
+    }
+
+    /// The last reported tables, with the present verdicts on their targets. Also returns whether any is unproven.
+    fn judged_tables(&self) -> (Tables, bool) {
+        let (mut detail, mut is_unproven, mut ageless) = (self.detail.clone(), false, Vec::new());
+        for (source, verdict) in self.proofs.verdicts(Instant::now()) {
+            let name = source.to_string();
+            // The list of tables is out of date if the main loop does not answer.
+            if let Err(at) = detail.tables.binary_search_by(|table| table.table.cmp(&name)) {
+                detail.tables.insert(at, Table { table: name.clone(), state: "adding".to_owned(), ..Table::default() });
+            }
+            let Some(table) = detail.find(&name) else { continue };
+            is_unproven |= verdict.is_unproven && verdict.delay.is_none();
+            table.age_seconds = table.age_seconds.into_iter().chain(verdict.age).reduce(f64::max);
+            table.lag_seconds = table.lag_seconds.into_iter().chain(verdict.lag()).reduce(f64::max);
+            table.delayed = table.delayed.take().into_iter().chain(verdict.delay).max_by_key(|delay| delay.seconds);
+            ageless.extend(verdict.age.is_none().then_some(name));
+        }
+        for name in ageless {
+            detail.find(&name).into_iter().for_each(|table| table.age_seconds = None);
+        }
+        // An outage makes every task fail, and is reported itself.
+        detail.warnings.extend(self.proofs.failures.warnings().filter(|_| self.overview.away().is_empty()));
+        (detail, is_unproven)
+    }
+
+    fn stream_lag(&self, now: Time) -> Option<f64> {
         let age = now.since(self.pulse.visible?);
         let own = if self.pulse.caught_up && age < CAUGHT_UP_SECONDS { 0.0 } else { age };
         // Use the maximum, not the sum: on some replicas, binlog timestamps come from the primary and so already
@@ -178,6 +218,8 @@ impl Board {
             pulse: Pulse::default(),
             log: SourceLog::default(),
             snapshots: Snapshots::default(),
+            proofs: Proofs::default(),
+            changes_table: false,
             history: VecDeque::new(),
             turned: Instant::now(),
             pulsed: Instant::now(),
@@ -275,7 +317,7 @@ impl Board {
             writer: pulse.writer.or(notes.pulse.writer),
             ..pulse
         };
-        notes.pulsed = Instant::now();
+        (notes.pulsed, notes.changes_table) = (Instant::now(), false);
         (notes.overview.paused, notes.log.clock_ahead)
     }
 
@@ -295,7 +337,7 @@ impl Board {
     pub(crate) fn stand_by(&self) {
         let mut notes = self.notes();
         (notes.pulse, notes.snapshots, notes.overview.paused, notes.overview.last_commit) = Default::default();
-        notes.upstream = (0.0, false);
+        (notes.upstream, notes.proofs) = ((0.0, false), Proofs::default());
         (notes.overview.state, notes.overview.doing, notes.watchdog) = (Phase::Standby, None, Watchdog::default());
         notes.overview.ownership = Ownership { role: Some(Role::Waiting), ..Ownership::default() };
     }
@@ -333,6 +375,25 @@ impl Board {
 
     pub(crate) fn snapshots<T>(&self, act: impl FnOnce(&mut Snapshots) -> T) -> T {
         act(&mut self.notes().snapshots)
+    }
+
+    pub(crate) fn proofs<T>(&self, act: impl FnOnce(&mut Proofs) -> T) -> T {
+        act(&mut self.notes().proofs)
+    }
+
+    /// Records the result of a background task's attempt, for the log and for `status`.
+    pub(crate) fn note(&self, task: Task, result: Result<(), impl ToString>) {
+        self.notes().proofs.failures.note(task, result.err().map(|e| e.to_string()), Instant::now());
+    }
+
+    /// Why the last attempt of a background task failed.
+    pub(crate) fn failure(&self, task: Task) -> Option<String> {
+        Some(self.notes().proofs.failures.of(task)?.reason.clone())
+    }
+
+    /// Records that the main loop is about to wait for the change of one table. A restart would only repeat that wait.
+    pub(crate) fn changes_table(&self) {
+        self.notes().changes_table = true;
     }
 
     /// See [`Pulse::blocked`].
@@ -392,8 +453,10 @@ impl Board {
         Overview {
             state,
             doing: notes.watchdog.stall().or_else(|| notes.overview.doing.clone()),
+            paced: state == Phase::Running && notes.overview.doing.is_some() && notes.watchdog.stall().is_none(),
             lag_seconds,
-            backlog_bytes: if lag_seconds == Some(0.0) { Some(0) } else { behind() },
+            source_delay_seconds: notes.upstream.0.max(notes.pulse.transit),
+            backlog_bytes: if notes.stream_lag(Time::now()) == Some(0.0) { Some(0) } else { behind() },
             log_retention_seconds: notes.log.retention_seconds,
             snapshot: notes.snapshots.progress(),
             counters: notes.pulse.counters,
@@ -403,9 +466,11 @@ impl Board {
 
     /// The full overview, with the last reported table states.
     pub(crate) fn overview(&self) -> Overview {
-        let (mut detail, committed, dir) = {
+        // The summary comes first: once it says "running", the targets are known.
+        let summary = self.summary();
+        let ((mut detail, unproven), committed, dir) = {
             let notes = self.notes();
-            (notes.detail.clone(), notes.pulse.committed.clone(), notes.state_dir.clone())
+            (notes.judged_tables(), notes.pulse.committed.clone(), notes.state_dir.clone())
         };
         if let Some(committed) = committed {
             detail.durable = committed.passed.to_string();
@@ -414,7 +479,7 @@ impl Board {
             free_bytes: fs.f_bavail.saturating_mul(fs.f_frsize),
             size_bytes: fs.f_blocks.saturating_mul(fs.f_frsize),
         });
-        Overview { detail, disk, ..self.summary() }
+        Overview { detail, disk, unproven, ..summary }
     }
 }
 

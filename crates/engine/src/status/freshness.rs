@@ -59,6 +59,11 @@ impl Freshness {
         self.settled.1.position.get_or_insert_with(|| position.clone());
     }
 
+    /// The source time at the stream's start position.
+    pub(crate) const fn start_time(&self) -> Option<Time> {
+        self.first
+    }
+
     /// Records the end position of the epoch that was just closed.
     pub(crate) fn closed(&mut self, end: Reached) {
         self.closed = Some(end);

@@ -1,4 +1,7 @@
-//! Finds the problems in the status of a pipeline, and decides whether the pipeline is healthy.
+//! Finds the problems in the status of a pipeline. `status`, its exit code, the status page and the metrics all come
+//! from this one list.
+
+use serde::Serialize;
 
 use crate::status::link::LinkState;
 use crate::status::overview::{Overview, Phase, Table};
@@ -6,45 +9,105 @@ use crate::status::time::Time;
 use crate::text::advice::argument;
 use crate::text::{bytes, plural, span};
 
-/// The maximum number of quarantined shards, and of delayed tables, that are listed individually.
+/// The maximum number of quarantined shards, of delayed tables, and of gaps that are listed individually.
 const NAMED: usize = 10;
 
-/// The result of `millstream status --exit-code`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The result of `millstream status --exit-code`, from the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum Health {
     Healthy,
-    /// The pipeline is stopped, starting, paused, stalled, or waiting for a server, or a table is delayed.
+    /// Some data is not proven to be current. That may end by itself.
     NotReplicating,
-    /// A table is quarantined or refused, differs from the source, or still has the clear text of a masked or excluded
-    /// column in Doris.
+    /// Some data stays missing, wrong or exposed until the user acts.
     NeedsAction,
 }
 
-/// A problem as `status` prints it.
-#[derive(Debug)]
-pub(super) struct Finding {
-    /// The label that starts the line, such as `problem` or `warning`.
+/// A kind of finding. Its name is a value in JSON and a label of the metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Kind {
+    #[serde(rename = "kind")]
+    pub(crate) name: &'static str,
+    /// The word that starts its line in `status`.
     pub(super) label: &'static str,
-    pub(super) text: String,
-    pub(super) fix: Option<String>,
+    #[serde(skip)]
+    pub(crate) health: Health,
 }
 
-fn finding(label: &'static str, text: String, fix: &str) -> Finding {
-    Finding { label, text, fix: Some(fix.to_owned()) }
+impl Kind {
+    const STOPPED: Self = Self { name: "stopped", label: "stopped", health: Health::NotReplicating };
+    const UNPROVEN: Self = Self { name: "unproven", label: "waiting", health: Health::NotReplicating };
+    const UNAVAILABLE: Self = Self::problem("unavailable", Health::NotReplicating);
+    const STALLED: Self = Self::problem("stalled", Health::NotReplicating);
+    const PAUSED: Self = Self::problem("paused", Health::NotReplicating);
+    const DELAYED: Self = Self::problem("delayed", Health::NotReplicating);
+    const QUARANTINED: Self = Self::problem("quarantined", Health::NeedsAction);
+    const REFUSED: Self = Self::problem("refused", Health::NeedsAction);
+    const DIFFERS: Self = Self::problem("differs", Health::NeedsAction);
+    const CLEAR_TEXT: Self = Self::problem("clear_text", Health::NeedsAction);
+    const GAP: Self = Self::problem("gap", Health::NeedsAction);
+    const THROTTLED: Self = Self { name: "throttled", label: "waiting", health: Health::Healthy };
+    const ACCEPTED_GAP: Self = Self::warning("accepted_gap");
+    const RETENTION: Self = Self::warning("retention");
+    const BAD_VALUES: Self = Self::warning("bad_values");
+    const DISK: Self = Self::warning("disk");
+    const OTHER: Self = Self::warning("other");
+
+    const fn problem(name: &'static str, health: Health) -> Self {
+        Self { name, label: "problem", health }
+    }
+
+    const fn warning(name: &'static str) -> Self {
+        Self { name, label: "warning", health: Health::Healthy }
+    }
+
+    pub(super) fn is_problem(self) -> bool {
+        self.health != Health::Healthy && self != Self::UNPROVEN
+    }
+}
+
+/// A problem or a warning.
+#[derive(Debug, Serialize)]
+pub(crate) struct Finding {
+    #[serde(flatten)]
+    pub(crate) kind: Kind,
+    pub(super) text: String,
+    pub(super) fix: Option<String>,
+    /// More than 1 if this sums up findings that are not listed.
+    pub(crate) count: usize,
+}
+
+fn finding(kind: Kind, text: String, fix: &str) -> Finding {
+    Finding { kind, text, fix: (!fix.is_empty()).then(|| fix.to_owned()), count: 1 }
+}
+
+/// Adds the first of `found` to `all`, and sums up the rest as "N more `noun`s `state`".
+fn add_some(all: &mut Vec<Finding>, found: &mut dyn Iterator<Item = Finding>, noun: &str, state: &str) {
+    all.extend(found.take(NAMED));
+    if let Some(Finding { kind, .. }) = found.next() {
+        let count = found.count().saturating_add(1);
+        let text = format!("{} {state}", plural(count as u64, &format!("more {noun}")));
+        let fix = "Run `millstream status -c FILE --json` to list them. Commands take patterns.";
+        all.push(Finding { count, ..finding(kind, text, fix) });
+    }
 }
 
 impl Overview {
     pub(crate) fn health(&self) -> Health {
-        if self.detail.tables.iter().any(Table::needs_action)
-            || !self.detail.left_out.is_empty()
-            || !self.detail.clear_text.is_empty()
-        {
-            Health::NeedsAction
-        } else if !self.is_ready() || self.paused.is_any() || self.stall().is_some() || self.delays().next().is_some() {
-            Health::NotReplicating
-        } else {
-            Health::Healthy
+        let process = if self.is_ready() { Health::Healthy } else { Health::NotReplicating };
+        self.findings(Time::now()).iter().map(|found| found.kind.health).fold(process, Health::max)
+    }
+
+    /// The output of `status --json` and of `/status`.
+    pub(crate) fn json(&self) -> serde_json::Result<String> {
+        #[derive(Serialize)]
+        struct Judged<'o> {
+            #[serde(flatten)]
+            overview: &'o Overview,
+            health: Health,
+            findings: Vec<Finding>,
         }
+        serde_json::to_string(&Judged { overview: self, health: self.health(), findings: self.findings(Time::now()) })
     }
 
     fn delays(&self) -> impl Iterator<Item = Finding> {
@@ -52,68 +115,70 @@ impl Overview {
         self.detail.tables.iter().filter(|_| self.state == Phase::Running).filter_map(|table| {
             let delay = table.delayed.as_ref()?;
             let text = format!("{} is delayed for {}: {}", table.table, span(delay.seconds as f64), delay.reason);
-            Some(finding("problem", text, "Fix the reported cause, or wait. The table then continues automatically."))
+            Some(finding(
+                Kind::DELAYED,
+                text,
+                "Fix the reported cause, or wait. The table then continues automatically.",
+            ))
         })
     }
 
     fn stall(&self) -> Option<&str> {
-        self.doing.as_deref().filter(|_| self.state == Phase::Running)
+        self.doing.as_deref().filter(|_| self.state == Phase::Running && !self.paced)
     }
 
     /// All problems: first those of the whole pipeline, then those of single tables, then warnings.
-    pub(super) fn findings(&self, now: Time) -> Vec<Finding> {
+    pub(crate) fn findings(&self, now: Time) -> Vec<Finding> {
         let mut all = Vec::new();
         if let Some(stop) = &self.stop {
             let at = stop.at.map(|at| format!("{}: ", at.ago(now))).unwrap_or_default();
             let reason = stop.reason.strip_suffix(&stop.way_out).unwrap_or(&stop.reason).trim_end();
             let code = stop.code.as_ref().map(|code| format!(" ({code})")).unwrap_or_default();
-            all.push(finding("stopped", format!("{at}{reason}{code}"), &stop.way_out));
+            all.push(finding(Kind::STOPPED, format!("{at}{reason}{code}"), &stop.way_out));
         }
         for (name, link) in self.links().filter(|(_, link)| link.state == LinkState::Away) {
             let text = format!("{name} is unavailable: {}", link.reason.as_deref().unwrap_or("it does not answer"));
             let fix = if text.contains("source.server_id") {
                 "Give each pipeline and replica its own server ID."
+            } else if text.contains("Access denied") {
+                "Update the password or unlock the account. A password in the configuration itself needs a restart."
             } else {
                 "Restore the server. Replication then resumes automatically."
             };
-            all.push(finding("problem", text, fix));
+            all.push(finding(Kind::UNAVAILABLE, text, fix));
         }
-        all.extend(self.stall().map(|stall| Finding { label: "problem", text: stall.to_owned(), fix: None }));
+        all.extend(self.stall().map(|stall| finding(Kind::STALLED, stall.to_owned(), "")));
         if self.paused.is_any() {
             let what = if self.paused.stream { "the stream is paused" } else { "snapshots are paused" };
-            all.push(finding("problem", what.to_owned(), "Run `millstream resume -c FILE`."));
+            all.push(finding(Kind::PAUSED, what.to_owned(), "Run `millstream resume -c FILE`."));
         }
         let tables = &self.detail.tables;
         if tables.iter().all(|table| table.quarantine.is_empty()) {
             // Older versions of millstream report quarantines only as text in `left_out`.
             let older = self.detail.left_out.iter();
-            all.extend(older.map(|text| Finding { label: "problem", text: format!("quarantined {text}"), fix: None }));
+            all.extend(older.map(|text| finding(Kind::QUARANTINED, format!("quarantined {text}"), "")));
         }
         let mut shards = tables.iter().filter(|table| table.is_only_shard()).flat_map(quarantines);
         all.extend(tables.iter().filter(|table| !table.is_only_shard()).flat_map(quarantines));
-        all.extend(shards.by_ref().take(NAMED));
-        if let more @ 1.. = shards.count() {
-            let text = format!("{} quarantined", plural(more as u64, "more shard"));
-            all.push(finding(
-                "problem",
-                text,
-                "Run `millstream status -c FILE --json` to list them. `resync` takes patterns.",
-            ));
-        }
-        all.extend(self.detail.clear_text.iter().map(|it| finding("problem", it.reason.clone(), &it.way_out)));
+        add_some(&mut all, &mut shards, "shard", "quarantined");
+        let gaps = |kind| {
+            let of_kind = self.detail.gaps.iter().filter(move |gap| gap.accepted == (kind == Kind::ACCEPTED_GAP));
+            of_kind.map(move |gap| finding(kind, gap.reason.clone(), &gap.way_out))
+        };
+        add_some(&mut all, &mut gaps(Kind::GAP), "table", "with a gap");
+        all.extend(self.detail.clear_text.iter().map(|it| finding(Kind::CLEAR_TEXT, it.reason.clone(), &it.way_out)));
         all.extend(tables.iter().filter_map(difference));
         all.extend(tables.iter().filter_map(refusal));
-        let mut delays = self.delays();
-        all.extend(delays.by_ref().take(NAMED));
-        if let more @ 1.. = delays.count() {
-            let text = format!("{} delayed", plural(more as u64, "more table"));
-            all.push(finding("problem", text, "Run `millstream status -c FILE --json` to list them."));
+        add_some(&mut all, &mut self.delays(), "table", "delayed");
+        if self.unproven && self.state == Phase::Running {
+            all.push(finding(Kind::UNPROVEN, "the targets have not caught up since the start".to_owned(), ""));
         }
+        add_some(&mut all, &mut gaps(Kind::ACCEPTED_GAP), "table", "with an accepted gap");
         if let Some((_, kept)) =
             self.lag_seconds.zip(self.log_retention_seconds).filter(|(lag, kept)| *lag > *kept as f64 / 2.0)
         {
             let text = format!("the lag is more than half of the binlog retention ({})", span(kept as f64));
-            all.push(finding("warning", text, "Increase the retention before needed binlogs are purged."));
+            all.push(finding(Kind::RETENTION, text, "Increase the retention before needed binlogs are purged."));
         }
         if self
             .detail
@@ -123,31 +188,27 @@ impl Overview {
         {
             let text = "a quarantined target is behind by more than half of the binlog retention".to_owned();
             all.push(finding(
-                "warning",
+                Kind::RETENTION,
                 text,
                 "Resume it soon, or increase the retention. Otherwise its table must be read again.",
             ));
         }
         if let Some(why) = &self.detail.throttled {
-            all.push(Finding { label: "waiting", text: format!("table reads are throttled: {why}"), fix: None });
+            all.push(finding(Kind::THROTTLED, format!("table reads are throttled: {why}"), ""));
         }
         if self.detail.bad_values > 0 {
             let text = format!("{} written as NULL since the start", plural(self.detail.bad_values, "bad value"));
             all.push(finding(
-                "warning",
+                Kind::BAD_VALUES,
                 text,
                 "The table ms_errors in the target's Doris database lists their keys and the reasons.",
             ));
         }
         let conflicts = self.detail.target_owners.iter().filter_map(|owners| owners.conflict.clone());
-        all.extend(conflicts.chain(self.detail.warnings.clone()).map(|text| Finding {
-            label: "warning",
-            text,
-            fix: None,
-        }));
+        all.extend(conflicts.chain(self.detail.warnings.clone()).map(|text| finding(Kind::OTHER, text, "")));
         if let Some(disk) = self.disk.filter(|disk| disk.free_bytes < disk.size_bytes / 10) {
             let text = format!("the disk of the state directory is nearly full: {} is free", bytes(disk.free_bytes));
-            all.push(Finding { label: "warning", text, fix: None });
+            all.push(finding(Kind::DISK, text, ""));
         }
         all
     }
@@ -158,14 +219,14 @@ fn quarantines(table: &Table) -> impl Iterator<Item = Finding> {
         let (name, target) = (&table.table, why.target.as_deref().unwrap_or(&table.table));
         let fix = if table.state == "requested" { "Wait: a resync is already requested." } else { &why.way_out };
         let age = table.lag_seconds.map(|age| format!(". Its data is {} old", span(age))).unwrap_or_default();
-        finding("problem", format!("quarantined {target} (from {name}): {}{age}", why.reason), fix)
+        finding(Kind::QUARANTINED, format!("quarantined {target} (from {name}): {}{age}", why.reason), fix)
     })
 }
 
 fn difference(table: &Table) -> Option<Finding> {
     let (name, keys) = (&table.table, Some(table.differing()).filter(|keys| *keys > 0)?);
     let fix = format!("Run `millstream verify -c FILE {}` to list the keys. Add --repair to fix them.", argument(name));
-    Some(finding("problem", format!("{name} differs from the source in {}", plural(keys, "key")), &fix))
+    Some(finding(Kind::DIFFERS, format!("{name} differs from the source in {}", plural(keys, "key")), &fix))
 }
 
 /// The problem to report for a refused table. `None` if the table has quarantined targets, which are reported instead.
@@ -176,7 +237,7 @@ fn refusal(table: &Table) -> Option<Finding> {
         reason => format!("{name} is not replicated: {reason}"),
     };
     let fix = format!("Fix the cause and run `millstream resync -c FILE {}`, or exclude the table.", argument(name));
-    Some(finding("problem", text, &fix))
+    Some(finding(Kind::REFUSED, text, &fix))
 }
 
 #[cfg(test)]
@@ -202,6 +263,11 @@ mod tests {
             (with(Phase::Running, Table { verified: verified(1), ..table("live") }), Health::NeedsAction),
             (with(Phase::Running, Table { quarantine, ..table("requested") }), Health::NeedsAction),
             (with(Phase::Stopped, table("refused")), Health::NeedsAction),
+            (Overview { unproven: true, ..with(Phase::Running, table("live")) }, Health::NotReplicating),
+            (
+                Overview { doing: Some("less often".to_owned()), paced: true, ..with(Phase::Running, table("live")) },
+                Health::Healthy,
+            ),
             (with(Phase::Stopped, table("live")), Health::NotReplicating),
             (with(Phase::Waiting, table("live")), Health::NotReplicating),
             (Overview { paused, ..with(Phase::Running, table("live")) }, Health::NotReplicating),

@@ -43,6 +43,8 @@ fn summed(name: &str, shards: &[&Table]) -> Table {
         zero_dates: sum(shards.iter().map(|shard| shard.zero_dates)),
         last_change: shards.iter().filter_map(|shard| shard.last_change).reduce(|a, b| if b > a { b } else { a }),
         lag_seconds: shards.iter().filter_map(|shard| shard.lag_seconds).reduce(f64::max),
+        age_seconds: shards.iter().filter_map(|shard| shard.age_seconds).reduce(f64::max),
+        delayed: shards.iter().filter_map(|shard| shard.delayed.as_ref()).max_by_key(|delay| delay.seconds).cloned(),
         quarantine: quarantine.cloned().collect(),
         verified: verified(shards),
         ..Table::default()

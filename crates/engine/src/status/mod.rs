@@ -3,16 +3,20 @@
 
 mod board;
 pub(crate) mod delay;
+pub(crate) mod failures;
 mod freshness;
+pub(crate) mod gaps;
 mod health;
 mod link;
 mod merged;
 mod overview;
 mod ownership;
 mod print;
+mod reads;
 mod snapshot;
 pub(crate) mod table_totals;
 mod time;
+pub(crate) mod verdict;
 mod watchdog;
 pub(crate) mod watermark;
 pub(crate) mod zero_dates;

@@ -6,6 +6,7 @@ use crate::checkpoint::exposure::Exposure;
 use crate::metrics::Report;
 use crate::reason::StopReason;
 use crate::status::delay::Delay;
+use crate::status::gaps::Gap;
 use crate::status::link::{Link, LinkState};
 use crate::status::ownership::Ownership;
 use crate::status::snapshot::Progress;
@@ -116,7 +117,10 @@ pub(crate) struct Table {
     /// When the source committed the last change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last_change: Option<Time>,
-    /// The table's own lag, while one of its targets is behind the current epoch.
+    /// All changes that are older than this are proven to be visible in the targets that are not quarantined.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) age_seconds: Option<f64>,
+    /// The table's own lag, while one of its targets is delayed or behind the current epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lag_seconds: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -204,6 +208,8 @@ pub(crate) struct Tables {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) clear_text: Vec<Problem>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) gaps: Vec<Gap>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
     /// Why reads of source tables are waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -230,6 +236,7 @@ impl Tables {
                 table.verified = Some(verified.into());
             }
         }
+        self.close_verified_gaps();
     }
 
     pub(crate) fn note_clear_text(&mut self, exposures: &[Exposure]) {
@@ -302,6 +309,12 @@ pub(crate) struct Overview {
     pub(crate) state: Phase,
     /// The current startup step, or what a stalled or stopping run is waiting for.
     pub(crate) doing: Option<String>,
+    /// Whether `doing` only says why tables are loaded less often.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) paced: bool,
+    /// Whether a target has had no watermark since the process started.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) unproven: bool,
     pub(crate) started: Option<Time>,
     /// The host, version and `-c` argument of the running process.
     pub(crate) host: Option<String>,
@@ -317,6 +330,8 @@ pub(crate) struct Overview {
     pub(crate) ownership: Ownership,
     /// How far the sink's visible data is behind the source; 0 when caught up.
     pub(crate) lag_seconds: Option<f64>,
+    /// The part of the lag by which the source is behind its own primary.
+    pub(crate) source_delay_seconds: f64,
     /// The bytes of binlog after the committed position.
     pub(crate) backlog_bytes: Option<u64>,
     pub(crate) last_commit: Option<Time>,

@@ -62,7 +62,8 @@ impl Overview {
     pub(crate) fn text(&self, now: Time, view: View<'_>) -> String {
         let Screen { columns, rows } = view.screen.unwrap_or(Screen { columns: usize::MAX, rows: usize::MAX });
         let findings = self.findings(now);
-        let mut lines = self.summary(now, findings.iter().filter(|found| found.label != "warning").count());
+        let mut lines =
+            self.summary(now, findings.iter().filter(|found| found.kind.is_problem()).map(|found| found.count).sum());
         let left = |lines: &[String]| rows.saturating_sub(lines.len());
         lines.extend(problems(&findings, view, left(&lines)));
         // On a small screen, the tables matter more than the details.
@@ -134,7 +135,7 @@ impl Overview {
         let is_listed = |t: &&Table| {
             !t.is_only_shard()
                 || !wanted.is_empty()
-                || (t.state != "live" || t.needs_action()) && busy_shards.next().is_some()
+                || (t.state != "live" || t.needs_action() || t.delayed.is_some()) && busy_shards.next().is_some()
         };
         let mut all: Vec<&Table> = self.detail.tables.iter().collect();
         all.sort_by_key(|t| !t.needs_action());
@@ -161,8 +162,8 @@ fn link(link: &Link, now: Time) -> String {
 /// As many problems as fit into `rows` lines. The first is always included.
 fn problems(findings: &[Finding], view: View<'_>, rows: usize) -> Vec<String> {
     let mut lines = Vec::from_iter((!findings.is_empty()).then(String::new));
-    for (i, Finding { label, text, fix }) in findings.iter().enumerate() {
-        let mut own = paragraph(label, text, view, REASON_LINES);
+    for (i, Finding { kind, text, fix, .. }) in findings.iter().enumerate() {
+        let mut own = paragraph(kind.label, text, view, REASON_LINES);
         own.extend(fix.iter().flat_map(|fix| paragraph("fix", fix, view, usize::MAX)));
         if i > 0 && lines.len().saturating_add(own.len()) >= rows {
             let more = findings.len().saturating_sub(i) as u64;

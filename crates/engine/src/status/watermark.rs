@@ -4,8 +4,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use millstream_binlog::{MariaGtidPos, Position};
+use millstream_binlog::{GtidSet, MariaGtidList, Position};
+use tokio::time::Instant;
 
+use super::gaps::Gap;
 use super::time::Time;
 use crate::offset::SourceOffset;
 
@@ -24,11 +26,17 @@ pub(crate) enum Clock {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Probe {
-    /// This machine's time before the probe.
+    /// This machine's time before the probe, on the wall clock and on the monotonic clock.
     pub(crate) asked: Time,
+    pub(crate) began: Instant,
     pub(crate) clock: Clock,
     pub(crate) end: Position,
-    pub(crate) maria_gtids: Option<MariaGtidPos>,
+    /// MariaDB's last GTID for each domain and server.
+    pub(crate) maria_gtids: Option<MariaGtidList>,
+    /// MySQL's `gtid_purged`, read before `end`.
+    pub(crate) purged: GtidSet,
+    /// Whether the source is a replica or a cluster member.
+    pub(crate) has_upstream: bool,
 }
 
 /// A probe whose binlog position the stream has reached.
@@ -49,6 +57,10 @@ pub(crate) struct Watermark {
 pub(crate) struct Watermarks {
     waiting: VecDeque<Probe>,
     passed: VecDeque<Arc<Watermark>>,
+    /// The source's transactions that the stream has passed without receiving them. They stop all watermarks.
+    unlogged: GtidSet,
+    /// The transactions that the user has declared harmless.
+    accepted: GtidSet,
 }
 
 fn push<T>(list: &mut VecDeque<T>, item: T) {
@@ -72,6 +84,14 @@ impl Watermarks {
         cascade_time: u64,
     ) {
         while let Some(probe) = self.waiting.pop_front_if(|probe| probe.end <= *position) {
+            if let Some(received) = offset.gtids() {
+                self.unlogged.clone_from(&probe.purged);
+                self.unlogged.subtract(received);
+                self.unlogged.subtract(&self.accepted);
+            }
+            if !self.unlogged.is_empty() {
+                continue;
+            }
             let time = match probe.clock {
                 Clock::Own(time) => Some(time),
                 Clock::Origin => origin_time,
@@ -90,6 +110,16 @@ impl Watermarks {
         self.passed.get(self.passed.partition_point(holds).checked_sub(1)?)
     }
 
+    pub(crate) fn accept(&mut self, gtids: &GtidSet) {
+        self.accepted.union(gtids);
+        self.unlogged.subtract(gtids);
+    }
+
+    /// The unlogged transactions that the user has not accepted.
+    pub(crate) fn gap(&self) -> Option<Gap> {
+        (!self.unlogged.is_empty()).then(|| Gap::unlogged(&self.unlogged.to_string()))
+    }
+
     /// The latest probe.
     pub(crate) fn last(&self) -> Option<&Probe> {
         self.waiting.back().or_else(|| Some(&self.passed.back()?.probe))
@@ -104,7 +134,8 @@ mod tests {
     fn a_probe_counts_once_its_position_is_committed_and_its_cascades_are_applied() {
         let (at, mut marks) = (|offset| Position::new("b.000001", offset), Watermarks::default());
         for (clock, end) in [(Clock::Own(10), 100), (Clock::Origin, 200), (Clock::Own(30), 300)] {
-            marks.add(Probe { asked: Time(0.0), clock, end: at(end), maria_gtids: None });
+            let (asked, began, purged) = (Time(0.0), Instant::now(), GtidSet::new());
+            marks.add(Probe { asked, began, clock, end: at(end), maria_gtids: None, purged, has_upstream: false });
         }
         marks.pass(&at(150), &at(150).into(), None, 1);
         marks.pass(&at(299), &at(299).into(), Some(17), 2);

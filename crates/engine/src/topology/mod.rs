@@ -65,7 +65,7 @@ pub(crate) use event::{
     AllCommitted, Barrier, Cause, CheckResult, Context, Described, Description, Failure, NewTarget, NotCreated, Origin,
     Outcome, Planned, TableAction, TableEvent, TargetPlan,
 };
-pub(crate) use names::dated_prefix;
+pub(crate) use names::{dated_prefix, is_copy_by_other};
 pub(crate) use report::QuarantinedTarget;
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
 use state::{DestinationId, Target};

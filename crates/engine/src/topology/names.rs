@@ -15,6 +15,12 @@ pub(crate) fn rebuild_prefix(pipeline: u64, table: &str) -> String {
     format!("ms_new_{pipeline:016x}_{:016x}_", name_hash(table))
 }
 
+/// Whether a pipeline other than `own` fills the table `name` to replace `table`.
+pub(crate) fn is_copy_by_other(name: &str, table: &str, own: u64) -> bool {
+    let pipeline = name.split('_').nth(2).and_then(|id| u64::from_str_radix(id, 16).ok());
+    pipeline.is_some_and(|pipeline| pipeline != own && name.starts_with(&rebuild_prefix(pipeline, table)))
+}
+
 /// Generates a unique name for a rebuild's new table, so that a delayed statement in Doris cannot affect a later
 /// rebuild.
 pub(crate) fn rebuild_name(pipeline: u64, table: &str, rng: &mut fastrand::Rng) -> String {

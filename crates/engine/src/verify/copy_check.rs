@@ -43,6 +43,13 @@ impl Verifier {
         None
     }
 
+    /// A number that changes while a comparison makes progress, or the `verify` pass that it waits for does.
+    pub(crate) fn comparison_progress(&self) -> u64 {
+        let state = self.shared.lock();
+        let sweeps = state.check.iter().flat_map(|check| [Some(check), state.running()]).flatten();
+        sweeps.flat_map(|sweep| &sweep.targets).map(|target| target.outcome.cells).fold(0, u64::wrapping_add)
+    }
+
     /// Returns an empty report for each upsert target of a table. `None` while a target is being altered or its
     /// snapshot is incomplete.
     fn targets_to_check(

@@ -144,7 +144,9 @@ impl Source {
             "SHOW BINARY LOGS" => {
                 rows(&["Log_name", "File_size"], &[&[Some(binlog::FILE), Some(&state.end.to_string())]])
             }
-            "SELECT @@timestamp" => rows(&["t"], &[&[None]]),
+            _ if sql.contains("@@timestamp") => rows(&["t"], &[&[None]]),
+            "SELECT @@max_user_connections" => rows(&["m"], &[&[Some("0")]]),
+            "SHOW CREATE USER CURRENT_USER()" => rows(&["u"], &[&[Some("CREATE USER repl")]]),
             _ if sql.starts_with("SHOW") && sql.contains("VARIABLES") => rows(&["Variable_name", "Value"], &[]),
             _ if sql.starts_with("SHOW CREATE TABLE") => {
                 rows(&["Create Table"], &[&[Some("CREATE TABLE t (id INT PRIMARY KEY)")]])

@@ -86,6 +86,7 @@ impl Driver<'_> {
         let may_change = !self.dispatcher.topology().is_altering_atomic() && self.dispatcher.is_ready_for_held();
         let proof = self.settled().or_else(|| AllCommitted::when(self.pausing && self.dispatcher.awaits_only_others()));
         if let Some(proof) = proof.filter(|_| may_change) {
+            self.session.board.changes_table();
             if let Some(held) = self.dispatcher.take_held() {
                 self.at(Point::BeforeSchemaChange).await?;
                 self.lifecycle().apply_statement(&held, proof).await?;

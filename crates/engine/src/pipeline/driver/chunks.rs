@@ -171,6 +171,7 @@ impl Driver<'_> {
             }
             Outcome::Failed { chunk, id, error } => {
                 let table = id.or_else(|| self.chunks.tables.get(&chunk?).copied());
+                self.report_read_failure(table, &error.to_string(), now);
                 if let Some(id) = id {
                     // The split failed, so a single reader reads the range chunk by chunk.
                     self.chunks.cutting.remove(&id);

@@ -34,7 +34,7 @@ impl Driver<'_> {
             }
             Asked::Accept(gtids, reply) => {
                 reply.send(crate::control::recovery::accept(self.store, &gtids)).ok();
-                return Ok(());
+                return self.read_accepted();
             }
             Asked::Retry(retry, reply) => {
                 let mut answer = retry.store(self.store, self.dispatcher.topology(), self.preparer.case, "now");
@@ -50,8 +50,8 @@ impl Driver<'_> {
                 return Ok(());
             }
             Asked::Wait(wait, reply) => {
-                let (watermarks, view) = super::watermarks_of(self);
-                reply.send(watermarks.answer(view, &wait)).ok();
+                self.check_monitor()?;
+                reply.send(self.answer_wait(&wait)).ok();
                 return Ok(());
             }
             Asked::State(reply) => {

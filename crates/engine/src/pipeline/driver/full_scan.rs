@@ -163,6 +163,7 @@ impl Driver<'_> {
             }
             FullScanEvent::Failed(failure) => {
                 let Reading { name, hw, .. } = state.reading.remove(at);
+                self.report_read_failure(Some(id), &failure.to_string(), now);
                 return self.whole_failed((id, &name), hw.is_some(), failure, now);
             }
         }

@@ -37,7 +37,7 @@ use crate::metrics::Report;
 use crate::mutants::Rules;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::driver::replay::Replay;
-use crate::pipeline::driver::watermarks::{View, WatermarkTracker};
+use crate::pipeline::driver::watermarks::WatermarkTracker;
 use crate::pipeline::session::RunContext;
 use crate::reason::StopReason;
 use crate::sink::Sink;
@@ -220,7 +220,7 @@ impl<'r> Driver<'r> {
         Self {
             verifier: verify::verifier(&parts.preparer, &workers, throttle.clone(), era),
             throttle,
-            watermarks: WatermarkTracker::start(&parts.preparer),
+            watermarks: WatermarkTracker::default(),
             reporter: Reporter::new(dispatcher.closed_at().passed.clone(), now),
             dispatcher,
             sink,
@@ -267,8 +267,10 @@ impl<'r> Driver<'r> {
         );
         self.preparer.config.retry_denied_logins(true);
         self.session.without_bulk.iter().for_each(|lane| self.dispatcher.outputs_mut().bulk.exclude(*lane));
-        self.session.began_to_run(&self.plan.connect);
+        self.session.began_to_run(&self.monitor.connection);
         let result = self.turn().await;
+        self.withdraw_watermarks_if_retired(&result).await;
+        self.monitor.connection.close().await;
         self.cascades.warn(true);
         self.warn_of_pending_cascades();
         self.dispatcher.finish_report();
@@ -280,11 +282,6 @@ impl<'r> Driver<'r> {
     }
 }
 
-fn watermarks_of<'d>(driver: &'d mut Driver<'_>) -> (&'d mut WatermarkTracker, View<'d>) {
-    let Driver { watermarks, dispatcher, sink, reporter, preparer, .. } = driver;
-    (watermarks, View { dispatcher, sink, committed: &reporter.freshness, preparer })
-}
-
 pub(crate) fn stream_decoder() -> EventDecoder {
     EventDecoder::new(DecoderOptions { stream_checksum: Some(Checksum::Crc32), ..DecoderOptions::default() })
 }
@@ -293,6 +290,7 @@ impl Driver<'_> {
     /// Runs the main loop until the stop condition is met, a stop is requested, or an error occurs.
     async fn turn(&mut self) -> Result<(), RunError> {
         self.store.clear_metadata(MetadataKey::LastStop)?;
+        self.start_watermarks()?;
         self.report_tables(Instant::now())?;
         self.session.board.enter(Phase::Running, None);
         Replay::start(self)?;
@@ -321,8 +319,7 @@ impl Driver<'_> {
                 self.report_snapshots(now, true)?;
                 Replay::restart(self)?;
                 if self.stop_seen.is_none() {
-                    let (watermarks, view) = watermarks_of(self);
-                    watermarks.finish(view).await;
+                    Box::pin(self.publish_last_watermarks()).await;
                 }
                 return self.stopped.take().map_or(Ok(()), |(error, _)| Err(error));
             }
@@ -529,8 +526,7 @@ impl Driver<'_> {
         self.handle_stuck_loads(now)?;
         self.advance_changes(now)?;
         Replay::tick(self, now)?;
-        let (watermarks, view) = watermarks_of(self);
-        watermarks.tick(view, now);
+        self.tick_watermarks(now)?;
         self.check_precommit_age(now)?;
         if now >= self.commits.leftovers_at {
             self.commits.leftovers_at = now.checked_add(Duration::from_secs(600)).unwrap_or(now);

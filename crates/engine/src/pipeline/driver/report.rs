@@ -1,6 +1,6 @@
 //! Updates the shared status data (the board): progress, outages, and the state of each table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,12 +10,13 @@ use crate::checkpoint::MetadataKey;
 use crate::delivery::{SourceOffset, TargetNo};
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
+use crate::merge::GroupId;
 use crate::pipeline::driver::Driver;
 use crate::planner::TableKey;
+use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
 use crate::sink::doris::error_log::ErrorLog;
 use crate::status::TargetOwners;
-use crate::status::delay::Retrying;
 use crate::status::table_totals::{TableCounts, TableTotals};
 use crate::status::{Board, Freshness, Paused, Pulse, Reached, Side, Tables, Time};
 
@@ -56,6 +57,10 @@ pub(super) struct Reporter {
     kept: Instant,
     /// Whether the report's list of quarantined targets may be out of date.
     pub(super) quarantines_changed: bool,
+    /// The Doris tables (lanes) that the pipeline has changed, and the targets that it has detached, since the last
+    /// check for a watermark began.
+    pub(super) altered: BTreeSet<TargetNo>,
+    pub(super) detached: BTreeSet<TargetNo>,
 }
 
 impl Reporter {
@@ -73,6 +78,8 @@ impl Reporter {
             counted: None,
             kept: now,
             quarantines_changed: true,
+            altered: BTreeSet::new(),
+            detached: BTreeSet::new(),
         }
     }
 
@@ -109,6 +116,21 @@ impl Reporter {
     /// Drops the state of a detached target.
     pub(super) fn forget(&mut self, target: TargetNo) {
         self.freshness.forget(target);
+        self.detached.insert(target);
+    }
+
+    /// Records that a full table scan starts again, so that its earlier rows do not count as progress.
+    pub(super) fn scan_interrupted(&mut self, dispatcher: &Dispatcher, group: GroupId, why: &str, board: &Board) {
+        let Some((index, table, _)) = dispatcher.group(group) else { return };
+        let Some((name, from, before)) = self.reading.get_mut(&index) else { return };
+        let (rows, source, now) =
+            (table.snapshot_rows.saturating_sub(*from), QualifiedName::from(&*name), Instant::now());
+        (*from, *before) = (table.snapshot_rows, 0);
+        board.snapshots(|snapshots| snapshots.read(name.clone(), 0, false));
+        board.proofs(|proofs| {
+            [rows, 0].into_iter().for_each(|rows| proofs.reads.read(source.clone(), rows, now));
+            proofs.reads.failed(source, why, now);
+        });
     }
 
     /// Clears a table's state so that its index can be reused.
@@ -116,6 +138,7 @@ impl Reporter {
         self.read_before.remove(&index);
         let rows = self.begun.remove(&index).map_or(0, |(_, rows)| rows);
         if let Some((name, ..)) = self.reading.remove(&index) {
+            board.proofs(|proofs| proofs.reads.ended(&(&name).into(), Instant::now()));
             board.snapshots(|snapshots| {
                 snapshots.read(name, rows, true);
                 snapshots.sample(Time::now());
@@ -245,7 +268,7 @@ impl Driver<'_> {
         let earlier: Option<Vec<(TableKey, u64)>> =
             if is_first { store.metadata(MetadataKey::SnapshotRows).unwrap_or_default() } else { None };
         let earlier: BTreeMap<TableKey, u64> = earlier.into_iter().flatten().collect();
-        let progressed = dispatcher.take_progressed();
+        let (progressed, mut counts) = (dispatcher.take_progressed(), Vec::new());
         session.board.snapshots(|snapshots| {
             for (index, table) in progressed.into_iter().filter_map(|index| Some((index, dispatcher.table(index)?))) {
                 let live = table.groups.iter().all(|group| dispatcher.merge().is_live(group.id));
@@ -261,6 +284,7 @@ impl Driver<'_> {
                 });
                 let rows = table.snapshot_rows.saturating_sub(*from).saturating_add(*before);
                 snapshots.read(name.clone(), rows, live);
+                counts.push((QualifiedName::from(&*name), rows, live));
                 if !live && rows > 0 {
                     reporter.begun.insert(index, (name.clone(), rows));
                 } else {
@@ -273,6 +297,11 @@ impl Driver<'_> {
             }
             snapshots.sample(Time::now());
         });
+        session.board.proofs(|proofs| {
+            for (table, rows, live) in counts {
+                if live { proofs.reads.ended(&table, now) } else { proofs.reads.read(table, rows, now) }
+            }
+        });
         if !reporter.begun.is_empty() && (now.saturating_duration_since(reporter.kept) >= KEEP || self.ending) {
             reporter.kept = now;
             store.set_metadata(MetadataKey::SnapshotRows, &reporter.begun.values().collect::<Vec<_>>())?;
@@ -280,34 +309,34 @@ impl Driver<'_> {
         Ok(())
     }
 
+    /// Records a failed read of a table. `status` reports it if it recurs without progress.
+    pub(super) fn report_read_failure(&self, group: Option<GroupId>, error: &str, now: Instant) {
+        if let Some((_, table, _)) = group.and_then(|group| self.dispatcher.group(group)) {
+            self.session.board.proofs(|proofs| proofs.reads.failed(QualifiedName::of(&table.schema), error, now));
+        }
+    }
+
     /// Updates all shared status data, including the per-table status.
     pub(super) fn report_tables(&mut self, now: Instant) -> Result<(), RunError> {
         self.pulse(now);
         self.report_snapshots(now, true)?;
+        self.update_watermarks(now);
         let (reporter, board) = (&self.reporter, &self.session.board);
         let mut tables = Tables::from(self.status());
         tables.note_shards(self.dispatcher.topology());
         for (name, retrying) in &self.background.not_added {
             if let Some(table) = tables.find(&name.to_string()) {
-                (table.reason, table.delayed) = (Some(retrying.reason.clone()), retrying.delay(now));
+                table.reason = Some(retrying.reason.clone());
             }
         }
-        let unpublished = self.sink.unpublished().into_iter().filter_map(|(lane, ms)| {
-            let reason =
-                "Doris has committed a load, but has not made it visible; check that its BEs are alive".to_owned();
-            Some((lane, Retrying { since: now.checked_sub(Duration::from_millis(ms))?, reason }))
-        });
-        let unpublished: BTreeMap<_, _> = unpublished.collect();
+        let mut gaps: Vec<_> = self.store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default();
+        gaps.extend(self.watermarks.marks.gap());
+        tables.note_gaps(self.dispatcher.topology(), gaps);
         for (index, captured) in self.dispatcher.tables() {
             let Some(table) = tables.find(&self.dispatcher.table_name(index)) else { continue };
             let counts = reporter.counts(&self.dispatcher, index, &self.session.totals);
             let targets =
                 captured.groups.iter().flat_map(|group| &group.targets).filter_map(|i| self.dispatcher.target(*i));
-            let waits = targets.clone().flat_map(|t| {
-                [self.commits.refused.get(&t.no), self.background.steps.hindrance(t.no), unpublished.get(&t.lane())]
-            });
-            let cascades = self.verifier.failing_rounds(&self.dispatcher.cascades().name(&captured.schema));
-            table.delayed = waits.chain([cascades]).flatten().find_map(|retrying| retrying.delay(now));
             let ages =
                 targets.filter_map(|t| reporter.freshness.behind_since(t.no)).map(|since| Time::now().since(since));
             table.changes = Some(counts.changes);
@@ -332,7 +361,7 @@ impl Driver<'_> {
         if let Sink::Doris(doris) = &mut self.sink {
             tables.warnings = doris.tablets.warnings();
         }
-        tables.warnings.extend(self.watermarks.problem.clone());
+        tables.warnings.extend(self.watermarks.problem());
         tables.throttled = self.throttle.reason();
         board.set_tables(tables);
         Ok(())

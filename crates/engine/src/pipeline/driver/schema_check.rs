@@ -9,7 +9,7 @@ use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
 use crate::sink::open_load::{OpenLoad, Writer};
-use crate::sink::{Changed, TableRole, Watched};
+use crate::sink::{Changed, Sink, TableRole, Watched};
 use std::collections::BTreeSet;
 
 impl Driver<'_> {
@@ -17,17 +17,7 @@ impl Driver<'_> {
     pub(crate) fn look(&mut self, targets: &[TargetNo]) {
         let mut lanes = BTreeSet::new();
         let tables = targets.iter().filter_map(|no| self.dispatcher.numbered(*no)).filter(|t| lanes.insert(t.lane()));
-        let watched = tables.filter_map(|t| {
-            let Writer::Doris { plan, .. } = &t.writer else { return None };
-            let matter = TableRole::Target(t.lane());
-            // A shard does not know all columns of its merged table. An empty list makes the first check read them from
-            // Doris.
-            let columns = if t.shared_lane.is_some() { &[] } else { plan.columns.as_slice() };
-            let made_with = || NameSum::of(columns.iter().map(|column| column.name.as_str()));
-            let names = self.sink.expected(matter).unwrap_or_else(made_with);
-            Some(Watched { matter, database: t.database.clone(), table: t.table.clone(), names })
-        });
-        let watched = watched.collect();
+        let watched = tables.filter_map(|target| watched(&self.sink, target)).collect();
         self.commits.looking = self.sink.look(watched);
     }
 
@@ -71,22 +61,34 @@ impl Driver<'_> {
     }
 }
 
-/// Returns an error message if the target's Doris table, as described by `now`, is missing or lacks a column. `late`
-/// says whether some of the loaded rows are already visible.
-fn wrong(target: &OpenLoad, now: Option<&ExistingTable>, late: bool) -> Option<String> {
+/// A target's Doris table with its expected columns. `None` for JSON Lines.
+pub(super) fn watched(sink: &Sink, target: &OpenLoad) -> Option<Watched> {
+    let Writer::Doris { plan, .. } = &target.writer else { return None };
+    let matter = TableRole::Target(target.lane());
+    // A shard does not know all columns of its merged table. An empty list makes the first check read them from Doris.
+    let columns = if target.shared_lane.is_some() { &[] } else { plan.columns.as_slice() };
+    let names = sink.expected(matter).unwrap_or_else(|| NameSum::of(columns.iter().map(|column| column.name.as_str())));
+    Some(Watched { matter, database: target.database.clone(), table: target.table.clone(), names })
+}
+
+/// Returns an error message if the target's Doris table, as described by `now`, is missing or lacks a column.
+pub(super) fn damage(target: &OpenLoad, now: Option<&ExistingTable>) -> Option<String> {
     let name = format!("{}.{}", target.database, target.table);
     let Some(now) = now else { return Some(format!("{name} no longer exists in Doris")) };
     let Writer::Doris { plan, .. } = &target.writer else { return None };
     let there = |name: &str| now.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name));
     let missing: Vec<String> =
         plan.columns.iter().filter(|c| !there(&c.name)).map(|c| format!("`{}` {}", c.name, c.doris_type)).collect();
-    if missing.is_empty() {
-        return None;
-    }
-    let rows = if late {
-        "rows of the last epoch were loaded without these values"
-    } else {
-        "no incomplete rows were committed"
+    (!missing.is_empty())
+        .then(|| format!("{name} is missing the column {} (dropped or renamed in Doris)", missing.join(", ")))
+}
+
+/// Like [`damage`], after an epoch's loads. `late` says whether some of their rows are already visible.
+fn wrong(target: &OpenLoad, now: Option<&ExistingTable>, late: bool) -> Option<String> {
+    let rows = match now {
+        None => "",
+        Some(_) if late => "; rows of the last epoch were loaded without these values",
+        Some(_) => "; no incomplete rows were committed",
     };
-    Some(format!("{name} is missing the column {} (dropped or renamed in Doris); {rows}", missing.join(", ")))
+    Some(damage(target, now)? + rows)
 }

@@ -12,9 +12,11 @@ use crate::error::{KEEP_LONGER, REBUILD_HINT, RunError, accept_hint, chain};
 use crate::pipeline::driver::{Driver, StopCondition, stream_decoder};
 use crate::reason::StopReason;
 use crate::source::events::Events;
-use crate::source::monitor::{Finding, look};
+use crate::source::monitor::{Finding, poll};
+use crate::source::status_connection::within;
 use crate::source::{ReadAhead, SourceReader, StreamEnd, pacer};
 use crate::status::Side;
+use crate::status::watermark::Clock;
 use millstream_binlog::GtidSet;
 
 /// Waits for the next batch of events. Never completes without a stream. Cancel-safe.
@@ -96,23 +98,40 @@ impl Driver<'_> {
         }
     }
 
-    /// Restarts the pipeline if the current source host should no longer be used. Startup then checks the host that it
-    /// connects to.
     pub(super) fn check_monitor(&mut self) -> Result<(), RunError> {
-        match self.monitor.take().filter(|_| !self.ending) {
-            None => Ok(()),
-            Some(Finding::Moved(server)) => Err(RunError::away(format!(
+        while let Some(finding) = self.monitor.take() {
+            let result = self.on_finding(finding);
+            // A run that is ending needs no other host.
+            if !self.ending {
+                result?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes a probe, or restarts the pipeline if the current source host should no longer be used. Startup then checks
+    /// the host that it connects to.
+    fn on_finding(&mut self, finding: Finding) -> Result<(), RunError> {
+        match finding {
+            Finding::Moved(server) => Err(RunError::away(format!(
                 "the source's address now leads to a different server ({server} instead of {})",
                 self.plan.server_uuid
             ))),
-            Some(Finding::BetterHost(index, why)) => {
+            Finding::BetterHost(index, why) => {
                 Err(RunError::away(format!("trying another source host, because this one is stale: {why}"))
                     .with_better_host(index))
             }
-            Some(Finding::Settings(upstream)) => {
+            Finding::Polled(polled) => {
+                let (probe, upstream) = *polled;
                 self.warn_of_unlogged(upstream.purged.clone());
                 let tables = self.dispatcher.tables().map(|(_, t)| (&*t.schema.database, &*t.schema.table));
-                let Some(problem) = upstream.hides(tables, self.preparer.case) else { return Ok(()) };
+                let Some(problem) = upstream.hides(tables, self.preparer.case) else {
+                    if matches!(probe.clock, Clock::Own(_)) {
+                        self.session.primary_seen = Some(probe.began);
+                    }
+                    self.watermarks.marks.add(probe);
+                    return Ok(());
+                };
                 tracing::error!(
                     "the source's replication settings have changed, so changes of the last seconds may be missing. \
                      Run `millstream verify -c FILE --repair` when replication has resumed"
@@ -141,9 +160,9 @@ impl Driver<'_> {
     /// shutdown fast.
     pub(super) async fn check_before_stop(&mut self) {
         if self.stop_seen.is_some() && self.dispatcher.merge().judged().gtids().is_some() {
-            let seen = tokio::time::timeout(Duration::from_millis(500), look(&self.plan.connect)).await.ok().flatten();
-            if let Some((_, upstream)) = seen.filter(|(server, _)| *server == self.plan.server_uuid) {
-                self.warn_of_unlogged(upstream.purged);
+            match within(Duration::from_millis(500), poll(&self.monitor.connection)).await {
+                Ok((probe, _)) => self.warn_of_unlogged(probe.purged),
+                Err(reason) => tracing::info!(%reason, "cannot look for unlogged transactions; the next start does"),
             }
         }
     }

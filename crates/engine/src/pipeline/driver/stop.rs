@@ -58,12 +58,12 @@ impl Driver<'_> {
             Wait::Long("Doris to accept the loads of a table")
         } else if dispatcher.outputs().bulk.loads().next().is_some() {
             Wait::Long("Doris to finish a bulk load")
+        } else if dispatcher.topology().is_altering() {
+            Wait::Long("a schema change in Doris")
         } else if !dispatcher.delivery().is_at_rest() {
             Wait::Short("Doris to commit the loads of an epoch")
-        } else if self.dispatcher.topology().is_altering() {
-            Wait::Long("a schema change in Doris")
         } else if dispatcher.is_waiting() || dispatcher.cascades().is_waiting() {
-            Wait::Short("the source to answer a catalog query")
+            Wait::Long("the source to answer a catalog query")
         } else if self.ending {
             Wait::Short("the last epoch of the run")
         } else if !paused.stream && !self.may_read() {
@@ -75,7 +75,7 @@ impl Driver<'_> {
         } else if reads && (self.workers.running() > 0 || self.chunks.in_one_piece.count() > 0) {
             Wait::Long("the rows of a snapshot query")
         } else if reads {
-            Wait::Short("a snapshot to continue")
+            Wait::Long("a snapshot to continue")
         } else if !paused.stream && dispatcher.topology().has_pending() {
             Wait::Long("a table to be added or resynced")
         } else {

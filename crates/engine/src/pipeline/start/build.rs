@@ -51,6 +51,7 @@ use crate::snapshot::xa_recover::{XaPoller, logs_prepare};
 use crate::source::StreamPlan;
 use crate::source::failover::FAILOVER_AFTER;
 use crate::source::monitor::Monitor;
+use crate::source::status_connection::StatusConnection;
 use crate::topology::{TableEvent, Topology};
 
 /// Builds the main loop from the results of the earlier startup steps.
@@ -113,8 +114,9 @@ pub(crate) async fn build<'r>(
     // ends its chunk, so no reader waits for a second one while it holds the first.
     let large = LargePackets::over(chunk_bytes(limits.chunks, 1));
     let reads = (fencing, config.snapshot.backfill);
+    let status_connection = StatusConnection::new(connect.clone(), server_uuid.clone());
     let mut driver = Driver::new(Parts {
-        monitor: Monitor::start(carried.hosts.watched(), server_uuid.clone(), &upstream, session.board.clone()),
+        monitor: Monitor::start(carried.hosts.watched(), status_connection, &upstream, session.board.clone()),
         workers: Workers::start(session.workers, &connect, large, &server_uuid, reads, hooks, rules),
         xa_poller: XaPoller::start(connect.clone(), server_uuid.clone()),
         weight_fetcher: WeightFetcher::start(

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use millstream_doris_sink::DorisClient;
+use millstream_doris_sink::table::quote_name;
 use millstream_doris_sink::types::DorisType;
+use millstream_doris_sink::verify::Session;
+use millstream_doris_sink::{DorisClient, SinkError};
 
 use super::side_table::{SideTable, datetime};
 use super::txn::visible;
@@ -39,6 +41,8 @@ pub(crate) enum Completeness {
 struct Written {
     /// The last value written for each table, or `None` if that write may have failed.
     rows: BTreeMap<String, Option<Completeness>>,
+    /// Whether `rows` has all of the pipeline's rows. Earlier runs and failed writes may have left others.
+    is_complete: bool,
     sequence: u64,
 }
 
@@ -76,7 +80,7 @@ impl FreshnessTable {
         )
     }
 
-    /// Writes the rows that have changed, in one load.
+    /// Writes the rows that have changed, and deletes the pipeline's other rows, in one load.
     pub(crate) fn publish(
         &self,
         rows: BTreeMap<String, Completeness>,
@@ -97,7 +101,43 @@ impl FreshnessTable {
                 .map(|table| self.line(table, None, None, written.sequence)),
         );
         written.rows = rows.into_iter().map(|(table, value)| (table, Some(value))).collect();
-        self.clone().write(lines)
+        let wanted = (!core::mem::replace(&mut written.is_complete, true)).then(|| written.rows.clone());
+        let (this, sequence) = (self.clone(), written.sequence);
+        async move {
+            let Some(wanted) = wanted else { return this.write(lines).await };
+            let stored = Box::pin(this.stored()).await;
+            let left_over = stored.iter().flatten().filter(|table| !wanted.contains_key(*table));
+            lines.extend(left_over.map(|table| this.line(table, None, None, sequence)));
+            this.clone().write(lines).await?;
+            stored.map(drop).map_err(|error| {
+                this.begin().is_complete = false;
+                format!("cannot look for outdated rows in {}.ms_freshness: {}", this.database, chain(&error))
+            })
+        }
+    }
+
+    /// The targets for which Doris has a row of this pipeline.
+    async fn stored(&self) -> Result<Vec<String>, SinkError> {
+        if self.client.describe_table(&self.database, TABLE.name).await?.is_none() {
+            return Ok(Vec::new());
+        }
+        let (database, pipeline) =
+            (quote_name(&self.database), self.pipeline.replace('\\', "\\\\").replace('\'', "\\'"));
+        let sql = format!("SELECT `target_table` FROM {database}.`ms_freshness` WHERE `pipeline` = '{pipeline}'");
+        Ok(Session::new(Arc::clone(&self.client)).texts(&sql).await?.into_iter().flatten().flatten().collect())
+    }
+
+    /// Deletes the rows of a retired pipeline. Its settings are unknown, so this looks in every database. Returns the
+    /// errors.
+    pub(crate) async fn retire(client: &Arc<DorisClient>, pipeline: &str) -> Result<Vec<String>, SinkError> {
+        let mut errors = Vec::new();
+        for database in client.databases().await? {
+            if client.tables(&database, TABLE.name).await?.iter().any(|table| table == TABLE.name) {
+                let table = Self::new(Arc::clone(client), database, pipeline.to_owned());
+                errors.extend(table.publish(BTreeMap::new(), None).await.err());
+            }
+        }
+        Ok(errors)
     }
 
     /// Marks a table as incomplete. It may be emptied once this has succeeded.
@@ -120,7 +160,9 @@ impl FreshnessTable {
             Err(error) => Err(chain(&error)),
         };
         result.map_err(|why| {
-            self.begin().rows.values_mut().for_each(|value| *value = None);
+            let mut written = self.begin();
+            written.is_complete = false;
+            written.rows.values_mut().for_each(|value| *value = None);
             format!("cannot write {}.ms_freshness: {why}", self.database)
         })
     }

@@ -19,6 +19,7 @@ pub(crate) mod schema_check;
 mod side_table;
 pub(crate) mod tablets;
 pub(crate) mod takeover;
+pub(crate) mod target_check;
 pub(crate) mod txn;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_doris_sink::DorisClient;
 use millstream_doris_sink::buckets::MAX_TABLET_BYTES;
+use millstream_doris_sink::{DorisClient, SinkError};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -43,15 +43,16 @@ fn problem(buckets: &[u64], limit: u64) -> Option<String> {
     })
 }
 
-/// Returns a warning about the partitions or tablets of a target of `source`. Query errors are ignored, since this is
-/// only advice.
+/// Returns a warning about the partitions or tablets of a target of `source`. Query errors are only logged, since
+/// this is advice.
 pub(crate) async fn warning(
     client: &DorisClient,
     source: &str,
     (database, table): (&str, &str),
     has_auto_partitions: bool,
 ) -> Option<String> {
-    let sizes = client.partition_sizes(database, table).await.ok()?;
+    let log = |reason: &SinkError| tracing::info!(database, table, %reason, "cannot check the sizes of the tablets");
+    let sizes = client.partition_sizes(database, table).await.inspect_err(log).ok()?;
     if let Some(bytes) = sizes.iter().map(|size| size.tablet_bytes()).max().filter(|bytes| *bytes > MAX_TABLET_BYTES) {
         return Some(format!(
             "{database}.{table} has tablets of {} GiB, and Doris advises at most {}. If it has the setting \"buckets\", raise or \
@@ -64,7 +65,7 @@ pub(crate) async fn warning(
     if !has_auto_partitions {
         return None;
     }
-    let setting = client.frontend_config(&["max_auto_partition_num"]).await.ok()?;
+    let setting = client.frontend_config(&["max_auto_partition_num"]).await.inspect_err(log).ok()?;
     let limit = setting.first().and_then(|(_, value)| value.parse().ok()).unwrap_or(DEFAULT_LIMIT);
     Some(format!("{database}.{table} {}", problem(&Vec::from_iter(sizes.iter().map(|size| size.buckets)), limit)?))
 }

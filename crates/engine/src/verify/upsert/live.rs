@@ -299,7 +299,9 @@ impl Sides for Live<'_> {
                 && let Some(permit) = self.permit_to_delete()
             {
                 self.watch.check().await?;
-                delete_key(&mut self.context.doris, (&self.rows.layout, key), permit).await.ok();
+                if let Err(reason) = delete_key(&mut self.context.doris, (&self.rows.layout, key), permit).await {
+                    tracing::warn!(%reason, "cannot delete a row that only Doris has; it stays a difference");
+                }
             }
         }
         Ok(())

@@ -151,9 +151,9 @@ impl Lifecycle<'_> {
             |source: &SourceTable| !source.is_captured() && !matches!(source.state, CaptureState::Refused { .. });
         self.background.not_added.retain(|table, _| self.dispatcher.topology().source(table).is_ok_and(is_waiting));
         if self.background.watching.is_empty() && self.preparer.config.table_rules.capture().allows_any_read_lock() {
-            let preparer = Arc::clone(self.preparer);
+            let (preparer, board) = (Arc::clone(self.preparer), self.board.clone());
             self.background.watching.spawn(async move {
-                memory_tables::watch(preparer).await;
+                memory_tables::watch(preparer, board).await;
                 Finished::SourceRestarted
             });
         }

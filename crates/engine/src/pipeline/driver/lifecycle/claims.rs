@@ -74,7 +74,10 @@ async fn refresh(
 ) -> Result<Vec<QualifiedName>, RunError> {
     ledger.refresh().await?;
     let Some(client) = &preparer.client else { return Ok(Vec::new()) };
-    let Ok(blocked) = obstacles(client, &waiting, |_| false).await else { return Ok(Vec::new()) };
+    let blocked = obstacles(client, &waiting, |_| false).await.inspect_err(|reason| {
+        tracing::warn!(%reason, "cannot check whether another pipeline has released a target; retrying");
+    });
+    let Ok(blocked) = blocked else { return Ok(Vec::new()) };
     let blocked: BTreeSet<_> = blocked.into_iter().map(|(wanted, _)| &wanted.source).collect();
     Ok(waiting.iter().map(|wanted| &wanted.source).filter(|table| !blocked.contains(table)).cloned().collect())
 }

@@ -17,7 +17,7 @@ use super::Lifecycle;
 use crate::checkpoint::CopiedComments;
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
-use crate::pipeline::add_table::TablePreparer;
+use crate::pipeline::add_table::{PrepareError, TablePreparer};
 use crate::schema::ident::QualifiedName;
 use crate::sink::layout::ColumnNames;
 use crate::sink::open_load::Writer;
@@ -99,8 +99,13 @@ impl Job {
 async fn copy_all(preparer: Arc<TablePreparer>, client: Arc<DorisClient>, jobs: Vec<Job>) -> Ended {
     let mut ended = Ended::default();
     let sources: Vec<_> = jobs.iter().map(|job| (&*job.source.database, &*job.source.table)).collect();
-    let Ok(Ok(annotations)) = timeout(TIMEOUT, preparer.annotations(&sources, false)).await else {
-        return Ended { failed: jobs.iter().map(|job| job.no).collect(), ..ended };
+    let timed_out = |_| Err(PrepareError::Later("timed out".to_owned()));
+    let annotations = match timeout(TIMEOUT, preparer.annotations(&sources, false)).await.unwrap_or_else(timed_out) {
+        Ok(annotations) => annotations,
+        Err(reason) => {
+            tracing::warn!(?reason, "cannot read the source's comments; retrying");
+            return Ended { failed: jobs.iter().map(|job| job.no).collect(), ..ended };
+        }
     };
     let mut is_unreachable = false;
     for job in &jobs {
@@ -114,8 +119,9 @@ async fn copy_all(preparer: Arc<TablePreparer>, client: Arc<DorisClient>, jobs: 
             }
             Some(Err(e)) if e.waits_for_schema_change() => ended.failed.push(job.no),
             other => {
-                if let Some(Err(e)) = &other {
-                    tracing::warn!(table = %job.table, reason = chain(e), "cannot copy the source's comments; retrying");
+                if !is_unreachable {
+                    let reason = other.and_then(Result::err).map_or_else(|| "timed out".to_owned(), |e| chain(&e));
+                    tracing::warn!(table = %job.table, reason, "cannot copy the source's comments; retrying");
                 }
                 is_unreachable = true;
                 ended.failed.push(job.no);

@@ -360,6 +360,7 @@ impl Lifecycle<'_> {
                 reason = why,
                 "full table scan interrupted; its targets will be emptied and the scan will start again"
             );
+            self.reporter.scan_interrupted(self.dispatcher, group, why, self.board);
             self.chunks.in_one_piece.forget(group);
             let targets = self
                 .dispatcher

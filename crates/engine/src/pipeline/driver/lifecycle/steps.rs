@@ -55,10 +55,15 @@ impl Lifecycle<'_> {
                 // Check before the next flush whether the table accepts flexible partial updates. If this fails, the
                 // first partial load checks again.
                 let (client, database, table) = (Arc::clone(client), destination.name.database.clone(), table.clone());
-                tokio::spawn(async move { client.find_table(&database, &table).await.is_ok() });
+                tokio::spawn(async move {
+                    if let Err(reason) = client.find_table(&database, &table).await {
+                        tracing::info!(table, %reason, "cannot describe a changed table; its next partial update does");
+                    }
+                });
             }
         }
         let lane = self.target(no)?.lane();
+        self.reporter.altered.insert(lane);
         if let Sink::Doris(doris) = &mut *self.sink {
             doris.tablets.forget(lane);
         }

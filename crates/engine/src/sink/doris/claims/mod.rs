@@ -443,7 +443,7 @@ impl Ledger {
         for database in databases {
             if let Err(reason) = self.look(&database, None).await {
                 self.is_active()?;
-                tracing::debug!(database, %reason, "cannot read the claims of other pipelines");
+                tracing::warn!(database, %reason, "cannot read the claims of other pipelines; retrying");
             }
         }
         Ok(())

@@ -76,6 +76,9 @@ impl Work {
             (None, None) => return Ok(Outcome::denied()),
         };
         if !new.is_empty() {
+            // The first notice keeps the other owners from calling their shards complete after the swap. The second one
+            // covers a refill that has begun in between.
+            self.notify_owners().await?;
             replace(client, table, into, old).await?;
         }
         self.notify_owners().await?;

@@ -1,0 +1,181 @@
+//! Runs the check that makes a visible watermark a proven one, and quarantines the targets that were damaged in Doris.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_doris_sink::DorisClient;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use super::progress::{Hold, Progress};
+use super::{INTERVAL, REFRESH, is_due};
+use crate::delivery::TargetNo;
+use crate::error::{RunError, chain};
+use crate::pipeline::driver::Driver;
+use crate::pipeline::driver::schema_check::{damage, watched};
+use crate::reason::StopReason;
+use crate::sink::TableRole;
+use crate::sink::doris::target_check::{self, Checked};
+use crate::status::Time;
+use crate::status::failures::Task;
+use crate::status::verdict::{Activity, TargetName};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A finished check.
+pub(super) struct Ended {
+    began: Time,
+    targets: Vec<(TargetName, TargetNo)>,
+    checked: Checked,
+    is_regular: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Checks {
+    /// A client with an SQL session of its own, so that an epoch's column check never waits for this one.
+    client: Option<Arc<DorisClient>>,
+    pub(super) task: JoinSet<Ended>,
+    /// When the last check began, and when the last check of all tables ended.
+    began: Option<Instant>,
+    regular: Option<Instant>,
+    /// The targets whose table or column is missing, with the time of the finding and its description.
+    damaged: BTreeMap<TargetNo, (Instant, String)>,
+}
+
+impl Checks {
+    pub(super) fn hold(&self, no: TargetNo) -> Option<Hold> {
+        let why = "its table or one of its columns was dropped in Doris";
+        let hold = Hold { why, is_incomplete: true, is_frozen: true, activity: Activity::Streaming };
+        self.damaged.contains_key(&no).then_some(hold)
+    }
+}
+
+/// Whether a target has its first watermark, or its first one after a delay.
+fn has_caught_up(progress: &Progress) -> bool {
+    let proven = progress.current.proven.as_ref().map(|mark| mark.probe.began);
+    let is_newer = |began| is_due(proven, INTERVAL.saturating_mul(2), began);
+    progress.unconfirmed.is_none() && progress.current.visible.as_ref().is_some_and(|mark| is_newer(mark.probe.began))
+}
+
+impl Driver<'_> {
+    pub(super) fn check_if_due(&mut self, now: Instant) {
+        let checks = &mut self.watermarks.checks;
+        if is_due(Some(*checks.regular.get_or_insert(now)), INTERVAL, now) {
+            self.check_targets(true, &|_, _| true);
+        } else if is_due(checks.began, REFRESH.0, now) {
+            self.check_targets(false, &|_, progress| has_caught_up(progress));
+        }
+    }
+
+    /// Starts a check of the `wanted` targets, unless one is running.
+    pub(super) fn check_targets(&mut self, is_regular: bool, wanted: &dyn Fn(&TargetName, &Progress) -> bool) {
+        let Self { watermarks: tracker, dispatcher, sink, preparer, reporter, .. } = self;
+        let checks = &mut tracker.checks;
+        if !checks.task.is_empty() {
+            return;
+        }
+        // A change that ends from now on may have overlapped the check.
+        checks.damaged.retain(|no, _| !reporter.detached.contains(no));
+        (reporter.altered, reporter.detached) = Default::default();
+        let (mut targets, mut lanes, mut tables, mut merged) = (Vec::new(), BTreeSet::new(), Vec::new(), Vec::new());
+        for (name, progress) in tracker.targets.iter_mut().filter(|(name, progress)| wanted(name, progress)) {
+            let Some(target) = progress.fed(dispatcher).filter(|_| progress.current.visible.is_some()) else {
+                continue;
+            };
+            progress.begin_check();
+            targets.push((name.clone(), target.no));
+            let table = lanes.insert(target.lane()).then(|| watched(sink, target)).flatten();
+            merged.extend(table.iter().filter(|_| target.shared_lane.is_some()).cloned());
+            tables.extend(table);
+        }
+        if targets.is_empty() {
+            return;
+        }
+        if checks.client.is_none() {
+            let own = preparer.config.doris_client().ok().flatten();
+            checks.client = own.map(Arc::new).or_else(|| preparer.client.clone());
+        }
+        let (client, ledger, began) = (checks.client.clone(), preparer.claims.clone(), Time::now());
+        checks.began = Some(Instant::now());
+        checks.task.spawn(async move {
+            let Some(client) = client else { return Ended { began, targets, checked: Checked::default(), is_regular } };
+            let mut checked = match timeout(TIMEOUT, Box::pin(target_check::columns(&client, &tables))).await {
+                Ok(Ok(checked)) => checked,
+                Ok(Err(e)) => Checked::failed(&tables, &chain(&e)),
+                Err(_) => Checked::failed(&tables, "Doris does not answer"),
+            };
+            if let Some(ledger) = ledger {
+                Box::pin(target_check::copies(&client, &ledger, &merged, &mut checked)).await;
+            }
+            Ended { began, targets, checked, is_regular }
+        });
+    }
+
+    /// Takes the result of a finished check. Returns whether there was one.
+    pub(super) fn collect_check(&mut self) -> bool {
+        // The task is never cancelled, and a panic aborts a release build.
+        let Some(Ok(ended)) = self.watermarks.checks.task.try_join_next() else { return false };
+        self.check_ended(ended);
+        true
+    }
+
+    pub(super) fn check_ended(&mut self, Ended { began, targets, checked, is_regular }: Ended) {
+        let Self { watermarks: tracker, dispatcher, sink, preparer, reporter, session, .. } = self;
+        session.board.note(Task::TargetCheck, checked.degraded.map_or(Ok(()), Err));
+        if is_regular {
+            tracker.checks.regular = Some(Instant::now());
+            tracker.publisher.hurry();
+        }
+        // Our own statements rename tables and columns, so only the other tables can be called damaged.
+        let held = dispatcher.topology().changing().filter(|(_, it)| it.is_held());
+        let mut altered = BTreeSet::from_iter(held.filter_map(|(no, _)| Some(dispatcher.numbered(no)?.lane())));
+        altered.extend(&reporter.altered);
+        let has_notices = preparer.claims.as_ref().is_some_and(|ledger| ledger.has_notices());
+        for (name, no) in targets.into_iter().filter(|(_, no)| !reporter.detached.contains(no)) {
+            let Some((progress, target)) = tracker.targets.get_mut(&name).zip(dispatcher.numbered(no)) else {
+                continue;
+            };
+            let matter = TableRole::Target(target.lane());
+            match checked.changed.get(&matter).and_then(|changed| damage(target, changed.now.as_ref())) {
+                Some(_) if altered.contains(&target.lane()) => {}
+                Some(text) => drop(tracker.checks.damaged.insert(no, (Instant::now(), text))),
+                None if has_notices && target.shared_lane.is_some() => {}
+                None => match checked.unconfirmed.get(&matter) {
+                    Some(why) => progress.unconfirmed = Some(why.clone()),
+                    None => progress.confirm(began),
+                },
+            }
+        }
+        // Remember compatible columns, or the table would be described in every check. Each of its shards must fit, and
+        // the column check of an epoch must still see a name whose case has changed.
+        let mut changed = checked.changed;
+        for target in dispatcher.targets() {
+            let matter = TableRole::Target(target.lane());
+            let Some(found) = changed.get(&matter) else { continue };
+            let spelling = preparer.client.as_ref().zip(found.now.as_ref());
+            if altered.contains(&target.lane())
+                || damage(target, found.now.as_ref()).is_some()
+                || spelling.is_some_and(|(client, now)| client.has_misspelled(&target.database, &target.table, now))
+            {
+                changed.remove(&matter);
+            }
+        }
+        changed.values().for_each(|changed| sink.expect(changed));
+    }
+
+    /// Quarantines the damaged targets once the stream has passed a later probe. Until then, the binlog may still show
+    /// that the source table was dropped too.
+    pub(super) fn quarantine_damaged(&mut self) -> Result<(), RunError> {
+        let (tracker, ending) = (&mut self.watermarks, self.ending);
+        let read = tracker.marks.newest(self.dispatcher.merge().judged(), None).map(|mark| mark.probe.began);
+        tracker.checks.damaged.retain(|no, _| !self.reporter.detached.contains(no));
+        let due = Vec::from_iter(tracker.checks.damaged.extract_if(.., |_, (found, _)| ending || read > Some(*found)));
+        for (no, (_, text)) in due {
+            if self.dispatcher.numbered(no).is_some() {
+                self.fail(no, StopReason::TargetChanged, text)?;
+            }
+        }
+        Ok(())
+    }
+}

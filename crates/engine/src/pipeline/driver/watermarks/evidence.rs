@@ -1,0 +1,98 @@
+//! Supplies the evidence from which [`crate::status::verdict`] decides each target's health.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::progress::Progress;
+use super::{INTERVAL, NOT_CHECKED, NOT_READ, NOT_VISIBLE, is_due};
+use crate::delivery::TargetNo;
+use crate::pipeline::driver::Driver;
+use crate::schema::ident::QualifiedName;
+use crate::sink::open_load::OpenLoad;
+use crate::status::Time;
+use crate::status::delay::Retrying;
+use crate::status::verdict::{Activity, Evidence, ReadsWait};
+
+impl Driver<'_> {
+    pub(super) fn report_evidence(&self, now: Instant) {
+        let unpublished = BTreeMap::from_iter(self.sink.unpublished().into_iter().filter_map(|(lane, ms)| {
+            let reason = "Doris has committed a load, but has not made it visible; check that its BEs are alive";
+            Some((lane, Retrying { since: now.checked_sub(Duration::from_millis(ms))?, reason: reason.to_owned() }))
+        }));
+        let read = self.watermarks.marks.newest(self.dispatcher.merge().judged(), None).map(|mark| mark.probe.began);
+        let is_old = |time| is_due(time, INTERVAL.saturating_mul(3), now);
+        // The first load of a target with a long interval is far away. Until then, its data is as old as the checkpoint.
+        let checkpoint = self.reporter.freshness.start_time().zip(read).and_then(|(time, read)| {
+            Some(now.checked_sub(Duration::try_from_secs_f64(Time::now().since(time)).ok()?)?.min(read))
+        });
+        let all = Vec::from_iter(self.watermarks.targets.iter().map(|(name, progress)| {
+            let (target, activity) = (progress.fed(&self.dispatcher), progress.activity());
+            let interval = target.map_or(Duration::ZERO, |target| self.planned_interval(target));
+            let [visible, proven] =
+                [&progress.current.visible, &progress.current.proven].map(|mark| Some(mark.as_ref()?.probe.began));
+            let evidence = Evidence {
+                activity,
+                proven,
+                checkpoint: checkpoint.filter(|_| interval >= INTERVAL),
+                interval,
+                cause: self.known_cause(&name.1, progress, &unpublished, now),
+                awaits: match progress.hold.filter(|hold| hold.is_frozen) {
+                    Some(hold) => hold.why,
+                    None if is_old(read) => NOT_READ,
+                    None if is_old(visible) => NOT_VISIBLE,
+                    None => NOT_CHECKED,
+                },
+            };
+            (name.clone(), evidence)
+        }));
+        let paused = self.reporter.paused().is_any().then_some(ReadsWait::Paused);
+        let reads_wait = paused.or_else(|| self.throttle.reason().map(ReadsWait::Throttled));
+        let compared = self.verifier.comparison_progress();
+        self.session.board.proofs(|proofs| {
+            proofs.reads.compared(compared, now);
+            proofs.report(all, reads_wait, now);
+        });
+    }
+
+    fn planned_interval(&self, target: &OpenLoad) -> Duration {
+        let paced = self.commits.schedule.planned_gap(&target.database, target.lane());
+        let collected = self.dispatcher.outputs().bulk.planned_wait(target.lane());
+        Duration::from_millis(target.throttle.planned_interval().max(paced).max(collected))
+    }
+
+    fn known_cause(
+        &self,
+        source: &QualifiedName,
+        progress: &Progress,
+        unpublished: &BTreeMap<TargetNo, Retrying>,
+        now: Instant,
+    ) -> Option<Retrying> {
+        let Some(no) = progress.no else { return self.background.not_added.get(source).cloned() };
+        let (target, topology) = (self.dispatcher.numbered(no)?, self.dispatcher.topology());
+        let cascades = self.dispatcher.cascades();
+        let table = self.dispatcher.table(target.source).filter(|_| cascades.has_suspects());
+        let failures = [
+            self.commits.refused.get(&no),
+            self.background.steps.hindrance(no),
+            unpublished.get(&target.lane()),
+            table.and_then(|table| self.verifier.failing_rounds(&cascades.name(&table.schema))),
+        ];
+        if let Some(failure) = failures.into_iter().flatten().min_by_key(|failure| failure.since) {
+            return Some(failure.clone());
+        }
+        let is_reading = progress.activity() != Activity::Streaming;
+        let reason = match progress.hold.filter(|hold| hold.is_frozen) {
+            Some(hold) => {
+                let activity = topology.source(source).ok().and_then(|source| topology.activity(source, |_| None));
+                let throttle = self.throttle.reason().filter(|_| is_reading);
+                let throttle = throttle.map(|why| format!("; table reads are throttled: {why}")).unwrap_or_default();
+                format!("{}{throttle}", activity.as_deref().unwrap_or(hold.why))
+            }
+            None if self.watermarks.marks.gap().is_some() => "the source has unlogged transactions".to_owned(),
+            None => progress.unconfirmed.clone().or_else(|| is_reading.then(|| self.throttle.failure()).flatten())?,
+        };
+        Some(Retrying { since: now, reason })
+    }
+}

@@ -1,0 +1,131 @@
+//! Tracks each target's watermark, the point in the source up to which its visible table is current.
+//!
+//! The monitor probes the source. A probe becomes a target's watermark when the stream has passed it, the target's loads
+//! up to there are visible ([`progress`]), and Doris has then shown that the table is intact ([`confirm`]). The target's
+//! health ([`evidence`]), `millstream wait` ([`wait`]) and the table `ms_freshness` ([`publish`]) all come from it.
+
+mod confirm;
+mod evidence;
+mod progress;
+mod publish;
+mod wait;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::checkpoint::MetadataKey;
+use crate::dispatch::Dispatcher;
+use crate::error::RunError;
+use crate::pipeline::driver::{Driver, StopCondition};
+use crate::schema::ident::QualifiedName;
+use crate::status::verdict::{Activity, TargetName};
+use crate::status::watermark::Watermarks;
+use crate::topology::CaptureState;
+use progress::{Hold, Progress, Stages, View};
+
+/// The shortest and the longest interval between updates of all targets. It grows with their number.
+const REFRESH: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
+/// The interval between checks of the Doris tables, and between writes of `ms_freshness`.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+const NOT_READ: &str = "the binlog has not been read that far";
+const NOT_VISIBLE: &str = "its last changes are not visible yet";
+const NOT_CHECKED: &str = "its table in Doris has not been checked yet";
+
+fn is_due(last: Option<Instant>, interval: Duration, now: Instant) -> bool {
+    last.is_none_or(|last| now.saturating_duration_since(last) >= interval)
+}
+
+#[derive(Default)]
+pub(super) struct WatermarkTracker {
+    pub(super) marks: Watermarks,
+    targets: BTreeMap<TargetName, Progress>,
+    refreshed: Option<Instant>,
+    checks: confirm::Checks,
+    positions: wait::Positions,
+    publisher: publish::Publisher,
+}
+
+impl WatermarkTracker {
+    /// Records which probes the stream has now reached. Call this between transactions, after the stream's table events
+    /// are applied.
+    pub(super) fn pass(&mut self, dispatcher: &Dispatcher) {
+        let (merge, cascades) = (dispatcher.merge(), dispatcher.cascades());
+        if let Some(position) = merge.position().filter(|_| !dispatcher.is_held() && !cascades.is_waiting()) {
+            self.marks.pass(position, merge.judged(), dispatcher.activity().origin_time, cascades.now());
+        }
+    }
+
+    /// Why the last write of `ms_freshness` failed.
+    pub(super) fn problem(&self) -> Option<String> {
+        self.publisher.problem.clone()
+    }
+}
+
+impl Driver<'_> {
+    pub(super) fn start_watermarks(&mut self) -> Result<(), RunError> {
+        // Most runs with an end position finish before the first regular probe, and need none.
+        if matches!(self.goal, StopCondition::None) || self.sink.freshness().is_some() {
+            self.monitor.request(None);
+        }
+        self.read_accepted()
+    }
+
+    /// Reads which unlogged transactions the user has accepted.
+    pub(super) fn read_accepted(&mut self) -> Result<(), RunError> {
+        let accepted: Vec<String> = self.store.metadata(MetadataKey::Accepted)?.unwrap_or_default();
+        accepted.iter().filter_map(|text| text.parse().ok()).for_each(|set| self.watermarks.marks.accept(&set));
+        Ok(())
+    }
+
+    pub(super) fn tick_watermarks(&mut self, now: Instant) -> Result<(), RunError> {
+        let interval = Duration::from_millis(self.watermarks.targets.len() as u64).clamp(REFRESH.0, REFRESH.1);
+        if self.collect_check() || is_due(self.watermarks.refreshed, interval, now) {
+            self.quarantine_damaged()?;
+            self.update_watermarks(now);
+        }
+        Ok(())
+    }
+
+    /// Brings all watermarks up to date, passes them on, and starts the check of the Doris tables if it is due.
+    pub(super) fn update_watermarks(&mut self, now: Instant) {
+        self.collect_check();
+        self.refresh_watermarks(now);
+        self.check_if_due(now);
+        self.report_evidence(now);
+        self.publish_if_due(now);
+    }
+
+    fn refresh_watermarks(&mut self, now: Instant) {
+        let Self { watermarks: tracker, dispatcher, sink, reporter, preparer, .. } = self;
+        let (view, topology) = (View { dispatcher, sink, committed: &reporter.freshness }, dispatcher.topology());
+        let mut before = core::mem::take(&mut tracker.targets);
+        // A table may have been emptied unnoticed, if the last refresh was long ago.
+        if is_due(tracker.refreshed.replace(now), INTERVAL, now) {
+            before.values_mut().for_each(|progress| progress.complete = Stages::default());
+        }
+        for (name, source) in topology.sources() {
+            let captured = topology.targets_of(source).map(|(no, to)| {
+                (Some(no), to.name.clone(), tracker.checks.hold(no).or_else(|| view.hold(no, (name, source), to)))
+            });
+            let routes = (!source.is_captured())
+                .then(|| preparer.config.routes.targets(&name.database, &name.table, preparer.case));
+            let is_refused = matches!(source.state, CaptureState::Refused { .. });
+            let hold = Some(Hold {
+                why: "its source table is not replicated at present",
+                is_incomplete: source.renewal.is_none() || topology.request(name).truncate,
+                is_frozen: true,
+                activity: if is_refused { Activity::Stopped } else { Activity::Streaming },
+            });
+            let planned = routes.iter().flatten().map(|to| (None, QualifiedName::new(&to.database, &to.table), hold));
+            for (no, table, hold) in captured.chain(planned) {
+                let key = (table, name.clone());
+                let mut progress = Progress { no, hold, ..before.remove(&key).unwrap_or_default() };
+                progress.advance(view, &tracker.marks, Instant::now());
+                tracker.targets.insert(key, progress);
+            }
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! The watermarks of one target, and what keeps them from advancing.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+use crate::checkpoint::{Altering, Step};
+use crate::delivery::{TableMode, TargetNo};
+use crate::dispatch::Dispatcher;
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+use crate::sink::Sink;
+use crate::sink::doris::freshness::Completeness;
+use crate::sink::open_load::OpenLoad;
+use crate::status::verdict::Activity;
+use crate::status::watermark::{Watermark, Watermarks};
+use crate::status::{Freshness, Time};
+use crate::topology::{Destination, SourceTable};
+
+/// The parts of the main loop from which watermarks are computed.
+#[derive(Clone, Copy)]
+pub(super) struct View<'d> {
+    pub(super) dispatcher: &'d Dispatcher,
+    pub(super) sink: &'d Sink,
+    pub(super) committed: &'d Freshness,
+}
+
+/// The newest watermark at each stage between a commit and the proof that readers see it.
+#[derive(Default)]
+pub(super) struct Stages {
+    /// Its loads are committed, and were known to be at this time.
+    committed: Option<(Instant, Arc<Watermark>)>,
+    /// Doris has published its loads.
+    pub(super) visible: Option<Arc<Watermark>>,
+    /// It was visible when the running check of the Doris table began.
+    checking: Option<Arc<Watermark>>,
+    /// The Doris table was intact after it became visible.
+    pub(super) proven: Option<Arc<Watermark>>,
+}
+
+impl Stages {
+    fn advance(&mut self, sink: &Sink, target: &OpenLoad, newest: Option<&Arc<Watermark>>, now: Instant) {
+        for (time, mark) in self.committed.take().into_iter().chain(newest.map(|mark| (now, Arc::clone(mark)))) {
+            if !sink.shows_commits(target, time) {
+                self.committed = Some((time, mark));
+                return;
+            }
+            if self.visible.as_ref().is_none_or(|old| old.probe.began <= mark.probe.began) {
+                self.visible = Some(mark);
+            }
+        }
+    }
+}
+
+/// Why a target is not complete, although it may have committed all changes that it received.
+#[derive(Clone, Copy)]
+pub(super) struct Hold {
+    pub(super) why: &'static str,
+    /// Whether the Doris table currently lacks rows, which also invalidates its earlier watermarks.
+    pub(super) is_incomplete: bool,
+    /// Whether the visible table receives no changes.
+    pub(super) is_frozen: bool,
+    pub(super) activity: Activity,
+}
+
+#[derive(Default)]
+pub(super) struct Progress {
+    /// `None` while the source table is not captured.
+    pub(super) no: Option<TargetNo>,
+    pub(super) hold: Option<Hold>,
+    /// Up to where the visible table has the binlog's changes. This decides its health.
+    pub(super) current: Stages,
+    /// Up to where it also has all other rows. `wait` and `ms_freshness` report this.
+    pub(super) complete: Stages,
+    /// When the last successful check of the Doris table began.
+    pub(super) confirmed: Option<Time>,
+    /// Why the last check did not confirm the table.
+    pub(super) unconfirmed: Option<String>,
+}
+
+impl View<'_> {
+    pub(super) fn hold(
+        self,
+        no: TargetNo,
+        (name, source): (&QualifiedName, &SourceTable),
+        destination: &Destination,
+    ) -> Option<Hold> {
+        let (dispatcher, notes) = (self.dispatcher, &source.notes);
+        let Some(target) = dispatcher.numbered(no) else {
+            let code = destination.quarantine().and_then(|why| StopReason::of_marked(&why.reason));
+            let is_incomplete = code == Some(StopReason::TargetChanged);
+            return Some(Hold {
+                why: "it is quarantined",
+                is_incomplete,
+                is_frozen: true,
+                activity: Activity::Stopped,
+            });
+        };
+        // These changes do not come from the binlog. They delay only the rows that wait for them.
+        let is_maintenance = |change: &Altering| change.statement == Altering::LAYOUT || change.steps == [Step::Sweep];
+        let is_rebuilt = destination.rebuild.is_some();
+        let is_frozen = is_rebuilt || destination.altering().is_some_and(|change| !is_maintenance(change));
+        let (request, is_read) = (dispatcher.topology().request(name), !dispatcher.merge().is_live(target.group));
+        let (why, is_incomplete, activity) = if is_read || !self.sink.shows_snapshot(target, dispatcher.delivery()) {
+            let has_rows = is_rebuilt || dispatcher.merge().keeps_emitting(target.group);
+            (
+                "its snapshot is not complete",
+                !is_rebuilt,
+                if has_rows { Activity::Rereading } else { Activity::Filling },
+            )
+        } else if destination.is_changing() {
+            ("its table is being changed", false, Activity::Streaming)
+        } else if request.is_any() {
+            ("a resync is requested", request.truncate, Activity::Rereading)
+        } else if destination.mode == TableMode::Upsert && notes.unchecked.is_some() {
+            ("it is being compared with the source", false, Activity::Rereading)
+        } else if destination.mode == TableMode::Append && (notes.history_lacks_rows || !notes.gaps.is_empty()) {
+            ("its history has a gap, until `resync --rebuild` starts a new history", false, Activity::Streaming)
+        } else {
+            return None;
+        };
+        Some(Hold { why, is_incomplete, is_frozen, activity })
+    }
+}
+
+impl Progress {
+    /// The target, if its visible table receives changes.
+    pub(super) fn fed<'d>(&self, dispatcher: &'d Dispatcher) -> Option<&'d OpenLoad> {
+        dispatcher.numbered(self.no?).filter(|_| self.hold.is_none_or(|hold| !hold.is_frozen))
+    }
+
+    pub(super) fn activity(&self) -> Activity {
+        self.hold.map_or(Activity::Streaming, |hold| hold.activity)
+    }
+
+    pub(super) fn advance(&mut self, view: View<'_>, marks: &Watermarks, now: Instant) {
+        if self.hold.is_some_and(|hold| hold.is_incomplete) {
+            self.complete = Stages::default();
+        }
+        let (dispatcher, cascades) = (view.dispatcher, view.dispatcher.cascades());
+        let Some(target) = self.fed(dispatcher) else {
+            self.unconfirmed = None;
+            return;
+        };
+        // The cascades of a table in its snapshot are applied when that has ended.
+        let has_cascades =
+            target.mode == TableMode::Upsert && cascades.has_suspects() && self.activity() != Activity::Filling;
+        let table = dispatcher.table(target.source).filter(|_| has_cascades);
+        let oldest_cascade = table.and_then(|table| cascades.oldest(Some(&cascades.name(&table.schema))));
+        let newest = marks.newest(&view.committed.of(target.no).passed, oldest_cascade);
+        self.current.advance(view.sink, target, newest, now);
+        if self.hold.is_none() {
+            self.complete.advance(view.sink, target, newest, now);
+        }
+    }
+
+    pub(super) fn begin_check(&mut self) {
+        for stages in [&mut self.current, &mut self.complete] {
+            stages.checking.clone_from(&stages.visible);
+        }
+    }
+
+    /// Records that the check which `began` then found the table intact.
+    pub(super) fn confirm(&mut self, began: Time) {
+        for stages in [&mut self.current, &mut self.complete] {
+            stages.proven = stages.checking.take().or_else(|| stages.proven.take());
+        }
+        (self.confirmed, self.unconfirmed) = (Some(began), None);
+    }
+
+    pub(super) fn completeness(&self) -> Completeness {
+        match &self.complete.proven {
+            Some(mark) => Completeness::Until(mark.time.unwrap_or(0)),
+            None if self.hold.is_some_and(|hold| hold.is_incomplete) => Completeness::Incomplete,
+            None => Completeness::Unchanged,
+        }
+    }
+}

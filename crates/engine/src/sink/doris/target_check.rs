@@ -1,0 +1,89 @@
+//! Asks Doris whether target tables still hold what was loaded into them. Only this notices that an idle table or one of
+//! its columns was dropped, or that another pipeline is replacing a merged table.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millstream_doris_sink::{DorisClient, SinkError};
+
+use super::claims::Ledger;
+use super::schema_check::{Changed, TableRole, Watched};
+use crate::error::chain;
+use crate::schema::ident::QualifiedName;
+use crate::topology::is_copy_by_other;
+
+/// The result of a check. A table that is not listed is as expected.
+#[derive(Debug, Default)]
+pub(crate) struct Checked {
+    pub(crate) changed: BTreeMap<TableRole, Changed>,
+    /// The tables about which nothing is known, each with the reason.
+    pub(crate) unconfirmed: BTreeMap<TableRole, String>,
+    /// Why the columns could not be read. The tables were then only checked for existence.
+    pub(crate) degraded: Option<String>,
+}
+
+impl Checked {
+    pub(crate) fn failed(watched: &[Watched], error: &str) -> Self {
+        Self { unconfirmed: watched.iter().map(|it| (it.matter, unreadable(error))).collect(), ..Self::default() }
+    }
+}
+
+fn unreadable(error: &str) -> String {
+    format!("its table in Doris cannot be checked: {error}")
+}
+
+/// The tables that `SHOW TABLES` lists. If it fails, all tables of that database are described, which gives the error.
+async fn listed<'w>(client: &DorisClient, watched: &'w [Watched]) -> BTreeSet<(&'w str, String)> {
+    let mut all = BTreeSet::new();
+    for database in BTreeSet::from_iter(watched.iter().map(|it| &*it.database)) {
+        all.extend(client.tables(database, "").await.unwrap_or_default().into_iter().map(|table| (database, table)));
+    }
+    all
+}
+
+/// Checks the column names of all tables. Only a table that differs costs a statement of its own.
+pub(crate) async fn columns(client: &DorisClient, watched: &[Watched]) -> Result<Checked, SinkError> {
+    client.catch_up().await?;
+    let (mut checked, names) =
+        (Checked::default(), Vec::from_iter(watched.iter().map(|it| (&*it.database, &*it.table))));
+    // This query needs a BE. The others need only the FE.
+    let found = match client.name_sums_by_database(&names).await {
+        Ok(found) => found,
+        Err(e) => {
+            checked.degraded = Some(chain(&e));
+            let listed = listed(client, watched).await;
+            watched.iter().map(|it| listed.contains(&(&it.database, it.table.clone())).then_some(it.names)).collect()
+        }
+    };
+    for (Watched { matter, database, table, names: expected }, names) in watched.iter().zip(found) {
+        if names != Some(*expected) {
+            match client.describe_table(database, table).await {
+                Ok(now) => drop(checked.changed.insert(*matter, Changed { matter: *matter, now, names })),
+                Err(e) => drop(checked.unconfirmed.insert(*matter, unreadable(&chain(&e)))),
+            }
+        }
+    }
+    Ok(checked)
+}
+
+/// Finds the `merged` tables that another pipeline is copying, and reads the notices of finished copies into `ledger`.
+///
+/// A copy's notice is written before its table is renamed. So in this order, at least one of the two is seen.
+pub(crate) async fn copies(client: &DorisClient, ledger: &Ledger, merged: &[Watched], checked: &mut Checked) {
+    for database in BTreeSet::from_iter(merged.iter().map(|it| &it.database)) {
+        let copies = match client.tables(database, "ms_new_").await {
+            Ok(copies) => ledger.look(database, None).await.map(|()| copies).map_err(|e| e.to_string()),
+            Err(e) => Err(chain(&e)),
+        };
+        for Watched { matter, table, .. } in merged.iter().filter(|it| it.database == *database) {
+            let why = match &copies {
+                Ok(copies) => copies
+                    .iter()
+                    .find(|copy| is_copy_by_other(copy, table, ledger.claimant.pipeline))
+                    .filter(|_| ledger.is_shared(&QualifiedName::new(database, table)))
+                    .map(|copy| format!("another pipeline is copying its merged table into {database}.{copy}")),
+                Err(error) => Some(unreadable(error)),
+            };
+            checked.unconfirmed.extend(why.map(|why| (*matter, why)));
+        }
+    }
+}

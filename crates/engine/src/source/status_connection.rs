@@ -1,0 +1,179 @@
+//! The connection for status queries to the source. The monitor, `status` and `wait` share it, so that they need no
+//! logins of their own and keep working after the password has changed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_wire::{ConnectOptions, Connection};
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::timeout;
+
+use crate::connect::{connect, way_on};
+use crate::error::chain;
+use crate::snapshot::ReadError;
+use crate::snapshot::reader::server_identity;
+
+/// The time limit for a login, and for a few simple queries.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(4);
+/// An account with a lower `MAX_USER_CONNECTIONS` needs all its connections for the stream and for table reads.
+const SPARE_CONNECTION_FROM: u32 = 5;
+/// Regular logins use at most a quarter of `MAX_CONNECTIONS_PER_HOUR`.
+const QUOTA_PERIOD: Duration = Duration::from_secs(4 * 3600);
+
+/// Why a status query has no answer.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Failure {
+    #[error("{0}")]
+    Unreachable(String),
+    #[error("{0}")]
+    Rejected(String),
+    #[error("the source's address leads to a different server ({0})")]
+    OtherServer(String),
+}
+
+impl From<millstream_wire::Error> for Failure {
+    fn from(e: millstream_wire::Error) -> Self {
+        if e.server_error().is_some() || e.is_auth() {
+            Self::Rejected(chain(&e) + &way_on(&e))
+        } else {
+            Self::Unreachable(chain(&e))
+        }
+    }
+}
+
+impl From<ReadError> for Failure {
+    fn from(e: ReadError) -> Self {
+        match e.connection() {
+            Some(cause) if cause.server_error().is_none() => Self::Unreachable(chain(&e)),
+            cause => Self::Rejected(chain(&e) + &cause.map(way_on).unwrap_or_default()),
+        }
+    }
+}
+
+/// Runs `queries` with a time limit.
+pub(crate) async fn within<T>(
+    limit: Duration,
+    queries: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    timeout(limit, queries)
+        .await
+        .map_err(|_| Failure::Unreachable(format!("timed out after {} s", limit.as_secs_f32())))?
+}
+
+/// The resource limits of the source account; 0 means no limit.
+#[derive(Clone, Copy, Debug, Default)]
+struct Limits {
+    connections: u32,
+    logins_per_hour: u32,
+}
+
+impl Limits {
+    async fn read(connection: &mut Connection) -> Result<Self, Failure> {
+        let connections = connection.query_all("SELECT @@max_user_connections").await?;
+        let connections = connections.scalar().and_then(|text| text.parse().ok()).unwrap_or(0);
+        let account = match connection.query_all("SHOW CREATE USER CURRENT_USER()").await {
+            // MySQL 5.6 lacks this statement, and lists the limits with the grants.
+            Err(e) if e.server_error().is_some() => connection.query_all("SHOW GRANTS").await?,
+            result => result?,
+        };
+        let quota = |text: &str| text.split_once(" MAX_CONNECTIONS_PER_HOUR ")?.1.split(' ').next()?.parse().ok();
+        Ok(Self { connections, logins_per_hour: account.scalar().and_then(quota).unwrap_or(0) })
+    }
+
+    const fn allow_idle_connection(self) -> bool {
+        self.connections == 0 || self.connections >= SPARE_CONNECTION_FROM || self.logins_per_hour > 0
+    }
+}
+
+#[derive(Default)]
+struct Slot {
+    connection: Option<Connection>,
+    limits: Limits,
+}
+
+/// A connection to one server, which is opened when it is needed.
+pub(crate) struct StatusConnection {
+    pub(crate) options: ConnectOptions,
+    /// The identity of the server that the stream reads.
+    pub(crate) server: String,
+    slot: Mutex<Slot>,
+}
+
+/// The exclusive use of the connection. Dropping it closes the connection, which may be in the middle of a query.
+pub(crate) struct Lease<'s> {
+    pub(crate) connection: Connection,
+    slot: MutexGuard<'s, Slot>,
+}
+
+impl Lease<'_> {
+    /// Returns the connection for the next use.
+    pub(crate) async fn release(mut self) {
+        if self.slot.limits.allow_idle_connection() {
+            self.slot.connection = Some(self.connection);
+        } else {
+            self.connection.close().await;
+        }
+    }
+}
+
+impl StatusConnection {
+    pub(crate) fn new(options: ConnectOptions, server: String) -> Arc<Self> {
+        Arc::new(Self { options, server, slot: Mutex::default() })
+    }
+
+    async fn identify(&self, connection: &mut Connection) -> Result<(), Failure> {
+        let found = server_identity(connection).await?;
+        if found == self.server { Ok(()) } else { Err(Failure::OtherServer(found)) }
+    }
+
+    async fn log_in(&self, limits: &mut Limits) -> Result<Connection, Failure> {
+        let mut connection = Box::pin(connect(&self.options)).await?;
+        self.identify(&mut connection).await?;
+        *limits = Limits::read(&mut connection).await?;
+        Ok(connection)
+    }
+
+    /// Waits for the connection, and logs in if it is closed or broken.
+    pub(crate) async fn lease(&self) -> Result<Lease<'_>, Failure> {
+        let mut slot = self.slot.lock().await;
+        let open = async {
+            // A proxy can route an open connection to another server. If the error persists, the login reports it.
+            if let Some(mut connection) = slot.connection.take()
+                && self.identify(&mut connection).await.is_ok()
+            {
+                return Ok(connection);
+            }
+            self.log_in(&mut slot.limits).await
+        };
+        Ok(Lease { connection: within(TIMEOUT, Box::pin(open)).await?, slot })
+    }
+
+    /// Replaces an open connection, to see where the address leads now. If the login fails, the old one stays in use.
+    pub(crate) async fn renew(&self) -> Result<(), Failure> {
+        let mut slot = self.slot.lock().await;
+        if slot.connection.is_none() {
+            return Ok(());
+        }
+        let (new, result) = match within(TIMEOUT, Box::pin(self.log_in(&mut slot.limits))).await {
+            Ok(new) => (Some(new), Ok(())),
+            Err(moved @ Failure::OtherServer(_)) => (None, Err(moved)),
+            Err(failure) => return Err(failure),
+        };
+        if let Some(old) = core::mem::replace(&mut slot.connection, new) {
+            old.close().await;
+        }
+        result
+    }
+
+    /// The shortest interval between regular logins that the account's hourly quota allows.
+    pub(crate) async fn login_interval(&self) -> Duration {
+        QUOTA_PERIOD.checked_div(self.slot.lock().await.limits.logins_per_hour).unwrap_or_default()
+    }
+
+    /// Logs out, so that the server does not count an aborted client.
+    pub(crate) async fn close(&self) {
+        if let Some(connection) = self.slot.try_lock().ok().and_then(|mut slot| slot.connection.take()) {
+            connection.close().await;
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Describes the changes that targets are known to lack.
+
+use serde::{Deserialize, Serialize};
+
+use super::overview::Tables;
+use super::time::Time;
+use crate::delivery::TableMode;
+use crate::error::accept_hint;
+use crate::text::advice::argument;
+use crate::topology::Topology;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Gap {
+    pub(crate) reason: String,
+    pub(crate) way_out: String,
+    /// Whether the user has chosen to continue without these changes.
+    pub(crate) accepted: bool,
+    /// If set, the gap is closed once `verify` has compared every table after this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) at: Option<Time>,
+}
+
+impl Gap {
+    pub(crate) fn unlogged(gtids: &str) -> Self {
+        Self {
+            reason: format!(
+                "the source has transactions that are not in its binlog ({gtids}), for example from a dump, so any \
+                 target may lack changes"
+            ),
+            way_out: format!(
+                "Run `millstream verify -c FILE --repair`, unless they changed no captured table. Then {}.",
+                accept_hint(gtids)
+            ),
+            accepted: false,
+            at: None,
+        }
+    }
+
+    pub(crate) fn accepted(gtids: &str) -> Self {
+        Self {
+            reason: format!("the pipeline ignores the accepted transactions {gtids}"),
+            way_out: "This warning ends when `millstream verify -c FILE` has compared all tables.".to_owned(),
+            accepted: true,
+            at: Some(Time::now()),
+        }
+    }
+}
+
+impl Tables {
+    /// Lists the gaps of histories, and `others`.
+    pub(crate) fn note_gaps(&mut self, topology: &Topology, others: Vec<Gap>) {
+        self.gaps = others;
+        for (name, source) in topology.sources() {
+            let (notes, mut targets) = (&source.notes, topology.targets_of(source));
+            let lacks = match notes.gaps.last() {
+                _ if notes.history_lacks_rows => "the rows that EXCHANGE PARTITION added".to_owned(),
+                Some(gap) => format!("the changes of skipped binlogs, up to {gap}"),
+                None => continue,
+            };
+            if targets.any(|(_, it)| it.mode == TableMode::Append && !it.is_quarantined() && it.rebuild.is_none()) {
+                self.gaps.push(Gap {
+                    reason: format!("the history of {name} lacks {lacks}"),
+                    way_out: format!(
+                        "`millstream resync -c FILE --rebuild {}` starts a complete history, and keeps this one under a \
+                         dated name.",
+                        argument(name)
+                    ),
+                    // A history continues after skipped binlogs only if the user asked for that.
+                    accepted: !notes.history_lacks_rows,
+                    at: None,
+                });
+            }
+        }
+    }
+
+    /// Removes the gaps after which every table was verified.
+    pub(super) fn close_verified_gaps(&mut self) {
+        let is_verified = |at: Time| self.tables.iter().all(|t| t.verified.and_then(|it| it.proved_since) >= Some(at));
+        self.gaps.retain(|gap| !gap.at.is_some_and(is_verified));
+    }
+}
