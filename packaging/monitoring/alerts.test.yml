@@ -16,6 +16,11 @@ tests:
     input_series:
       - { series: 'millstream_replication_lag_seconds{pipeline="bad"}', values: 600x30 }
       - { series: 'millstream_replication_lag_seconds{pipeline="burst"}', values: 0x25 600x5 }
+      - { series: 'millstream_replication_lag_seconds{pipeline="hourly"}', values: 600x30 }
+      - { series: 'millstream_healthy{pipeline="hourly"}', values: 1x30 }
+      - { series: 'millstream_source_delay_seconds{pipeline="hourly"}', values: 0x30 }
+      - { series: 'millstream_healthy{pipeline="bad"}', values: 1x30 }
+      - { series: 'millstream_source_delay_seconds{pipeline="bad"}', values: 600x30 }
     alert_rule_test:
       - alertname: MillstreamLag
         eval_time: 30m
@@ -156,3 +161,15 @@ tests:
           - exp_labels: { pipeline: late, severity: warning }
             exp_annotations: { summary: "late wrote NULL for values that Doris cannot store; see the table ms_errors" }
       - { alertname: MillstreamBadValues, eval_time: 180m, exp_alerts: [] }
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_problems{pipeline="bad",kind="delayed"}', values: 1x30 }
+      - { series: 'millstream_problems{pipeline="brief",kind="delayed"}', values: _x27 1x3 }
+      - { series: 'millstream_problems{pipeline="paused",kind="paused"}', values: 1x30 }
+      - { series: 'millstream_warnings{pipeline="throttled",kind="throttled"}', values: 1x30 }
+    alert_rule_test:
+      - alertname: MillstreamUnhealthy
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { pipeline: bad, kind: delayed, severity: warning }
+            exp_annotations: { summary: "bad is not healthy: delayed" }

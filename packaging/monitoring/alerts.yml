@@ -8,8 +8,16 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "No millstream process of {{ $labels.pipeline }} is reachable"
+      - alert: MillstreamUnhealthy
+        # Every problem of `status` that has no alert of its own, except a pause.
+        expr: millstream_problems{kind!~"paused|unavailable|quarantined|refused|differs"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.pipeline }} is not healthy: {{ $labels.kind }}"
       - alert: MillstreamLag
-        expr: millstream_replication_lag_seconds > 300
+        # A lag that long flush intervals cause is healthy. The delay of a source that is a replica is not judged.
+        expr: millstream_replication_lag_seconds > 300 unless (millstream_healthy == 1 and millstream_source_delay_seconds <= 300)
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -19,6 +27,7 @@ groups:
         expr: >-
           increase(millstream_epochs_total[15m]) == 0
           unless millstream_replication_lag_seconds < 60
+          unless millstream_healthy == 1
           unless ignoring (state) millstream_state{state="paused"} == 1
           unless ignoring (role) millstream_role{role="waiting"} == 1
         for: 10m
