@@ -65,6 +65,9 @@ fn check_endpoints(visit: impl FnOnce(&str)) {
         r#"millstream_table_quarantined_targets{pipeline="rig",table="ops_http.a"} 1"#,
         r#"millstream_source_log_retention_seconds{pipeline="rig"} 2592000"#,
         r#"millstream_replication_lag_seconds{pipeline="rig"} "#,
+        r#"millstream_healthy{pipeline="rig"} 0"#,
+        r#"millstream_problems{pipeline="rig",kind="quarantined"} 1"#,
+        r#"millstream_problems{pipeline="rig",kind="refused"} 1"#,
         "# EOF",
     ] {
         assert!(metrics.contains(sample), "{sample}\n{metrics}");

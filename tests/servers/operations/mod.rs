@@ -1,6 +1,7 @@
 //! What somebody on call sees and does: status, the log, metrics, pauses and stops.
 
 mod counters;
+mod health;
 mod http;
 mod outages;
 mod reconfigure;

@@ -37,6 +37,9 @@ fn goals_work_across_a_restart(rig: &Rig, foreign_gtid: &str) {
     rig.expect("wait --until yesterday", 2, "--until");
     rig.expect("wait --until 2026-02-30T00:00:00Z", 2, "--until");
     rig.expect(&format!("wait --until {foreign_gtid}"), 2, "needs a");
+    rig.expect("wait --until other-bin.000001:4", 2, "its files are named like");
+    let gaps = String::from_iter((0..12_000).map(|n| format!(":{}", 100_000 + 2 * n)));
+    rig.expect(&format!("wait --until 3e11fa47-71ca-11e1-9e33-c80aa9429562{gaps}"), 2, "longer than");
     rig.fault("up_$db.a", Fault::PublishDelay { ms: None });
     rig.write(&["a", "b"]);
     let (file, offset) = rig.server.leased().position();
@@ -182,13 +185,72 @@ fn time_stops_while_the_receiver_of_a_replica_is_stalled() {
     rig.write(&["b"]);
     rig.expect("wait", 0, "Pass the primary's GTIDs");
     goals.iter().for_each(|goal| rig.assert_blocked(&format!("--until {goal}"), "has not been read that far"));
+    // The replica's own positions are goals, and the primary's are not.
+    let [(own_file, own), (file, offset)] = [&replica, &primary].map(Server::position);
+    replica.sql("FLUSH BINARY LOGS");
+    rig.expect(&format!("wait --until {own_file}:{own}"), 0, "Complete");
+    rig.expect(&format!("wait --until {own_file}:{}", own - 1), 2, "pass its GTIDs");
+    rig.expect(&format!("wait --until {file}:{offset}"), 2, "pass its GTIDs");
     link.thaw();
     for goal in goals {
         rig.expect(&format!("wait --until {goal}"), 0, "Complete");
         rig.assert_exact(&primary.endpoint(), rig.database, &["a"]);
     }
-    replica.sql("STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = ON");
+    replica.sql("SET GLOBAL read_only = ON; STOP REPLICA; RESET REPLICA ALL");
     rig.expect(&format!("wait --until {}", time_goal(&replica)), 2, "cannot prove a time");
+}
+
+#[test]
+fn idle_targets_that_are_damaged_in_doris_are_not_complete_on_mariadb_10_11() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.create_tables(&["shard_1", "intact"]);
+    rig.merge_shards();
+    rig.sink = PUBLISHED.to_owned();
+    rig.go_live();
+    let reached = gtids(rig.server.leased());
+    let damages = [
+        ("a", "DROP TABLE up_$db.a"),
+        ("b", "ALTER TABLE up_$db.b DROP COLUMN v"),
+        ("merged", "DROP TABLE up_$db.merged"),
+    ];
+    for (table, damage) in damages {
+        rig.sql(&rig.expand(damage)).unwrap();
+        rig.expect(&format!("wait --timeout 1s --until {reached} up_$db.{table}"), 1, "");
+    }
+    rig.sql(&rig.expand("ALTER TABLE up_$db.intact ADD COLUMN note INT")).unwrap();
+    let damaged = now(rig.server.leased());
+    rig.until("a later watermark", || watermark(&rig, "up_$db.intact") > damaged);
+    assert_eq!(["up_$db.a", "up_$db.b", "up_$db.merged", "*"].map(|target| watermark(&rig, target)), [UNKNOWN; 4]);
+    for table in ["a", "b", "shard_1"] {
+        rig.quarantined(table, 1);
+    }
+}
+
+#[test]
+fn freshness_rows_leave_with_their_target_on_mariadb_10_11() {
+    let Some(mut rig) = on_mariadb() else { return };
+    (rig.appends, rig.sink) = (false, PUBLISHED.to_owned());
+    let rows = |rig: &Rig| rig.query("SELECT target_table FROM up_$db.ms_freshness").join(" ");
+    rig.run_well();
+    assert_eq!(rows(&rig), rig.expand("* up_$db.a up_$db.b"));
+    rig.tables = vec!["$db.a".to_owned()];
+    rig.run_well();
+    assert_eq!(rows(&rig), rig.expand("* up_$db.a"));
+    rig.expect("retire rig", 0, "is retired");
+    assert_eq!(rig.query("SELECT COUNT(*) FROM up_$db.ms_freshness"), ["0"]);
+}
+
+#[test]
+fn a_time_goal_outlasts_a_switchover_and_a_gtid_must_be_of_its_server_on_mariadb_10_11() {
+    let Some(rig) = on_mariadb() else { return };
+    rig.go_live();
+    rig.assert_blocked("--until 0-424242-1", "has not been read that far");
+    rig.source_sql("SET GLOBAL read_only = ON");
+    let goal = time_goal(rig.server.leased());
+    rig.catch_up(&[]);
+    rig.assert_blocked(&format!("--until {goal}"), "has not been read that far");
+    rig.source_sql("SET GLOBAL read_only = OFF");
+    rig.expect(&format!("wait --until {goal}"), 0, "Complete");
 }
 
 #[test(quick)]
@@ -408,6 +470,7 @@ fn ten_thousand_tables_advance_in_one_load_without_queries_on_mariadb_10_11() {
     let rows = Vec::from_iter(loads.map(|txn| txn.loaded_rows).filter(|rows| *rows > 1));
     assert!(!rows.is_empty() && rows.iter().all(|rows| *rows == TABLES + 3), "{rows:?}");
     let requests = [questions() - asked, sim.take_statements().len() as u64, sim.requests().len() as u64];
+    println!("in two intervals, source statements, Doris statements and HTTP requests: {requests:?}");
     assert!(requests.iter().all(|count| *count < TABLES / 10), "{requests:?}");
 }
 

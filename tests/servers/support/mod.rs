@@ -1,5 +1,6 @@
 //! Code that steers or inspects the engine for several topics. The fixture is [`millstream_tests::rig::Rig`].
 
 pub(crate) mod gate;
+pub(crate) mod health;
 pub(crate) mod script;
 pub(crate) mod stored;

@@ -1,14 +1,17 @@
-//! An insert-only table with known commit times. It detects whether `wait` or `ms_freshness` reports a row as delivered
-//! too early.
+//! An insert-only table with known commit times. It detects whether `status`, `wait` or `ms_freshness` reports a row as
+//! delivered too early.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use millstream_tests::doris::DorisSim;
-use millstream_tests::server::Server;
+use millstream_tests::engine::Output;
+use millstream_tests::rig::Rig;
+use millstream_tests::server::{self, Flavor, Server};
 
 use super::Failure;
 use super::table::DATABASE;
+use crate::support::health::promised;
 
 pub(super) const TABLE: &str = "s.heartbeat";
 const PAUSE: Duration = Duration::from_millis(300);
@@ -18,6 +21,8 @@ pub(super) struct Heartbeat {
     targets: Vec<(String, &'static str)>,
     /// The ID of each acknowledged row, and the source's UTC time after its commit.
     rows: Vec<(u32, String)>,
+    /// When each of these rows was acknowledged.
+    times: Vec<Instant>,
     last_id: u32,
     next_step: Instant,
     /// Whether a `resync --truncate` may empty the targets after `wait` exits and before the test checks their rows.
@@ -29,7 +34,14 @@ impl Heartbeat {
         server.sql(&format!("CREATE TABLE {TABLE} (id INT PRIMARY KEY, pad TEXT)"));
         let mut targets = vec![(format!("up_{TABLE}"), "upsert")];
         targets.extend(has_history.then(|| (format!("log_{TABLE}"), "append")));
-        Self { targets, rows: Vec::new(), last_id: 0, next_step: Instant::now(), may_be_emptied: false }
+        Self {
+            targets,
+            rows: Vec::new(),
+            times: Vec::new(),
+            last_id: 0,
+            next_step: Instant::now(),
+            may_be_emptied: false,
+        }
     }
 
     pub(super) fn routes(&self) -> String {
@@ -51,6 +63,7 @@ impl Heartbeat {
         (self.last_id, self.next_step) = (self.last_id + 1, Instant::now() + PAUSE);
         let sql = format!("INSERT INTO {TABLE} VALUES ({}, REPEAT('h', 1200)); SELECT UTC_TIMESTAMP(6)", self.last_id);
         self.rows.extend(server.try_sql(&sql).map(|rows| (self.last_id, rows[0][0].clone())));
+        self.times.resize(self.rows.len(), Instant::now());
     }
 
     pub(super) const fn acknowledged(&self) -> usize {
@@ -72,6 +85,27 @@ impl Heartbeat {
         })
     }
 
+    /// Checks a `status --exit-code --json` that was started at `asked`. Returns how many rows it promises.
+    pub(super) fn check_status(&self, doris: &DorisSim, output: &Output, asked: Instant) -> Result<usize, Failure> {
+        let status = output.json();
+        if output.exit.success() != (status["health"] == "healthy") {
+            return Err(format!("`status` exits with {} for {status}", output.exit.code));
+        }
+        let until = promised(&status, TABLE, asked).filter(|_| !self.may_be_emptied);
+        let count = self.times.partition_point(|time| Some(*time) < until);
+        // A swap that keeps the old table hides the name for a moment.
+        let has_swap =
+            |target: &str| doris.tables(target.split('.').next().unwrap()).iter().any(|t| t.starts_with("ms_new_"));
+        for (target, _) in &self.targets {
+            let may_be_hidden = has_swap(target);
+            if let Some(row) = self.missing(doris, target, count).filter(|row| !may_be_hidden || *row != &self.rows[0])
+            {
+                return Err(format!("{target} lacks {row:?}, although `status` calls it current: {status}"));
+            }
+        }
+        Ok(count)
+    }
+
     /// Checks that the targets have every row that `ms_freshness` reports as delivered. Returns whether there is any
     /// such row.
     pub(super) fn check_freshness(&self, doris: &DorisSim) -> Result<bool, Failure> {
@@ -91,4 +125,25 @@ impl Heartbeat {
         }
         Ok(promises_rows)
     }
+}
+
+#[test]
+fn the_status_check_finds_a_planted_freeze_on_mariadb_10_11() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(rig) = Rig::create(server, DATABASE, "DO 0") else { return };
+    let mut heartbeat = Heartbeat::new(server, true);
+    rig.go_live();
+    heartbeat.insert(server);
+    heartbeat.insert(server);
+    let check = || {
+        let asked = Instant::now();
+        heartbeat.check_status(rig.sim(), &rig.command(&["status", "--exit-code", "--json"]), asked)
+    };
+    rig.until("a promise of both rows", || {
+        rig.catch_up(&[]);
+        check().unwrap() == 2
+    });
+    // The target now looks as if it had been frozen after the first row, and nothing reports that.
+    rig.sim().sql(&format!("DELETE FROM up_{TABLE} WHERE id = 2")).unwrap();
+    rig.until("the finding", || check().is_err_and(|failure| failure.contains("lacks (2, ")));
 }

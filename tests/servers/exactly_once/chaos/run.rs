@@ -26,6 +26,7 @@ use millstream_tests::object_store::Store;
 
 const EVENTS_PER_ROUND: usize = 12;
 const TICK: Duration = Duration::from_millis(50);
+const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 
 type Timer = (Instant, Box<dyn FnOnce(&mut Run<'_>)>);
 
@@ -43,6 +44,8 @@ pub(super) struct Run<'r> {
     /// The tables that commands and faults may choose, and whether each has an append target.
     pub(super) victims: Vec<(String, bool)>,
     timers: Vec<Timer>,
+    /// When the last health check was started, and its process until it has ended.
+    health: (Instant, Option<Engine>),
     /// The running commands, each with the number of heartbeat rows written before it started.
     commands: Vec<(String, usize, Engine)>,
     /// The tables that a `resync` has named since the last check.
@@ -146,6 +149,7 @@ impl<'r> Run<'r> {
             trace,
             victims,
             timers,
+            health: (Instant::now(), None),
             commands,
             resynced,
             verifications,
@@ -157,6 +161,10 @@ impl<'r> Run<'r> {
         rest::eventually(self, |run| {
             let has_time = run.heartbeat.check_freshness(run.rig.sim())?;
             Ok((!has_time).then(|| "ms_freshness has no time at rest".to_owned()))
+        })?;
+        rest::eventually(self, |run| {
+            let status = run.engines.status()?;
+            Ok((status["health"] == "not_replicating").then(|| format!("a false alarm at rest: {status}")))
         })?;
         let requests = self.rig.sim().requests();
         let flexible = requests.iter().filter(|it| it.header("unique_key_update_mode").is_some()).count();
@@ -244,6 +252,7 @@ impl<'r> Run<'r> {
         loop {
             self.engines.supervise()?;
             self.neighbor.engines.supervise()?;
+            self.check_health()?;
 
             let now = Instant::now();
             for (_, action) in self.timers.extract_if(.., |(due, _)| *due <= now).collect::<Vec<_>>() {
@@ -258,6 +267,18 @@ impl<'r> Run<'r> {
             }
             std::thread::sleep(TICK);
         }
+    }
+
+    /// Keeps asking `status`, and checks that the writes which it calls visible are.
+    fn check_health(&mut self) -> Result<(), Failure> {
+        let (asked, process) = &mut self.health;
+        if let Some(ended) = process.take_if(|process| process.try_wait().unwrap().is_some()) {
+            let rows = self.heartbeat.check_status(self.rig.sim(), &ended.finish(Duration::ZERO), *asked)?;
+            self.trace.count("promises of status checked", usize::from(rows > 0));
+        } else if process.is_none() && asked.elapsed() >= HEALTH_INTERVAL {
+            self.health = (Instant::now(), Some(self.engines.spawn("status --exit-code --json")));
+        }
+        Ok(())
     }
 
     fn command_ended(&mut self, command: &str, heartbeats: usize, output: Output) -> Result<(), Failure> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use millstream_test_runner::is_long;
-use millstream_tests::doris::TxnState;
+use millstream_tests::doris::{Fault, Knob, TxnState};
 use millstream_tests::engine::{Engine, Home};
 use millstream_tests::object_store::Store;
 use millstream_tests::rig::Machine;
@@ -254,4 +254,24 @@ fn an_idle_pipeline_notices_that_another_one_has_replaced_the_table() {
         assert_eq!(rig.merged(), union_all([(rig.server.leased(), "notice_a"), (rig.server.leased(), "notice_b")]));
         rig.server.sql("ALTER TABLE notice_a.t MODIFY id BIGINT UNSIGNED; REPLACE INTO notice_a.t VALUES (18446744073709551615, '')");
     }
+}
+
+#[test]
+fn a_shard_is_not_complete_while_another_pipeline_copies_the_table() {
+    let Some(rig) = shared_cluster() else { return };
+    let [mut a, mut b] = ["copying", "waiting"].map(|name| rig.merging(rig.server.leased(), name, name, false));
+    a.run();
+    b.start();
+    b.command(&["wait"]).expect(0, &[]);
+    rig.server.sql("ALTER TABLE copying.t MODIFY id BIGINT UNSIGNED");
+    a.try_run(&a.config).expect(1, &["need a copy of the merged table"]);
+    a.command(&["resync", "--all", "--quarantined"]).expect(0, &[]);
+    rig.sim().set(Knob::always(Fault::PublishDelay { ms: None }).table("ms_new_"));
+    a.start();
+    rig.until("the copy", || rig.sim().knobs_fired() > 0);
+    rig.server.sql("INSERT INTO waiting.t VALUES (3, 'missed')");
+    let blocked = || b.command(&["wait", "--timeout", "1s"]).expect(1, &[]).stderr;
+    rig.until("the reason", || blocked().contains("another pipeline is copying"));
+    rig.sim().clear_knobs();
+    rig.until("the notice", || blocked().contains("quarantined"));
 }
