@@ -56,13 +56,15 @@ fn a_throttle_delays_a_frozen_table_but_not_a_refilled_one_on_mariadb_10_11() {
 
 #[test]
 fn a_long_interval_is_healthy_before_its_first_load_on_mariadb_10_11() {
-    let Some(mut rig) = on_mariadb(&["t"]) else { return };
+    let Some(mut rig) = on_mariadb(&["t", "other"]) else { return };
     rig.run_well();
     rig.flush = "{ interval = \"30m\" }".to_owned();
     rig.source_sql("UPDATE t SET v = 0");
     rig.launch();
     await_status(&rig, 0, "2 changes");
     assert_eq!(rig.differences("t").len(), 2);
+    rig.sql(&rig.expand("DROP TABLE up_$db.t")).unwrap();
+    await_status(&rig, 3, "no longer exists");
 }
 
 #[test]

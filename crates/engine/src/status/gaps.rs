@@ -28,7 +28,7 @@ impl Gap {
                  target may lack changes"
             ),
             way_out: format!(
-                "Run `millstream verify -c FILE --repair`, unless they changed no captured table. Then {}.",
+                "First {}, or the next reconnect stops the pipeline. Then run `millstream verify -c FILE --repair`.",
                 accept_hint(gtids)
             ),
             accepted: false,

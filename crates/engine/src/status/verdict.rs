@@ -116,7 +116,8 @@ impl Proofs {
             let allowance = if evidence.activity == Activity::Filling { READ_ALLOWANCE } else { ALLOWANCE };
             let allowance = allowance.saturating_add(evidence.interval.saturating_mul(2));
             let deadline = later(evidence.proven.unwrap_or(appeared.0), allowance);
-            let deadline = old.map_or(deadline, |old| deadline.max(old.deadline.min(later(now, TRANSITION))));
+            let proven = old.filter(|old| old.evidence.proven.is_some());
+            let deadline = proven.map_or(deadline, |old| deadline.max(old.deadline.min(later(now, TRANSITION))));
             let may_rest = match reads_wait {
                 Some(ReadsWait::Paused) => true,
                 Some(ReadsWait::Throttled(_)) => evidence.activity == Activity::Rereading,
@@ -201,7 +202,7 @@ mod tests {
 
     /// The first second within two hours at which the target is delayed, and the reason.
     fn first_delay(change: fn(&mut Moment<'_>)) -> Option<(u64, String)> {
-        let (start, mut proofs) = (Instant::now(), Proofs::default());
+        let (start, mut proofs) = (Instant::now() + READ_ALLOWANCE, Proofs::default());
         (0..7200).find_map(|second| {
             let (now, interval) = (start + Duration::from_secs(second), Duration::from_secs(2));
             let evidence = Evidence {
@@ -229,6 +230,11 @@ mod tests {
         };
         check(|it| it.evidence.proven = Some(it.start), 65, "the cause is unknown");
         check(|it| it.evidence.proven = None, 65, "the cause is unknown");
+        let old_checkpoint: fn(&mut Moment<'_>) = |it| {
+            it.evidence.proven = None;
+            it.evidence.checkpoint = (it.second > 0).then(|| it.start - Duration::from_secs(70));
+        };
+        check(old_checkpoint, 1, "the cause is unknown");
         check(|it| it.is_stuck = it.second > 0, 65, "the main loop has not reported");
         check(
             |it| it.evidence.cause = Some(Retrying::after(None, "frozen".to_owned(), it.at(it.second))),

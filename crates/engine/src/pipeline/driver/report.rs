@@ -361,7 +361,10 @@ impl Driver<'_> {
         if let Sink::Doris(doris) = &mut self.sink {
             tables.warnings = doris.tablets.warnings();
         }
-        tables.warnings.extend(self.watermarks.problem());
+        tables.warnings.extend(self.watermarks.problem().or_else(|| self.sink.freshness()?.rejection()));
+        tables.warnings.extend(self.stream.missing_privilege.map(|(privilege, object)| {
+            format!("the lag omits the source's own delay; GRANT {privilege} ON {object} to the user in source.url")
+        }));
         tables.throttled = self.throttle.reason();
         board.set_tables(tables);
         Ok(())

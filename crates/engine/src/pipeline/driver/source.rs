@@ -38,6 +38,8 @@ pub(super) struct StreamState {
     max_delay: Duration,
     /// The transactions that were last reported as missing from the binlog.
     unlogged: GtidSet,
+    /// The privilege that is needed to read the source's own delay, and the object to grant it on.
+    pub(super) missing_privilege: Option<(&'static str, &'static str)>,
     /// The unprocessed events of the current batch, and the batch's share of the memory budget.
     pub(super) backlog: Events,
     pub(super) memory: Option<OwnedSemaphorePermit>,
@@ -51,6 +53,7 @@ impl StreamState {
             reconnect_at: Some(now),
             lost_at: None,
             unlogged: GtidSet::new(),
+            missing_privilege: None,
             backoff: Backoff::new(Duration::from_millis(100), Duration::from_secs(5)),
             backlog: Events::default(),
             memory: None,
@@ -123,6 +126,7 @@ impl Driver<'_> {
             }
             Finding::Polled(polled) => {
                 let (probe, upstream) = *polled;
+                self.stream.missing_privilege = upstream.missing_privilege;
                 self.warn_of_unlogged(upstream.purged.clone());
                 let tables = self.dispatcher.tables().map(|(_, t)| (&*t.schema.database, &*t.schema.table));
                 let Some(problem) = upstream.hides(tables, self.preparer.case) else {

@@ -43,6 +43,8 @@ struct Written {
     rows: BTreeMap<String, Option<Completeness>>,
     /// Whether `rows` has all of the pipeline's rows. Earlier runs and failed writes may have left others.
     is_complete: bool,
+    /// Why Doris rejects the running write.
+    rejection: Option<String>,
     sequence: u64,
 }
 
@@ -140,6 +142,11 @@ impl FreshnessTable {
         Ok(errors)
     }
 
+    /// Why Doris rejects a write that is still being retried.
+    pub(crate) fn rejection(&self) -> Option<String> {
+        self.written.lock().unwrap_or_else(PoisonError::into_inner).rejection.clone()
+    }
+
     /// Marks a table as incomplete. It may be emptied once this has succeeded.
     pub(crate) fn reset(&self, table: &str) -> impl Future<Output = Result<(), String>> + use<> {
         let mut written = self.begin();
@@ -155,7 +162,15 @@ impl FreshnessTable {
         if lines.is_empty() {
             return Ok(());
         }
-        let result = match TABLE.write(&self.client, &self.database, lines, &|_| ()).await {
+        let rejected = |why: &str| {
+            let text = format!("cannot write {}.ms_freshness, so no table can be emptied: {why}", self.database);
+            if self.begin().rejection.replace(text.clone()).is_none() {
+                tracing::warn!("{text}; retrying");
+            }
+        };
+        let loaded = TABLE.write(&self.client, &self.database, lines, &rejected).await;
+        self.begin().rejection = None;
+        let result = match loaded {
             Ok(label) => visible(&self.client, &self.database, label).await.map_err(|error| chain(&error)),
             Err(error) => Err(chain(&error)),
         };

@@ -102,8 +102,10 @@ async fn copy_all(preparer: Arc<TablePreparer>, client: Arc<DorisClient>, jobs: 
     let timed_out = |_| Err(PrepareError::Later("timed out".to_owned()));
     let annotations = match timeout(TIMEOUT, preparer.annotations(&sources, false)).await.unwrap_or_else(timed_out) {
         Ok(annotations) => annotations,
-        Err(reason) => {
-            tracing::warn!(?reason, "cannot read the source's comments; retrying");
+        Err(error) => {
+            let reason =
+                if let PrepareError::Later(why) | PrepareError::Refused(why) = error { Some(why) } else { None };
+            tracing::warn!(reason, "cannot read the source's comments; retrying");
             return Ended { failed: jobs.iter().map(|job| job.no).collect(), ..ended };
         }
     };

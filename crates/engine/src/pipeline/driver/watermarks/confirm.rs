@@ -80,7 +80,7 @@ impl Driver<'_> {
         (reporter.altered, reporter.detached) = Default::default();
         let (mut targets, mut lanes, mut tables, mut merged) = (Vec::new(), BTreeSet::new(), Vec::new(), Vec::new());
         for (name, progress) in tracker.targets.iter_mut().filter(|(name, progress)| wanted(name, progress)) {
-            let Some(target) = progress.fed(dispatcher).filter(|_| progress.current.visible.is_some()) else {
+            let Some(target) = progress.fed(dispatcher) else {
                 continue;
             };
             progress.begin_check();

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::progress::Progress;
 use super::{INTERVAL, NOT_CHECKED, NOT_READ, NOT_VISIBLE, is_due};
-use crate::delivery::TargetNo;
+use crate::delivery::{TableMode, TargetNo};
 use crate::pipeline::driver::Driver;
 use crate::schema::ident::QualifiedName;
 use crate::sink::open_load::OpenLoad;
@@ -72,7 +72,10 @@ impl Driver<'_> {
         let Some(no) = progress.no else { return self.background.not_added.get(source).cloned() };
         let (target, topology) = (self.dispatcher.numbered(no)?, self.dispatcher.topology());
         let cascades = self.dispatcher.cascades();
-        let table = self.dispatcher.table(target.source).filter(|_| cascades.has_suspects());
+        let table = self
+            .dispatcher
+            .table(target.source)
+            .filter(|_| cascades.has_suspects() && target.mode == TableMode::Upsert);
         let failures = [
             self.commits.refused.get(&no),
             self.background.steps.hindrance(no),
@@ -86,12 +89,20 @@ impl Driver<'_> {
         let reason = match progress.hold.filter(|hold| hold.is_frozen) {
             Some(hold) => {
                 let activity = topology.source(source).ok().and_then(|source| topology.activity(source, |_| None));
-                let throttle = self.throttle.reason().filter(|_| is_reading);
+                let throttle = self.throttle.reason().filter(|_| is_reading && !target.gate.holds_loads());
                 let throttle = throttle.map(|why| format!("; table reads are throttled: {why}")).unwrap_or_default();
                 format!("{}{throttle}", activity.as_deref().unwrap_or(hold.why))
             }
             None if self.watermarks.marks.gap().is_some() => "the source has unlogged transactions".to_owned(),
-            None => progress.unconfirmed.clone().or_else(|| is_reading.then(|| self.throttle.failure()).flatten())?,
+            None => {
+                let has_cascade =
+                    table.is_some_and(|table| cascades.oldest(Some(&cascades.name(&table.schema))).is_some());
+                let throttle =
+                    self.throttle.reason().filter(|_| has_cascade && progress.activity() != Activity::Filling);
+                let cascade =
+                    throttle.map(|why| format!("a foreign key cascade waits for throttled table reads: {why}"));
+                progress.unconfirmed.clone().or(cascade).or_else(|| self.throttle.failure().filter(|_| is_reading))?
+            }
         };
         Some(Retrying { since: now, reason })
     }

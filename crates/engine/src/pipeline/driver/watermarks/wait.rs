@@ -112,7 +112,7 @@ impl Driver<'_> {
         let mut blockers = Vec::new();
         if !is_read {
             self.monitor.request(Some(began));
-            blockers.extend(marks.gap().map(|gap| format!("{}. {}", gap.reason, gap.way_out)));
+            marks.gap().map_or(Ok(()), |gap| Err(blocked(format!("{}. {}", gap.reason, gap.way_out))))?;
             blockers.extend(self.session.board.failure(Task::Probe));
         }
         // The table may have been dropped since an earlier check, so one after the command's start is needed.
