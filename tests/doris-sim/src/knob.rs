@@ -107,6 +107,15 @@ pub enum Fault {
     /// A flexible partial update succeeds, but resets absent columns to their defaults or NULL.
     #[serde(rename = "flexible_resets_columns")]
     FlexibleResetsColumns,
+    /// `DESC … ALL` lists a rollup for the tables whose name, without the database, matches. It has no other effect.
+    #[serde(rename = "listed_rollup")]
+    ListedRollup,
+    /// `SHOW ROW POLICY` lists a policy. It has no other effect.
+    #[serde(rename = "listed_row_policy")]
+    ListedRowPolicy {
+        /// The database and the table.
+        on: (String, String),
+    },
     /// A statement is answered with OK and has no effect.
     #[serde(rename = "ignore_statement")]
     IgnoreStatement {

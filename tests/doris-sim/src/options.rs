@@ -18,7 +18,7 @@ pub enum Dialect {
     TStatus,
 }
 
-/// A Doris release line. All version-specific behaviour of the simulator depends only on this value.
+/// A Doris release line. It decides all version-specific behaviour, except what has changed since 2.1.0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Release {
     /// 2.1.
@@ -168,6 +168,11 @@ impl Default for SimOptions {
 }
 
 impl SimOptions {
+    /// Whether the cluster is 2.1.0, from which the recordings come. The changes up to 2.1.10 follow its source code.
+    pub(crate) fn is_2_1_0(&self) -> bool {
+        self.version == "doris-2.1.0"
+    }
+
     pub(crate) fn default_group_interval_ms(&self) -> i64 {
         crate::clock::millis(Duration::from_millis(self.group_commit_interval_ms))
     }
@@ -205,7 +210,7 @@ impl SimOptions {
             cloud,
             table_case: TableCase::Sensitive,
             version: match release {
-                Release::V2_1 => "doris-2.1.0",
+                Release::V2_1 => "doris-2.1.10",
                 Release::V3_0 => "doris-3.0.3",
                 Release::V3_1 => "doris-3.1.0",
                 Release::V4_0 => "doris-4.0.1",

@@ -124,6 +124,20 @@ impl Stream<'_> {
         }
     }
 
+    fn check_jobs(&self, is_partial: bool) -> Result<(), Refusal> {
+        let is_changing = || {
+            self.shared
+                .world()
+                .dbs
+                .get(self.db)
+                .is_some_and(|db| db.tables.get(self.table).is_some_and(|table| db.is_changing(table.id)))
+        };
+        if is_partial && is_changing() {
+            return Err(Refusal::front_end("Can't do partial update when table is doing schema change."));
+        }
+        Ok(())
+    }
+
     fn wording(&self) -> Wording {
         self.shared.wording(&self.name)
     }
@@ -161,6 +175,7 @@ impl Stream<'_> {
         let planned = LoadHeaders::read(self.head, begun.format, release)
             .and_then(|headers| group_refused().and_then(|()| plan(&headers, &begun.schema, release)))
             .and_then(|plan| found_by_planner(release, self.db, self.table).map(|()| plan))
+            .and_then(|plan| self.check_jobs(plan.partial.is_some()).map(|()| plan))
             .and_then(|plan| self.check_quorum().map(|()| plan))
             .and_then(|plan| if self.refused_in_cloud(&begun.schema) { Err(cloud_refusal()) } else { Ok(plan) });
         let plan = match planned {

@@ -76,7 +76,7 @@ fn a_table_that_has_a_key_again_is_not_advised_to_add_one() {
 #[test]
 fn a_column_is_replaced_by_a_copy_on_a_doris_that_cannot_rename() {
     let rig = server::lease()
-        .and_then(|s| Rig::create_with(s, server::database(), &plain(&["t"]), SimOptions::profile(Profile::V2_1)));
+        .and_then(|s| Rig::create_with(s, server::database(), &plain(&["t"]), SimOptions::profile(Profile::V3_0)));
     let Some(rig) = rig else { return };
     rig.run_well();
     rig.source_sql("ALTER TABLE t ADD copy BIGINT; UPDATE t SET copy = v + 1; ALTER TABLE t DROP v; ALTER TABLE t RENAME COLUMN copy TO v");

@@ -139,7 +139,7 @@ fn append_target_gets_a_new_column_for_an_incompatible_type_in_a_recreated_table
 #[test]
 fn reused_column_name_is_handled_automatically_without_rename_support() {
     let rig =
-        server::lease().and_then(|s| Rig::create_with(s, "rc_old", &plain(&["t"]), SimOptions::profile(Profile::V2_1)));
+        server::lease().and_then(|s| Rig::create_with(s, "rc_old", &plain(&["t"]), SimOptions::profile(Profile::V3_0)));
     let Some(mut rig) = rig else { return };
     rig.top = "[[table]]\nmatch = \"rc_old.t\"\nmode = \"upsert\"".to_owned();
     rig.run_well();

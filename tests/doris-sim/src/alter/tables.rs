@@ -158,18 +158,20 @@ impl Db {
     /// Runs ALTER TABLE … RENAME COLUMN, which takes effect immediately and creates no schema change job.
     pub(crate) fn rename_column(
         &mut self,
-        release: Release,
+        options: &crate::SimOptions,
         table: &str,
         column: &str,
         name: &str,
     ) -> Result<(), Refused> {
+        let release = options.release;
+        let is_late_2_1 = release == Release::V2_1 && !options.is_2_1_0();
         self.check_normal(table)?;
         let table = self.tables.get_mut(table).ok_or_else(|| unknown(table))?;
         if column.eq_ignore_ascii_case(name) {
             return Err("Same column name".into());
         }
         let partitioned = table.schema.partitioning.iter().flat_map(|p| &p.columns);
-        if release >= Release::V4_0 && partitioned.clone().any(|c| c.eq_ignore_ascii_case(column)) {
+        if (release >= Release::V4_0 || is_late_2_1) && partitioned.clone().any(|c| c.eq_ignore_ascii_case(column)) {
             return Err("Renaming partition columns has problems, forbidden in current Doris version".into());
         }
         if !columns::is_light(&table.schema) {
@@ -197,9 +199,9 @@ impl Db {
                 *value = value.split(", ").map(renamed).collect::<Vec<_>>().join(", ");
             }
         }
-        // Up to 3.0, the FE throws on a hidden sequence column, after it has applied the rename.
+        // Before 2.1.8 and in 3.0.3, the FE throws on a hidden sequence column, after it has applied the rename.
         let hidden = schema.sequence.is_some_and(|i| schema.columns[i].hidden);
-        if hidden && release <= Release::V3_0 {
+        if hidden && release <= Release::V3_0 && !is_late_2_1 {
             return Err(Refused::Thrown(
                 1105,
                 "Unexpected exception: Cannot invoke \"String.equalsIgnoreCase(String)\" because the return value of \

@@ -117,7 +117,11 @@ pub(super) fn describe_all(shared: &Shared, session: &Session, schema: &Schema) 
         "DefineExpr",
         "WhereClause",
     ];
-    table(&names, rows.collect())
+    let mut rows = Vec::from_iter(rows);
+    if shared.standing(&schema.name, |fault| (*fault == crate::Fault::ListedRollup).then_some(())).is_some() {
+        rows.push([&[some("rollup")], &rows[0][1..]].concat());
+    }
+    table(&names, rows)
 }
 
 /// SHOW COLUMNS.
@@ -194,7 +198,7 @@ pub(super) fn create_table(shared: &Shared, session: &Session, s: &Schema) -> St
         out.push_str(&format!("COMMENT '{}'\n", escaped(comment)));
     }
     if let Some(p) = &s.partitioning {
-        out.push_str(&partitions(release, p, s));
+        out.push_str(&partitions(shared, p, s));
     }
     let buckets = s.buckets.map_or_else(|| "AUTO".to_owned(), |n| n.to_string());
     if s.distribution.is_empty() {
@@ -235,11 +239,11 @@ fn definition(release: Release, c: &Column, mark: char) -> String {
     line
 }
 
-fn partitions(release: Release, p: &Partitioning, s: &Schema) -> String {
+fn partitions(shared: &Shared, p: &Partitioning, s: &Schema) -> String {
     let list = matches!(p.parts.first(), Some(Partition { rows: PartitionRows::List(_), .. }));
     let mut out = match (p.auto, p.expression.as_str()) {
         (true, "") => format!("AUTO PARTITION BY LIST ({})\n(", quoted(&p.columns)),
-        (true, expression) if release < Release::V3_0 => format!("AUTO PARTITION BY RANGE {expression}\n("),
+        (true, expression) if shared.opts.is_2_1_0() => format!("AUTO PARTITION BY RANGE {expression}\n("),
         (true, expression) => format!("AUTO PARTITION BY RANGE ({expression})\n("),
         (false, _) if list => format!("PARTITION BY LIST ({})\n(", quoted(&p.columns)),
         (false, _) => format!("PARTITION BY RANGE({})\n(", quoted(&p.columns)),

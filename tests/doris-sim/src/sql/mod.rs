@@ -184,8 +184,7 @@ async fn commands(wire: &mut Wire, shared: &Arc<Shared>, session: &mut Session) 
                     }
                 }
                 Ok(Outcome::Committed(affected, txn)) => match transaction::visible(shared, &txn).await {
-                    Some(Ok(remark)) => wire.ok_with(affected, &remark).await?,
-                    Some(Err(e)) => wire.err(e.code, e.state, &e.text).await?,
+                    Some(remark) => wire.ok_with(affected, &remark).await?,
                     None => return Ok(()),
                 },
                 Ok(outcome) => answer(wire, outcome, false).await?,

@@ -12,6 +12,8 @@ const TABLE_NAME_LIMIT: usize = 64;
 pub(super) struct Names {
     pub(super) release: Release,
     pub(super) unicode: bool,
+    /// Whether column names may contain `<` and `>`, as before 2.1.4.
+    pub(super) angles: bool,
 }
 
 /// Whether the first character of `name` satisfies `first`, and is followed by at most `rest` characters that all
@@ -110,7 +112,7 @@ impl Names {
                 || matches!(c, '+'..='/' | '_' | '?' | '@' | '#' | '$' | '%' | '^' | '&' | '*' | '"' | ':')
         };
         match (self.release, self.unicode) {
-            (Release::V2_1, false) => (
+            (Release::V2_1, false) if self.angles => (
                 r#"^[_a-zA-Z@0-9\s<>/][.a-zA-Z0-9_+-/><?@#$%^&*"\s,:]{0,255}$"#,
                 fits(
                     name,
@@ -119,7 +121,7 @@ impl Names {
                     |c| ascii(c) || matches!(c, '<' | '>'),
                 ),
             ),
-            (Release::V2_1, true) => (
+            (Release::V2_1, true) if self.angles => (
                 r"^[_a-zA-Z@0-9\p{L}][.a-zA-Z0-9_+-/><?@#$%^&*\p{L}]{0,255}$",
                 fits(
                     name,
@@ -132,11 +134,11 @@ impl Names {
                     },
                 ),
             ),
-            (Release::V3_0 | Release::V3_1, false) => (
+            (Release::V2_1 | Release::V3_0 | Release::V3_1, false) => (
                 r#"^[_a-zA-Z@0-9\s/][.a-zA-Z0-9_+-/?@#$%^&*"\s,:]{0,255}$"#,
                 fits(name, 255, |c| c.is_ascii_alphanumeric() || is_space(c) || matches!(c, '_' | '@' | '/'), ascii),
             ),
-            (Release::V3_0 | Release::V3_1, true) => (
+            (Release::V2_1 | Release::V3_0 | Release::V3_1, true) => (
                 r"^[_a-zA-Z@0-9\p{L}][.a-zA-Z0-9_+-/?@#$%^&*\p{L}]{0,255}$",
                 fits(
                     name,

@@ -65,6 +65,7 @@ pub(crate) struct Name {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Insert {
     pub(crate) table: Name,
+    pub(crate) label: Option<String>,
     /// The column list. Empty means all visible columns.
     pub(crate) columns: Vec<String>,
     pub(crate) rows: Inserted,
@@ -361,6 +362,7 @@ impl Parser {
 
     fn insert(&mut self) -> Result<Statement, String> {
         let table = self.table_name()?;
+        let label = self.words("WITH LABEL").then(|| self.name()).transpose()?;
         let mut columns = Vec::new();
         if self.symbol("(") {
             loop {
@@ -381,7 +383,7 @@ impl Parser {
             self.expect_word("SELECT")?;
             Inserted::Select(Box::new(select(self)?))
         };
-        Ok(Statement::Insert(Box::new(Insert { table, columns, rows })))
+        Ok(Statement::Insert(Box::new(Insert { table, label, columns, rows })))
     }
 
     /// One or more of something, separated by commas.

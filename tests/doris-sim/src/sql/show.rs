@@ -45,6 +45,7 @@ pub(crate) enum Show {
     },
     Configuration(Option<String>),
     Backends,
+    RowPolicies,
     Frontends,
     Loads {
         db: Option<String>,
@@ -70,6 +71,9 @@ pub(super) fn statement(p: &mut Parser) -> Result<Show, String> {
     }
     if p.words("DATA FROM") {
         return p.table_name().map(Show::Data);
+    }
+    if p.words("ROW POLICY") {
+        return Ok(Show::RowPolicies);
     }
     if p.word("BACKENDS") {
         return Ok(Show::Backends);
@@ -184,6 +188,14 @@ pub(super) fn run(shared: &Shared, session: &Session, show: &Show) -> Result<Out
         Show::Configuration(like) => {
             needs(shared, session, Planner::Tables, (Privileges::ADMIN, "ADMIN"), On::Cluster)?;
             cluster::configuration(shared, like.as_ref())
+        }
+        Show::RowPolicies => {
+            needs(shared, session, Planner::Commands, (Privileges::ADMIN, "ADMIN"), On::Cluster)?;
+            let listed = shared.standing("", |fault| match fault {
+                crate::Fault::ListedRowPolicy { on } => Some(vec![Some(on.0.clone()), Some(on.1.clone())]),
+                _ => None,
+            });
+            Ok(table(&["DbName", "TableName"], Vec::from_iter(listed)))
         }
         Show::Backends | Show::Frontends => {
             if shared.release() < Release::V4_0 {

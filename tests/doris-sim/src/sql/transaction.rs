@@ -112,7 +112,10 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
     let mut loader = loader(shared, session, &schema, insert, &rows)?;
     let label = match &session.txn {
         Some(open) => open.label.clone(),
-        None => format!("label_{:016x}_{:016x}", fastrand::u64(..), fastrand::u64(..)),
+        None => insert
+            .label
+            .clone()
+            .unwrap_or_else(|| format!("label_{:016x}_{:016x}", fastrand::u64(..), fastrand::u64(..))),
     };
     let alone = begin_insert(shared, session, &schema, (&db, table), &label)?;
     let name = format!("{db}.{table}");
@@ -302,15 +305,15 @@ pub(super) fn commit(shared: &Shared, session: &mut Session) -> Result<Outcome, 
     Ok(Outcome::Committed(0, Committed { db, names, label, id }))
 }
 
-/// Waits for the publish and returns the reply, or `None` if that is lost.
-pub(super) async fn visible(shared: &Shared, txn: &Committed) -> Option<Result<String, Fail>> {
+/// Waits for the publish and returns the info text, or `None` if the reply is lost. An expired wait is no error.
+pub(super) async fn visible(shared: &Shared, txn: &Committed) -> Option<String> {
     if !wait_visible(shared, &txn.db, txn.id).await {
-        return Some(Err(detail("transaction commit successfully, BUT data will be visible later.")));
+        return Some(remark(&txn.label, "COMMITTED", &txn.id.to_string()));
     }
     if shared.lost(&txn.names, &txn.label, Op::Commit, LostAt::Visible) {
         return None;
     }
-    Some(Ok(remark(&txn.label, "VISIBLE", &txn.id.to_string())))
+    Some(remark(&txn.label, "VISIBLE", &txn.id.to_string()))
 }
 
 /// ROLLBACK.

@@ -199,8 +199,8 @@ async fn a_commit_whose_answer_is_lost_or_late_may_have_been_done() {
         said(&mut c, statement).await;
     }
     sim.hold_publish();
-    let error = refusal(&mut c, "COMMIT").await;
-    assert!(error.contains("transaction commit successfully, BUT data will be visible later."), "{error}");
+    let info = c.execute("COMMIT").await.unwrap().info;
+    assert!(info.contains("'status':'COMMITTED'"), "{info}");
     assert_eq!((state(&sim, "L"), look(&sim)), (vec!["COMMITTED ".to_owned()], (0, 0)));
     sim.release_publish();
     assert_eq!((state(&sim, "L"), look(&sim)), (vec!["VISIBLE ".to_owned()], (0, 1)));

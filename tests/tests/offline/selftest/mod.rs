@@ -90,7 +90,7 @@ fn assert_ok(report: &Report) {
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn every_version_passes_with_the_documented_privileges() {
     for (profile, unsupported) in [
-        (Profile::V2_1, &["upsert.flexible", "alter.rename.upsert", "atomic.transaction"][..]),
+        (Profile::V2_1, &["upsert.flexible", "atomic.transaction"][..]),
         (Profile::V3_0, &["upsert.flexible", "alter.rename.upsert"]),
         // The simulator rejects column names with a dot, because there is no evidence of how Doris 3.1 handles them.
         (Profile::V3_1, &["types.dotted_name"]),

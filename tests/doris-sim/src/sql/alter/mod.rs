@@ -265,7 +265,7 @@ fn change_table(shared: &Shared, session: &Session, name: &Name, clauses: Vec<Wr
     let takes = millis(Duration::from_millis(takes));
     let context = AlterContext { release, table, takes, now: shared.clock.now_ms() };
     in_db(shared, &db_name, |db, ids| match &clauses[0] {
-        Written::RenameColumn(column, to) => db.rename_column(release, table.1, column, to),
+        Written::RenameColumn(column, to) => db.rename_column(&shared.opts, table.1, column, to),
         Written::Rename(to) => db.rename(table.1, to),
         Written::Replace { with, properties, force } => {
             db.replace(release, table.1, with, check::swaps(properties)?, *force)

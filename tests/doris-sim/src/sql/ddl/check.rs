@@ -16,21 +16,28 @@ use crate::types::{ColType, Form, Nested};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rules {
     pub(super) release: Release,
+    pub(super) is_2_1_0: bool,
     pub(super) names: Names,
     pub(super) types: Types,
 }
 
 impl Rules {
-    pub(in crate::sql) fn new(release: Release, session: &Session) -> Self {
+    pub(in crate::sql) fn new(options: &crate::SimOptions, session: &Session) -> Self {
+        let release = options.release;
         let on = |name: &str| variables::is_on(release, session, name);
-        let names = Names { release, unicode: on("enable_unicode_name_support") };
-        Self { release, names, types: Types { release, decimal256: on("enable_decimal256") } }
+        let names = Names { release, unicode: on("enable_unicode_name_support"), angles: options.is_2_1_0() };
+        Self {
+            release,
+            is_2_1_0: options.is_2_1_0(),
+            names,
+            types: Types { release, decimal256: on("enable_decimal256") },
+        }
     }
 
     /// The rules for ALTER TABLE, which uses the old planner up to 3.1.
-    pub(in crate::sql) fn of_alter(release: Release, session: &Session) -> Self {
-        let rules = Self::new(release, session);
-        if release < Release::V4_0 { Self { release: Release::V2_1, ..rules } } else { rules }
+    pub(in crate::sql) fn of_alter(options: &crate::SimOptions, session: &Session) -> Self {
+        let rules = Self::new(options, session);
+        if rules.release < Release::V4_0 { Self { release: Release::V2_1, ..rules } } else { rules }
     }
 
     /// Validates an added or modified column. `key` overrides whether it is a key column.

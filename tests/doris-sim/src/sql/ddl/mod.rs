@@ -27,7 +27,7 @@ pub(super) fn create_database(
     properties: Vec<(String, String)>,
 ) -> Result<Outcome, Fail> {
     let release = shared.release();
-    Rules::new(release, session).names.database(name)?;
+    Rules::new(&shared.opts, session).names.database(name)?;
     needs_database(shared, session, Privileges::CREATE, name)?;
     let mut world = lock(&shared.world);
     if world.create_db(name)
@@ -56,7 +56,7 @@ pub(super) fn create_table(shared: &Shared, session: &Session, d: &Definition) -
     let release = shared.release();
     let refused = |code, text: String| Err(sql_error(release, Planner::Tables, code, text));
     let db = database(shared, session, Planner::Tables, d.table.db.as_deref())?;
-    let rules = Rules::new(release, session);
+    let rules = Rules::new(&shared.opts, session);
     rules.named(d)?;
     let on = On::Table(&db, &d.table.table);
     needs(shared, session, Planner::Tables, (Privileges::CREATE, "CREATE"), on)?;
@@ -94,8 +94,8 @@ pub(super) fn create_table(shared: &Shared, session: &Session, d: &Definition) -
 /// The table that a CREATE TABLE makes, for tests.
 #[cfg(test)]
 pub(super) fn table_of(id: i64, d: &Definition) -> Table {
-    use crate::Release;
     use crate::accounts::Identity;
-    let rules = Rules::new(Release::V4_0, &Session::new(Identity::anywhere("root")));
+    let rules =
+        Rules::new(&crate::SimOptions::profile(crate::Profile::V4_0), &Session::new(Identity::anywhere("root")));
     Table::new(id, rules.table(d).unwrap())
 }

@@ -2,7 +2,6 @@
 
 use super::check::Rules;
 use super::grammar::{PartitionBy, WrittenPartitioning, WrittenRows};
-use crate::Release;
 use crate::partitioning::least;
 use crate::sql::Fail;
 use crate::table::{Column, Model, Partition, PartitionRows, Partitioning};
@@ -15,8 +14,8 @@ pub(super) fn check(
     model: Model,
     merge_on_write: bool,
 ) -> Result<Partitioning, Fail> {
-    if rules.release < Release::V3_0 && written.auto && written.brackets {
-        return Err(rules.refused("the simulator does not say how 2.1 refuses brackets around an expression"));
+    if rules.is_2_1_0 && written.auto && written.brackets {
+        return Err(rules.refused("the simulator does not say how 2.1.0 refuses brackets around an expression"));
     }
     let mut decide: Vec<&Column> = Vec::new();
     for by in &written.by {

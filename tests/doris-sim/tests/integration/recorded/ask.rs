@@ -46,7 +46,11 @@ pub(crate) struct Replayer {
 
 impl Replayer {
     pub(crate) async fn new(profile: Profile) -> Self {
-        Self::with(SimOptions::profile(profile)).await
+        let mut options = SimOptions::profile(profile);
+        if profile == Profile::V2_1 {
+            options.version = "doris-2.1.0".into();
+        }
+        Self::with(options).await
     }
 
     pub(crate) async fn with(options: SimOptions) -> Self {
