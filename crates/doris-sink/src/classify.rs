@@ -5,9 +5,12 @@
 
 use core::fmt;
 
+use crate::privileges::DENIED;
 use crate::request::TwoPhase;
 use crate::response::{Existing, LoadReply, LoadStatus, Message, NoReply, TxnReply, related_txn};
 use crate::words::OwnWords;
+#[doc(hidden)]
+pub use crate::words::says;
 
 /// The reason why a load should be retried later, unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -228,8 +231,9 @@ Self::TooManySegments => "the load has too many segments (-238); reduce sink.flu
             Self::Unknown => "millstream has no specific advice for this Doris error",
             Self::NoComputeGroup => "set sink.compute_group, or give the Doris user a default compute group",
             Self::WholeRowsOnly => {
-                "the table does not support partial updates (for example, because it uses CLUSTER BY); set \
-                 binlog_row_image = FULL on the source, or recreate the table without CLUSTER BY"
+                "the table does not support partial updates (for example, because it uses CLUSTER BY or has a \
+                 synchronous materialized view); set binlog_row_image = FULL on the source, drop the view, or \
+                 recreate the table without CLUSTER BY"
             }
         })
     }
@@ -270,7 +274,8 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("partial update should include all key columns", Verdict::Fatal(FatalCause::UnknownColumn)),
     ("unique table with cluster keys", Verdict::Fatal(FatalCause::WholeRowsOnly)),
     ("only unique key merge on write support partial update", Verdict::Fatal(FatalCause::WholeRowsOnly)),
-    ("usage denied to user", Verdict::Fatal(FatalCause::Auth)),
+    ("partial update … with sync materialized view", Verdict::Fatal(FatalCause::WholeRowsOnly)),
+    ("too large input data in flexible partial update", Verdict::Fatal(FatalCause::TooManySegments)),
     // Match the full phrase: temporary errors, such as a group without a live BE, also mention the compute group.
     ("no cloud cluster name selected", Verdict::Fatal(FatalCause::NoComputeGroup)),
     ("no compute group", Verdict::Fatal(FatalCause::NoComputeGroup)),
@@ -292,12 +297,6 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("already pre-committed", Verdict::Ambiguous),
     ("label_already_exists", Verdict::Ambiguous),
     ("has already been used", Verdict::Ambiguous),
-    ("not_authorized", Verdict::Fatal(FatalCause::Auth)),
-    ("unauthorized", Verdict::Fatal(FatalCause::Auth)),
-    ("no valid basic authorization", Verdict::Fatal(FatalCause::Auth)),
-    ("access denied", Verdict::Fatal(FatalCause::Auth)),
-    ("command denied to user", Verdict::Fatal(FatalCause::Auth)),
-    ("permission denied: user", Verdict::Fatal(FatalCause::Auth)),
     ("2pc is unsupported", Verdict::Fatal(FatalCause::TwoPhaseUnsupported)),
     ("unsupported for mow", Verdict::Fatal(FatalCause::TwoPhaseUnsupported)),
     ("not supported in a transaction", Verdict::Fatal(FatalCause::TransactionUnsupported)),
@@ -349,6 +348,7 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("[e-233]", Verdict::Retry(RetryCause::Busy)),
     ("wait flush token back pressure", Verdict::Retry(RetryCause::Busy)),
     ("not enough thread resource", Verdict::Retry(RetryCause::Busy)),
+    ("is doing schema change", Verdict::Retry(RetryCause::Busy)),
     ("undergoing a", Verdict::Retry(RetryCause::Busy)),
     ("cancelled", Verdict::Retry(RetryCause::Busy)),
     ("transaction … not found", Verdict::Ambiguous),
@@ -368,13 +368,17 @@ const KEYWORDS: &str = "success fail failed error publish label exists running f
 
 /// Whether `word` is used to classify Doris' replies, or is common in them.
 pub(crate) fn is_keyword(word: &str) -> bool {
-    let phrases = LOAD_TEXTS.iter().map(|(phrase, _)| *phrase).chain([KEYWORDS]);
+    let phrases = LOAD_TEXTS.iter().map(|(phrase, _)| *phrase).chain(DENIED.iter().copied()).chain([KEYWORDS]);
     phrases.flat_map(str::split_whitespace).any(|known| known.eq_ignore_ascii_case(word))
 }
 
 fn load_verdict(message: &Message) -> &'static Verdict {
     let words = OwnWords::of(message);
-    LOAD_TEXTS.iter().find(|(phrase, _)| words.has(phrase)).map_or(&Verdict::Unknown, |(_, verdict)| verdict)
+    match LOAD_TEXTS.iter().find(|(phrase, _)| words.has(phrase)) {
+        Some((_, verdict @ Verdict::Fatal(_))) => verdict,
+        _ if words.has_any(DENIED) => &Verdict::Fatal(FatalCause::Auth),
+        found => found.map_or(&Verdict::Unknown, |(_, verdict)| verdict),
+    }
 }
 
 /// Classifies a failed load by its `message`. `first_error` contains row data, so it is appended to the message only
@@ -434,8 +438,10 @@ pub fn classify_statement(text: &str) -> StatementRefusal {
 
 /// Whether the FE rejected a dotted column name because its parts were quoted separately.
 pub(crate) fn rejects_dotted_name(reply: &LoadReply) -> bool {
-    let text = reply.message.lower();
-    reply.status == LoadStatus::Fail && text.contains("syntax error in line") && text.contains("encountered: .")
+    let words = OwnWords::of(&reply.message);
+    reply.status == LoadStatus::Fail
+        && words.has("syntax error in line")
+        && reply.message.lower().contains("encountered: .")
 }
 
 const fn is_auth_status(status: u16) -> bool {
@@ -562,9 +568,7 @@ enum TxnFailure {
 
 fn txn_failure(reply: Result<TxnReply, NoReply>) -> TxnFailure {
     // A quoted abort reason may mention denied access, but that does not apply to this request.
-    let denied = |text: &OwnWords| {
-        !text.has("already aborted") && text.has_any(&["access denied", "not_authorized", "unauthorized"])
-    };
+    let denied = |text: &OwnWords| !text.has("already aborted") && text.has_any(DENIED);
     match reply {
         Ok(reply) => {
             let text = OwnWords::of(&reply.message);

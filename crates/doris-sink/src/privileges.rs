@@ -3,6 +3,8 @@
 //! Doris up to 3.0 uses MySQL's error codes (1044, 1142, 1227), but 4.0 and later use 1105 for everything. The message
 //! text is therefore matched instead of the code.
 
+use crate::words::OwnWords;
+
 /// A privilege that an account lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Missing<'a> {
@@ -22,19 +24,21 @@ const PRIVILEGES: [(&str, &str); 6] = [
     ("admin", "ADMIN_PRIV"),
 ];
 
+/// Doris' phrases for a missing privilege or a failed login. Other services also say "access denied" or "unauthorized".
+pub(crate) const DENIED: &[&str] = &[
+    "access denied for",
+    "access denied … you need",
+    "command denied to user",
+    "usage denied to user",
+    "permission denied: user … does not have privilege",
+    "not_authorized",
+    "need auth information",
+    "no valid basic authorization",
+];
+
 /// Whether a message reports a missing privilege or a failed login.
 pub(crate) fn is_denied(text: &str) -> bool {
-    let text = text.to_ascii_lowercase();
-    [
-        "access denied",
-        "command denied to user",
-        "usage denied to user",
-        "permission denied: user",
-        "not_authorized",
-        "need auth information",
-    ]
-    .iter()
-    .any(|words| text.contains(words))
+    OwnWords::of_text(text).has_any(DENIED)
 }
 
 /// The text between `from` and the next `to`.
@@ -108,7 +112,13 @@ mod tests {
             assert_eq!(missing(text).map(|m| (m.right, m.database)), expected, "{text}");
             assert!(is_denied(text), "{text}");
         }
-        for text in ["Unknown table 'access'", "You are not owner of thread 71", ""] {
+        for text in [
+            "Unknown table 'access'",
+            "You are not owner of thread 71",
+            "",
+            "Unknown column 'access denied for'",
+            "open failed: Permission denied: user=doris, access=WRITE",
+        ] {
             assert!(missing(text).is_none() && !is_denied(text), "{text}");
         }
         let text = "Access denied; you need (at least one of) the (DROP) privilege(s) for this operation";

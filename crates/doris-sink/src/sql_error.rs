@@ -4,7 +4,6 @@
 //! permanent. Wrongly retrying a permanent error only delays a table, which `status` shows. Wrongly treating a
 //! temporary error as permanent costs a new snapshot of the table.
 
-use crate::response::Message;
 use crate::words::OwnWords;
 
 /// The meaning of a statement's error.
@@ -54,6 +53,8 @@ const REJECTED: &[&str] = &[
     // Rejected schema changes.
     "can not add", "cannot add", "can't add", "can not alter", "can not change", "can not drop", "can not modify",
     "can't modify", "can not set", "column … cannot be dropped", "shorten", "nothing is changed", "user cancelled",
+    // Views and rules that users have added.
+    "have materialized view", "corresponding materialized-view", "sql block rule",
     // Invalid table definitions.
     "key column", "key columns", "as a key", "first column", "distribution column", "distribution desc",
     "distribution info", "partition column", "sequence column", "sequence type", "cluster keys", "auto increment",
@@ -68,12 +69,6 @@ const REJECTED: &[&str] = &[
     "data_quality_error", "filtered data", "too many filtered rows",
 ];
 
-/// Extracts the words to classify. `millstream_wire` escapes line breaks as `\n`, and that `n` must not become part of
-/// the next word.
-fn words_of(message: &str) -> OwnWords {
-    OwnWords::of(&Message::parse(&message.replace("\\n", " ")))
-}
-
 /// Whether a message says that something the statement names does not exist. Missing storage, servers and resource
 /// groups do not count: an empty result must not be inferred from them.
 pub(crate) fn says_missing(message: &str) -> bool {
@@ -87,13 +82,13 @@ pub(crate) fn says_missing(message: &str) -> bool {
         "no such",
     ];
     const INTERNAL: &[&str] = &["tablet", "tablet_id", "replica", "rowset", "file", "backend", "group", "cluster"];
-    let words = words_of(message);
+    let words = OwnWords::of_text(message);
     words.has_any(MISSING) && !words.has_any(INTERNAL)
 }
 
 /// Whether a table or partition was not created because too few BEs can take a replica.
 pub(crate) fn lacks_backends(message: &str) -> bool {
-    words_of(message).has_any(TOO_FEW_BACKENDS)
+    OwnWords::of_text(message).has_any(TOO_FEW_BACKENDS)
 }
 
 /// Whether the cluster has too few BEs for the requested replicas, even if all were alive. Doris' message lists the BEs
@@ -123,7 +118,7 @@ pub(crate) fn advice(message: &str) -> Option<&'static str> {
 
 impl SqlFailure {
     pub(crate) fn of(message: &str) -> Self {
-        let words = words_of(message);
+        let words = OwnWords::of_text(message);
         if words.has_any(BUSY) || words.has_any(TOO_FEW_BACKENDS) {
             Self::Busy
         } else if words.has_any(INTERRUPTED) {
@@ -158,6 +153,10 @@ mod tests {
             ("Column does not exists: rpc_id", Rejected),
             ("store_row_columnmust be `true` or `false`", Rejected),
             ("\\nmismatched input 'FOO' expecting {'BITMAP', 'INVERTED'}(line 6, pos 20)\\n", Rejected),
+            ("Column[n] have materialized view index", Rejected),
+            ("Can not modify column contained by mv, mv=rpc", Rejected),
+            ("sql hits sql block rule: rpc, reach tablet_num : 2", Rejected),
+            ("failed to read a.dat: NoSuchKey The key does not exist. code=NOT_FOUND, request_id=A1", Unknown),
             ("Invalid storage medium: tape", Rejected),
             ("parse group_commit_interval_ms format error", Rejected),
             ("partition.retention_count should be > 0", Rejected),

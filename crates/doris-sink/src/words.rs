@@ -1,5 +1,5 @@
 //! Extracts the words that Doris itself wrote from an error message. Row data and the names of tables and columns are
-//! removed, because they can contain any text.
+//! removed, because they can contain any text. So are the errors of storage services that Doris passes on.
 
 use crate::redact::before_rows;
 use crate::response::Message;
@@ -13,7 +13,22 @@ fn is_word_char(c: char) -> bool {
 }
 
 /// Lower-case phrases that precede an unquoted name.
-const BEFORE_NAMES: [&str; 6] = ["name=", "column=", "column: ", "database=", "missing: ", "label="];
+const BEFORE_NAMES: [&str; 8] = ["rule: ", "mv=", "name=", "column=", "column: ", "database=", "missing: ", "label="];
+
+/// Lower-case signs of an error from an object store or HDFS.
+const OTHER_SERVICES: [&str; 6] =
+    ["request_id=", "request_id: ", "request id: ", "requestid:", "azure request failed", "org.apache.hadoop"];
+
+/// Whether Doris' own words in an error message contain the lower-case `phrase`.
+#[doc(hidden)]
+#[must_use]
+pub fn says(message: &str, phrase: &str) -> bool {
+    OwnWords::of_text(message).has(phrase)
+}
+
+pub(crate) fn quotes_other_service(lower: &str) -> bool {
+    OTHER_SERVICES.iter().any(|sign| lower.contains(sign))
+}
 
 /// The length of the name with which `rest` begins, if it begins with one. `before` is the text in front of it.
 fn name_length(before: &str, rest: &str) -> Option<usize> {
@@ -35,13 +50,23 @@ fn name_length(before: &str, rest: &str) -> Option<usize> {
 impl OwnWords {
     pub(crate) fn of(message: &Message) -> Self {
         let mut own = format!("{} ", message.code.as_deref().unwrap_or_default()).to_lowercase();
+        let code = own.len();
         let mut rest = before_rows(&message.text);
         while let Some(first) = rest.chars().next() {
             let name = name_length(&own, rest);
             own.push(if name.is_some() { '…' } else { first.to_ascii_lowercase() });
             rest = rest.get(name.unwrap_or_else(|| first.len_utf8())..).unwrap_or_default();
         }
+        if quotes_other_service(&own) {
+            // Nothing delimits the quotation, but it never starts before the first colon.
+            own.truncate(own.find(':').unwrap_or(code));
+        }
         Self(own)
+    }
+
+    /// `millstream_wire` escapes line breaks as `\n`, and that `n` must not become part of the next word.
+    pub(crate) fn of_text(message: &str) -> Self {
+        Self::of(&Message::parse(&message.replace("\\n", " ")))
     }
 
     /// Whether the message contains `phrase` as whole words. ` … ` in the phrase is a wildcard.

@@ -100,6 +100,10 @@ fn known_load_errors_are_classified() {
         ("label and group_commit can't be set at the same time", Fatal(FatalCause::BadRequest)),
         ("thrift rpc failed", Ambiguous),
         ("wait close timed out", Ambiguous),
+        ("Can't do partial update when table is doing schema change.", Retry(RetryCause::Busy)),
+        ("Can't do partial update on merge-on-write Unique table with sync materialized view.", Fatal(FatalCause::WholeRowsOnly)),
+        ("too large input data in flexible partial update, Please reduce the amount", Fatal(FatalCause::TooManySegments)),
+        ("failed to upload: 401 Unauthorized, Access Denied", Unknown),
         ("a text of the future", Unknown),
         ("table not found, tableName=timeout", Fatal(FatalCause::UnknownTable)),
         ("Table [a$b] does not exist in database [ods].", Fatal(FatalCause::UnknownTable)),
@@ -167,6 +171,18 @@ fn quoted_row_data_does_not_affect_classification() {
         assert!(matches!(outcome(&load("Fail", &first, "new")), LoadOutcome::UnknownFailure { .. }), "{row}");
         let statement = classify_statement(&format!("Insert has filtered data in strict mode. first_error_msg: {row}"));
         assert!(matches!(statement, StatementRefusal::Fatal { cause: FatalCause::DataQuality, .. }), "{row}");
+    }
+}
+
+#[test]
+fn errors_of_an_object_store_do_not_affect_classification() {
+    for quoted in LOAD_TEXTS.iter().map(|(phrase, _)| phrase).chain(DENIED) {
+        let text = format!("[PERMISSION_DENIED]failed to put object: a_0.dat: {quoted} code=FORBIDDEN, request_id=A1");
+        assert!(matches!(outcome(&load("Fail", "", &text)), LoadOutcome::UnknownFailure { .. }), "{text}");
+        let commit = |text: &str| classify_commit(parse_txn(200, wrapped(text)[0].as_bytes()));
+        assert!(matches!(commit(&text), CommitOutcome::Retry { .. }), "{text}");
+        let aborted = format!("transaction [5] is already aborted. abort reason: {text}");
+        assert!(matches!(commit(&aborted), CommitOutcome::Aborted { .. }), "{text}");
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use millstream_wire::{PasswordSource, PendingPassword};
 
 use crate::secrets::Secrets;
+use crate::words::quotes_other_service;
 
 #[derive(Debug)]
 pub(super) struct Account {
@@ -29,6 +30,9 @@ pub(super) fn denies_login(body: &[u8]) -> bool {
     // These phrases identify a privilege error or a report of a rejected row. Such a report (a load's reply or its
     // error log) quotes row data, which could itself contain "Access denied".
     const OTHER: [&str; 5] = [" to database ", "ErrorURL", "FirstErrorMsg", "DATA_QUALITY_ERROR", "src line ["];
-    str::from_utf8(body)
-        .is_ok_and(|text| text.contains("Access denied for ") && !OTHER.iter().any(|word| text.contains(word)))
+    str::from_utf8(body).is_ok_and(|text| {
+        text.contains("Access denied for ")
+            && !OTHER.iter().any(|word| text.contains(word))
+            && !quotes_other_service(&text.to_lowercase())
+    })
 }

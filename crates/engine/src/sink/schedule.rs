@@ -177,7 +177,7 @@ impl Schedule {
 
     /// Records that Doris rejected a load with this message.
     pub(crate) fn refused(&mut self, reason: &str) {
-        self.crowded |= reason.contains("running txns");
+        self.crowded |= millstream_doris_sink::classify::says(reason, "running txns");
     }
 
     /// Loads of one database that the next epoch may have.

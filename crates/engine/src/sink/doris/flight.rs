@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use millstream_doris_sink::classify::says;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
@@ -128,7 +129,7 @@ impl Flights {
             let troubles = flights.values().filter_map(|flight| {
                 let (since, limit, reason) = match &flight.refused {
                     // A "too many versions" error affects only one table, and shows that Doris is up.
-                    Some((_, reason)) if reason.contains("[E-235]") || reason.contains("err=-235") => return None,
+                    Some((_, reason)) if says(reason, "[e-235]") || says(reason, "err=-235") => return None,
                     Some((since, reason)) => (*since, REFUSED.saturating_mul(2), reason.as_str()),
                     None => (
                         flight.began,
