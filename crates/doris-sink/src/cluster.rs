@@ -47,6 +47,19 @@ impl Cluster {
         Self { release, cloud: text.contains("cloud mode") }
     }
 
+    /// Like [`of`](Self::of), corrected by whether the FE has the variable `enable_strict_cast`, which Doris 4.0 added.
+    /// Vendors have their own version numbers: 4.0 and 4.1 of VeloDB Cloud are Doris 3.0 and 3.1.
+    pub(crate) fn probed(version_comment: &str, has_strict_cast: bool) -> Self {
+        let stated = Self::of(version_comment);
+        let release = match (stated.release, has_strict_cast) {
+            (Some((4.., minor, patch)), false) => Some((3, minor.min(1), patch)),
+            (None, false) => Some((3, 1, 0)),
+            (Some((..4, ..)), true) if !version_comment.contains("doris-") => Some((4, 0, 0)),
+            (release, _) => release,
+        };
+        Self { release, ..stated }
+    }
+
     /// Whether the cluster is known to run in compute-storage decoupled mode. Doris 3.0 may not report its mode.
     #[must_use]
     pub const fn is_cloud(self) -> bool {
@@ -171,7 +184,7 @@ impl Cluster {
         // Before Doris 3.0.6, `enable_unicode_name_support` also makes some otherwise valid names invalid.
         let strict = non_ascii && self.release.is_some_and(|release| release < (3, 0, 6));
         let letter = |c: char| c.is_ascii_alphanumeric() || "_@".contains(c) || !c.is_ascii() && c.is_alphabetic();
-        let angle = |c: char| self.is_before(3, 0) && "<>".contains(c);
+        let angle = |c: char| self.release.is_some_and(|release| release < (2, 1, 4)) && "<>".contains(c);
         let first = |c: char| letter(c) || !strict && (c.is_ascii_whitespace() || c == '/') || angle(c);
         let rest = |c: char| {
             letter(c)
@@ -229,6 +242,20 @@ mod tests {
         );
         assert_eq!(["2.1.0", "3.1.2", "4.0.1"].map(|v| named(v).string_limit() >> 20), [1, 1, 10]);
         assert_eq!(Cluster::default().string_limit(), STRINGS.0);
+    }
+
+    #[test]
+    fn a_probe_corrects_the_version_of_a_vendor() {
+        for (text, has_strict_cast, release) in [
+            ("SelectDB Cloud version 4.0.5", false, (3, 0, 5)),
+            ("SelectDB Cloud version 4.1.2", false, (3, 1, 2)),
+            ("SelectDB Cloud version 5.0.1", true, (5, 0, 1)),
+            ("Warehouse 1.2.3", true, (4, 0, 0)),
+            ("Warehouse", false, (3, 1, 0)),
+            ("Doris version doris-2.1.10", false, (2, 1, 10)),
+        ] {
+            assert_eq!(Cluster::probed(text, has_strict_cast).release, Some(release), "{text}");
+        }
     }
 
     #[test]
@@ -308,6 +335,7 @@ mod tests {
                 "{name}"
             );
         }
+        assert_eq!(["2.1.3", "2.1.4"].map(|v| taken(v, &table("ods", "t", &["a>b"]))), [true, false]);
         // The Unicode setting applies to all names in the statement.
         assert!(
             !taken("3.0.3", &table("ods", "t", &["größe", "a b"]))

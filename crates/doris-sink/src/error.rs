@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use crate::classify::FatalCause;
+use crate::classify::{FatalCause, says};
 use crate::sql_error::{SqlFailure, advice, can_never_place, lacks_backends};
 
 /// Who has to act on an error.
@@ -34,7 +34,9 @@ pub(crate) enum Kind {
     /// The retry timeout expired.
     GaveUp { what: String, text: String },
     /// The label has been aborted too often; a new one is needed.
-    LabelWornOut { what: String },
+    LabelWornOut { what: String, text: String },
+    /// Another transaction has the label of a statement.
+    LabelTaken { what: String, txn_id: Option<u64> },
     /// An error on the SQL port.
     Sql { what: String, failure: SqlFailure, source: Source },
     /// A reply over the SQL port that cannot be read.
@@ -54,6 +56,18 @@ impl SinkError {
     #[cold]
     pub(crate) fn config(text: impl Into<String>) -> Self {
         Self::new(Kind::Config { text: text.into() })
+    }
+
+    pub(crate) fn kind(&self) -> &Kind {
+        &self.0
+    }
+
+    /// Makes an error of the SQL port permanent.
+    pub(crate) fn into_permanent(mut self) -> Self {
+        if let Kind::Sql { failure, .. } = &mut *self.0 {
+            *failure = SqlFailure::Rejected;
+        }
+        self
     }
 
     /// The class of an error of the SQL port.
@@ -95,7 +109,7 @@ impl SinkError {
             Kind::RowCount { .. } => Domain::User,
             Kind::Transport { .. } | Kind::GaveUp { .. } | Kind::Unexpected { .. } => Domain::External,
             Kind::Sql { failure: SqlFailure::Rejected, .. } => Domain::User,
-            Kind::Sql { .. } | Kind::LabelWornOut { .. } => Domain::External,
+            Kind::Sql { .. } | Kind::LabelTaken { .. } | Kind::LabelWornOut { .. } => Domain::External,
         }
     }
 
@@ -104,7 +118,7 @@ impl SinkError {
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match &*self.0 {
-            Kind::Transport { .. } | Kind::GaveUp { .. } | Kind::LabelWornOut { .. } => true,
+            Kind::Transport { .. } | Kind::GaveUp { .. } | Kind::LabelTaken { .. } | Kind::LabelWornOut { .. } => true,
             Kind::Sql { failure, .. } => *failure != SqlFailure::Rejected,
             _ => false,
         }
@@ -119,7 +133,8 @@ impl SinkError {
     /// Whether the request failed because a schema change job is running on its table.
     #[must_use]
     pub fn waits_for_schema_change(&self) -> bool {
-        self.is_retryable() && self.to_string().contains("is not NORMAL")
+        let phrases = ["is not normal", "is doing schema change", "undergoing a", "blocked on schema change"];
+        self.is_retryable() && phrases.iter().any(|phrase| says(&self.to_string(), phrase))
     }
 
     /// Whether the load must be sent again with a new label, which means in a new epoch.
@@ -182,7 +197,10 @@ impl fmt::Display for SinkError {
             Kind::Refused { what, cause, text } => write!(f, "{what} failed: {text}; {cause}"),
             Kind::RowCount { what, text } => write!(f, "{what} did not load every row: {text}"),
             Kind::GaveUp { what, text } => write!(f, "{what} did not succeed: {text}"),
-            Kind::LabelWornOut { what } => write!(f, "{what} was aborted too many times with the same label"),
+            Kind::LabelWornOut { what, text } => {
+                write!(f, "{what} was aborted too many times with the same label: {text}")
+            }
+            Kind::LabelTaken { what, .. } => write!(f, "{what} must wait for an earlier attempt with the same label"),
             Kind::Sql { what, source, .. } => {
                 write!(f, "{what} failed on the Doris SQL port: {source}")?;
                 advice(&source.to_string()).map_or(Ok(()), |advice| write!(f, "; {advice}"))

@@ -267,6 +267,13 @@ impl DorisClient {
             let existing =
                 existing.ok_or_else(|| refused(FatalCause::UnknownTable, "the table does not exist".into()))?;
             if change.is_done(&existing) {
+                if sent && matches!(change, SchemaStep::Drop { .. } | SchemaStep::Rename { .. }) {
+                    tracing::info!(
+                        table = format!("{database}.{table}"),
+                        column = change.name(),
+                        "the table no longer has a column of this name; update any view or row policy that uses it"
+                    );
+                }
                 return Ok(how);
             }
             if core::mem::replace(&mut sent, true) {
@@ -397,12 +404,33 @@ impl DorisClient {
         Ok(self.newest_job(database, table).await?.map(|job| job.state))
     }
 
-    async fn newest_job(&self, database: &str, table: &str) -> Result<Option<Job>, SinkError> {
+    /// The ID of a schema change or rollup job of the table that cannot continue until transaction `txn_id` has ended.
+    #[doc(hidden)]
+    pub async fn job_waiting_for(
+        &self,
+        (database, table): (&str, &str),
+        txn_id: u64,
+    ) -> Result<Option<String>, SinkError> {
+        self.describe_table(database, table).await?;
+        for kind in ["COLUMN", "ROLLUP"] {
+            let jobs = self.jobs(kind, (database, table), "AND State = 'WAITING_TXN'").await?;
+            // A job takes a transaction ID, and waits for the table's transactions with lower ones.
+            let waits = |row: &usize| jobs.text(*row, "TransactionId").and_then(|id| id.parse().ok()) > Some(txn_id);
+            if let Some(row) = (0..jobs.len()).find(waits) {
+                return Ok(jobs.text(row, "JobId").map(str::to_owned));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn jobs(&self, kind: &str, (database, table): (&str, &str), rest: &str) -> Result<ResultSet, SinkError> {
         let (database, table) = (quote_name(database), literal(&self.stored_names.of(database, table)));
-        let sql = format!(
-            "SHOW ALTER TABLE COLUMN FROM {database} WHERE TableName = {table} ORDER BY CreateTime DESC LIMIT 1"
-        );
-        let job = Job::newest(&self.sql.query("looking up a schema change", &sql).await?);
+        let sql = format!("SHOW ALTER TABLE {kind} FROM {database} WHERE TableName = {table} {rest}");
+        self.sql.query("looking up a schema change", &sql).await
+    }
+
+    async fn newest_job(&self, database: &str, table: &str) -> Result<Option<Job>, SinkError> {
+        let job = Job::newest(&self.jobs("COLUMN", (database, table), "ORDER BY CreateTime DESC LIMIT 1").await?);
         Ok(job.map(|job| Job { message: self.shown(self.sql.secrets.hide(&job.message), ""), ..job }))
     }
 }

@@ -30,12 +30,25 @@ fn definition(columns: &ResultSet, create: &ResultSet) -> Option<Definition> {
 }
 
 impl DorisClient {
-    /// The cluster's version and mode. The result is cached for each SQL session.
+    /// The cluster's mode, and the Doris version whose features it has. The result is cached for each SQL session.
     ///
     /// # Errors
     /// Fails if the SQL port is unreachable.
     pub async fn cluster(&self) -> Result<Cluster, SinkError> {
-        Ok(Cluster::of(&self.version().await?.unwrap_or_default()))
+        if let Some(known) = self.sql.cluster.lock().ok().and_then(|known| *known) {
+            return Ok(known);
+        }
+        let version = self.version().await?.unwrap_or_default();
+        let cluster =
+            match self.sql.query("probing the Doris version", "SHOW VARIABLES LIKE 'enable_strict_cast'").await {
+                Ok(found) => Cluster::probed(&version, !found.is_empty()),
+                Err(error) if error.is_retryable() || error.is_auth() || has_no_session(&error) => return Err(error),
+                Err(_) => Cluster::of(&version),
+            };
+        if let Ok(mut known) = self.sql.cluster.lock() {
+            *known = Some(cluster);
+        }
+        Ok(cluster)
     }
 
     /// The FE's version string. It is not read with SELECT, which would need a live BE.

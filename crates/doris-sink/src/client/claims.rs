@@ -7,7 +7,7 @@ use millstream_wire::ResultSet;
 use super::DorisClient;
 use super::catalog::name;
 use super::sql::literal;
-use crate::classify::{StatementRefusal, classify_statement};
+use super::write::{Affects, Write};
 use crate::error::{Kind, SinkError};
 use crate::replication::Replication;
 use crate::table::DELETE_SIGN;
@@ -209,7 +209,7 @@ impl<'a> ClaimTable<'a> {
         claims.map(Some).ok_or_else(|| SinkError::new(Kind::Unexpected { what, text }))
     }
 
-    /// Writes claims. They are committed when this returns, but may become visible only later.
+    /// Writes claims, and waits until they are visible.
     ///
     /// # Errors
     /// Fails if an SQL statement fails. Any of the claims may be written all the same.
@@ -236,12 +236,9 @@ impl<'a> ClaimTable<'a> {
         for some in claims.chunks(ROWS_AT_ONCE) {
             let values: Vec<String> = some.iter().map(|claim| format!("({}{more_values})", claim.values())).collect();
             let sql = format!("INSERT INTO {table} ({columns}) VALUES {}", values.join(", "));
-            let Err(error) = session.execute(&sql).await else { continue };
-            match error.server_error().map(|e| classify_statement(&e.message)) {
-                Some(StatementRefusal::VisibleLater) => {}
-                Some(StatementRefusal::Fatal { .. }) => return Err(self.client.sql.refused(&sql, &what, error)),
-                _ => return Err(self.client.statement_failed(what, error)),
-            }
+            let affects = Affects::Exactly(some.len() as u64);
+            let write = Write { what: &what, database: self.database, sql: &sql, affects, wait: Some(TIMEOUT) };
+            self.client.write_rows(&mut session, write).await?;
         }
         session.close().await;
         Ok(())

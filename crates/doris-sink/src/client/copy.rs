@@ -2,13 +2,11 @@
 //!
 //! The copies keep their sequence numbers, so in an upsert table they never overwrite a newer row.
 
-use std::time::Duration;
-
 use super::catalog::name;
-use super::fresh::{Rows, SCAN_TIMEOUT};
+use super::fresh::Rows;
 use super::sql::literal;
+use super::write::{Affects, Write};
 use super::{DorisClient, is_shard};
-use crate::classify::{StatementRefusal, classify_statement};
 use crate::error::SinkError;
 use crate::table::{APPEND_SEQ, Mode, SEQUENCE_COL, quote_name};
 
@@ -125,14 +123,13 @@ impl DorisClient {
         let is_full = found.text(0, "c") == Some(&*limit.to_string());
         let last = found.text(0, "m").and_then(|last| last.parse().ok()).filter(|_| is_full);
         let rows = rows.up_to(last);
-        let copies = RowSet { table: to, condition: None, ..rows };
-        if found.text(0, "c") == Some("0") || rows.mode == Mode::Append && self.has_any(copies).await? {
+        if found.text(0, "c") == Some("0") {
             return Ok(last);
         }
         self.copy_all(rows, (to, columns)).await.map(|()| last)
     }
 
-    /// Copies `rows` into the table `to` with one statement. For upsert tables, the call is safe to repeat.
+    /// Copies `rows` into the table `to` with one statement. The call is safe to repeat.
     pub async fn copy_all(
         &self,
         rows: RowSet<'_>,
@@ -150,43 +147,45 @@ impl DorisClient {
         let names =
             Vec::from_iter(columns.iter().map(|(column, _)| quote_name(column)).chain(hidden.clone())).join(", ");
         let values = Vec::from_iter(columns.iter().map(value).chain(hidden)).join(", ");
-        let insert = format!("INSERT INTO {} ({names}) SELECT {values} FROM {}", name(rows.database, to), rows.sql());
-        self.insert(what, &insert, copies).await
+        self.insert(&what, copies, (&names, &values), Some(&rows.sql())).await
     }
 
     /// Inserts `values` as one row into an append table, unless the table already has a row that matches `row`.
     pub async fn append_once(&self, row: RowSet<'_>, values: &[(String, String)]) -> Result<(), SinkError> {
-        if self.has_any(row).await? {
-            return Ok(());
-        }
         let (names, values): (Vec<_>, Vec<_>) =
             values.iter().map(|(name, value)| (quote_name(name), literal(value))).unzip();
-        let insert = format!(
-            "INSERT INTO {} ({}) VALUES ({})",
-            name(row.database, row.table),
-            names.join(", "),
-            values.join(", ")
-        );
-        self.insert(format!("adding a row to {}.{}", row.database, row.table), &insert, row).await
+        let what = format!("adding a row to {}.{}", row.database, row.table);
+        self.insert(&what, row, (&names.join(", "), &values.join(", ")), None).await
     }
 
-    async fn insert(&self, what: String, statement: &str, rows: RowSet<'_>) -> Result<(), SinkError> {
-        let mut session = self.inserting_session(&what).await?;
-        self.fence_holds().await?;
-        let result = session.execute(statement).await;
-        session.close().await;
-        let Err(error) = result else { return Ok(()) };
-        if !matches!(error.server_error().map(|e| classify_statement(&e.message)), Some(StatementRefusal::VisibleLater))
-        {
-            return Err(self.statement_failed(what, error));
-        }
-        // Until the rows are visible, a repeated call would insert them again.
-        for _ in 0..SCAN_TIMEOUT.as_secs() {
-            if self.has_any(rows).await.unwrap_or(false) {
-                break;
+    /// Writes `rows`: one for each row of `from`, or else a single one. An append table gets them only once.
+    async fn insert(
+        &self,
+        what: &str,
+        rows: RowSet<'_>,
+        (names, values): (&str, &str),
+        from: Option<&str>,
+    ) -> Result<(), SinkError> {
+        let (database, mut into) = (rows.database, name(rows.database, rows.table));
+        if rows.mode == Mode::Append {
+            let label = self.next_label(what, database, &rows.sql()).await?;
+            if self.has_any(rows).await? {
+                return Ok(());
             }
-            tokio::time::sleep(Duration::from_secs(1)).await;
+            into = format!("{into} WITH LABEL {label}");
         }
+        let mut session = self.writing_session(what).await?;
+        let (source, affects) = match from {
+            Some(from) => {
+                let hint = self.fresh_hint(what, &mut session).await?;
+                (format!("SELECT {hint}{values} FROM {from}"), Affects::Selected(from))
+            }
+            None => (format!("VALUES ({values})"), Affects::Exactly(1)),
+        };
+        let (sql, wait) = (&format!("INSERT INTO {into} ({names}) {source}"), Some(self.options.give_up));
+        self.fence_holds().await?;
+        self.write_rows(&mut session, Write { what, database, sql, affects, wait }).await?;
+        session.close().await;
         Ok(())
     }
 }

@@ -4,25 +4,29 @@ use core::time::Duration;
 
 use millstream_wire::{Connection, Error, ResultSet};
 
+use super::DorisClient;
 use super::sql::{SqlPort, SqlResult, is_missing};
 use crate::sql_error::SqlFailure;
 
 /// The timeout of a statement that may scan a whole table.
 pub(crate) const SCAN_TIMEOUT: Duration = Duration::from_secs(1800);
 
-/// Disables caches, and overrides global settings that could affect results. `SYNC` alone does not refresh the version
-/// caches of decoupled mode.
-const SETTINGS: [&str; 10] = [
+/// Disables caches, and overrides global settings that could affect results.
+const SETTINGS: [&str; 6] = [
     "enable_sql_cache = false",
     "enable_query_cache = false",
-    "query_freshness_tolerance_ms = -1",
-    "enable_prefer_cached_rowset = false",
-    "cloud_partition_version_cache_ttl_ms = 0",
-    "cloud_table_version_cache_ttl_ms = 0",
     "skip_missing_version = false",
     "enable_strict_cast = false",
     "sql_select_limit = 9223372036854775807",
     "show_hidden_columns = false",
+];
+
+/// Disables the caches of decoupled mode, which `SYNC` does not refresh.
+const NOT_FORWARDED: [&str; 4] = [
+    "query_freshness_tolerance_ms = -1",
+    "enable_prefer_cached_rowset = false",
+    "cloud_partition_version_cache_ttl_ms = 0",
+    "cloud_table_version_cache_ttl_ms = 0",
 ];
 
 /// Which rows of a merge-on-write table a query sees.
@@ -38,6 +42,21 @@ async fn set(session: &mut Connection, settings: &str) -> Result<bool, Error> {
     match session.execute(&format!("SET {settings}")).await {
         Err(e) if e.server_error().is_some_and(|e| SqlFailure::of(&e.message) == SqlFailure::Rejected) => Ok(false),
         result => result.map(|_| true),
+    }
+}
+
+impl DorisClient {
+    /// The hint that keeps the SELECT of an INSERT fresh in decoupled mode. A follower forwards the statement to the
+    /// master without these session settings.
+    pub(super) async fn fresh_hint(&self, what: &str, session: &mut Connection) -> SqlResult<String> {
+        let mut supported = Vec::new();
+        if self.cluster().await?.is_cloud() {
+            for setting in NOT_FORWARDED {
+                let is_known = set(session, setting).await.map_err(|error| self.sql.error(what, error))?;
+                supported.extend(is_known.then_some(setting));
+            }
+        }
+        Ok(if supported.is_empty() { String::new() } else { format!("/*+ SET_VAR({}) */ ", supported.join(", ")) })
     }
 }
 
@@ -62,7 +81,7 @@ impl SqlPort {
             return Ok(());
         }
         let mut supported = Vec::new();
-        for setting in SETTINGS {
+        for setting in SETTINGS.into_iter().chain(NOT_FORWARDED) {
             supported.extend(set(session, setting).await?.then_some(setting));
         }
         if let Ok(mut known) = self.read_settings.lock() {

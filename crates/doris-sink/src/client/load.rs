@@ -229,7 +229,7 @@ impl DorisClient {
                     let too_many_versions = machine.too_many_versions();
                     return Ok((Loaded { txn_id, label: load.label, too_many_versions }, group));
                 }
-                Step::Fail(failure) => return Err(self.failure(what(), load.database, failure).await),
+                Step::Fail(failure) => return Err(self.failure(what(), load.database, failure, last).await),
             };
         }
     }
@@ -424,7 +424,7 @@ impl DorisClient {
         if self.quotes_rows { message } else { crate::redact::without_rows(&message, page) }
     }
 
-    async fn failure(&self, what: String, database: &str, failure: Failure) -> SinkError {
+    async fn failure(&self, what: String, database: &str, failure: Failure, last: String) -> SinkError {
         let explained = async |text: String, url: Option<String>| match url {
             Some(url) => match self.error_page(&url).await {
                 Some(page) if self.quotes_rows => format!("{text}; {page}"),
@@ -437,7 +437,7 @@ impl DorisClient {
                 Kind::Refused { what, cause, text: self.with_grant(cause, explained(text, error_url).await, database) }
             }
             Failure::RowCount { text, error_url } => Kind::RowCount { what, text: explained(text, error_url).await },
-            Failure::LabelWornOut => Kind::LabelWornOut { what },
+            Failure::LabelWornOut => Kind::LabelWornOut { what, text: last },
         })
     }
 

@@ -1,6 +1,7 @@
 //! The Doris client. It performs the network I/O that the state machine and the reply classifiers decide on.
 
 mod account;
+mod additions;
 mod alter;
 mod body;
 mod catalog;
@@ -20,6 +21,7 @@ mod key_ranges;
 mod load;
 mod marks;
 mod names;
+mod optional;
 mod options;
 mod pool;
 mod probe;
@@ -32,6 +34,7 @@ mod state;
 mod stored_names;
 mod sweep;
 mod transaction;
+mod write;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -52,11 +55,15 @@ pub use key_ranges::KeyRange;
 pub use load::{Load, LoadStyle, Loaded};
 pub use marks::{Numbers, mark_columns};
 pub use names::NameSum;
+#[doc(hidden)]
+pub use optional::limiting_unknown_errors;
 pub use options::ClientOptions;
 pub(crate) use pool::IDLE;
 pub use probe::Probe;
 pub use shards::Shard;
 pub(crate) use shards::is_shard;
+#[doc(hidden)]
+pub use state::MANY_RUNS;
 pub use sweep::StaleRows;
 pub use transaction::{Begun, POSITIONS, PositionRow, SqlCommit, SqlTransaction, StagedRows};
 

@@ -99,6 +99,9 @@ impl DorisClient {
             adapted = cautious;
         }
         self.restore_backslashes((database, made), &adapted.0.comments()).await;
+        if rebuilt.is_some() {
+            Self::report_copy((database, like), made, false);
+        }
         let lost = [adapted.1, self.attachments(database, like).await].concat();
         if !lost.is_empty() {
             tracing::warn!(

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::catalog::name;
-use super::fresh::{Rows, SCAN_TIMEOUT};
+use super::fresh::Rows;
 use super::sql::literal;
 use super::{DorisClient, SchemaStep};
 use crate::classify::FatalCause;
@@ -30,9 +30,9 @@ impl<'a> Shard<'a> {
         Self { database, table, name }
     }
 
-    /// The `FROM` and `WHERE` clauses that select this shard's rows.
+    /// The table and `WHERE` clause that select this shard's rows.
     fn rows(self) -> String {
-        format!("FROM {} WHERE {}", name(self.database, self.table), is_shard(self.name))
+        format!("{} WHERE {}", name(self.database, self.table), is_shard(self.name))
     }
 
     fn history(self, (first, last): (i64, i64)) -> String {
@@ -52,7 +52,7 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL port is unreachable or Doris rejects the query.
     pub async fn count_shard(&self, shard: Shard<'_>) -> Result<u64, SinkError> {
-        self.counted("counting the rows of a shard", &format!("SELECT COUNT(*) {}", shard.rows())).await
+        self.counted("counting the rows of a shard", &format!("SELECT COUNT(*) FROM {}", shard.rows())).await
     }
 
     /// Counts a shard's rows in an append target, within an inclusive range of sequence numbers.
@@ -60,7 +60,7 @@ impl DorisClient {
     /// # Errors
     /// As for [`count_shard`](Self::count_shard).
     pub async fn count_shard_history(&self, shard: Shard<'_>, numbers: (i64, i64)) -> Result<u64, SinkError> {
-        let sql = format!("SELECT COUNT(*) {}", shard.history(numbers));
+        let sql = format!("SELECT COUNT(*) FROM {}", shard.history(numbers));
         self.counted("counting the rows of a shard", &sql).await
     }
 
@@ -70,7 +70,7 @@ impl DorisClient {
     /// As for [`count_shard`](Self::count_shard).
     pub async fn max_shard_sequence(&self, shard: Shard<'_>, mode: Mode) -> Result<Option<i64>, SinkError> {
         let column = quote_name(if mode == Mode::Upsert { SEQUENCE_COL } else { APPEND_SEQ });
-        let sql = format!("SELECT MAX({column}) {}", shard.rows());
+        let sql = format!("SELECT MAX({column}) FROM {}", shard.rows());
         let what = "reading the highest sequence number of a shard";
         Self::number(what, &self.sql.read(what, Rows::WithDeleted, &sql).await?)
     }
@@ -89,15 +89,7 @@ impl DorisClient {
             return Ok(0);
         }
         let what = format!("removing the rows of a shard from {}.{}", shard.database, shard.table);
-        let mut session = self.sql.session(&what, SCAN_TIMEOUT).await?;
-        // Ignore errors: only some Doris versions need this setting for a partitioned table, and a lost connection also
-        // fails the next statement.
-        session.execute("SET delete_without_partition = true").await.ok();
-        self.fence_holds().await?;
-        if let Err(error) = session.execute(&format!("DELETE {}", shard.history(numbers))).await {
-            return Err(self.statement_failed(what, error));
-        }
-        session.close().await;
+        self.delete_rows(&what, shard.database, &shard.history(numbers)).await?;
         match self.count_shard_history(shard, numbers).await? {
             0 => Ok(rows),
             left => Err(SinkError::new(Kind::GaveUp { what, text: format!("{left} of them are still visible") })),

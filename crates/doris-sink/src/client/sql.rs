@@ -10,7 +10,8 @@ use tokio::time::Instant;
 
 use super::endpoint::split_host_port;
 use super::{ClientOptions, IDLE, SQL_PORT};
-use crate::classify::FatalCause;
+use crate::classify::{FatalCause, says};
+use crate::cluster::Cluster;
 use crate::error::{Kind, SinkError};
 use crate::privileges;
 use crate::response::Message;
@@ -46,6 +47,8 @@ pub(crate) struct SqlPort {
     pub(crate) compute_group: Option<String>,
     /// The cached version string of the session's FE. `Some(None)` if the FE reports none.
     version: Mutex<Option<Option<String>>>,
+    /// The cached result of probing the FE.
+    pub(super) cluster: Mutex<Option<Cluster>>,
     /// The cached list of session settings that prevent stale reads and that this FE supports.
     pub(super) read_settings: Mutex<Option<String>>,
 }
@@ -90,6 +93,7 @@ impl SqlPort {
             secrets: Arc::new(Secrets::new(&options.user, &options.password)),
             compute_group: None,
             version: Mutex::default(),
+            cluster: Mutex::default(),
             read_settings: Mutex::default(),
         })
     }
@@ -148,14 +152,13 @@ impl SqlPort {
         let mut failure = SqlFailure::Rejected;
         if let Some(error) = source.server_error() {
             let text = Message::parse(&error.message).to_string();
-            let lower = text.to_lowercase();
             let refused = |cause, text| SinkError::new(Kind::Refused { what: what.clone(), cause, text });
             if source.is_auth() || source.is_access_denied() || privileges::is_denied(&text) {
                 let grant = privileges::grant(&text, &self.user, database_of(sql));
                 let grant = grant.map(|grant| format!("; {grant}")).unwrap_or_default();
                 return refused(FatalCause::Auth, self.secrets.hide(&text) + &grant);
             }
-            if lower.contains("not supported in cloud mode") {
+            if says(&text, "not supported in cloud mode") {
                 return refused(FatalCause::TransactionUnsupported, self.secrets.hide(&text));
             }
             failure = SqlFailure::of(&error.message);
@@ -219,6 +222,9 @@ impl SqlPort {
     }
 
     fn forget(&self) {
+        if let Ok(mut known) = self.cluster.lock() {
+            *known = None;
+        }
         if let Ok(mut known) = self.version.lock() {
             *known = None;
         }

@@ -35,7 +35,8 @@ const GAP: u16 = 8;
 ///
 /// This is safe: an epoch is committed only after all its loads have started, so a missed transaction is never
 /// committed, and expires.
-const MANY_RUNS: usize = 256;
+#[doc(hidden)]
+pub const MANY_RUNS: usize = 256;
 /// The maximum number of concurrent label lookups.
 const AT_ONCE: usize = 32;
 

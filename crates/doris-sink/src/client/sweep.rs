@@ -3,13 +3,11 @@
 //! It inserts delete markers that carry a sequence number, so a repeated or delayed statement never removes a newer
 //! row. `DELETE` is not safe here: Doris ignores the sequence column for it, so it would remove newer rows too.
 
-use millstream_wire::Connection;
-
 use super::catalog::name;
-use super::fresh::{Rows, SCAN_TIMEOUT};
 use super::sql::literal;
+use super::write::{Affects, Write};
 use super::{DorisClient, RowSet, Shard};
-use crate::classify::{FatalCause, StatementRefusal, classify_statement};
+use crate::classify::FatalCause;
 use crate::error::{Kind, SinkError};
 use crate::table::Mode;
 use crate::table::{DELETE_SIGN, FoundTable, SEQUENCE_COL, quote_name};
@@ -37,15 +35,16 @@ pub enum StaleRows<'a> {
     },
 }
 
-/// The statements that count the stale rows of a table, and that remove some of them.
+/// The table and `WHERE` clause that select the stale rows, and the statement that removes some of them.
 fn statements(
     table: &str,
     found: &FoundTable,
     (up_to, only): (i64, Option<&str>),
     stale: StaleRows<'_>,
+    hint: &str,
 ) -> [String; 2] {
     let sequence = quote_name(SEQUENCE_COL);
-    let mut rows = format!("FROM {table} WHERE {sequence} <= {up_to}");
+    let mut rows = format!("{table} WHERE {sequence} <= {up_to}");
     rows.extend(only.map(|condition| format!(" AND {condition}")));
     if let StaleRows::DeleteUnmarked(column) | StaleRows::Mark { column, .. } = stale {
         rows.push_str(&format!(" AND {} IS NULL", quote_name(column)));
@@ -61,10 +60,10 @@ fn statements(
         _ => (quote_name(DELETE_SIGN), "1".to_owned()),
     };
     [
-        format!("SELECT COUNT(*) {rows}"),
+        rows.clone(),
         format!(
-            "INSERT INTO {table} ({copied}, {column}, {sequence}) SELECT {copied}, {value}, {up_to} {rows} LIMIT \
-             {ROWS_PER_STATEMENT}"
+            "INSERT INTO {table} ({copied}, {column}, {sequence}) SELECT {hint}{copied}, {value}, {up_to} FROM \
+             {rows} LIMIT {ROWS_PER_STATEMENT}"
         ),
     ]
 }
@@ -143,18 +142,6 @@ impl DorisClient {
         }
     }
 
-    /// A session for `INSERT … SELECT`.
-    pub(super) async fn inserting_session(&self, what: &str) -> Result<Connection, SinkError> {
-        let mut session = self.sql.fresh_session(what, Rows::Live, SCAN_TIMEOUT).await?;
-        let seconds = SCAN_TIMEOUT.as_secs();
-        // Set these explicitly, because their global values may have been changed.
-        let settings = format!(
-            "SET enable_insert_strict = true, enable_unique_key_partial_update = false, insert_timeout = {seconds}"
-        );
-        session.execute(&settings).await.map_err(|error| self.sql.refused(&settings, what, error))?;
-        Ok(session)
-    }
-
     async fn sweep_where(
         &self,
         (database, table): (&str, &str),
@@ -163,9 +150,11 @@ impl DorisClient {
         stale: StaleRows<'_>,
     ) -> Result<u64, SinkError> {
         let what = format!("removing stale rows from {database}.{table}");
-        let [count, insert] = statements(&name(database, table), found, rows, stale);
+        let mut session = self.writing_session(&what).await?;
+        let hint = self.fresh_hint(&what, &mut session).await?;
+        let [selected, insert] = statements(&name(database, table), found, rows, stale, &hint);
+        let count = format!("SELECT COUNT(*) FROM {selected}");
         let failed = |error| self.sql.refused(&count, &what, error);
-        let mut session = self.inserting_session(&what).await?;
         let (mut first, mut before) = (None, None);
         loop {
             let left = Self::row_count(&what, &session.query_all(&count).await.map_err(failed)?)?;
@@ -180,13 +169,8 @@ impl DorisClient {
             }
             for _ in 0..left.div_ceil(ROWS_PER_STATEMENT) {
                 self.fence_holds().await?;
-                let Err(error) = session.execute(&insert).await else { continue };
-                match error.server_error().map(|e| classify_statement(&e.message)) {
-                    // The changes are committed but not yet visible, so another statement would select the same rows
-                    // again.
-                    Some(StatementRefusal::VisibleLater) => break,
-                    _ => return Err(self.statement_failed(what, error)),
-                }
+                let (affects, wait) = (Affects::Selected(&selected), Some(self.options.give_up));
+                self.write_rows(&mut session, Write { what: &what, database, sql: &insert, affects, wait }).await?;
             }
             session.execute("SYNC").await.map_err(failed)?;
         }

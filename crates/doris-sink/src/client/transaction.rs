@@ -7,20 +7,21 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use millstream_wire::{Connection, Error};
+use millstream_wire::Connection;
 
 use super::DorisClient;
 use super::catalog::name;
 use super::sql::{described, literal};
+use super::write::{Affects, TxnInfo, Write, Written};
 use crate::classify::{FatalCause, StatementRefusal, classify_statement};
 use crate::error::{Kind, SinkError};
 use crate::label::Label;
 use crate::layout::TableLayout;
 use crate::replication::Replication;
-use crate::response::Message;
 use crate::secrets::Secrets;
 use crate::sql_error::SqlFailure;
 use crate::table::{APPEND_SEQ, DELETE_SIGN, Mode, SEQUENCE_COL, STAGED_DELETE, TargetTable, quote_name};
+use crate::txn::TxnStatus;
 
 /// The name of the position table. It records the database's visible epoch for each pipeline that uses multi-table
 /// transactions.
@@ -91,11 +92,6 @@ pub struct SqlTransaction {
     secrets: Arc<Secrets>,
 }
 
-/// Parses the transaction id from the info text of an OK packet: `{'label':'…', 'status':'PREPARE', 'txnId':'10013'}`.
-fn txn_id(info: &str) -> Option<u64> {
-    info.split_once("'txnId':'")?.1.split('\'').next()?.parse().ok()
-}
-
 fn range((first, last): (i64, i64)) -> String {
     let seq = quote_name(APPEND_SEQ);
     format!("{seq} >= {first} AND {seq} <= {last}")
@@ -135,27 +131,7 @@ fn insert_position(database: &str, positions: &str, row: &PositionRow<'_>, last:
     )
 }
 
-/// A session that broke, or a temporary error: the transaction may be tried again.
-fn broken(secrets: &Secrets, what: String, error: Error) -> SinkError {
-    SinkError::new(Kind::Sql { what, failure: SqlFailure::Interrupted, source: secrets.hide_in_error(error) })
-}
-
 impl DorisClient {
-    /// Converts the error of a statement that writes rows. Doris' message may contain row data.
-    pub(super) fn statement_failed(&self, what: String, error: Error) -> SinkError {
-        let Some(message) = error.server_error().map(|e| e.message.as_str()) else {
-            return broken(&self.sql.secrets, what, error);
-        };
-        let text = self.shown(self.sql.secrets.hide(&Message::parse(message).to_string()), "");
-        let is_rejected = SqlFailure::of(message) == SqlFailure::Rejected;
-        SinkError::new(match classify_statement(message) {
-            StatementRefusal::Fatal { cause, .. } if cause != FatalCause::Unknown || is_rejected => {
-                Kind::Refused { what, cause, text }
-            }
-            _ => Kind::GaveUp { what, text },
-        })
-    }
-
     /// Starts a transaction with `label` in `database` and writes its row to [`POSITIONS`]. `last` must be the staged
     /// rows at the end of the epoch. The position row records their highest sequence number.
     ///
@@ -182,22 +158,22 @@ impl DorisClient {
             format!("BEGIN WITH LABEL {label}"),
         ];
         for statement in begin {
-            session.execute(&statement).await.map_err(|e| self.statement_failed(what(), e))?;
+            session.execute(&statement).await.map_err(|e| self.statement_failed(&what(), &statement, e))?;
         }
-        match session.execute(&insert_position(database, &self.positions, &row, last)).await {
-            Ok(ok) => {
-                let txn_id = txn_id(&ok.info);
-                Ok(Begun::Open(SqlTransaction {
-                    session,
-                    database: database.to_owned(),
-                    label,
-                    txn_id,
-                    secrets: Arc::clone(&self.sql.secrets),
-                }))
-            }
-            Err(e) => match e.server_error().map(|e| classify_statement(&e.message)) {
-                Some(StatementRefusal::Taken { txn_id }) => Ok(Begun::Taken { txn_id }),
-                _ => Err(self.statement_failed(what(), e)),
+        let sql = &insert_position(database, &self.positions, &row, last);
+        let write = Write { what: &what(), database, sql, affects: Affects::Exactly(1), wait: None };
+        match self.write_rows(&mut session, write).await {
+            Ok(Written { txn_id, .. }) => Ok(Begun::Open(SqlTransaction {
+                session,
+                database: database.to_owned(),
+                label,
+                txn_id,
+                secrets: Arc::clone(&self.sql.secrets),
+            })),
+            Err(error) => match *error.kind() {
+                Kind::LabelTaken { txn_id, .. } => Ok(Begun::Taken { txn_id }),
+                // Dropping the session rolls the transaction back.
+                _ => Err(error),
             },
         }
     }
@@ -256,8 +232,8 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL statement fails.
     pub async fn empty_staging(&self, database: &str, staging: &str, seq: (i64, i64)) -> Result<(), SinkError> {
-        let sql = format!("DELETE FROM {} WHERE {}", name(database, staging), range(seq));
-        self.sql.query(&format!("emptying {database}.{staging}"), &sql).await.map(drop)
+        let selected = format!("{} WHERE {}", name(database, staging), range(seq));
+        self.delete_rows(&format!("emptying {database}.{staging}"), database, &selected).await
     }
 }
 
@@ -278,10 +254,10 @@ impl SqlTransaction {
         let describe = format!("DESC {}", name(&self.database, &rows.staging));
         let Some(staging) = client.sql.query_if_exists(&what, &describe).await? else { return Ok(0) };
         let columns: Vec<String> = described(&staging).into_iter().map(|(column, _)| column.name).collect();
-        match self.session.execute(&insert(&self.database, rows, &columns)).await {
-            Ok(ok) => Ok(ok.affected_rows),
-            Err(e) => Err(client.statement_failed(what, e)),
-        }
+        let (database, sql) = (&self.database, &insert(&self.database, rows, &columns));
+        let selected = format!("{} WHERE {}", name(database, &rows.staging), range(rows.seq));
+        let write = Write { what: &what, database, sql, affects: Affects::Selected(&selected), wait: None };
+        Ok(client.write_rows(&mut self.session, write).await?.rows)
     }
 
     /// Commits the transaction.
@@ -294,13 +270,22 @@ impl SqlTransaction {
         match self.session.execute("COMMIT").await {
             Ok(ok) => {
                 self.session.close().await;
-                // The info text says COMMITTED if the rows are not visible yet.
-                let visible = !ok.info.contains("'COMMITTED'");
-                Ok(if visible { SqlCommit::Visible } else { SqlCommit::VisibleLater })
+                match TxnInfo::parse(&ok.info).map(|info| info.status) {
+                    Some(TxnStatus::Visible) => Ok(SqlCommit::Visible),
+                    Some(TxnStatus::Committed) => Ok(SqlCommit::VisibleLater),
+                    _ => {
+                        let text = "Doris answered OK, but did not report a committed transaction".to_owned();
+                        Err(SinkError::new(Kind::GaveUp { what, text }))
+                    }
+                }
             }
             Err(e) => match e.server_error().map(|e| classify_statement(&e.message)) {
                 Some(StatementRefusal::VisibleLater) => Ok(SqlCommit::VisibleLater),
-                _ => Err(broken(&self.secrets, what, e)),
+                _ => Err(SinkError::new(Kind::Sql {
+                    what,
+                    failure: SqlFailure::Interrupted,
+                    source: self.secrets.hide_in_error(e),
+                })),
             },
         }
     }
@@ -345,13 +330,6 @@ mod tests {
             "INSERT INTO `d`.`t` (`_ms_seq`, `_ms_op`, `id`) SELECT `_ms_seq`, `_ms_op`, `id` FROM `d`.`ms_stage_1` WHERE \
              `_ms_seq` >= 5 AND `_ms_seq` <= 9"
         );
-    }
-
-    #[test]
-    fn the_transaction_id_is_parsed_from_the_ok_packet() {
-        assert_eq!(txn_id("a{'label':'L', 'status':'PREPARE', 'txnId':'10013'}"), Some(10_013));
-        assert_eq!(txn_id("{'label':'L', 'status':'PREPARE', 'txnId':''}"), None);
-        assert_eq!(txn_id(""), None);
     }
 
     #[test]

@@ -66,6 +66,7 @@ impl Compared {
 /// The plan for comparing an upsert target with its source.
 #[derive(Clone, Debug)]
 pub struct Layout {
+    pub(super) database: String,
     /// The table's name, quoted for SQL.
     pub(super) table: String,
     /// In the source's order.
@@ -141,6 +142,7 @@ impl Layout {
         let table = format!("{}.{}", quote_name(&plan.database), quote_name(&plan.table));
         Ok(Self {
             table,
+            database: plan.database.clone(),
             columns,
             key,
             left_out,

@@ -215,7 +215,8 @@ impl Session {
 
     /// Deletes a row with SQL, bypassing Stream Load. This is safe only for a key that no load can contain.
     pub async fn delete(&mut self, layout: &Layout, key: &SinkKey) -> Result<(), SinkError> {
-        self.select(&format!("DELETE FROM {} WHERE {}", layout.table, layout.is_key(key)), |_| Some(())).await.map(drop)
+        let selected = format!("{} WHERE {}", layout.table, layout.is_key(key));
+        self.client.delete_rows("deleting a row", &layout.database, &selected).await
     }
 
     /// Summarizes the rows of an append target in an inclusive range of sequence numbers. `columns` are hashed as a CSV
