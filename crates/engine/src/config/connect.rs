@@ -102,14 +102,19 @@ impl Config {
             None => Ok(client),
         }
     }
+
+    /// `sink.string_limit`. Its default depends on the cluster's version.
+    pub(crate) fn string_limit_on(&self, cluster: Cluster) -> u32 {
+        match &self.sink {
+            Sink::Doris(doris) if self.routes.added.has_string_limit || doris.string_limit != STRING_LIMIT => {
+                doris.string_limit
+            }
+            _ => cluster.string_limit(),
+        }
+    }
 }
 
 impl Doris {
-    /// `sink.string_limit`. Its default depends on the cluster's version.
-    pub(crate) fn string_limit_on(&self, cluster: Cluster) -> u32 {
-        if self.string_limit == STRING_LIMIT { cluster.string_limit() } else { self.string_limit }
-    }
-
     /// The connection options for the Doris cluster.
     #[must_use]
     pub fn client_options(&self) -> ClientOptions {

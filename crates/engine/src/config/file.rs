@@ -241,6 +241,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
         load_compression: load_compression.unwrap_or_default(),
         values,
         auto_format,
+        has_string_limit: matches!(&sink, Sink::Doris(doris) if doris.string_limit.is_some()),
         operation: operation::read(r, &mut top),
         pacing,
         layouts,

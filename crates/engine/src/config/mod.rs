@@ -104,6 +104,8 @@ pub struct Config {
 pub(crate) struct Added {
     /// Whether `sink.format` is `auto`; `None` if the file does not set it.
     pub(crate) auto_format: Option<bool>,
+    /// Whether the file sets `sink.string_limit`.
+    has_string_limit: bool,
     pub(crate) operation: Operation,
     /// `sink.compression`.
     load_compression: millstream_doris_sink::client::Compression,

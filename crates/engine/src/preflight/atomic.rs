@@ -1,6 +1,6 @@
 //! Checks that Doris and the source's binlog settings support an atomic database.
 
-use millstream_doris_sink::{Cluster, DorisClient, SinkError};
+use millstream_doris_sink::{DorisClient, SinkError};
 
 use crate::preflight::Findings;
 
@@ -16,7 +16,7 @@ pub(crate) async fn atomic(
     let settings = client.frontend_config(&names).await?;
     let setting = |name: &str| settings.iter().find(|(n, _)| n == name).map(|(_, value)| value.as_str());
     let mut refuse = |why: String| found.problems.push(format!("the database {database} cannot be atomic: {why}"));
-    let cluster = Cluster::of(version.unwrap_or_default());
+    let cluster = client.cluster().await?;
     if let Some(version) = version.filter(|_| cluster.is_before(3, 0)) {
         refuse(format!("multi-table transactions require Doris 3.0 or later, but this is {version}"));
     }

@@ -76,6 +76,9 @@ pub(crate) async fn doris(
     for Planned { target, .. } in targets.iter().filter(|t| seen.insert((&t.target.database, &t.target.table))) {
         databases.entry(&target.database).or_default().push(&target.table);
     }
+    if found.is_check {
+        found.warnings.extend(client.warnings_about_additions(&databases).await);
+    }
     let mut closed = BTreeSet::new();
     for (database, tables) in databases {
         match rights(&client, database, &tables, doris.is_atomic(database) || config.remote_state().is_some()).await {
@@ -106,8 +109,9 @@ pub(crate) async fn doris(
 
 /// Checks the cluster's version, mode and BEs. Returns whether its tables can be checked.
 async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Planned<'_>], found: &mut Findings) -> bool {
-    let probe = match client.probe().await {
-        Ok(probe) => probe,
+    let probed = async { Ok::<_, SinkError>((client.probe().await?, client.cluster().await?)) };
+    let (probe, cluster) = match probed.await {
+        Ok(probed) => probed,
         Err(e) => {
             found.failed(Side::Doris, e.is_retryable(), login::doris(doris, &e));
             return false;
@@ -119,7 +123,7 @@ async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Plann
     let version = probe.version.as_deref().unwrap_or("Doris (unknown version)");
     let backends = if alive == 1 { "BE" } else { "BEs" };
     found.lines.push(format!("sink     {version} at {}, {alive} live {backends}", sql.join(", ")));
-    if Cluster::of(version).is_cloud() && doris.delivery == Delivery::ExactlyOnce {
+    if cluster.is_cloud() && doris.delivery == Delivery::ExactlyOnce {
         let upserts = targets.iter().filter(|t| t.target.mode == Mode::Upsert);
         let upserts: Vec<String> = upserts.map(|t| format!("{}.{}", t.target.database, t.target.table)).collect();
         if !upserts.is_empty() {
@@ -132,7 +136,7 @@ async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Plann
     }
     found.lines.push(format!("delivery {}", doris.delivery.describe()));
     found.warnings.extend(probe.warnings);
-    if Cluster::of(version).has_partition_bugs() && targets.iter().any(|t| t.layout.partition.is_some()) {
+    if cluster.has_partition_bugs() && targets.iter().any(|t| t.layout.partition.is_some()) {
         found.warnings.push(
             "early Doris 2.1 releases have bugs in loads into automatic partitions, and the first ones lack \
              weeks; use 2.1.5 or later with the setting \"partition\""
@@ -141,7 +145,7 @@ async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Plann
     }
     let layouts: Vec<_> = targets.iter().map(|t| (&t.target, &t.layout)).collect();
     match replicas::check(client, &layouts, found).await {
-        Ok(defaults) => found.ddl = ddl(&defaults, Cluster::of(version), targets),
+        Ok(defaults) => found.ddl = ddl(&defaults, cluster, targets),
         Err(e) => {
             found.failed(Side::Doris, e.is_retryable(), chain(&e));
             return false;

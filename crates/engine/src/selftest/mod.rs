@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use millstream_doris_sink::client::Right;
-use millstream_doris_sink::{ClientOptions, Cluster, DorisClient, SinkError};
+use millstream_doris_sink::{ClientOptions, DorisClient, SinkError};
 use tokio::time::{Instant, timeout};
 
 use crate::config::{Config, Doris, Sink};
@@ -106,7 +106,7 @@ impl SelfTest {
         let database = database::choose(config, doris, &client, options.database.as_deref()).await?;
         let drop_grant = client.missing_grant(&database, &[Right::Drop]).await.map_err(unusable)?;
         let replicas = client.replication(&database).await.map_err(unusable)?;
-        let cluster = Cluster::of(probe.version.as_deref().unwrap_or_default());
+        let cluster = client.cluster().await.map_err(unusable)?;
         let scratch = Scratch::new(database)?;
         let no_drop = drop_grant.as_ref().map(|grant| cleanup::without_drop_warning(&scratch.database, grant));
         let overview = Overview {
@@ -126,7 +126,7 @@ impl SelfTest {
             has_atomic_database: doris.atomic.is_some(),
             replicas,
             buckets: doris.buckets.map(|buckets| buckets.min(4).into()),
-            string_limit: doris.string_limit_on(cluster),
+            string_limit: config.string_limit_on(cluster),
         };
         Ok(Self { config: config.clone(), doris: doris.clone(), checks, setup, overview })
     }

@@ -113,10 +113,10 @@ fn doris_client(config: &Config, lease: Option<&Lease>) -> Result<Option<Arc<Dor
 }
 
 /// Fills in the defaults that depend on the Doris version.
-async fn with_cluster_defaults(config: &Config, client: Option<&DorisClient>) -> Result<Config, RunError> {
-    let mut config = config.clone();
+async fn with_cluster_defaults(given: &Config, client: Option<&DorisClient>) -> Result<Config, RunError> {
+    let mut config = given.clone();
     if let (config::Sink::Doris(doris), Some(client)) = (&mut config.sink, client) {
-        doris.string_limit = doris.string_limit_on(client.cluster().await.map_err(sink::unanswered)?);
+        doris.string_limit = given.string_limit_on(client.cluster().await.map_err(sink::unanswered)?);
     }
     Ok(config)
 }
