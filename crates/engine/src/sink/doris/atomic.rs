@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use millstream_doris_sink::classify::FatalCause;
+use millstream_doris_sink::classify::{FatalCause, says};
 use millstream_doris_sink::client::{Begun, DorisClient, PositionRow, SqlTransaction, StagedRows};
 use millstream_doris_sink::retry::Backoff;
 use millstream_doris_sink::{Label, SinkError, TargetTable};
@@ -54,10 +54,11 @@ impl Staging {
     }
 
     /// Creates the staging table, once per run. Any existing rows belong to finished epochs.
-    pub(crate) async fn make(&self, client: &DorisClient) -> Result<(), SinkError> {
+    pub(crate) async fn make(&self, client: &DorisClient, target: &str) -> Result<(), SinkError> {
         let make = async {
             let replicas = client.replication(&self.table.database).await?;
             client.create_positions(&self.table.database, replicas.clone()).await?;
+            DorisClient::report_copy((&self.table.database, target), self.name(), false);
             client.create_staging(&self.table, replicas, self.buckets).await
         };
         self.made.get_or_try_init(|| make).await?;
@@ -126,7 +127,8 @@ impl Group {
                 Ok(Some(moved)) => return Ok(moved),
                 Ok(None) => None,
                 Err(e) => {
-                    let unknown = e.fatal_cause() == Some(FatalCause::Unknown);
+                    let unknown =
+                        e.fatal_cause() == Some(FatalCause::Unknown) || says(&e.to_string(), "sql block rule");
                     if !e.is_retryable() && !unknown {
                         return Err(StopReason::DorisRefuses.stopped(format!("{}: {e}", self.database)).with_source(e));
                     }

@@ -19,7 +19,10 @@ pub(crate) fn columns<'c>(
 /// Copies the next batch of `rows` into the archive table `dated`, which is created with the original's definition.
 /// Returns the last sequence number copied, or `None` if no row is left.
 pub(crate) async fn set_aside(client: &DorisClient, rows: RowSet<'_>, dated: &str) -> Result<Option<i64>, SinkError> {
-    client.create_like((rows.database, rows.table), dated, None).await?;
+    if client.describe_table(rows.database, dated).await?.is_none() {
+        DorisClient::report_copy((rows.database, rows.table), dated, true);
+        client.create_like((rows.database, rows.table), dated, None).await?;
+    }
     // Use the archive's columns: another shard may have added columns to the original after the archive was created.
     let all = client.describe_table(rows.database, dated).await?.map(|table| table.columns).unwrap_or_default();
     client.copy_rows(rows, (dated, &columns(&all, None)), ROWS_PER_COPY).await

@@ -139,6 +139,7 @@ pub(crate) async fn replace(
     if let OldTable::KeptAs(dated) = old
         && client.describe_table(database, table).await?.is_some()
     {
+        DorisClient::report_copy((database, table), dated, true);
         client.replace_table(database, dated, table).await?;
     }
     client.replace_table(database, table, new).await

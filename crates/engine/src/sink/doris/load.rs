@@ -180,7 +180,7 @@ impl DorisSink {
             let result = async {
                 hooks.at(Point::BeforeLoad, here).await?;
                 let style = LoadStyle { format: format?, ..LoadStyle::default() };
-                staging.make(&client).await.map_err(|e| Failed::of(&format!("{database}.{table}"), e))?;
+                staging.make(&client, &table).await.map_err(|e| Failed::of(&format!("{database}.{table}"), e))?;
                 let loaded = load_with_retries(&client, &load, style, &|reason| way.refused(reason), &|| ()).await?;
                 visible(&client, &database, upload.label).await?;
                 hooks.at(Point::AfterLoad, here).await?;
@@ -296,7 +296,7 @@ async fn load_with_retries(
     loop {
         match client.load_awaiting_group(load, style, tell, accepted).await {
             Ok(loaded) => return Ok(loaded),
-            // Doris creates no partition during a schema change job, which may take hours.
+            // Doris creates no partition and takes no partial update during a schema change job, which may take hours.
             Err(e) if e.waits_for_schema_change() => tell(&e.to_string()),
             Err(e) if may_be_transient(&e) && backoff.tries().saturating_add(1) < TABLE_TRIES => {
                 tracing::warn!(table = name, label = %load.label, reason = %e, "Doris rejected a load; retrying");
