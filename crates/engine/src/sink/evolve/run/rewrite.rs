@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use millstream_doris_sink::Mode;
-use millstream_doris_sink::client::{Carried, Copied, RowSet};
+use millstream_doris_sink::client::{Carried, Copied, RowSet, limiting_unknown_errors};
 use millstream_doris_sink::table::{ExistingColumn, quote_name};
 use millstream_doris_sink::{DorisType, SinkError, TargetTable};
 
 use super::Work;
-use crate::checkpoint::Step;
+use crate::checkpoint::{Altering, Step};
 use crate::error::chain;
 use crate::sink::doris::empty::{OldTable, replace};
 use crate::sink::evolve::fit::rewritten;
@@ -43,7 +43,10 @@ impl Work {
     pub(super) async fn rewrite(&self, into: &str, change: Option<&Step>, attempt: u32) -> Result<Outcome, SinkError> {
         let (client, table) = (&self.client, (&*self.plan.database, &*self.plan.table));
         let (old, new) = (self.columns_of(table.1).await?, self.columns_of(into).await?);
-        let Some(copied) = self.change.carried else { return self.create_rewritten(&old, into, change).await };
+        let is_optional = self.change.statement == Altering::LAYOUT;
+        let Some(copied) = self.change.carried else {
+            return limiting_unknown_errors(is_optional, || self.create_rewritten(&old, into, change)).await;
+        };
         let is_shared = self.claims.as_ref().is_some_and(|claims| claims.is_shared(&self.destination.name));
         // The table may be missing only in the middle of a swap that archives the old table.
         if old.is_empty() && self.change.keep_as.is_none() {
@@ -59,13 +62,15 @@ impl Work {
             let pairs = pairs([&old, &new], change);
             let columns = Vec::from_iter(pairs.iter().map(|[was, now]| (&*now.name, Copied::Column(&was.name))));
             let rows = RowSet::new(table, self.plan.mode, None).after(Some(copied).filter(|at| *at != CREATED));
-            if let Some(progress) = self.copy_part(rows, &old, (into, &columns)).await? {
+            if let Some(progress) =
+                limiting_unknown_errors(is_optional, || self.copy_part(rows, &old, (into, &columns))).await?
+            {
                 return Ok(progress);
             }
             if is_shared && self.change.keep_as.is_none() {
                 return Ok(Outcome::NeedsDatedTable);
             }
-            if !is_shared && !self.is_complete(into, &pairs).await? {
+            if !is_shared && !limiting_unknown_errors(is_optional, || self.is_complete(into, &pairs)).await? {
                 let why = "a copy of the table with the new definition does not have the same rows";
                 return Ok(if attempt < ATTEMPTS { Outcome::NeedsRewrite } else { Outcome::Refused(why.to_owned()) });
             }
