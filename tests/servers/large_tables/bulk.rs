@@ -335,3 +335,15 @@ fn another_machine_sends_the_saved_bulk_loads_after_a_takeover() {
     engine.wait_until("the removal of the saved load", || objects() == 0);
     rig.finish(engine);
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn loads_stay_small_if_the_state_is_on_tmpfs() {
+    let Some(mut rig) = big_table(3000) else { return };
+    let state = tempfile::tempdir_in("/dev/shm").unwrap();
+    rig.source_sql("ALTER TABLE big ADD filler TEXT; UPDATE big SET filler = REPEAT('x', 200)");
+    (rig.top, rig.flush) = ("memory = '16MiB'".to_owned(), "{ bytes = '64KiB', bulk_bytes = '1MiB' }".to_owned());
+    rig.edits.push(("dir = \"state\"".to_owned(), format!("dir = {:?}", state.path())));
+    let log = rig.run_well().stderr;
+    assert!(log.contains("is on tmpfs") && !log.contains("switching to bulk loads"), "{log}");
+}

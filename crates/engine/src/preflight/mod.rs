@@ -504,6 +504,7 @@ async fn examine(
     }
     found.problems.extend(facts.problems(config.source.server_id));
     found.warnings.extend(facts.durability_warning());
+    found.warnings.extend(facts.fragment_warning());
     found.row_image = Some(facts.setting("binlog_row_image").to_ascii_uppercase());
     found.full_images = facts.set("binlog_row_image", "'FULL'");
     let account = Account::read(connection).await?;

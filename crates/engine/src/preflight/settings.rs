@@ -16,7 +16,7 @@ pub(crate) struct Facts {
     pub(crate) not_logged: Vec<String>,
 }
 
-const SETTINGS: [&str; 24] = [
+const SETTINGS: [&str; 25] = [
     "time_zone",
     "system_time_zone",
     "aurora_version",
@@ -24,6 +24,7 @@ const SETTINGS: [&str; 24] = [
     "binlog_expire_logs_auto_purge",
     "binlog_expire_logs_seconds",
     "binlog_format",
+    "binlog_row_event_fragment_threshold",
     "binlog_row_image",
     "binlog_row_metadata",
     "binlog_row_value_options",
@@ -195,6 +196,17 @@ impl Facts {
         self.is_on("innodb_read_only") && !self.is_on("log_bin")
     }
 
+    /// MariaDB 12.3 splits a row event above a threshold, which is 1 GiB by default.
+    pub(crate) fn fragment_warning(&self) -> Option<String> {
+        let name = "binlog_row_event_fragment_threshold";
+        let bytes = self.setting(name).parse::<u64>().ok().filter(|bytes| *bytes < 1 << 30)?;
+        Some(format!(
+            "{name} = {bytes} on the source: a larger row is logged in fragments, which stop the pipeline. To fix \
+             this: {}",
+            self.set(name, "1073741824")
+        ))
+    }
+
     pub(crate) fn durability_warning(&self) -> Option<String> {
         let value = Some(self.setting("sync_binlog")).filter(|value| !matches!(*value, "" | "1"))?;
         (self.is_on("log_bin") && self.managed() != Some(Managed::Aurora)).then(|| {
@@ -233,6 +245,13 @@ pub(crate) mod tests {
         .collect();
         settings.extend(changes.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())));
         Facts { version: version.to_owned(), settings, ..Facts::default() }
+    }
+
+    #[test]
+    fn a_lowered_fragment_threshold_is_reported() {
+        let warning =
+            |bytes| facts("12.3.1-MariaDB", &[("binlog_row_event_fragment_threshold", bytes)]).fragment_warning();
+        assert_eq!(["", "1073741824", "1024"].map(|bytes| warning(bytes).is_some()), [false, false, true]);
     }
 
     #[test]

@@ -273,6 +273,11 @@ impl SpillFile {
         Some(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
+    /// Whether the directory is on tmpfs, whose files count against a container's memory limit.
+    pub(crate) fn is_in_memory(&self) -> bool {
+        cfg!(target_os = "linux") && rustix::fs::statfs(&self.dir).is_ok_and(|disk| disk.f_type == 0x0102_1994)
+    }
+
     fn file(&mut self) -> io::Result<Arc<File>> {
         if let Some(file) = self.file.upgrade().filter(|_| self.end < FILE_BYTES) {
             return Ok(file);

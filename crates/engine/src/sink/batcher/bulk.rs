@@ -32,7 +32,15 @@ impl Batcher {
             }
         } else if self.bulk.count(t.lane(), bytes, is_in_snapshot) {
             let needed = self.bulk.disk_bytes() as u64;
-            if self.spill_file.free_bytes().is_some_and(|free| free < needed) {
+            if self.bulk.disk_bytes() > self.room && self.spill_file.is_in_memory() {
+                tracing::warn!(
+                    table = t.name(),
+                    "sending small loads, because the state directory is on tmpfs, where bulk loads would need up to \
+                     {} MiB of memory. Move it to a disk, and restart",
+                    needed >> 20
+                );
+                self.bulk.exclude(t.lane());
+            } else if self.spill_file.free_bytes().is_some_and(|free| free < needed) {
                 tracing::warn!(
                     table = t.name(),
                     "sending small loads, because the state directory has less than {} MiB free. Add disk space or lower \
