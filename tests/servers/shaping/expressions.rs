@@ -1,6 +1,7 @@
 //! Expressions give the same values by snapshot and by stream, and the values that MySQL gives.
 
 mod generator;
+mod patterns;
 
 use millstream_test_runner::is_long;
 use millstream_tests::server;
@@ -71,6 +72,33 @@ fn every_type_gives_the_same_value_by_snapshot_and_by_stream() {
             assert_eq!([of("json"), of("origin"), of("truth")], ["é", &format!("{database}.t"), "1"]);
             assert_eq!(of("text4"), "0001.50");
             assert_eq!(of("dates"), "2024-02-290001-02-03 01:00:001970-01-01 08:00:01.50");
+        }
+    }
+}
+
+#[test]
+fn random_patterns_agree_with_mysql_or_cause_a_warning() {
+    let all = patterns::generate(std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap()), 400);
+    let all = Vec::from_iter(all.iter().map(|pattern| format!("s REGEXP '{}'", pattern.replace('\\', "\\\\"))));
+    let mut sections = "[[table]]\nmatch = \"DB.t\"\n[table.columns]\n".to_owned();
+    sections.extend(all.iter().enumerate().map(|(i, text)| format!("x{i:03} = {text:?}\n")));
+    let table = patterns::table();
+    for mut rig in shaped(server::database(), &table, &sections).filter(|rig| !rig.server.flavor().is_mariadb()) {
+        rig.appends = false;
+        let report = rig.succeeds(&["check"]).text();
+        let exact = Vec::from_iter(
+            (0..all.len()).filter(|i| !report.contains(&format!("x{i:03} has a regular expression with"))),
+        );
+        assert!(exact.len() > all.len() / 2, "{report}");
+        rig.run_well();
+        let (ours, theirs) =
+            (rig.rows(&rig.up, "t"), rig.source_sql(&format!("SELECT {} FROM t ORDER BY id", all.join(", "))));
+        assert_eq!(ours.len(), theirs.len());
+        for row in ours {
+            let theirs = &theirs[row[0].as_ref().unwrap().parse::<usize>().unwrap()];
+            for &i in &exact {
+                assert_eq!(row[i + 2].as_ref(), Some(&theirs[i]), "{} for {:?}", all[i], row[1]);
+            }
         }
     }
 }

@@ -20,6 +20,7 @@ mod letters;
 mod node;
 mod number;
 mod parse;
+mod pattern;
 mod prepare;
 mod program;
 mod read;

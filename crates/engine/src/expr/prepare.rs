@@ -1,18 +1,15 @@
 //! Preprocesses a call's constant arguments at compile time, to avoid repeating that work for each row.
 
 use millstream_binlog::ColumnType;
-use regex_lite::RegexBuilder;
 
 use super::json::Path;
 use super::node::{Detail, Node, Op};
 use super::number::Number;
+use super::pattern::Pattern;
 use super::settings::Settings;
 use super::syntax::{Func, Mistake};
 use super::types::Type;
 use super::value::{Context, Value};
-
-/// The most bytes that a compiled regular expression may take.
-const MAX_PATTERN: usize = 1 << 20;
 
 fn without_row<T>(work: impl FnOnce(&mut Context<'_, '_>) -> T) -> T {
     work(&mut Context { row: &[], change_time: 0, settings: &Settings::default(), text: &mut Vec::new() })
@@ -44,9 +41,8 @@ pub(super) fn prepare(mut node: Node) -> Result<Node, Mistake> {
 
 fn pattern(arg: &Node) -> Result<Detail, Mistake> {
     let text = arg.text_literal().ok_or_else(|| Mistake::new(arg.at, "the pattern must be a text literal"))?;
-    let built = RegexBuilder::new(text).size_limit(MAX_PATTERN).build();
-    built
-        .map(|regex| Detail::Pattern(Box::new(regex)))
+    Pattern::compile(text)
+        .map(|pattern| Detail::Pattern(Box::new(pattern.regex)))
         .map_err(|why| Mistake::new(arg.at, format!("unsupported regular expression: {why}")))
 }
 

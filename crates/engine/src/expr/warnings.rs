@@ -4,6 +4,7 @@ use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
 
 use super::corrected::is_ascii;
 use super::node::{Detail, Node, Op};
+use super::pattern::Pattern;
 use super::syntax::{CastType, Dashes, Expr, Func};
 use super::types::Type;
 
@@ -200,9 +201,18 @@ impl Warnings<'_> {
     }
 
     fn pattern(&mut self, text: &Node, pattern: &str) {
+        if let Ok(Pattern { difference: Some(what), .. }) = Pattern::compile(pattern) {
+            self.add(format!(
+                "has a regular expression with {what}, which MySQL may match differently. Write it without that"
+            ));
+        }
         let has_class =
             ["\\w", "\\W", "\\b", "\\B", "\\d", "\\D", "\\s", "\\S", "[:"].iter().any(|class| pattern.contains(class));
-        if !is_ascii(text) && (has_class || pattern.contains("(?i") && !pattern.is_ascii()) {
+        if !is_ascii(text)
+            && (has_class
+                || pattern.contains("(?i")
+                    && (!pattern.is_ascii() || ["\\x", "\\u", "\\U"].iter().any(|code| pattern.contains(code))))
+        {
             self.add(
                 "has a regular expression whose classes or (?i) cover only ASCII, but the source's cover Unicode. List \
                  the characters, as in [0-9a-zé]",
