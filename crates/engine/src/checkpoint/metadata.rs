@@ -40,6 +40,8 @@ pub(crate) enum MetadataKey {
     RebuildIsAutomatic,
     /// For each Doris table, the last load that may not yet have been visible at the last checkpoint.
     Unpublished,
+    /// The database and label of each load that the last checkpoint has passed without listing it.
+    PostponedLoads,
     /// A pending request to rebuild all targets, stored as a [`RebuildWhen`].
     Rebuild,
 }
@@ -58,7 +60,12 @@ impl MetadataKey {
     /// Whether losing the value is harmless, because it only informs users or avoids repeated work.
     const fn is_expendable(self) -> bool {
         match self {
-            Self::LastStop | Self::SnapshotRows | Self::CheckedTargets | Self::Worker | Self::ProtectedTables => true,
+            Self::LastStop
+            | Self::SnapshotRows
+            | Self::CheckedTargets
+            | Self::Worker
+            | Self::ProtectedTables
+            | Self::PostponedLoads => true,
             Self::History
             | Self::Accepted
             | Self::LeastEra
@@ -80,6 +87,7 @@ impl MetadataKey {
             Self::ReplayHead => "remark/replay_head",
             Self::RebuildIsAutomatic => "remark/rebuild_is_automatic",
             Self::Unpublished => "remark/unpublished",
+            Self::PostponedLoads => "remark/postponed_loads",
             Self::Lineage => "remark/lineage",
             Self::Exposures => "remark/exposures",
             Self::Accepted => "remark/accepted",

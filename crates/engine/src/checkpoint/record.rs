@@ -1,6 +1,7 @@
 //! Writes an epoch's checkpoint, together with the resulting stream and target positions.
 
 use rustc_hash::FxHashMap;
+use std::collections::BTreeSet;
 
 use super::shards::Repeats;
 use super::{
@@ -64,13 +65,15 @@ impl<B: Backend + ?Sized> Store<B> {
         record: &EpochRecord,
         history: &History,
         unpublished: &[(TargetNo, String, String)],
+        postponed: &BTreeSet<(String, String)>,
     ) -> Result<Recording, StoreError> {
-        self.stage_record(
-            era,
-            record,
-            vec![encode(MetadataKey::History.key(), history)?, encode(MetadataKey::Unpublished.key(), &unpublished)?],
-        )?;
-        let lease = self.lease().filter(|_| !record.loads.is_empty());
+        let remarks = vec![
+            encode(MetadataKey::History.key(), history)?,
+            encode(MetadataKey::Unpublished.key(), &unpublished)?,
+            encode(MetadataKey::PostponedLoads.key(), postponed)?,
+        ];
+        self.stage_record(era, record, remarks)?;
+        let lease = self.lease().filter(|_| !record.loads.is_empty() || !postponed.is_empty());
         let (written, epoch) = (lease.map(remote::Lease::renew), record.epoch);
         Ok(Box::pin(async move {
             if let Some(written) = written {

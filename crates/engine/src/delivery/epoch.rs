@@ -2,6 +2,7 @@
 
 mod lanes;
 mod late;
+mod open;
 mod unfinished;
 
 use std::collections::{BTreeMap, VecDeque};

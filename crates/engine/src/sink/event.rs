@@ -20,10 +20,21 @@ pub(crate) enum SinkEvent {
     Moved { group: Box<Group>, result: Result<Moved, RunError> },
     /// The column check before a checkpoint finished. Lists the tables whose columns changed.
     ColumnsChecked(Result<Vec<Changed>, RunError>),
+    /// The search for a deadlock with an ALTER job finished.
+    JobsChecked(Option<Deadlock>),
     /// A transaction was aborted.
     Aborted,
     /// The cleanup of earlier runs' transactions finished.
     Swept,
+}
+
+/// An ALTER job that waits for the transaction `txn`, which waits for the rejected `load`.
+#[derive(Debug)]
+pub(crate) struct Deadlock {
+    pub(crate) table: String,
+    pub(crate) job: String,
+    pub(crate) txn: u64,
+    pub(crate) load: LoadId,
 }
 
 /// A load that is PRECOMMITTED.

@@ -12,10 +12,11 @@ use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::deliver::CommitState;
 use crate::reason::StopReason;
 use crate::schema::ddl::Follow;
+use crate::sink::event::Deadlock;
 use crate::sink::open_load::OpenLoad;
 use crate::sink::shared_load;
 use crate::sink::spill::lost;
-use crate::sink::{Failed, Stuck};
+use crate::sink::{Failed, Sink, Stuck};
 use crate::status::delay::Retrying;
 use crate::topology::{Cause, Failure, TableEvent};
 
@@ -68,6 +69,12 @@ impl Driver<'_> {
             .iter()
             .filter_map(|stuck| stuck.reason.as_deref())
             .for_each(|reason| self.commits.schedule.refused(reason));
+        if let Sink::Doris(doris) = &mut self.sink {
+            let dispatcher = &self.dispatcher;
+            let waiting =
+                |load| Some((dispatcher.target_of(load)?, load, dispatcher.delivery().oldest_waiting_for(load)?));
+            doris.find_deadlock(stuck.iter().filter(|s| s.reason.is_some()).map(|s| s.load).filter_map(waiting));
+        }
         let targets: Vec<TargetNo> = self.commits.stuck.keys().copied().collect();
         let others = self.dispatcher.targets().any(|t| !self.commits.stuck.contains_key(&t.no));
         // Let the epoch commit without the stuck targets, unless all targets are stuck, in which case that gains
@@ -82,6 +89,24 @@ impl Driver<'_> {
             }
         }
         self.handle_blocked_statement(&stuck, now)
+    }
+
+    /// Restarts the pipeline, unless Doris has accepted the load in the meantime.
+    pub(super) fn break_deadlock(&self, Deadlock { table, job, txn, load }: Deadlock) -> Result<(), RunError> {
+        if self.dispatcher.delivery().oldest_waiting_for(load).is_none() {
+            return Ok(());
+        }
+        Err(RunError::away(format!(
+            "{table}: ALTER job {job} waits for transaction {txn}, which cannot be committed while Doris rejects \
+             another load of the table. The transaction is aborted, and its rows are sent again"
+        )))
+    }
+
+    /// The database and label of each load that the next checkpoint passes without listing it.
+    pub(super) fn postponed_loads(&self) -> BTreeSet<(String, String)> {
+        let Sink::Doris(doris) = &self.sink else { return BTreeSet::new() };
+        let named = |(no, label): (_, &str)| Some((self.dispatcher.numbered(no)?.database.clone(), label.to_owned()));
+        self.dispatcher.delivery().postponed_labels().filter_map(named).chain(doris.orphan_labels()).collect()
     }
 
     /// Logs a table's rejected loads at once and then at growing intervals, and records the reason for `status`.

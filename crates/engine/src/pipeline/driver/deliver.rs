@@ -315,7 +315,8 @@ impl Driver<'_> {
                 }
             },
             SinkEvent::ColumnsChecked(result) => self.looked(result?)?,
-            SinkEvent::Swept | SinkEvent::Aborted => {}
+            SinkEvent::JobsChecked(Some(deadlock)) => self.break_deadlock(deadlock)?,
+            SinkEvent::JobsChecked(None) | SinkEvent::Swept | SinkEvent::Aborted => {}
         }
         Ok(())
     }
@@ -339,8 +340,9 @@ impl Driver<'_> {
                     self.verifier.recording(&record, &self.dispatcher).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
                     let history = self.dispatcher.history_for(&record);
+                    let (unseen, postponed) = (self.sink.unseen_loads(), self.postponed_loads());
                     self.commits.recording =
-                        Some(self.store.begin_record(self.era, &record, &history, &self.sink.unseen_loads())?);
+                        Some(self.store.begin_record(self.era, &record, &history, &unseen, &postponed)?);
                     if let Some(permit) = self.commits.permit().now_or_never() {
                         self.recorded(permit?).await?;
                     }

@@ -93,7 +93,7 @@ pub(crate) async fn build<'r>(
         &config,
         CommitStrategy::of(&config, store.lease()),
         hooks,
-        marks,
+        marks.zip(Some(sink::Labels::stored(store, &state, &targets, era)?)),
         (&state, store.metadata(MetadataKey::Unpublished)?.unwrap_or_default()),
         (&targets, dispatcher.topology()),
         era,
@@ -287,7 +287,7 @@ async fn sink(
     config: &Config,
     strategy: CommitStrategy,
     hooks: &Hooks,
-    marks: Option<Marks>,
+    marks: Option<(Marks, sink::Labels)>,
     (state, unpublished): (&StoredState, Vec<(TargetNo, String, String)>),
     (targets, topology): (&[StoredTarget], &Topology),
     era: u32,
@@ -320,8 +320,7 @@ async fn sink(
                 Ok(Sink::Jsonl(file))
             }
         },
-        (config::Sink::Doris(_), Some(marks)) => {
-            let labels = sink::Labels::of(state, targets, era);
+        (config::Sink::Doris(_), Some((marks, labels))) => {
             sink::sweep(marks.client(), &labels, &[]).await?;
             // Include resumable quarantined targets: when they resume, they must know which committed loads are not
             // visible yet.

@@ -31,9 +31,26 @@ impl DorisSink {
             || self.orphans.keys().any(is_of_lane)
     }
 
+    /// The database and label of each upload that is still running for a detached target.
+    pub(crate) fn orphan_labels(&self) -> impl Iterator<Item = (String, String)> {
+        self.orphans
+            .iter()
+            .filter_map(|(id, database)| Some((database.clone(), self.uploads.get(id)?.1.label.to_string())))
+    }
+
     /// Cancels the upload or commit of a load that is no longer needed. Returns the bytes of memory released.
     pub(crate) fn cancel(&mut self, id: LoadId) -> usize {
-        self.orphans.remove(&id);
+        let orphan = self.orphans.remove(&id).zip(self.uploads.get(&id).map(|(_, upload)| upload.label));
+        if let (Some((database, label)), CommitStrategy::TwoPhases) = (orphan, &self.strategy) {
+            // Doris may have pre-committed the load without a reply. The table's next ALTER job would wait for it.
+            let client = std::sync::Arc::clone(&self.client);
+            self.tasks.spawn(async move {
+                if let Err(e) = client.abort_label(&database, label).await {
+                    tracing::warn!(database, %label, reason = %e, "could not abort a Doris transaction");
+                }
+                SinkEvent::Swept
+            });
+        }
         self.commits.remove(&id).inspect(tokio::task::AbortHandle::abort);
         // Skip an upload that has just finished: its memory is released when its result is handled.
         let upload = self.uploads.remove(&id).filter(|(task, _)| !task.is_finished());

@@ -4,6 +4,7 @@ pub(crate) mod atomic;
 pub(crate) mod checked;
 pub(crate) mod claims;
 pub(crate) mod copy;
+mod deadlock;
 mod detach;
 pub(crate) mod empty;
 pub(crate) mod error_log;
@@ -46,7 +47,7 @@ use publishing::Publishing;
 use schema_check::{Changed, TableRole, Watched};
 use tablets::TabletMonitor;
 use takeover::{Marks, Owned};
-use txn::{Labels, all_visible, is_committed, sweep};
+use txn::{Labels, all_visible, is_committed, sweep, sweep_exhaustively};
 
 /// The maximum number of concurrent loads, and of concurrent commits.
 const CONCURRENT_LOADS: usize = 8;
@@ -98,6 +99,10 @@ pub(crate) struct DorisSink {
     /// The sizes of the bulk loads in the load log that have not been sent.
     saved_bulk: BTreeMap<LoadId, u64>,
     flights: Flights,
+    /// The last search for a deadlock, and when it began.
+    job_search: Option<(Instant, AbortHandle)>,
+    /// Whether the exhaustive search for transactions of earlier runs has been started.
+    has_searched_all: bool,
     pub(crate) freshness: Option<freshness::FreshnessTable>,
     pub(crate) errors: Option<error_log::ErrorLog>,
     pub(crate) tablets: TabletMonitor,
@@ -153,6 +158,8 @@ impl DorisSink {
             saving: Arc::new(Semaphore::new(1)),
             saved_bulk: BTreeMap::new(),
             flights: Flights::default(),
+            job_search: None,
+            has_searched_all: false,
             errors: None,
             freshness: None,
             tablets: TabletMonitor::default(),
@@ -269,8 +276,14 @@ impl DorisSink {
     /// Aborts transactions of earlier eras that are still open, in the background.
     pub(crate) fn abort_leftovers(&mut self) {
         let (client, labels) = (Arc::clone(&self.client), Arc::clone(&self.labels));
+        let is_first = !core::mem::replace(&mut self.has_searched_all, true);
         self.tasks.spawn(async move {
-            if let Err(e) = sweep(&client, &labels, &[]).await {
+            let swept = if is_first {
+                sweep_exhaustively(&client, &labels).await
+            } else {
+                sweep(&client, &labels, &[]).await.map(drop)
+            };
+            if let Err(e) = swept {
                 tracing::warn!(reason = %e, "could not check for transactions left by earlier runs; will retry later");
             }
             SinkEvent::Swept

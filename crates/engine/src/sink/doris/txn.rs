@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use millstream_doris_sink::classify::CommitOutcome;
-use millstream_doris_sink::client::DorisClient;
+use millstream_doris_sink::client::{DorisClient, MANY_RUNS};
 use millstream_doris_sink::request::TxnRef;
 use millstream_doris_sink::txn::{TxnFact as Seen, TxnStatus};
 use millstream_doris_sink::{Label, SinkError};
 
-use crate::checkpoint::{StoredState, StoredTarget};
+use crate::checkpoint::{DynStore, MetadataKey, StoredState, StoredTarget};
 use crate::delivery::{LoadId, TargetNo, TxnFact, is_leftover};
 use crate::error::RunError;
 use crate::reason::StopReason;
@@ -25,11 +25,13 @@ const VISIBLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The limit on label lookups when searching for leftover transactions that cannot be listed. Each combination of
 /// target, epoch and earlier run needs one lookup.
 const RUNS: usize = 2000;
+/// The most epochs to search if the state is in an object store, which may lack the last checkpoints without loads.
+const DEFERRED_EPOCHS: usize = 32;
 
 /// The labels of a pipeline's loads, and those that earlier runs may have left open.
 ///
 /// A run aborts leftover transactions before it uploads, so at most one run has left any: the one that wrote the last checkpoint, or a
-/// later one. Its loads belong to the two epochs after the checkpoint.
+/// later one. Its loads belong to the two epochs after the checkpoint, or their labels are stored with the checkpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct Labels {
     pipeline: u64,
@@ -41,15 +43,43 @@ pub(crate) struct Labels {
 impl Labels {
     /// The labels for a run in `era`; all eras before it are earlier runs.
     pub(crate) fn of(state: &StoredState, targets: &[StoredTarget], era: u32) -> Self {
+        Self::within(2, state, targets, era)
+    }
+
+    /// Like `of`, and also with the loads of earlier epochs.
+    pub(crate) fn stored(
+        store: &DynStore<'_>,
+        state: &StoredState,
+        targets: &[StoredTarget],
+        era: u32,
+    ) -> Result<Self, RunError> {
+        let most = if store.lease().is_some() { DEFERRED_EPOCHS } else { 2 };
+        let epochs = RUNS.checked_div(targets.len()).unwrap_or(0).clamp(2, most);
+        let mut labels = Self::within(epochs, state, targets, era);
+        let mut earlier: Vec<(String, String)> = store.metadata(MetadataKey::PostponedLoads)?.unwrap_or_default();
+        // Recovery skips the loads of quarantined targets.
+        let active = BTreeSet::from_iter(targets.iter().filter(|t| t.quarantine.is_none()).map(|t| t.target));
+        for load in state.record.iter().flat_map(|record| &record.loads).filter(|l| !active.contains(&l.id.target)) {
+            let target = state.targets.iter().find(|target| target.target == load.id.target);
+            earlier.extend(target.map(|target| (target.sink.0.clone(), load.label.clone())));
+        }
+        for (database, label) in earlier {
+            labels.before.entry(database).or_default().extend(label.parse::<Label>());
+        }
+        Ok(labels)
+    }
+
+    fn within(epochs: usize, state: &StoredState, targets: &[StoredTarget], era: u32) -> Self {
+        let targets = BTreeSet::from_iter(targets.iter().chain(&state.targets).map(|t| (t.sink.0.as_str(), t.target)));
         let (first, epoch) = state.record.as_ref().map_or((1, 0), |record| (record.era, record.epoch));
         let last = era.saturating_sub(1).min(state.era);
-        let most = RUNS.checked_div(targets.len().saturating_mul(2)).unwrap_or(RUNS).clamp(2, 64);
+        let most = RUNS.checked_div(targets.len().saturating_mul(epochs)).unwrap_or(RUNS).clamp(2, 64);
         let eras = || core::iter::once(first).chain((first.saturating_add(1)..=last).rev().take(most));
-        let databases: BTreeSet<&str> = targets.iter().map(|target| target.sink.0.as_str()).collect();
+        let databases: BTreeSet<&str> = targets.iter().map(|(database, _)| *database).collect();
         let all = databases.into_iter().map(|database| (database, TargetNo(ALL_TARGETS)));
         let mut before: BTreeMap<String, Vec<Label>> = BTreeMap::new();
-        for (database, target) in targets.iter().map(|target| (target.sink.0.as_str(), target.target)).chain(all) {
-            let labels = eras().flat_map(|era| (1..=2).map(move |n| (era, epoch.saturating_add(n))));
+        for (database, target) in targets.into_iter().chain(all) {
+            let labels = eras().flat_map(|era| (1..=epochs as u64).map(move |n| (era, epoch.saturating_add(n))));
             let labels = labels.filter_map(|(era, epoch)| Label::new(state.pipeline, target.0, era, epoch, 0).ok());
             before.entry(database.to_owned()).or_default().extend(labels);
         }
@@ -83,10 +113,7 @@ pub(crate) async fn all_visible(
     let wait = wait_published(client, loads);
     match tokio::time::timeout(VISIBLE_TIMEOUT, wait).await {
         Ok(result) => result,
-        Err(_) => {
-            tracing::warn!("the last transactions are committed but not visible yet");
-            Ok(())
-        }
+        Err(_) => Err(RunError::away("the last transactions are committed but not visible yet")),
     }
 }
 
@@ -174,7 +201,8 @@ pub(crate) const fn fact_of(status: TxnStatus) -> TxnFact {
 pub(crate) async fn sweep(client: &DorisClient, labels: &Labels, record: &[Label]) -> Result<u64, RunError> {
     let mut aborted = 0u64;
     for (database, runs) in &labels.before {
-        for label in client.open_labels(database, labels.pipeline, runs).await.map_err(unanswered)? {
+        for label in BTreeSet::from_iter(client.open_labels(database, labels.pipeline, runs).await.map_err(unanswered)?)
+        {
             if is_leftover(TxnFact::PreCommitted, label.era() < labels.era, record.contains(&label)) {
                 tracing::info!(%label, "aborting a transaction that an earlier run left open");
                 client.abort_label(database, label).await.map_err(unanswered)?;
@@ -183,6 +211,17 @@ pub(crate) async fn sweep(client: &DorisClient, labels: &Labels, record: &[Label
         }
     }
     Ok(aborted)
+}
+
+/// Like [`sweep`], but with many tables it also finds a load that Doris received before the first one of its target and
+/// epoch. That needs too many lookups for a start.
+pub(super) async fn sweep_exhaustively(client: &DorisClient, labels: &Labels) -> Result<(), RunError> {
+    for (database, runs) in &labels.before {
+        for some in runs.chunks(MANY_RUNS) {
+            sweep(client, &Labels { before: [(database.clone(), some.to_vec())].into(), ..*labels }, &[]).await?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

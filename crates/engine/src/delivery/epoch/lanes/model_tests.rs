@@ -1,5 +1,6 @@
 //! A model of one merged append table: random schedules of loads, commits, delays and quarantines, with a crash after
-//! every step. After recovery, each shard must have exactly the rows up to its position, each once.
+//! every step. After recovery, each shard must have exactly the rows up to its position, each once, and no
+//! transaction may stay open. Half of the schedules end during an ALTER job.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,6 +32,12 @@ struct Txn {
     fact: TxnFact,
 }
 
+impl Txn {
+    const fn is_open(&self) -> bool {
+        matches!(self.fact, TxnFact::Prepare | TxnFact::PreCommitted)
+    }
+}
+
 struct World {
     random: fastrand::Rng,
     delivery: Delivery,
@@ -43,6 +50,8 @@ struct World {
     /// A transaction's ID is its index.
     doris: Vec<Txn>,
     record: Option<EpochRecord>,
+    /// The labels that are stored with `record`.
+    postponed: Vec<String>,
     /// The states from the checkpoints before `record`.
     stored: BTreeMap<TargetNo, TargetState>,
 }
@@ -112,6 +121,7 @@ impl World {
     fn step(&mut self) -> Result<(), String> {
         match self.delivery.step() {
             Step::Write(record) => {
+                self.postponed = self.delivery.postponed_labels().map(|(_, label)| label.to_owned()).collect();
                 self.delivery.recorded(CommitPermit::issue(record.epoch));
                 let before = self.record.replace(*record).into_iter().flat_map(|record| record.targets);
                 self.stored.extend(before.map(|change| (change.target, change.next)));
@@ -173,6 +183,43 @@ impl World {
         Err("some loads are never committed".to_owned())
     }
 
+    /// Runs an ALTER job, during which Doris rejects some loads. The job waits for the loads that are pre-committed when
+    /// it starts. Returns whether that is a deadlock, which must be detected in exactly these cases.
+    fn alter(&mut self) -> Result<bool, String> {
+        self.cut(self.last.keys().copied().collect());
+        let ids = |fact| {
+            Vec::from_iter(
+                (0..self.doris.len())
+                    .filter(|id| self.doris[*id].fact == fact && self.delivery.has(self.doris[*id].load)),
+            )
+        };
+        let (awaited, unsent) = (ids(TxnFact::PreCommitted), ids(TxnFact::Prepare));
+        let (rejected, accepted): (Vec<_>, Vec<_>) = unsent.into_iter().partition(|_| self.random.bool());
+        let watershed = self.doris.len() as u64;
+        for id in accepted {
+            // The load begins after the job, so it gets a higher transaction ID.
+            let txn = Txn { fact: TxnFact::PreCommitted, ..self.doris[id].clone() };
+            self.delivery.precommitted(txn.load, self.doris.len() as u64, 0);
+            self.doris[id].fact = TxnFact::Aborted;
+            self.doris.push(txn);
+        }
+        let oldest = rejected.iter().filter_map(|id| self.delivery.oldest_waiting_for(self.doris[*id].load)).min();
+        for _ in 0..100 {
+            self.close();
+            self.step()?;
+            if !rejected.is_empty() {
+                let shard = self.any_shard();
+                self.put_off(shard);
+            }
+            self.step()?;
+        }
+        let is_deadlock = awaited.iter().any(|id| self.doris[*id].is_open());
+        if is_deadlock != oldest.is_some_and(|txn| txn < watershed) {
+            return Err(format!("deadlock: {is_deadlock}, but the oldest waiting transaction is {oldest:?}"));
+        }
+        Ok(is_deadlock)
+    }
+
     fn act(&mut self) -> Result<(), String> {
         let shard = self.any_shard();
         match self.random.u8(..100) {
@@ -210,6 +257,13 @@ impl World {
             }
             resume.extend(plan.targets.into_iter().map(|target| (target.target, target.resume)));
         }
+        let epoch = self.record.as_ref().map_or(0, |record| record.epoch);
+        for (id, txn) in doris.iter().enumerate().filter(|(_, txn)| txn.is_open() && self.delivery.has(txn.load)) {
+            if !matches!(txn.load.epoch.saturating_sub(epoch), 1 | 2) && !self.postponed.contains(&format!("load {id}"))
+            {
+                return Err(format!("recovery does not find the open load {id}"));
+            }
+        }
         for shard in self.last.keys() {
             let from = resume[shard].ahead.as_ref().unwrap();
             let is_before = |row: &&Row| row.0 == *shard && from.passed.is_superset(&at(row.1).passed);
@@ -225,8 +279,8 @@ impl World {
     }
 }
 
-/// Returns the number of loads that were committed.
-fn run(seed: u64, mut delivery: Delivery) -> Result<usize, String> {
+/// Returns the number of loads that were committed, and whether a job caused a deadlock.
+fn run(seed: u64, mut delivery: Delivery) -> Result<(usize, bool), String> {
     SHARDS.iter().for_each(|no| delivery.join_lane(*no, SHARDS[0]));
     let start = BTreeMap::from(SHARDS.map(|no| (no, state(0))));
     let mut world = World {
@@ -238,6 +292,7 @@ fn run(seed: u64, mut delivery: Delivery) -> Result<usize, String> {
         loaded: BTreeSet::new(),
         doris: Vec::new(),
         record: None,
+        postponed: Vec::new(),
         stored: start,
     };
     for step in 0..120 {
@@ -248,14 +303,17 @@ fn run(seed: u64, mut delivery: Delivery) -> Result<usize, String> {
             .map_err(|e| format!("seed {seed}, step {step}: {e}"))?;
     }
     let committed = world.doris.iter().filter(|txn| txn.fact == TxnFact::Visible).count();
-    world.drain().map(|()| committed).map_err(|e| format!("seed {seed}: {e}"))
+    let end = if seed.is_multiple_of(2) { world.alter() } else { world.drain().map(|()| false) };
+    end.map(|is_deadlock| (committed, is_deadlock)).map_err(|e| format!("seed {seed}: {e}"))
 }
 
 #[test]
 #[ignore = "in the full set: cargo full"]
 fn every_shard_has_its_rows_once_after_a_crash_at_any_step() {
     let seeds = if std::env::var_os("MILLSTREAM_LONG").is_some() { 20 * SEEDS } else { SEEDS };
-    let committed: usize = (0..seeds).map(|seed| run(seed, Delivery::new(1, 1)).unwrap()).sum();
+    let runs = Vec::from_iter((0..seeds).map(|seed| run(seed, Delivery::new(1, 1)).unwrap()));
+    assert!(runs.iter().any(|(_, is_deadlock)| *is_deadlock));
+    let committed: usize = runs.iter().map(|(committed, _)| committed).sum();
     assert!(committed as u64 > 3 * seeds, "only {committed} loads were committed");
 }
 

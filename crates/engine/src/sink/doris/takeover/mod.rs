@@ -227,7 +227,8 @@ impl Marks {
             if search.ahead && ran_before {
                 self.await_other_loads(&state, databases).await?;
             }
-            self.settle_others(&state, era, databases).await?;
+            let labels = Labels::stored(store, &state, &state.targets, era)?;
+            self.settle_others(&state, &labels, databases).await?;
         }
         let last = if self.refused.is_empty() { last } else { i64::MAX };
         let look = self.look(&store.reached()?, search, last, behind).await?;
@@ -382,10 +383,15 @@ impl Marks {
     }
 
     /// Aborts the open transactions of the pipeline's other runs, and waits until their committed ones are visible.
-    async fn settle_others(&self, state: &StoredState, era: u32, databases: &BTreeSet<String>) -> Result<(), RunError> {
+    async fn settle_others(
+        &self,
+        state: &StoredState,
+        labels: &Labels,
+        databases: &BTreeSet<String>,
+    ) -> Result<(), RunError> {
         let record = state.record.iter().filter(|record| !record.committed).flat_map(|record| &record.loads);
         let record: Vec<Label> = record.filter_map(|load| load.label.parse().ok()).collect();
-        sweep(&self.client, &Labels::of(state, &state.targets, era), &record).await?;
+        sweep(&self.client, labels, &record).await?;
         for database in databases {
             let committed = self.listed(state, database, TxnStatus::Committed).await?;
             wait_published(&self.client, committed.into_iter().map(|label| (database.clone(), label))).await?;
