@@ -6,3 +6,4 @@ mod doris_errors;
 mod jsonl;
 mod one_table;
 mod rejected_loads;
+mod releases;

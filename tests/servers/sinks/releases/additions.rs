@@ -1,0 +1,52 @@
+//! Views, rollups, row policies and SQL block rules.
+
+use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
+use millstream_tests::rig::assert_says;
+
+use super::fixture;
+
+fn rejection(statement: &str, message: &str) -> Knob {
+    Knob::always(Fault::StatementFails { message: message.to_owned() }).table(statement)
+}
+
+#[test]
+fn a_view_that_forbids_a_rename_stops_only_its_table() {
+    let Some(rig) = fixture(SimOptions::profile(Profile::V2_1)) else { return };
+    rig.run_well();
+    rig.sim().set(rejection(&format!("{}`.`t` RENAME COLUMN", rig.log), "Column[v] have materialized view index"));
+    let mut engine = rig.start();
+    rig.source_sql("ALTER TABLE t RENAME COLUMN v TO x; ALTER TABLE t ADD later INT; UPDATE other SET v = 0");
+    rig.wait_until_equal(&mut engine, "other");
+    assert_says(&engine.stderr(), &["have materialized view index", "update any view or row policy"]);
+}
+
+#[test]
+fn a_block_rule_ends_a_layout_copy_and_is_named() {
+    let Some(mut rig) = fixture(SimOptions::profile(Profile::V2_1)) else { return };
+    rig.run_well();
+    rig.sink = "buckets = 7".to_owned();
+    rig.succeeds(&["resync", "--layout", &rig.expand("$db.t")]);
+    rig.sim().set(rejection(") SELECT `", "sql hits sql block rule: no_scans, reach tablet_num : 2"));
+    rig.source_sql("UPDATE t SET v = 0");
+    assert_says(&rig.ends_equal(&["t"]).stderr, &["block rule: no_scans"]);
+}
+
+#[test]
+fn rollups_and_copies_without_a_row_policy_are_reported() {
+    let Some(rig) = fixture(SimOptions { user: "root".to_owned(), ..SimOptions::profile(Profile::V2_1) }) else {
+        return;
+    };
+    rig.run_well();
+    rig.sim().set(Knob::always(Fault::ListedRollup).table("other"));
+    rig.sim().set(Knob::always(Fault::ListedRowPolicy { on: (rig.up.clone(), "t".to_owned()) }));
+    let report = rig.succeeds(&["check"]).text();
+    assert_says(&report, &[".other has rollups", ".t has a row policy"]);
+    assert!(!report.contains(".t has rollups") && !report.contains(".other has a row policy"), "{report}");
+    rig.source_sql("ALTER TABLE t DROP w");
+    rig.run_well();
+    rig.source_sql("ALTER TABLE t MODIFY id BIGINT");
+    let log = rig.run_well().stderr;
+    for copy in ["ms_new_", &rig.old_tables(&rig.up, "t")[0]] {
+        assert!(log.lines().any(|line| line.contains("row policy") && line.contains(copy)), "{copy}: {log}");
+    }
+}

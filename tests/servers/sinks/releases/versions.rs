@@ -1,0 +1,25 @@
+//! Limits and names that depend on the version.
+
+use millstream_tests::doris::{Profile, SimOptions};
+
+use super::fixture;
+
+#[test]
+fn the_string_limit_is_probed_unless_it_is_set() {
+    let vendor =
+        SimOptions { version: "SelectDB Cloud version 4.0.5".to_owned(), ..SimOptions::profile(Profile::V3_0) };
+    for (options, setting) in [(vendor, ""), (SimOptions::profile(Profile::V4_0), "string_limit = '1MiB'")] {
+        let Some(mut rig) = fixture(options) else { return };
+        (rig.appends, rig.sink) = (false, format!("on_bad_value = 'null'\n{setting}"));
+        rig.source_sql("ALTER TABLE t ADD body LONGTEXT; UPDATE t SET body = REPEAT('x', 600000 * id)");
+        rig.run_well();
+        assert_eq!(rig.query(&format!("SELECT id FROM {}.t WHERE body IS NULL", rig.up)), ["2"]);
+    }
+}
+
+#[test]
+fn check_rejects_a_name_that_only_early_2_1_releases_allow() {
+    let Some(rig) = fixture(SimOptions::profile(Profile::V2_1)) else { return };
+    rig.source_sql("ALTER TABLE t ADD `a>b` INT");
+    rig.expect("check", 2, "does not allow");
+}
