@@ -7,7 +7,7 @@ use std::time::Duration;
 const RELEASES: [Profile; 3] = [Profile::V2_1, Profile::V3_0, Profile::V4_0];
 const LIGHT: &str = "FINISHED";
 const HEAVY: &str = "PENDING";
-/// The error that Doris 2.1 and 3.0 return after renaming a column of a table with a hidden sequence column.
+/// The error that Doris 3.0 returns after renaming a column of a table with a hidden sequence column.
 const NO_MAP: &str = "Unexpected exception: Cannot invoke \"String.equalsIgnoreCase(String)\" because the return value of \
                       \"org.apache.doris.catalog.OlapTable.getSequenceMapCol()\" is null";
 
@@ -107,7 +107,7 @@ async fn every_clause_is_light_or_heavy_or_refused() {
             ("ORDER BY (id, k2, c, i)", [HEAVY; 3]),
             ("ORDER BY (id, k2, i, c)", ["Nothing is changed. please check your alter stmt."; 3]),
             ("ORDER BY (id, k2, c)", ["Reorder stmt should contains all columns"; 3]),
-            ("RENAME COLUMN i i9", [NO_MAP, NO_MAP, ""]),
+            ("RENAME COLUMN i i9", ["", NO_MAP, ""]),
             ("RENAME COLUMN i I", ["Same column name"; 3]),
             ("RENAME COLUMN i c", ["Column name[c] is already used"; 3]),
             ("RENAME t", ["Same table name"; 3]),

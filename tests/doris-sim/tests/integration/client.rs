@@ -254,3 +254,9 @@ pub(crate) fn create(sim: &DorisSim, name: &str, ty: &str, properties: &str) -> 
 pub(crate) fn assert_contains(text: &str, part: &str) {
     assert!(text.contains(part), "expected {part:?} in {text:?}");
 }
+
+/// The options of the FE whose answers were recorded for a profile.
+pub(crate) fn as_recorded(profile: Profile) -> SimOptions {
+    let options = SimOptions::profile(profile);
+    SimOptions { version: options.version.replace("2.1.10", "2.1.0"), ..options }
+}

@@ -2,14 +2,14 @@
 //! 3.0 and 4.0.1.
 
 use crate::client::*;
-use millstream_doris_sim::{DorisSim, Profile, SimOptions};
+use millstream_doris_sim::{DorisSim, Profile};
 
 const PROFILES: [Profile; 3] = [Profile::V2_1, Profile::V3_0, Profile::V4_0];
 
 async fn all() -> Vec<DorisSim> {
     let mut sims = Vec::new();
     for profile in PROFILES {
-        sims.push(start_with(SimOptions::profile(profile)).await);
+        sims.push(start_with(as_recorded(profile)).await);
     }
     sims
 }

@@ -12,7 +12,6 @@ use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::deliver::CommitState;
 use crate::reason::StopReason;
 use crate::schema::ddl::Follow;
-use crate::sink::event::Deadlock;
 use crate::sink::open_load::OpenLoad;
 use crate::sink::shared_load;
 use crate::sink::spill::lost;
@@ -89,24 +88,6 @@ impl Driver<'_> {
             }
         }
         self.handle_blocked_statement(&stuck, now)
-    }
-
-    /// Restarts the pipeline, unless Doris has accepted the load in the meantime.
-    pub(super) fn break_deadlock(&self, Deadlock { table, job, txn, load }: Deadlock) -> Result<(), RunError> {
-        if self.dispatcher.delivery().oldest_waiting_for(load).is_none() {
-            return Ok(());
-        }
-        Err(RunError::away(format!(
-            "{table}: ALTER job {job} waits for transaction {txn}, which cannot be committed while Doris rejects \
-             another load of the table. The transaction is aborted, and its rows are sent again"
-        )))
-    }
-
-    /// The database and label of each load that the next checkpoint passes without listing it.
-    pub(super) fn postponed_loads(&self) -> BTreeSet<(String, String)> {
-        let Sink::Doris(doris) = &self.sink else { return BTreeSet::new() };
-        let named = |(no, label): (_, &str)| Some((self.dispatcher.numbered(no)?.database.clone(), label.to_owned()));
-        self.dispatcher.delivery().postponed_labels().filter_map(named).chain(doris.orphan_labels()).collect()
     }
 
     /// Logs a table's rejected loads at once and then at growing intervals, and records the reason for `status`.

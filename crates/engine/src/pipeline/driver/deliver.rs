@@ -1,7 +1,7 @@
 //! Delivers batches: uploads the loads, writes each epoch's checkpoint, commits the loads, and marks the epoch as
 //! committed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -16,6 +16,7 @@ use crate::error::RunError;
 use crate::failpoint::{Point, Subject};
 use crate::pipeline::driver::Driver;
 use crate::sink::doris::atomic::{Group, Moved};
+use crate::sink::event::Deadlock;
 use crate::sink::open_load::Upload;
 use crate::sink::schedule::{Schedule, millis};
 use crate::sink::shared_load::Sharing;
@@ -163,6 +164,24 @@ impl CommitState {
             None => core::future::pending().await,
         }
     }
+}
+
+/// Restarts the pipeline, unless Doris has accepted the load in the meantime.
+fn break_deadlock(dispatcher: &Dispatcher, Deadlock { table, job, txn, load }: Deadlock) -> Result<(), RunError> {
+    if dispatcher.delivery().oldest_waiting_for(load).is_none() {
+        return Ok(());
+    }
+    Err(RunError::away(format!(
+        "{table}: ALTER job {job} waits for transaction {txn}, which cannot be committed while Doris rejects \
+         another load of the table. The transaction is aborted, and its rows are sent again"
+    )))
+}
+
+/// The database and label of each load that the next checkpoint passes without listing it.
+fn postponed_loads(dispatcher: &Dispatcher, sink: &Sink) -> BTreeSet<(String, String)> {
+    let Sink::Doris(doris) = sink else { return BTreeSet::new() };
+    let named = |(no, label): (_, &str)| Some((dispatcher.numbered(no)?.database.clone(), label.to_owned()));
+    dispatcher.delivery().postponed_labels().filter_map(named).chain(doris.orphan_labels()).collect()
 }
 
 impl Driver<'_> {
@@ -315,7 +334,7 @@ impl Driver<'_> {
                 }
             },
             SinkEvent::ColumnsChecked(result) => self.looked(result?)?,
-            SinkEvent::JobsChecked(Some(deadlock)) => self.break_deadlock(deadlock)?,
+            SinkEvent::JobsChecked(Some(deadlock)) => break_deadlock(&self.dispatcher, deadlock)?,
             SinkEvent::JobsChecked(None) | SinkEvent::Swept | SinkEvent::Aborted => {}
         }
         Ok(())
@@ -340,7 +359,7 @@ impl Driver<'_> {
                     self.verifier.recording(&record, &self.dispatcher).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
                     let history = self.dispatcher.history_for(&record);
-                    let (unseen, postponed) = (self.sink.unseen_loads(), self.postponed_loads());
+                    let (unseen, postponed) = (self.sink.unseen_loads(), postponed_loads(&self.dispatcher, &self.sink));
                     self.commits.recording =
                         Some(self.store.begin_record(self.era, &record, &history, &unseen, &postponed)?);
                     if let Some(permit) = self.commits.permit().now_or_never() {

@@ -46,11 +46,7 @@ pub(crate) struct Replayer {
 
 impl Replayer {
     pub(crate) async fn new(profile: Profile) -> Self {
-        let mut options = SimOptions::profile(profile);
-        if profile == Profile::V2_1 {
-            options.version = "doris-2.1.0".into();
-        }
-        Self::with(options).await
+        Self::with(crate::client::as_recorded(profile)).await
     }
 
     pub(crate) async fn with(options: SimOptions) -> Self {
