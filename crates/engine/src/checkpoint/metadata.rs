@@ -42,6 +42,8 @@ pub(crate) enum MetadataKey {
     RebuildIsAutomatic,
     /// For each Doris table, the last load that may not yet have been visible at the last checkpoint.
     Unpublished,
+    /// The database and label of each load that the last checkpoint has passed without listing it.
+    PostponedLoads,
     /// A pending request to rebuild all targets, stored as a [`RebuildWhen`].
     Rebuild,
 }
@@ -65,7 +67,8 @@ impl MetadataKey {
             | Self::CheckedTargets
             | Self::Worker
             | Self::ProtectedTables
-            | Self::AcceptedGaps => true,
+            | Self::AcceptedGaps
+            | Self::PostponedLoads => true,
             Self::History
             | Self::Accepted
             | Self::LeastEra
@@ -87,6 +90,7 @@ impl MetadataKey {
             Self::ReplayHead => "remark/replay_head",
             Self::RebuildIsAutomatic => "remark/rebuild_is_automatic",
             Self::Unpublished => "remark/unpublished",
+            Self::PostponedLoads => "remark/postponed_loads",
             Self::Lineage => "remark/lineage",
             Self::Exposures => "remark/exposures",
             Self::Accepted => "remark/accepted",

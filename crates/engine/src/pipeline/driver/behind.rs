@@ -15,7 +15,7 @@ use crate::schema::ddl::Follow;
 use crate::sink::open_load::OpenLoad;
 use crate::sink::shared_load;
 use crate::sink::spill::lost;
-use crate::sink::{Failed, Stuck};
+use crate::sink::{Failed, Sink, Stuck};
 use crate::status::delay::Retrying;
 use crate::topology::{Cause, Failure, TableEvent};
 
@@ -68,6 +68,12 @@ impl Driver<'_> {
             .iter()
             .filter_map(|stuck| stuck.reason.as_deref())
             .for_each(|reason| self.commits.schedule.refused(reason));
+        if let Sink::Doris(doris) = &mut self.sink {
+            let dispatcher = &self.dispatcher;
+            let waiting =
+                |load| Some((dispatcher.target_of(load)?, load, dispatcher.delivery().oldest_waiting_for(load)?));
+            doris.find_deadlock(stuck.iter().filter(|s| s.reason.is_some()).map(|s| s.load).filter_map(waiting));
+        }
         let targets: Vec<TargetNo> = self.commits.stuck.keys().copied().collect();
         let others = self.dispatcher.targets().any(|t| !self.commits.stuck.contains_key(&t.no));
         // Let the epoch commit without the stuck targets, unless all targets are stuck, in which case that gains

@@ -46,7 +46,7 @@ pub(crate) struct Replayer {
 
 impl Replayer {
     pub(crate) async fn new(profile: Profile) -> Self {
-        Self::with(SimOptions::profile(profile)).await
+        Self::with(crate::client::as_recorded(profile)).await
     }
 
     pub(crate) async fn with(options: SimOptions) -> Self {
