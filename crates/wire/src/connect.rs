@@ -235,7 +235,10 @@ impl Connect {
             Reply::Ok => {
                 let ok = OkPacket::parse(packet, self.capabilities).map_err(malformed)?;
                 let info = OkPacket::info_bytes(packet, self.capabilities).map_err(malformed)?;
+                let Context { secure, allow_public_key_retrieval, public_key, password, .. } = self.context();
+                let can_send = secure || allow_public_key_retrieval || public_key.is_some() || password.is_empty();
                 return Ok(Action::Done(Session {
+                    depends_on_login_cache: exchange.plugin() == Plugin::CachingSha2 && !can_send,
                     identity: self.identity(info, &greeting, &exchange)?,
                     version: ServerVersion::from_greeting(&greeting.server_version, greeting.capabilities),
                     server_version: greeting.server_version,

@@ -3,7 +3,7 @@ use std::path::PathBuf;
 
 use crate::compress::Compression;
 use crate::connect::{Login, TlsUse};
-use crate::io::{ClientCertificate, Dialer, LargePackets};
+use crate::io::{ClientCertificate, Dialer, LargePackets, LoginGuard, StreamMark};
 use crate::packet::MAX_PACKET;
 use crate::password::Password;
 
@@ -44,6 +44,7 @@ pub struct ConnectOptions {
     pub(crate) password: Password,
     #[cfg(feature = "client")]
     pub(crate) password_source: Option<std::sync::Arc<dyn crate::io::password_source::PasswordSource>>,
+    pub(crate) login_guard: Option<LoginGuard>,
     pub(crate) database: Option<String>,
     pub(crate) ssl_mode: SslMode,
     pub(crate) ssl_ca: Option<PathBuf>,
@@ -70,6 +71,7 @@ impl ConnectOptions {
             password: Password::default(),
             #[cfg(feature = "client")]
             password_source: None,
+            login_guard: None,
             database: None,
             ssl_mode: SslMode::default(),
             ssl_ca: None,
@@ -247,6 +249,19 @@ impl ConnectOptions {
     pub fn attribute(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.attributes.push((name.into(), value.into()));
         self
+    }
+
+    /// Limits the attempts with a password whose denial the [password source](Self::password_source) treats as temporary.
+    #[must_use]
+    pub fn login_guard(mut self, guard: LoginGuard) -> Self {
+        self.login_guard = Some(guard);
+        self
+    }
+
+    /// Makes the [guard](Self::login_guard) retry a denied password only rarely, until the result is dropped.
+    #[must_use]
+    pub fn mark_stream(&self) -> StreamMark {
+        self.login_guard.as_ref().map(LoginGuard::mark_stream).unwrap_or_default()
     }
 
     pub(crate) fn login(&self, local: bool) -> Login {

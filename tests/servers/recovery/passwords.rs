@@ -131,3 +131,34 @@ fn last_password_is_used_while_its_file_is_missing() {
     rig.kill();
     rig.expect("run", 2, "source.password_file");
 }
+
+#[test]
+fn a_rotation_does_not_lock_the_account() {
+    let Some(mut rig) = on_mysql() else { return };
+    rig.appends = false;
+    let dir = DirGuard::temp().unwrap();
+    let (file, sink) = (dir.path().join("password"), format!("password = \"{}\"", rig.cluster.password));
+    log_in_with(&mut rig, &format!("password_file = {file:?}"), &sink);
+    std::fs::write(&file, "old").unwrap();
+    rig.source_sql("ALTER USER $db IDENTIFIED BY 'old' FAILED_LOGIN_ATTEMPTS 3 PASSWORD_LOCK_TIME 1");
+    rig.go_live();
+    rig.source_sql("ALTER USER $db IDENTIFIED BY 'new'");
+    let others = "SELECT id FROM information_schema.processlist WHERE user = '$db' AND command NOT LIKE 'Binlog%'";
+    for id in rig.source_sql(others).concat() {
+        rig.server.leased().try_sql(&format!("KILL {id}")).ok();
+    }
+    rig.expect("resync --sweep $db.a $db.b", 0, "");
+    rig.until("several failed logins", || rig.engine_log().matches("Access denied").count() > 3);
+    std::fs::write(&file, "new").unwrap();
+    rig.catch_up(&[]);
+}
+
+#[test]
+fn check_warns_of_a_login_that_works_only_from_the_cache() {
+    let Some(mut rig) = on_mysql() else { return };
+    for (mode, allows_key, warns) in [("required", false, false), ("disabled", true, false), ("disabled", false, true)]
+    {
+        rig.source = format!("ssl_mode = '{mode}'\nallow_public_key_retrieval = {allows_key}");
+        assert_eq!(rig.expect("check", 0, "").contains("has cached this account"), warns);
+    }
+}

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use core::fmt;
 
 use millstream_wire::ClientCertificate;
-use millstream_wire::PasswordSource;
+use millstream_wire::{LoginGuard, PasswordSource};
 use zeroize::Zeroizing;
 
 use super::password_source::{Current, Origin};
@@ -46,6 +46,11 @@ impl Password {
     /// Supplies the current password for each login.
     pub(super) fn source(&self) -> Arc<dyn PasswordSource> {
         Arc::new(self.current.clone())
+    }
+
+    /// The record of denied logins, which all clones share.
+    pub(super) fn guard(&self) -> LoginGuard {
+        self.current.shared.guard.clone()
     }
 
     pub(super) fn set_has_run(&self, has_run: bool) {

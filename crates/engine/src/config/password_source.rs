@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use millstream_wire::{PasswordSource, PendingPassword};
+use millstream_wire::{LoginGuard, PasswordSource, PendingPassword};
 use zeroize::Zeroizing;
 
 use super::text_file;
@@ -34,6 +34,7 @@ type Fetched = Result<Zeroizing<String>, String>;
 pub(super) struct Shared {
     last: Mutex<Option<(Instant, Fetched)>>,
     was_denied: AtomicBool,
+    pub(super) guard: LoginGuard,
     /// Whether the pipeline has run. If so, a denied login is treated as an outage, not as a configuration error.
     pub(super) has_run: AtomicBool,
 }

@@ -1,7 +1,7 @@
 //! Adds advice to the error when a connection or login to the source or to Doris fails.
 
 use millstream_doris_sink::SinkError;
-use millstream_wire::Error;
+use millstream_wire::{Connection, Error};
 
 use crate::config::{Address, Config, Doris, Sink};
 use crate::error::chain;
@@ -14,6 +14,15 @@ pub(super) fn source_is_doris(address: &Address) -> String {
         "source.url: the server at {address} is Doris, not MySQL. Set source.url to the MySQL or MariaDB server; the \
          address of Doris belongs in sink.sql"
     )
+}
+
+pub(super) fn cache_warning(connection: &Connection) -> Option<String> {
+    connection.depends_on_login_cache().then(|| {
+        "the login works only because the source has cached this account, and will fail after a restart of the source \
+         or a password change. Use TLS (source.ssl_mode), set source.server_public_key to the server's RSA key, or set \
+         source.allow_public_key_retrieval = true if you trust the network"
+            .to_owned()
+    })
 }
 
 pub(crate) fn source(config: &Config, address: &Address, e: &Error) -> String {

@@ -217,6 +217,7 @@ impl BatchSender {
         // Positions that MariaDB omits are computed from event lengths, so every event must be sent.
         dump.annotate_rows = true;
         let mut stream = connection.dump(dump).await.map_err(StreamEnd::Wire)?;
+        let _streaming = plan.connect.mark_stream();
         let mut decompressor = PayloadDecompressor::new();
         // The number of events in the previous batch, as a capacity hint.
         let mut expected = 0;

@@ -69,6 +69,8 @@ pub struct Session {
     pub tls: bool,
     /// How the server's identity was verified.
     pub identity: Identity,
+    /// Whether `caching_sha2_password` could not have sent the full password, had the server asked for it.
+    pub depends_on_login_cache: bool,
     /// The compression algorithm for all further traffic. With TLS, data is compressed before it is encrypted.
     pub compression: Compression,
 }

@@ -4,6 +4,7 @@ use tokio::net::UnixStream;
 
 use super::channel::Channel;
 use super::dial::connect_tcp;
+use super::large::LargePackets;
 use super::result_set::ResultSet;
 use super::rows::Rows;
 use super::socket::Socket;
@@ -74,15 +75,30 @@ impl Connection {
         let Some(source) = &options.password_source else { return Box::pin(Self::connect_in_time(options)).await };
         let outage = |source| Error::new(Kind::Transport { during: crate::error::LOGIN, target: None, source });
         let options = options.clone().password(source.password().await.map_err(outage)?);
-        let error = match Box::pin(Self::connect_in_time(&options)).await {
-            // Treat a TLS error like a denied login: while a client certificate is rotated, it may briefly not match
-            // its key file.
-            Err(error) if error.is_auth() || error.is_tls() && options.client_certificate.is_some() => error,
-            result => return result,
+        let guard = options.login_guard.clone().unwrap_or_default();
+        let server = guard.server(format!("{:?}", options.endpoint));
+        let turn = server.turn().await;
+        let (text, pause) = if let Some(text) = server.recent_denial(&options.password, guard.is_streaming())
+            && let Some(pause) = source.denied()
+        {
+            (text, pause)
+        } else {
+            let error = match Box::pin(Self::connect_in_time(&options)).await {
+                // Treat a TLS error like a denied login: while a client certificate is rotated, it may briefly not
+                // match its key file.
+                Err(error) if error.is_auth() || error.is_tls() && options.client_certificate.is_some() => error,
+                result => return result.inspect(|_| server.accepted()),
+            };
+            let Some(pause) = source.denied() else { return Err(error) };
+            // Only ER_ACCESS_DENIED_ERROR and its variant without a password count towards locking an account.
+            if error.server_error().is_some_and(|e| matches!(e.code, 1045 | 1698)) {
+                server.denied(&options.password, error.to_string());
+            }
+            (error.to_string(), pause)
         };
-        let Some(pause) = source.denied() else { return Err(error) };
+        drop(turn);
         tokio::time::sleep(pause).await;
-        Err(outage(std::io::Error::other(error.to_string())))
+        Err(outage(std::io::Error::other(text)))
     }
 
     async fn connect_in_time(options: &ConnectOptions) -> Result<Self, Error> {
@@ -231,6 +247,18 @@ impl Connection {
     #[must_use]
     pub const fn identity(&self) -> Identity {
         self.session.identity
+    }
+
+    /// Whether the login succeeded only because the server had cached the account. The cache is lost when the server
+    /// restarts, and a login with the same options then fails.
+    #[must_use]
+    pub const fn depends_on_login_cache(&self) -> bool {
+        self.session.depends_on_login_cache
+    }
+
+    /// Replaces the limit that [`ConnectOptions::large_packets`] has set. Call it between statements.
+    pub fn set_large_packets(&mut self, shared: Option<LargePackets>) {
+        self.channel.large = shared;
     }
 
     /// The compression algorithm in use.
