@@ -196,6 +196,11 @@ impl<R> Chunk<R> {
         }
     }
 
+    /// Discards the held changes in a range that the SELECT did not cover.
+    pub(crate) fn exclude(&mut self, gap: &KeyRange) {
+        self.retain_held(|key, _| !gap.contains(key));
+    }
+
     /// Sets the rows and the optional HW. `range` is what the SELECT covered; held changes outside it are discarded.
     pub(crate) fn read(&mut self, range: KeyRange, rows: Vec<(Key, R)>, hw: Option<Position>) -> bool {
         let Stage::Fenced { lw } = &self.stage else { return false };

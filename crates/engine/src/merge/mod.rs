@@ -117,6 +117,8 @@ pub enum Covered {
     UpTo(Key),
     /// The SELECT covered the whole range.
     ToEnd,
+    /// The chunk covers the requested range except for these parts of it, and has no rows in them.
+    Except(Vec<KeyRange>),
 }
 
 /// A chunk that enters the output. All its rows must be emitted in one epoch.
@@ -126,7 +128,7 @@ pub struct Entry<R> {
     pub table: GroupId,
     /// The chunk.
     pub chunk: ChunkId,
-    /// The key range whose snapshot this chunk completes.
+    /// The key range whose snapshot this chunk completes, apart from the gaps of [`Covered::Except`].
     pub range: KeyRange,
     /// Rows in key order.
     pub rows: Vec<(Key, R)>,
@@ -428,6 +430,12 @@ impl<R> Merge<R> {
         let Some(c) = self.chunks.get_mut(&chunk) else { return false };
         let asked = c.range.clone();
         let mut range = asked.clone();
+        if let (Covered::Except(gaps), Some(t)) = (&covered, self.tables.get_mut(c.table)) {
+            for gap in gaps {
+                t.ranges.assign(gap, RangeState::Unread);
+                c.exclude(gap);
+            }
+        }
         if let Covered::UpTo(key) = covered
             && self.rules.hold(Broken::CoverLastRow)
             && asked.hi.as_ref() != Some(&key)

@@ -339,3 +339,18 @@ fn the_state_of_a_table_stays_small_however_many_chunks_were_walked() {
     assert!(most <= 2 * READERS + 1 && (100..1000).contains(&longest), "{most} ranges, {longest} bytes");
     assert_eq!(m.durable_ranges(T), [KeyRange::default()]);
 }
+
+#[test]
+fn the_gaps_of_a_chunk_stay_unread_and_lose_their_held_changes() {
+    let mut merge = merge();
+    let chunk = open_all(&mut merge).chunk;
+    assert!(merge.fence(chunk, set([1])));
+    transaction(&mut merge, 2, &[(2, Some(2)), (3, Some(3)), (6, Some(6)), (9, Some(9))]);
+    let gaps = vec![KeyRange { lo: None, hi: Some(key(2)) }, KeyRange { lo: Some(key(4)), hi: Some(key(6)) }];
+    assert!(merge.read(chunk, vec![(key(4), 4)], Covered::Except(gaps.clone()), at(30)));
+    transaction(&mut merge, 3, &[(5, Some(5)), (7, Some(7))]);
+    assert_eq!(merge.entry().unwrap().rows, [3, 4, 7, 9].map(|k| (key(k), u32::from(k))));
+    assert_eq!(merge.unread(T), gaps);
+    let verdicts = transaction(&mut merge, 4, &[(6, None), (10, Some(10))]);
+    assert_eq!(verdicts, [Verdict::Drop(DropRule::Unread), Verdict::Emit]);
+}
