@@ -21,14 +21,14 @@ use crate::verify::link::Halt;
 use crate::verify::proof::{
     Change, Chunk, Difference, Ledger, LoadNo, Mark, Repair, Sides, SourceRow, Tally, Terms, subtract,
 };
-use crate::verify::report::{Finding, Kind, MAX_FINDINGS};
+use crate::verify::report::{Finding, Kind, MAX_FINDINGS, count};
 use crate::verify::subject::Subject;
 use crate::verify::upsert::count::RowCount;
 use crate::verify::upsert::order::SourceOrder;
 use crate::verify::upsert::rewrite::Rewrite;
 use crate::verify::upsert::rows::{Keyed, Rows};
 use crate::verify::upsert::scan::Scan;
-use crate::verify::upsert::{findings, keys};
+use crate::verify::upsert::{findings, json, keys};
 use crate::verify::watch::{HighWatermark, Watch};
 use crate::verify::{files, kept};
 
@@ -319,7 +319,12 @@ impl Sides for Live<'_> {
 
     async fn decide(&mut self, keys: &[SinkKey]) -> Result<(Tally, Vec<Difference>), Halt> {
         if self.context.link.lane == Lane::Verify {
-            return Box::pin(self.confirm_after_rounds(keys)).await;
+            let (mut tally, mut differences) = Box::pin(self.confirm_after_rounds(keys)).await?;
+            let equal = differences.extract_if(.., |it| {
+                !self.shared_keys.contains_key(&it.key) && json::is_only_printed_differently(&self.rows, it)
+            });
+            tally.equal = tally.equal.saturating_add(count(equal.count()));
+            return Ok((tally, differences));
         }
         self.repair_keys(keys.iter().map(|key| (key.clone(), None)).collect()).await?;
         Ok((Tally::default(), Vec::new()))

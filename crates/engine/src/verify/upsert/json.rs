@@ -1,0 +1,56 @@
+//! Recognizes rows that differ only in how the source printed their JSON.
+//!
+//! MySQL 5.7 prints the number 1.0 as `1`, and later versions as `1.0`. After an upgrade, Doris has rows from both.
+
+use millstream_binlog::ColumnType;
+use millstream_doris_sink::verify::Field;
+
+use super::rows::Rows;
+use super::shaped::ShapedRows;
+use crate::verify::proof::Difference;
+
+pub(super) fn is_only_printed_differently(rows: &Rows, Difference { source, stored, .. }: &Difference) -> bool {
+    let (Some(source), [stored]) = (source, stored.as_slice()) else { return false };
+    let schema = rows.shaped.as_ref().map_or(&*rows.table.schema, ShapedRows::compared);
+    let is_json =
+        |name: &str| schema.columns.iter().any(|c| c.ty == ColumnType::Json && c.name.eq_ignore_ascii_case(name));
+    let mut fields = source.fields().zip(stored.value.fields()).zip(rows.layout.show_row(source));
+    *source != stored.value
+        && source.fields().count() == stored.value.fields().count()
+        && fields.all(|(pair, (name, _))| match pair {
+            (Field::Text(a), Field::Text(b)) if is_json(&name) => {
+                without_zero_fractions(a) == without_zero_fractions(b)
+            }
+            (a, b) => a == b,
+        })
+}
+
+fn without_zero_fractions(mut json: &[u8]) -> Vec<u8> {
+    let (mut out, mut in_string) = (Vec::with_capacity(json.len()), false);
+    loop {
+        json = match json {
+            [] => return out,
+            [b'.', b'0', rest @ ..] if !in_string && !rest.first().is_some_and(u8::is_ascii_digit) => rest,
+            [b'\\', escaped, rest @ ..] => {
+                out.extend([b'\\', *escaped]);
+                rest
+            }
+            [byte, rest @ ..] => {
+                in_string ^= *byte == b'"';
+                out.push(*byte);
+                rest
+            }
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_whole_numbers_lose_their_fraction() {
+        let got = without_zero_fractions(br#"{"1.0": [1.0, -20.0, 1.05, "\"1.0", "\\", 3.0]}"#);
+        assert_eq!(got, br#"{"1.0": [1, -20, 1.05, "\"1.0", "\\", 3]}"#);
+    }
+}
