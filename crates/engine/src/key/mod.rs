@@ -399,6 +399,17 @@ impl KeyCodec {
         }
     }
 
+    /// Splits an encoded key into the bytes of each column. It ends early if the key was not encoded by this codec.
+    pub(crate) fn split<'k>(&self, mut key: &'k [u8]) -> impl Iterator<Item = &'k [u8]> {
+        self.parts.iter().map_while(move |part| {
+            let rest = match part.kind {
+                Kind::Weighed { space, .. } => skip_weight(key, space)?,
+                kind => decode_part(kind, key)?.1,
+            };
+            core::mem::replace(&mut key, rest).strip_suffix(rest)
+        })
+    }
+
     /// SQL literals of an encoded key, in key order: each compares to its column in the column's own character set
     /// and collation.
     ///

@@ -6,28 +6,33 @@ use super::Findings;
 use super::account::Account;
 use crate::config::throttle::ReadLimits;
 use crate::config::{Address, Config};
+use crate::snapshot::dialect::ChunkReadMode;
 use crate::source::throttle::poll_once;
 
 pub(super) async fn throttle(address: &Address, config: &Config, found: &mut Findings) {
-    let (limits, mut connection) = (&config.routes.added.read_limits, None);
+    let limits = &config.routes.added.read_limits;
     // Skip this check on restarts, so that a slow throttle query does not delay binlog replication.
     if !found.is_check && !found.fresh || *limits == ReadLimits::default() {
         return;
     }
-    match poll_once(&config.source.connect_options_to(address), limits, &mut connection).await {
+    match poll_once(&config.source.connect_options_to(address), limits).await {
         Ok(reason) => found.warnings.extend(reason.map(|why| format!("table reads would wait at present: {why}"))),
         Err(error) if found.fresh => found.problems.push(error),
         // Only a warning: a failing throttle query blocks table reads, but not binlog replication.
         Err(error) => found.warnings.push(format!("{error}. Table reads wait until this works")),
     }
-    if let Some(connection) = connection {
-        connection.close().await;
-    }
 }
 
-/// Suggests the privileges that let snapshots avoid row locks, if the server's version has them.
+/// Warns of row locks, and says how to avoid them.
 pub(super) async fn avoid_locks(connection: &mut Connection, found: &mut Findings) {
-    if found.is_check
+    if found.is_check && !ChunkReadMode::LockingRead.has_nowait(connection.version()) {
+        found.warnings.push(
+            "snapshots lock the rows of each chunk while they read it, and this server has no NOWAIT. A transaction \
+             that writes several of these rows can fail with a deadlock. To avoid that, replicate from a replica, or \
+             from MySQL 5.7 or later with gtid_mode = ON"
+                .to_owned(),
+        );
+    } else if found.is_check
         && connection.version().is_at_least(Flavor::MySql, (8, 0, 11))
         && let Ok(account) = Account::read(connection).await
     {

@@ -5,9 +5,9 @@ use millstream_wire::{Flavor, ServerVersion};
 
 use crate::delivery::SourceKind;
 
-/// How long the server waits for a stalled reader, in seconds. Large rows are read one at a time, and a sink outage may
-/// be long.
-const READER_PATIENCE: u32 = 24 * 3600;
+/// The seconds after which the server ends a session that stalls in the middle of a read. This releases its locks even
+/// if this process is frozen, or a proxy has lost the connection.
+pub(super) const READER_PATIENCE: u32 = 10;
 
 /// A way to read a chunk and its low watermark (LW).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -100,6 +100,18 @@ impl ChunkReadMode {
         }
     }
 
+    /// Whether a locking read can fail at once on a locked row.
+    pub(crate) fn has_nowait(self, version: ServerVersion) -> bool {
+        self.locks()
+            && (version.is_at_least(Flavor::MySql, (8, 0, 1)) || version.is_at_least(Flavor::MariaDb, (10, 3, 0)))
+    }
+
+    /// Returns the locking clause for a SELECT of several rows. If it waited for one row while it holds the others, the
+    /// server could resolve a deadlock by rolling back the application's transaction.
+    pub(crate) fn suffix_without_waiting(self, version: ServerVersion) -> String {
+        format!("{}{}", self.suffix(version), if self.has_nowait(version) { " NOWAIT" } else { "" })
+    }
+
     /// Returns the statements that prepare a session for reading chunks, regardless of the server's defaults. The
     /// session returns text in each column's character set, uses UTC, and returns and compares dates as stored. Every
     /// statement outside a transaction gets a new read view.
@@ -122,8 +134,12 @@ impl ChunkReadMode {
         if version.is_mariadb() {
             limits.push("max_statement_time = 0");
         }
+        let idle = format!("idle_transaction_timeout = {READER_PATIENCE}");
+        if self == Self::ConsistentSnapshot && version.is_at_least(Flavor::MariaDb, (10, 3, 0)) {
+            limits.push(&idle);
+        }
         if self == Self::LockingRead {
-            limits.push("innodb_lock_wait_timeout = 5");
+            limits.push("innodb_lock_wait_timeout = 1");
         }
         vec![
             "SET SESSION character_set_results = NULL, time_zone = '+00:00', sql_mode = 'ALLOW_INVALID_DATES', \
@@ -175,7 +191,7 @@ mod tests {
         let setup = |dialect: ChunkReadMode, version| dialect.setup(ServerVersion::parse(version)).join("; ");
         let old = setup(ChunkReadMode::LockingRead, "5.6.24");
         assert!(old.contains("LEVEL READ COMMITTED") && old.contains("innodb_lock_wait_timeout"), "{old}");
-        assert!(old.contains("net_write_timeout = 86400"), "{old}");
+        assert!(old.contains("net_write_timeout = 10"), "{old}");
         assert!(!old.contains("max_execution_time") && !old.contains("READ ONLY"), "{old}");
         let new = setup(ChunkReadMode::ExecutedSet, "9.7.4");
         assert!(new.contains("LEVEL REPEATABLE READ, READ ONLY") && new.contains("max_execution_time = 0"), "{new}");

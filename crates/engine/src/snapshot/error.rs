@@ -52,11 +52,11 @@ impl ReadError {
         }
     }
 
-    /// Whether the read failed with a lock wait timeout or a deadlock (ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK).
+    /// Whether the read failed with a lock conflict (ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK, ER_LOCK_NOWAIT).
     #[must_use]
     pub fn is_locked(&self) -> bool {
         let server = self.connection().and_then(millstream_wire::Error::server_error);
-        server.is_some_and(|e| matches!(e.code, 1205 | 1213))
+        server.is_some_and(|e| matches!(e.code, 1205 | 1213 | 3572))
     }
 
     /// Whether the table was dropped or altered. The stream will reach the corresponding statement in the binlog later.

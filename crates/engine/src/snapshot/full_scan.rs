@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use millstream_binlog::Position;
-use millstream_wire::{ConnectOptions, Connection, Row, Rows};
+use millstream_wire::{Connection, Row, Rows};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
@@ -16,6 +16,7 @@ use crate::merge::Xid;
 use crate::merge::{ChunkId, KeyRange};
 use crate::schema::storage::{self, Storage};
 use crate::snapshot::pool::{Failure, TableReader};
+use crate::snapshot::sessions::Sessions;
 use crate::snapshot::spool::Spool;
 use crate::snapshot::watermark;
 use crate::snapshot::{ReadError, reader, table_lock};
@@ -71,17 +72,17 @@ impl Drop for FullScanReader {
 }
 
 impl FullScanReader {
-    /// Starts the scan task. `spool_dir` is set if the table is allowed to stay locked while it is read.
+    /// Starts the scan task. `may_lock` says whether the table is allowed to stay locked while it is read.
     pub(crate) fn start(
-        connect: ConnectOptions,
-        server_uuid: String,
+        sessions: Sessions,
         access: Arc<TableReader>,
-        spool_dir: Option<PathBuf>,
+        spool_dir: PathBuf,
+        may_lock: bool,
         hooks: Hooks,
     ) -> Self {
         let (sender, events) = mpsc::channel(1);
         let (quotas, asked) = mpsc::channel(1);
-        let reading = Reading { connect, server_uuid, access, spool_dir, hooks, events: sender.clone(), quotas: asked };
+        let reading = Reading { sessions, access, spool_dir, may_lock, hooks, events: sender.clone(), quotas: asked };
         let task = tokio::spawn(async move {
             if let Err(failure) = Box::pin(reading.read()).await {
                 // The receiver may have been dropped.
@@ -106,10 +107,10 @@ impl FullScanReader {
 }
 
 struct Reading {
-    connect: ConnectOptions,
-    server_uuid: String,
+    sessions: Sessions,
     access: Arc<TableReader>,
-    spool_dir: Option<PathBuf>,
+    spool_dir: PathBuf,
+    may_lock: bool,
     hooks: Hooks,
     events: mpsc::Sender<FullScanEvent>,
     quotas: mpsc::Receiver<Quota>,
@@ -120,12 +121,6 @@ fn failed(e: millstream_wire::Error) -> Failure {
 }
 
 impl Reading {
-    async fn connection(&self) -> Result<Connection, Failure> {
-        let mut connection = crate::connect::connect(&self.connect).await.map_err(Failure::Wire)?;
-        let uuid = reader::server_identity(&mut connection).await.map_err(Failure::Read)?;
-        if uuid == self.server_uuid { Ok(connection) } else { Err(Failure::OtherServer(uuid)) }
-    }
-
     async fn at(&self, point: Point, rows: usize, bytes: usize) -> Result<(), Failure> {
         let (database, table) = (&self.access.schema.database, &self.access.schema.table);
         let range = &KeyRange::default();
@@ -133,31 +128,38 @@ impl Reading {
     }
 
     async fn read(mut self) -> Result<(), Failure> {
-        let mut connection = self.connection().await?;
+        let (mut connection, mut locker) = (self.sessions.take().await?, self.sessions.take().await?);
         table_lock::read_setup(&mut connection).await.map_err(Failure::Read)?;
-        let mut locker = self.connection().await?;
-        let spool_dir = self.lock(&mut locker, &mut connection).await?;
-        if let Some(dir) = spool_dir {
+        let stays_locked = match self.lock(&mut locker, &mut connection).await {
+            Err(Failure::Read(e)) if e.is_locked() => return Err(Failure::Locked(e)),
+            locked => locked?,
+        };
+        let mut spool;
+        if stays_locked {
             connection.close().await;
             // Read on the connection that holds the lock. Another connection would queue behind the waiting writers.
-            let mut spool = Spool::fill(self.select(&mut locker).await?, &self.access.schema, &dir).await?;
+            let mut rows = self.select(&mut locker).await?;
+            spool = Spool::new(&rows, &self.access.schema, &self.spool_dir);
+            spool.fill(&mut rows).await?;
             table_lock::unlock(&mut locker).await.map_err(Failure::Read)?;
             locker.close().await;
-            while let Some(quota) = self.quotas.recv().await
-                && self.send(spool.next_rows(quota.rows, quota.bytes).await?).await?
-            {}
-            return Ok(());
-        }
-        // A successful unlock also proves that the session, and so the table lock, lasted until now.
-        table_lock::unlock(&mut locker).await.map_err(Failure::Read)?;
-        locker.close().await;
-        let mut rows = self.select(&mut connection).await?;
-        while let Some(quota) = self.quotas.recv().await {
-            let next = table_lock::next_rows(&mut rows, &self.access.schema, quota.rows, quota.bytes);
-            if !self.send(next.await.map_err(Failure::Read)?).await? {
-                break;
+        } else {
+            // A successful unlock also proves that the session, and so the table lock, lasted until now.
+            table_lock::unlock(&mut locker).await.map_err(Failure::Read)?;
+            locker.close().await;
+            let mut rows = self.select(&mut connection).await?;
+            spool = Spool::new(&rows, &self.access.schema, &self.spool_dir);
+            while let Some(Some(quota)) = spool.wait_for(&mut rows, self.quotas.recv()).await? {
+                if !self.send(spool.next_rows(&mut rows, quota.rows, quota.bytes).await?).await? {
+                    return Ok(());
+                }
             }
+            // This ends the transaction, which holds the metadata lock.
+            connection.close().await;
         }
+        while let Some(quota) = self.quotas.recv().await
+            && self.send(spool.buffered_rows(quota.rows, quota.bytes).await?).await?
+        {}
         Ok(())
     }
 
@@ -173,30 +175,29 @@ impl Reading {
     }
 
     /// Locks the table, reads the snapshot's binlog position, and waits until the main loop has acknowledged it.
-    /// Returns the spool directory if the table must stay locked; otherwise the snapshot is open on `reader`.
-    async fn lock(&self, locker: &mut Connection, reader: &mut Connection) -> Result<Option<PathBuf>, Failure> {
+    /// Returns whether the table must stay locked; otherwise the snapshot is open on `reader`.
+    async fn lock(&self, locker: &mut Connection, reader: &mut Connection) -> Result<bool, Failure> {
         let TableReader { schema, sql, .. } = &*self.access;
         table_lock::read_setup(locker).await.map_err(Failure::Read)?;
         table_lock::lock_setup(locker).await.map_err(Failure::Read)?;
         self.at(Point::BeforeLowWatermark, 0, 0).await?;
-        table_lock::lock(locker, sql)
-            .await
-            .map_err(|e| if e.is_locked() { Failure::Locked(e) } else { Failure::Read(e) })?;
+        table_lock::lock(locker, sql).await.map_err(Failure::Read)?;
         // The storage engine is not part of the stored schema, and cannot change under the lock.
         let engine = Storage::read(locker, &schema.database, &schema.table)
             .await
             .map_err(failed)?
             .map(|found| found.engine)
             .unwrap_or_default();
-        if let Some(problem) = storage::problem(&engine, (&schema.database, &schema.table), self.spool_dir.is_some()) {
+        if let Some(problem) = storage::problem(&engine, (&schema.database, &schema.table), self.may_lock) {
             return Err(Failure::Data(problem));
         }
-        let spool_dir = self.spool_dir.clone().filter(|_| !storage::has_consistent_reads(&engine));
+        let stays_locked = self.may_lock && !storage::has_consistent_reads(&engine);
         // List the prepared XA transactions before reading HW, so that HW covers any XA COMMIT logged in between.
         let seen = watermark::unlogged(locker).await.map_err(Failure::Read)?;
-        let hw = match spool_dir {
-            Some(_) => reader::high_watermark(locker).await,
-            None => table_lock::begin(locker, reader, sql).await,
+        let hw = if stays_locked {
+            reader::high_watermark(locker).await
+        } else {
+            table_lock::begin(locker, reader, sql).await
         };
         let hw = hw.map_err(Failure::Read)?;
         self.at(Point::AfterLowWatermark, 0, 0).await?;
@@ -209,6 +210,6 @@ impl Reading {
             note.close();
             is_noted = note.try_recv().is_ok();
         }
-        if is_noted { Ok(spool_dir) } else { Err(Failure::Busy) }
+        if is_noted { Ok(stays_locked) } else { Err(Failure::Busy) }
     }
 }

@@ -1,23 +1,25 @@
-//! The pool of chunk readers. Each reader owns a connection, runs one job at a time, and reads the watermarks and rows
-//! in the required order.
+//! The pool of chunk readers. Each reader runs one job at a time, and reads the watermarks and rows in the
+//! required order.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_binlog::{Position, TableSchema};
-use millstream_wire::{ConnectOptions, Connection, Error, LargePackets, Row};
+use millstream_wire::{Connection, LargePackets, Row};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::config::Backfill;
 use crate::delivery::SourceOffset;
-use crate::failpoint::{Broken, Hooks, Point, Subject};
+use crate::failpoint::{Hooks, Point, Subject};
 use crate::key::KeyCodec;
 use crate::merge::{Broken as Rule, ChunkId, Covered, GroupId, Key, KeyRange, Rules, Xid};
-use crate::snapshot::ReadError;
+use crate::snapshot::chunk::{learn_order, read_tail};
 use crate::snapshot::dialect::ChunkReadMode;
+pub(crate) use crate::snapshot::failure::Failure;
 use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
+use crate::snapshot::sessions::Sessions;
 use crate::snapshot::sql::TableSql;
 use crate::snapshot::watermark::WatermarkReader;
 
@@ -58,7 +60,8 @@ pub(crate) enum Job {
         covers: SourceOffset,
         /// XA transactions whose commit or rollback was processed but may not be visible yet.
         decided: Arc<BTreeSet<Xid>>,
-        rows: u64,
+        /// The row limit; `None` to cover only the keys above the table's greatest one.
+        rows: Option<u64>,
         bytes: usize,
     },
     /// Find keys that split a key range into parts of about equal size.
@@ -87,68 +90,6 @@ pub(crate) enum Outcome {
     Failed { chunk: Option<ChunkId>, id: Option<GroupId>, error: Failure },
 }
 
-/// Why a job failed.
-#[derive(Debug)]
-pub(crate) enum Failure {
-    Wire(Error),
-    Read(ReadError),
-    /// Every attempt found rows of the chunk locked by other sessions.
-    Locked(ReadError),
-    /// The source address now points to a different server, which has this identity.
-    OtherServer(String),
-    /// Rows could not be decoded.
-    Data(String),
-    /// The main loop did not acknowledge a full table scan before the table lock had to be released.
-    Busy,
-    /// A failpoint injected the failure.
-    Hook(Broken),
-}
-
-impl From<Broken> for Failure {
-    fn from(broken: Broken) -> Self {
-        Self::Hook(broken)
-    }
-}
-
-impl Failure {
-    /// Whether the job's table was dropped or altered.
-    pub(crate) fn is_altered(&self) -> bool {
-        matches!(self, Self::Read(e) if e.is_altered())
-    }
-
-    /// Whether the same job may succeed later on the same server.
-    pub(crate) fn is_transient(&self) -> bool {
-        match self {
-            Self::Wire(e) => e.is_retryable() || e.is_connect() || e.is_transport(),
-            Self::Read(e) => e.connection().is_some_and(|e| e.is_retryable() || e.is_transport()),
-            Self::OtherServer(_) | Self::Data(_) => false,
-            Self::Locked(_) | Self::Busy | Self::Hook(_) => true,
-        }
-    }
-}
-
-impl core::fmt::Display for Failure {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        match self {
-            Self::Wire(e) => e.fmt(f),
-            Self::Read(e) => match e.connection() {
-                Some(cause) => write!(f, "{e}: {cause}"),
-                None => e.fmt(f),
-            },
-            Self::Locked(e) => write!(f, "rows remained locked by other transactions {e}"),
-            Self::OtherServer(uuid) => write!(f, "the source address now points to a different server ({uuid})"),
-            Self::Data(text) => f.write_str(text),
-            Self::Busy => {
-                f.write_str("millstream was too busy to start the full table scan in time, and released the table lock")
-            }
-            Self::Hook(broken) => broken.fmt(f),
-        }
-    }
-}
-
-/// How long a reader keeps its connection without a job.
-const IDLE_CONNECTION: Duration = Duration::from_secs(60);
-
 /// The pool of reader tasks.
 pub(crate) struct Workers {
     slots: Vec<Slot>,
@@ -157,10 +98,9 @@ pub(crate) struct Workers {
     results: mpsc::Receiver<(usize, Outcome)>,
     sender: mpsc::Sender<(usize, Outcome)>,
     tasks: JoinSet<()>,
-    connect: ConnectOptions,
+    sessions: Sessions,
     /// Limits how many large rows are in memory at once.
     large: LargePackets,
-    server_uuid: String,
     fence: WatermarkReader,
     backfill: Backfill,
     hooks: Hooks,
@@ -174,12 +114,11 @@ struct Slot {
 }
 
 impl Workers {
-    /// Starts `count` readers. Each connects when it gets its first job.
+    /// Starts `count` readers.
     pub(crate) fn start(
         count: usize,
-        connect: &ConnectOptions,
+        sessions: Sessions,
         large: LargePackets,
-        server_uuid: &str,
         (fence, backfill): (WatermarkReader, Backfill),
         hooks: &Hooks,
         rules: Rules,
@@ -191,9 +130,8 @@ impl Workers {
             results,
             sender,
             tasks: JoinSet::new(),
-            connect: connect.clone(),
+            sessions,
             large,
-            server_uuid: server_uuid.to_owned(),
             fence,
             backfill,
             hooks: hooks.clone(),
@@ -218,11 +156,9 @@ impl Workers {
                 let large = self.large.clone();
                 let large = if self.fence.dialect.locks() { large.patience(LOCKED_MEMORY_TIMEOUT) } else { large };
                 let reader = Reader {
-                    connect: self.connect.clone().large_packets(large),
-                    server_uuid: self.server_uuid.clone(),
+                    sessions: self.sessions.with_large_packets(large),
                     fence: self.fence,
                     backfill: self.backfill,
-                    connection: None,
                     hooks: self.hooks.clone(),
                     rules: self.rules,
                 };
@@ -233,9 +169,14 @@ impl Workers {
         while self.tasks.try_join_next().is_some() {}
     }
 
-    /// Connection options for an additional non-locking reader, which shares the pool's limit on large rows.
-    pub(crate) fn connect(&self) -> ConnectOptions {
-        self.connect.clone().large_packets(self.large.clone())
+    /// The connections that the readers share with other tasks.
+    pub(crate) fn sessions(&self) -> Sessions {
+        self.sessions.clone()
+    }
+
+    /// Connections for an additional non-locking reader, which shares the pool's limit on large rows.
+    pub(crate) fn scan_sessions(&self) -> Sessions {
+        self.sessions.with_large_packets(self.large.clone())
     }
 
     /// How the readers take watermarks.
@@ -290,61 +231,35 @@ impl Workers {
 }
 
 struct Reader {
-    connect: ConnectOptions,
-    server_uuid: String,
+    sessions: Sessions,
     fence: WatermarkReader,
-    connection: Option<Connection>,
     backfill: Backfill,
     hooks: Hooks,
     rules: Rules,
 }
 
 impl Reader {
-    async fn work(mut self, worker: usize, mut jobs: mpsc::Receiver<Job>, results: mpsc::Sender<(usize, Outcome)>) {
-        loop {
-            let job = match tokio::time::timeout(IDLE_CONNECTION, jobs.recv()).await {
-                Ok(Some(job)) => job,
-                Ok(None) => return,
-                Err(_) => {
-                    self.connection = None;
-                    match jobs.recv().await {
-                        Some(job) => job,
-                        None => return,
-                    }
-                }
-            };
+    async fn work(self, worker: usize, mut jobs: mpsc::Receiver<Job>, results: mpsc::Sender<(usize, Outcome)>) {
+        while let Some(job) = jobs.recv().await {
             let (chunk, id) = match &job {
                 Job::Chunk { chunk, .. } => (Some(*chunk), None),
                 Job::Cut { id, .. } => (None, Some(*id)),
             };
-            let outcome = match self.job(job).await {
-                Ok(outcome) => outcome,
-                Err(error) => {
-                    self.connection = None;
-                    Outcome::Failed { chunk, id, error }
-                }
-            };
+            let outcome = Box::pin(self.job(job)).await.unwrap_or_else(|error| Outcome::Failed { chunk, id, error });
             if results.send((worker, outcome)).await.is_err() {
                 return;
             }
         }
     }
 
-    async fn connection(&mut self) -> Result<Connection, Failure> {
-        if let Some(connection) = self.connection.take() {
-            return Ok(connection);
-        }
-        let mut connection = crate::connect::connect(&self.connect).await.map_err(Failure::Wire)?;
-        reader::session_setup(&mut connection, self.fence.dialect).await.map_err(Failure::Read)?;
-        let uuid = reader::server_identity(&mut connection).await.map_err(Failure::Read)?;
-        if uuid == self.server_uuid { Ok(connection) } else { Err(Failure::OtherServer(uuid)) }
-    }
-
-    async fn job(&mut self, job: Job) -> Result<Outcome, Failure> {
-        let mut connection = self.connection().await?;
+    async fn job(&self, job: Job) -> Result<Outcome, Failure> {
+        let mut connection = self.sessions.take().await?;
+        let (Job::Chunk { access, .. } | Job::Cut { access, .. }) = &job;
+        learn_order(&mut connection, &access.schema, &access.sql).await.map_err(Failure::Read)?;
         match job {
-            Job::Chunk { chunk, access, range, covers, decided, rows, bytes } => {
-                let hooks = self.hooks.clone();
+            Job::Chunk { chunk, access, range, covers, decided, mut rows, bytes } => {
+                // Failpoints count and hold the chunks that select rows.
+                let hooks = if rows.is_some() { self.hooks.clone() } else { Hooks::default() };
                 let table = access.table(self.fence.dialect);
                 let here = |rows, bytes| Subject::Chunk {
                     chunk,
@@ -366,10 +281,23 @@ impl Reader {
                         Some(reader::high_watermark(&mut connection).await.map_err(Failure::Read)?)
                     };
                     hooks.at(Point::BeforeSelect, here(0, 0)).await?;
-                    match reader::read_chunk(&mut connection, table, low, high, rows, bytes).await {
+                    let read = match rows {
+                        Some(rows) => reader::read_chunk(&mut connection, table, low, high, rows, bytes).await,
+                        None => read_tail(&mut connection, table, low).await,
+                    };
+                    match read {
+                        // The byte limit left a descending index too few rows to cover a range.
+                        Ok(read) if read.rows.is_empty() && read.abandon_connection => {
+                            drop(connection);
+                            (connection, rows) = (self.sessions.take().await?, Some(1));
+                        }
                         Ok(read) => break (lw, early, read),
                         Err(e) if e.is_locked() && tries > 1 => tries = tries.saturating_sub(1),
-                        Err(e) if e.is_locked() => return Err(Failure::Locked(e)),
+                        Err(e) if e.is_locked() => {
+                            self.fence.leave(&mut connection).await.map_err(Failure::Read)?;
+                            self.sessions.put(connection);
+                            return Err(Failure::Locked(e));
+                        }
                         Err(e) => return Err(Failure::Read(e)),
                     }
                 };
@@ -378,14 +306,15 @@ impl Reader {
                 if self.backfill == Backfill::Skip {
                     if !read.abandon_connection {
                         self.fence.leave(&mut connection).await.map_err(Failure::Read)?;
-                        self.connection = Some(connection);
+                        self.sessions.put(connection);
                     }
                     let ChunkRows { rows, covered, bytes, .. } = read;
                     return Ok(Outcome::Chunk { chunk, lw, rows, bytes, covered, hw: None, unlogged: BTreeSet::new() });
                 }
                 if read.abandon_connection {
                     // The byte limit was reached mid-result. Reconnecting is cheaper than draining the rest.
-                    connection = self.connection().await?;
+                    drop(connection);
+                    connection = self.sessions.take().await?;
                 }
                 hooks.at(Point::BeforeHighWatermark, here).await?;
                 if !self.rules.hold(Rule::LwBeforeSelect) {
@@ -399,13 +328,13 @@ impl Reader {
                     None => self.fence.high(&mut connection, &lw).await.map_err(Failure::Read)?,
                 };
                 hooks.at(Point::AfterHighWatermark, here).await?;
-                self.connection = Some(connection);
+                self.sessions.put(connection);
                 let ChunkRows { rows, covered, bytes, .. } = read;
                 Ok(Outcome::Chunk { chunk, lw, rows, bytes, covered, hw: Some(hw), unlogged })
             }
             Job::Cut { id, access, range, pieces } => {
                 let keys = cut_points(&mut connection, &access, range, pieces).await?;
-                self.connection = Some(connection);
+                self.sessions.put(connection);
                 Ok(Outcome::Cut { id, keys })
             }
         }
@@ -419,14 +348,13 @@ async fn cut_points(
     range: KeyRange,
     pieces: usize,
 ) -> Result<Vec<Key>, Failure> {
-    let first = match range.lo {
-        Some(key) => Some(key),
-        None => key(connection, access, &access.sql.first()).await?,
-    };
-    let last = match range.hi {
-        Some(key) => Some(key),
-        None => key(connection, access, &access.sql.last()).await?,
-    };
+    let mut ends = Vec::new();
+    if range.lo.is_none() || range.hi.is_none() {
+        for statement in [access.sql.first(), access.sql.last()] {
+            ends.extend(key(connection, access, &statement).await?);
+        }
+    }
+    let (first, last) = (range.lo.or_else(|| ends.iter().min().cloned()), range.hi.or_else(|| ends.into_iter().max()));
     let (Some(first), Some(last)) = (first, last) else { return Ok(Vec::new()) };
     let dives = access.sql.dives(&first, &last, pieces).map_err(|e| Failure::Data(e.to_string()))?;
     let mut keys: Vec<Key> = Vec::new();

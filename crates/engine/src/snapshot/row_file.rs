@@ -25,7 +25,7 @@ pub(crate) struct RowFile {
     written: u64,
 }
 
-/// Reads the records in order, once the file is finished.
+/// Reads the records in order, once they are flushed.
 #[derive(Debug)]
 pub(crate) struct RowReader {
     file: BufReader<File>,
@@ -72,6 +72,10 @@ impl RowFile {
         file.write_all(&length.map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?.to_le_bytes())?;
         file.write_all(&record)?;
         file.write_all(tag.as_ref())
+    }
+
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
+        self.file.as_mut().map_or(Ok(()), Write::flush)
     }
 
     /// Flushes and closes the file.

@@ -107,15 +107,6 @@ fn bytes_between(a: &[u8], b: &[u8], scale: impl Fn(u64) -> Option<u64>) -> Opti
     Some(point)
 }
 
-/// Returns the ENUM or SET value whose number is one less than that of `point`.
-pub(crate) fn before(point: &KeyValue) -> Option<KeyValue> {
-    match point {
-        KeyValue::Enum(v) => Some(KeyValue::Enum(v.checked_sub(1)?)),
-        KeyValue::Set(v) => Some(KeyValue::Set(v.checked_sub(1)?)),
-        _ => None,
-    }
-}
-
 /// A DECIMAL's unscaled value and its scale.
 fn digits(text: &str) -> Option<(i128, usize)> {
     let scale = text.split_once('.').map_or(0, |(_, fraction)| fraction.len());

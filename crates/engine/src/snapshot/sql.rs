@@ -1,17 +1,17 @@
-//! Builds the SQL statements of a snapshot. Each scans a key range in key order, which a test checks with EXPLAIN on a
-//! real server. Row constructors and ranges of ENUM or SET do not produce range scans, so composite comparisons are
+//! Builds the SQL statements of a snapshot. Each scans a key range in index order, which tests check on real
+//! servers. Row constructors and ranges of ENUM or SET do not produce range scans, so composite comparisons are
 //! expanded and ENUM and SET ranges are sent as lists of numbers.
 
-use core::fmt::Write as _;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use millstream_binlog::{ColumnType, TableSchema};
 
 use crate::key::Key;
-use crate::key::{KeyCodec, KeyError, KeyValue};
+use crate::key::{KeyCodec, KeyError, KeyValue, literal};
 pub use crate::schema::ident::quoted;
-use crate::snapshot::split::{before, between, probes};
+use crate::snapshot::index_order::IndexOrder;
+use crate::snapshot::split::{between, probes};
 
 /// Builds the statements for one table. Bounds must be keys encoded by the same codec.
 #[derive(Clone, Debug)]
@@ -21,8 +21,10 @@ pub struct TableSql {
     /// The select list: every column in ordinal order, then the collation weights of the key's text columns.
     columns: Vec<String>,
     key: Vec<String>,
-    ascending: String,
-    descending: String,
+    /// The positions in the key of the index's descending columns, once the server was asked. They affect only speed.
+    descending: Arc<OnceLock<Vec<usize>>>,
+    /// Whether bounds are positions in the index instead of in key order.
+    walks_index: bool,
     /// The select list for key lookups: the key columns, then their collation weights.
     selected_key: String,
     codec: KeyCodec,
@@ -47,7 +49,6 @@ impl TableSql {
     #[must_use]
     pub fn new(table: &TableSchema, codec: &KeyCodec, index: Option<&str>) -> Self {
         let key: Vec<String> = codec.names().map(quoted).collect();
-        let descending: Vec<String> = key.iter().map(|k| format!("{k} DESC")).collect();
         let of_key = codec.ordinals().filter_map(|i| table.columns.get(i));
         let weighed = codec.weighed().filter_map(|w| table.columns.get(w.ordinal));
         let weights: Vec<String> = weighed.map(|c| format!("WEIGHT_STRING({})", quoted(&c.name))).collect();
@@ -61,8 +62,8 @@ impl TableSql {
             table: format!("{}.{}", quoted(&table.database), quoted(&table.table)),
             index: quoted(index.unwrap_or("PRIMARY")),
             columns,
-            ascending: key.join(", "),
-            descending: descending.join(", "),
+            descending: Arc::default(),
+            walks_index: false,
             key,
             selected_key: selected_key.join(", "),
             codec: codec.clone(),
@@ -78,12 +79,32 @@ impl TableSql {
     }
 
     /// Returns unfiltered statements with extra columns: the server's UTF-8 text of each `converted` column and, if
-    /// there is a filter, 1 for a row that passes it.
+    /// there is a filter, 1 for a row that passes it. Their bounds are in index order, so chunks leave no gaps.
     pub(crate) fn for_verification<'n>(&self, converted: impl Iterator<Item = &'n str>) -> Self {
         let texts = converted.map(|name| format!("CONVERT({} USING utf8mb4)", quoted(name)));
         let mark = self.filter.as_deref().map(|filter| format!("{} IS TRUE", condition(filter)));
         let columns = self.columns.iter().cloned().chain(texts).chain(mark).collect();
-        Self { columns, filter: None, stride: Arc::default(), ..self.clone() }
+        Self { columns, filter: None, stride: Arc::default(), walks_index: true, ..self.clone() }
+    }
+
+    pub(crate) fn order(&self) -> IndexOrder<'_> {
+        IndexOrder { codec: &self.codec, descending: self.descending.get().map_or(&[], Vec::as_slice) }
+    }
+
+    pub(super) fn knows_order(&self) -> bool {
+        self.descending.get().is_some()
+    }
+
+    /// Takes the index's directions from the table's descending index columns, given by index name and column name.
+    pub(super) fn set_order<'n>(&self, descending: impl Iterator<Item = (&'n str, &'n str)>) {
+        let own = descending.filter(|(index, _)| quoted(index).eq_ignore_ascii_case(&self.index));
+        let columns = own.filter_map(|(_, column)| self.codec.names().position(|name| name == column));
+        self.descending.get_or_init(|| columns.collect());
+    }
+
+    /// Whether the rows of a chunk arrive in another order than that of its bounds.
+    pub(super) fn leaves_gaps(&self) -> bool {
+        !self.walks_index && !self.order().is_key_order()
     }
 
     /// Selects NULL instead of the columns with these ordinals.
@@ -103,15 +124,21 @@ impl TableSql {
     /// # Errors
     /// A bound that is not a key of this table.
     pub fn chunk(&self, low: Option<&Key>, high: Option<&Key>, limit: u64) -> Result<String, KeyError> {
-        let Self { table, index, ascending, .. } = self;
+        self.chunk_until((low, high), None, limit)
+    }
+
+    /// Like [`Self::chunk`], but the scan of the index also ends at the key `end`.
+    pub(super) fn chunk_until(&self, bounds: Bounds<'_>, end: Option<&Key>, limit: u64) -> Result<String, KeyError> {
+        let Self { table, index, .. } = self;
         let columns = self.columns.join(", ");
-        let range = self.range(low, high)?;
+        let (range, constant) = self.range(bounds, end)?;
         let range = match (&self.filter, range.strip_prefix(" WHERE ")) {
             (None, _) => range,
             (Some(filter), None) => format!(" WHERE {}", condition(filter)),
             (Some(filter), Some(range)) => format!(" WHERE ({range}) AND {}", condition(filter)),
         };
-        Ok(format!("SELECT {columns} FROM {table} FORCE INDEX ({index}){range} ORDER BY {ascending} LIMIT {limit}"))
+        let order = self.order_by(constant..self.key.len(), false);
+        Ok(format!("SELECT {columns} FROM {table} FORCE INDEX ({index}){range}{order} LIMIT {limit}"))
     }
 
     /// For a filtered table, selects the key at which a chunk of `limit` rows starting after `low` must end. Without
@@ -123,12 +150,14 @@ impl TableSql {
         if self.filter.is_none() {
             return Ok(None);
         }
-        let Self { table, index, selected_key, ascending, .. } = self;
-        let range = self.range(low, high)?;
         let stride = limit.saturating_mul(1 << self.stride.load(Ordering::Relaxed).min(MAX_STRIDE));
-        Ok(Some(format!(
-            "SELECT {selected_key} FROM {table} FORCE INDEX ({index}){range} ORDER BY {ascending} LIMIT {stride}, 1"
-        )))
+        let (range, constant) = self.range((low, high), None)?;
+        Ok(Some(format!("{}{range}{} LIMIT {stride}, 1", self.keys(), self.order_by(constant..self.key.len(), false))))
+    }
+
+    /// Whether the index scans a range from its high end.
+    pub(super) fn starts_high(&self, bounds: Bounds<'_>) -> bool {
+        self.leaves_gaps() && self.range(bounds, None).is_ok_and(|(_, constant)| self.order().descends(constant))
     }
 
     /// Reports that a chunk of `limit` rows returned `rows`, and adjusts how many rows the next chunk scans.
@@ -170,15 +199,32 @@ impl TableSql {
     /// Selects the key columns of the first row, followed by the weights of its text columns.
     #[must_use]
     pub fn first(&self) -> String {
-        let Self { table, index, selected_key, ascending, .. } = self;
-        format!("SELECT {selected_key} FROM {table} FORCE INDEX ({index}) ORDER BY {ascending} LIMIT 1")
+        format!("{}{} LIMIT 1", self.keys(), self.order_by(0..self.key.len(), false))
     }
 
     /// Selects the key columns of the last row, followed by the weights of its text columns.
     #[must_use]
     pub fn last(&self) -> String {
-        let Self { table, index, selected_key, descending, .. } = self;
-        format!("SELECT {selected_key} FROM {table} FORCE INDEX ({index}) ORDER BY {descending} LIMIT 1")
+        format!("{}{} LIMIT 1", self.keys(), self.order_by(0..self.key.len(), true))
+    }
+
+    /// The end of the run of key columns that have the same direction as `column`.
+    pub(super) fn end_of_run(&self, column: usize) -> usize {
+        let order = self.order();
+        (column..self.key.len()).find(|i| order.descends(*i) != order.descends(column)).unwrap_or(self.key.len())
+    }
+
+    /// Selects a key that starts with `prefix`, and has the greatest values in the next [run](Self::end_of_run) of
+    /// columns. `floor` (inclusive) and `below` limit the first of these columns.
+    pub(super) fn greatest(&self, prefix: &[KeyValue], floor: Option<&KeyValue>, below: Option<&KeyValue>) -> String {
+        let (at, mut terms) = (prefix.len(), self.equal(prefix, 0));
+        // A list with a single value would make the server sort.
+        terms.extend(
+            floor.filter(|floor| number(floor).is_none()).and_then(|floor| self.comparison(at, floor, true, true)),
+        );
+        terms.extend(below.map(|below| self.comparison(at, below, false, false).unwrap_or_else(|| "FALSE".to_owned())));
+        let order = self.order_by(at..self.end_of_run(at), !self.order().descends(at));
+        format!("{}{}{order} LIMIT 1", self.keys(), all_of(&terms))
     }
 
     /// Returns statements that find keys to split (low, high] into about `parts` equal intervals.
@@ -190,69 +236,103 @@ impl TableSql {
     /// # Errors
     /// A bound that is not a key of this table.
     pub fn dives(&self, low: &Key, high: &Key, parts: usize) -> Result<Vec<Dive>, KeyError> {
-        let Self { table, index, selected_key, ascending, key, .. } = self;
-        let (low_values, high_values) = (self.codec.decode(low)?, self.codec.decode(high)?);
-        let literals = self.codec.literals(low)?;
-        let Some(at) = low_values.iter().zip(&high_values).position(|(a, b)| a != b) else { return Ok(Vec::new()) };
-        let (Some(from), Some(to), Some(column)) = (low_values.get(at), high_values.get(at), key.get(at)) else {
+        let (low, high) = (self.codec.decode(low)?, self.codec.decode(high)?);
+        let Some((at, (from, to))) = low.iter().zip(&high).enumerate().find(|(_, (a, b))| a != b) else {
             return Ok(Vec::new());
         };
-        let mut prefix = String::new();
-        for (k, literal) in key.iter().zip(&literals).take(at) {
-            // Writing to a String cannot fail.
-            write!(prefix, "{k} = {literal} AND ").unwrap_or_default();
-        }
-        let greatest = self.codec.greatest_listed().nth(at).flatten();
         let text = matches!(from, KeyValue::Text { .. });
         let points: Vec<KeyValue> =
             if text { probes(from, to) } else { (1..parts).filter_map(|i| between(from, to, i, parts)).collect() };
-        Ok(points
-            .into_iter()
-            .filter_map(|point| {
-                let from = match greatest {
-                    // For an ENUM or SET, `>= n` is expressed as `> n - 1`.
-                    Some(_) => comparison(column, &before(&point)?, Side::Above, true, greatest)?,
-                    None => format!("{column} >= {}", crate::key::literal(&point)),
-                };
-                Some(Dive {
-                    sql: format!(
-                        "SELECT {selected_key} FROM {table} FORCE INDEX ({index}) WHERE {prefix}{from} ORDER BY {ascending} \
-                         LIMIT 1"
-                    ),
-                })
-            })
-            .collect())
+        let ascends = !self.order().descends(at);
+        let dive = |point: &KeyValue| {
+            let mut terms = self.equal(low.get(..at)?, 0);
+            terms.push(self.comparison(at, point, ascends, true)?);
+            let is_constant = self.comparison(at, point, ascends, false).is_none();
+            let order = self.order_by(at.saturating_add(is_constant.into())..self.key.len(), false);
+            Some(Dive { sql: format!("{}{}{order} LIMIT 1", self.keys(), all_of(&terms)) })
+        };
+        Ok(points.iter().filter_map(dive).collect())
     }
 
     /// Returns the statement that counts the rows of (low, high], without the leading `SELECT` keyword.
     pub(crate) fn count(&self, low: Option<&Key>, high: Option<&Key>) -> Result<String, KeyError> {
-        Ok(format!("COUNT(*) FROM {}{}", self.table, self.range(low, high)?))
+        let (range, _) = self.range((low, high), None)?;
+        // The optimizer could otherwise scan all of a smaller index for each range.
+        let index = if range.is_empty() { String::new() } else { format!(" FORCE INDEX ({})", self.index) };
+        Ok(format!("COUNT(*) FROM {}{index}{range}", self.table))
     }
 
-    fn range(&self, low: Option<&Key>, high: Option<&Key>) -> Result<String, KeyError> {
-        let above = low.map(|key| self.codec.decode(key)).transpose()?.map(|low| self.compared(&low, Side::Above));
-        let below = high.map(|key| self.codec.decode(key)).transpose()?.map(|high| self.compared(&high, Side::UpTo));
-        Ok(match (above, below) {
-            (None, None) => String::new(),
-            (Some(one), None) | (None, Some(one)) => format!(" WHERE {one}"),
-            (Some(above), Some(below)) => format!(" WHERE ({above}) AND ({below})"),
-        })
+    fn keys(&self) -> String {
+        format!("SELECT {} FROM {} FORCE INDEX ({})", self.selected_key, self.table, self.index)
     }
 
-    /// `(a, b) > (1, 2)` as `a > 1 OR (a = 1 AND b > 2)`, and `(a, b) <= (1, 2)` likewise.
-    fn compared(&self, bound: &[KeyValue], side: Side) -> String {
-        let mut terms: Vec<String> = Vec::new();
-        let mut equal = String::new();
-        let listed = self.codec.greatest_listed();
-        for (i, ((column, value), greatest)) in self.key.iter().zip(bound).zip(listed).enumerate() {
-            let last = i.saturating_add(1) == self.key.len();
-            if let Some(term) = comparison(column, value, side, last, greatest) {
-                terms.push(if i == 0 { term } else { format!("({equal}{term})") });
-            }
-            // Writing to a String cannot fail.
-            write!(equal, "{column} = {} AND ", crate::key::literal(value)).unwrap_or_default();
+    /// Orders by these key columns as the index does, or in reverse.
+    fn order_by(&self, columns: core::ops::Range<usize>, reversed: bool) -> String {
+        let direction = |i| if self.order().descends(i) == reversed { "" } else { " DESC" };
+        let list = Vec::from_iter(columns.filter_map(|i| Some(format!("{}{}", self.key.get(i)?, direction(i)))));
+        if list.is_empty() { String::new() } else { format!(" ORDER BY {}", list.join(", ")) }
+    }
+
+    /// Returns the WHERE clause of a range, and the number of leading key columns that are constant in it.
+    ///
+    /// ORDER BY must omit those columns. For ENUM, SET and text, the servers would otherwise sort the whole range.
+    fn range(&self, (low, high): Bounds<'_>, end: Option<&Key>) -> Result<(String, usize), KeyError> {
+        let mut limits = Vec::new();
+        for (key, is_start, in_index) in
+            [(low, true, self.walks_index), (high, false, self.walks_index), (end, false, true)]
+        {
+            let Some(key) = key else { continue };
+            limits.push(Limit {
+                key,
+                values: self.codec.decode(key)?,
+                is_start,
+                order: in_index.then(|| self.order()),
+            });
         }
+        let Some(first) = limits.first() else { return Ok((String::new(), 0)) };
+        let is_constant = |&(i, value): &(usize, &KeyValue)| {
+            // Compare the encoded values, because a collation can make different texts equal.
+            let is_shared =
+                limits.iter().all(|it| self.codec.split(it.key).nth(i) == self.codec.split(first.key).nth(i));
+            let is_enclosed = limits.iter().any(|it| it.wants_greater(i) != first.wants_greater(i));
+            is_shared && (is_enclosed || self.comparison(i, value, first.wants_greater(i), false).is_none())
+        };
+        let leading = first.values.iter().enumerate().take(self.key.len().saturating_sub(1));
+        let constant = leading.take_while(is_constant).count();
+        let mut terms = self.equal(first.values.get(..constant).unwrap_or_default(), 0);
+        let is_alone = constant == 0 && limits.len() == 1;
+        let compared = limits.iter().map(|limit| self.compared(limit, constant));
+        terms.extend(compared.map(|term| if is_alone { term } else { format!("({term})") }));
+        Ok((all_of(&terms), constant))
+    }
+
+    /// Compares each key column from position `from` on with its value in `prefix`.
+    fn equal(&self, prefix: &[KeyValue], from: usize) -> Vec<String> {
+        self.key.iter().zip(prefix).skip(from).map(|(column, value)| format!("{column} = {}", literal(value))).collect()
+    }
+
+    /// `(a, b) > (1, 2)` as `a > 1 OR (a = 1 AND b > 2)`, and `(a, b) <= (1, 2)` likewise, from column `from` on.
+    fn compared(&self, limit: &Limit<'_>, from: usize) -> String {
+        let term = |(i, value): (usize, &KeyValue)| {
+            let or_equal = !limit.is_start && i.saturating_add(1) == self.key.len();
+            let term = self.comparison(i, value, limit.wants_greater(i), or_equal)?;
+            let equal = self.equal(limit.values.get(..i)?, from).join(" AND ");
+            Some(if i == from { term } else { format!("({equal} AND {term})") })
+        };
+        let terms = Vec::from_iter(limit.values.iter().enumerate().skip(from).filter_map(term));
         if terms.is_empty() { "FALSE".to_owned() } else { terms.join(" OR ") }
+    }
+
+    /// Compares the key column at position `at` with a value. `None` if no value can match.
+    fn comparison(&self, at: usize, value: &KeyValue, greater: bool, or_equal: bool) -> Option<String> {
+        let column = self.key.get(at)?;
+        let (Some(value), Some(greatest)) = (number(value), self.codec.greatest_listed().nth(at)?) else {
+            let (sign, equal) = (if greater { '>' } else { '<' }, if or_equal { "=" } else { "" });
+            return Some(format!("{column} {sign}{equal} {}", literal(value)));
+        };
+        let numbers = if greater { value..=greatest } else { 0..=value };
+        let list = Vec::from_iter(numbers.filter(|n| or_equal || *n != value).map(|n| n.to_string()));
+        (!list.is_empty()).then(|| format!("{column} IN ({})", list.join(",")))
     }
 }
 
@@ -261,41 +341,36 @@ pub(crate) fn condition(text: &str) -> String {
     format!("({text}\n)")
 }
 
-/// Whether a condition selects the keys above a bound, or the keys up to it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Side {
-    Above,
-    UpTo,
+/// The exclusive low bound and the inclusive high bound of a range.
+pub(super) type Bounds<'k> = (Option<&'k Key>, Option<&'k Key>);
+
+/// One end of a range.
+struct Limit<'k> {
+    key: &'k Key,
+    values: Vec<KeyValue>,
+    is_start: bool,
+    /// Set if the limit is a position in the index instead of in key order.
+    order: Option<IndexOrder<'k>>,
 }
 
-/// Compares one column with its part of a bound. Only the last part of an upper bound is inclusive. `None` if no value
-/// can match.
-fn comparison(column: &str, value: &KeyValue, side: Side, last: bool, greatest: Option<u64>) -> Option<String> {
-    let at = match value {
+impl Limit<'_> {
+    /// Whether the range lies on the side of this column's greater values.
+    fn wants_greater(&self, column: usize) -> bool {
+        self.is_start != self.order.is_some_and(|order| order.descends(column))
+    }
+}
+
+fn all_of(terms: &[String]) -> String {
+    if terms.is_empty() { String::new() } else { format!(" WHERE {}", terms.join(" AND ")) }
+}
+
+/// The number of an ENUM or SET value.
+fn number(value: &KeyValue) -> Option<u64> {
+    match value {
         KeyValue::Enum(v) => Some(u64::from(*v)),
         KeyValue::Set(v) => Some(*v),
         _ => None,
-    };
-    let (Some(at), Some(greatest)) = (at, greatest) else {
-        let op = match (side, last) {
-            (Side::Above, _) => ">",
-            (Side::UpTo, false) => "<",
-            (Side::UpTo, true) => "<=",
-        };
-        return Some(format!("{column} {op} {}", crate::key::literal(value)));
-    };
-    let (first, end) = match (side, last) {
-        (Side::Above, _) => (at.checked_add(1)?, greatest),
-        (Side::UpTo, false) => (0, at.checked_sub(1)?),
-        (Side::UpTo, true) => (0, at),
-    };
-    let mut numbers = (first..=end).map(|n| n.to_string());
-    let mut list = numbers.next()?;
-    for n in numbers {
-        list.push(',');
-        list.push_str(&n);
     }
-    Some(format!("{column} IN ({list})"))
 }
 
 /// Returns a column's expression in the select list. ENUM and SET are selected as numbers, because mapping a label back

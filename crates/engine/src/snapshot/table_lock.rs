@@ -4,13 +4,16 @@ use millstream_binlog::{Position, TableSchema};
 use millstream_wire::{Connection, Row, Rows};
 
 use crate::snapshot::ReadError;
-use crate::snapshot::dialect::ChunkReadMode;
+use crate::snapshot::dialect::{ChunkReadMode, READER_PATIENCE};
 use crate::snapshot::reader::{high_watermark, session_setup};
 use crate::snapshot::sql::TableSql;
 use crate::snapshot::values::{Mismatch, select_values};
 
 /// The lock wait timeout, in seconds. Writers to the table are blocked while the lock request waits.
 pub const LOCK_PATIENCE: u32 = 2;
+/// The seconds after which the server ends a scan whose client has disappeared. It is longer than for a chunk, because
+/// the scan must then start again.
+const SCAN_PATIENCE: u32 = 60;
 
 /// Prepares a connection for locking tables. With autocommit off, `LOCK TABLES` also takes an InnoDB table lock, which
 /// waits for open and prepared transactions that changed the table. On MySQL 5.6, where the server's own lock covers
@@ -21,7 +24,8 @@ pub const LOCK_PATIENCE: u32 = 2;
 pub async fn lock_setup(connection: &mut Connection) -> Result<(), ReadError> {
     let statement = format!(
         "SET SESSION autocommit = 0, innodb_table_locks = 1, lock_wait_timeout = {LOCK_PATIENCE}, \
-         innodb_lock_wait_timeout = {LOCK_PATIENCE}"
+         innodb_lock_wait_timeout = {LOCK_PATIENCE}, wait_timeout = {READER_PATIENCE}, \
+         net_write_timeout = {READER_PATIENCE}"
     );
     run(connection, &statement, "setting up a session to lock a table").await
 }
@@ -32,7 +36,17 @@ pub async fn lock_setup(connection: &mut Connection) -> Result<(), ReadError> {
 /// As [`lock_setup`].
 pub async fn read_setup(connection: &mut Connection) -> Result<(), ReadError> {
     // Reuse the session settings of `ExecutedSet`, which give non-locking, repeatable reads.
-    session_setup(connection, ChunkReadMode::ExecutedSet).await
+    session_setup(connection, ChunkReadMode::ExecutedSet).await?;
+    limit_waits(connection).await
+}
+
+/// Sets the timeouts of a scan. It must not wait long for its metadata lock: it may be queued behind an ALTER that waits
+/// for the scan's own table lock, and the server cannot see that deadlock.
+pub(crate) async fn limit_waits(connection: &mut Connection) -> Result<(), ReadError> {
+    let statement = format!(
+        "SET SESSION lock_wait_timeout = 1, net_write_timeout = {SCAN_PATIENCE}, wait_timeout = {SCAN_PATIENCE}"
+    );
+    run(connection, &statement, "setting up a session to scan a table").await
 }
 
 /// Waits for the table's current writers, and blocks new ones.
@@ -88,7 +102,7 @@ pub async fn next_rows(
             return Ok((some, bytes, true));
         };
         check(schema, &row)?;
-        bytes = bytes.saturating_add(row.packet().len()).saturating_add(crate::snapshot::reader::ROW_OVERHEAD);
+        bytes = bytes.saturating_add(row.packet().len()).saturating_add(crate::snapshot::chunk::ROW_OVERHEAD);
         some.push(row);
     }
     Ok((some, bytes, false))

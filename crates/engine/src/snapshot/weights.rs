@@ -1,9 +1,9 @@
-//! Fetches the collation weights of text keys from the server, over a separate connection.
+//! Fetches the collation weights of text keys from the server.
 
 use std::time::Duration;
 
 use millstream_doris_sink::retry::Backoff;
-use millstream_wire::{ConnectOptions, Connection, Value};
+use millstream_wire::{Connection, Value};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -11,9 +11,9 @@ use tokio::time::Instant;
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::key::Collations;
 use crate::key::weight_cache::Question;
-use crate::snapshot::dialect::ChunkReadMode;
+use crate::snapshot::ReadError;
 use crate::snapshot::pool::Failure;
-use crate::snapshot::{ReadError, reader};
+use crate::snapshot::sessions::Sessions;
 
 /// The maximum number of texts per statement. A select list has at most 4096 columns.
 const STATEMENT_TEXTS: usize = 500;
@@ -40,17 +40,11 @@ impl Drop for WeightFetcher {
 }
 
 impl WeightFetcher {
-    /// Starts the task, which connects on the first request. `patience` limits its retries; `None` means no limit.
-    pub(crate) fn start(
-        connect: ConnectOptions,
-        server_uuid: String,
-        collations: Collations,
-        hooks: Hooks,
-        patience: Option<Duration>,
-    ) -> Self {
+    /// Starts the task. `patience` limits its retries; `None` means no limit.
+    pub(crate) fn start(sessions: Sessions, collations: Collations, hooks: Hooks, patience: Option<Duration>) -> Self {
         let (questions, asked) = mpsc::channel(1);
         let (answered, answers) = mpsc::channel(1);
-        let asker = Asker { connect, server_uuid, collations, connection: None, hooks, patience };
+        let asker = Asker { sessions, collations, hooks, patience };
         Self {
             questions,
             answers,
@@ -91,10 +85,8 @@ impl WeightFetcher {
 }
 
 struct Asker {
-    connect: ConnectOptions,
-    server_uuid: String,
+    sessions: Sessions,
     collations: Collations,
-    connection: Option<Connection>,
     hooks: Hooks,
     patience: Option<Duration>,
 }
@@ -110,7 +102,7 @@ impl Asker {
     }
 
     /// Fetches the weights. Retries while the server is unreachable, because the stream cannot continue without them.
-    async fn answers(&mut self, questions: Vec<Question>) -> Answers {
+    async fn answers(&self, questions: Vec<Question>) -> Answers {
         let mut answers: Vec<Box<[u8]>> = Vec::with_capacity(questions.len());
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
         let mut away_since = None;
@@ -122,7 +114,6 @@ impl Asker {
                     answers.append(&mut some);
                 }
                 Err(failure) => {
-                    self.connection = None;
                     let away = away_since.get_or_insert_with(Instant::now).elapsed();
                     if !failure.is_transient() || self.patience.is_some_and(|patience| away > patience) {
                         return Err(failure);
@@ -139,23 +130,12 @@ impl Asker {
     }
 
     /// Fetches as many weights as fit in one statement, in order.
-    async fn some(&mut self, questions: &[Question]) -> Result<Vec<Box<[u8]>>, Failure> {
+    async fn some(&self, questions: &[Question]) -> Result<Vec<Box<[u8]>>, Failure> {
         self.hooks.at(Point::BeforeWeights, Subject::Weights { texts: questions.len() }).await?;
-        let mut connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => self.open().await?,
-        };
+        let mut connection = self.sessions.take().await?;
         let weights = fetch_weights(&mut connection, &self.collations, questions).await?;
-        self.connection = Some(connection);
+        self.sessions.put(connection);
         Ok(weights)
-    }
-
-    /// Connects to the stream's server. Another server may compute different weights.
-    async fn open(&self) -> Result<Connection, Failure> {
-        let mut connection = crate::connect::connect(&self.connect).await.map_err(Failure::Wire)?;
-        reader::session_setup(&mut connection, ChunkReadMode::ExecutedSet).await.map_err(Failure::Read)?;
-        let uuid = reader::server_identity(&mut connection).await.map_err(Failure::Read)?;
-        if uuid == self.server_uuid { Ok(connection) } else { Err(Failure::OtherServer(uuid)) }
     }
 }
 

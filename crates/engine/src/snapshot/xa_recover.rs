@@ -1,15 +1,15 @@
-//! Fetches the list of prepared XA transactions from the server, over a separate connection.
+//! Fetches the list of prepared XA transactions from the server.
 
 use std::collections::BTreeSet;
 
 use millstream_binlog::Position;
-use millstream_wire::{ConnectOptions, Connection, Error, Flavor, ServerVersion};
+use millstream_wire::{Error, Flavor, ServerVersion};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use crate::merge::Xid;
-use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::pool::Failure;
+use crate::snapshot::sessions::Sessions;
 use crate::snapshot::watermark::prepared_xa;
 use crate::snapshot::{ReadError, reader};
 
@@ -42,18 +42,13 @@ impl Drop for XaPoller {
 }
 
 impl XaPoller {
-    /// Starts the task, which connects on the first request.
-    pub(crate) fn start(connect: ConnectOptions, server_uuid: String) -> Self {
+    /// Starts the task.
+    pub(crate) fn start(sessions: Sessions) -> Self {
         let (asks, mut asked) = mpsc::channel(1);
         let (answered, answers) = mpsc::channel(1);
         let task = tokio::spawn(async move {
-            let mut connection = None;
             while asked.recv().await.is_some() {
-                let answer = answer(&connect, &server_uuid, &mut connection).await;
-                if !matches!(answer, Answer::Listed(..)) {
-                    connection = None;
-                }
-                if answered.send(answer).await.is_err() {
+                if answered.send(answer(&sessions).await).await.is_err() {
                     return;
                 }
             }
@@ -85,36 +80,23 @@ impl XaPoller {
     }
 }
 
-async fn answer(connect: &ConnectOptions, server_uuid: &str, connection: &mut Option<Connection>) -> Answer {
-    match ask(connect, server_uuid, connection).await {
+async fn answer(sessions: &Sessions) -> Answer {
+    match ask(sessions).await {
         Ok((xids, end)) => Answer::Listed(xids, end),
         Err(Failure::Read(e)) if e.connection().is_some_and(is_refused) => Answer::Refused(e),
         Err(failure) => Answer::Failed(failure),
     }
 }
 
-async fn ask(
-    connect: &ConnectOptions,
-    server_uuid: &str,
-    connection: &mut Option<Connection>,
-) -> Result<(BTreeSet<Xid>, Position), Failure> {
-    let open = match connection {
-        Some(open) => open,
-        None => {
-            let mut open = crate::connect::connect(connect).await.map_err(Failure::Wire)?;
-            reader::session_setup(&mut open, ChunkReadMode::ExecutedSet).await.map_err(Failure::Read)?;
-            let uuid = reader::server_identity(&mut open).await.map_err(Failure::Read)?;
-            if uuid != server_uuid {
-                return Err(Failure::OtherServer(uuid));
-            }
-            connection.insert(open)
-        }
-    };
+async fn ask(sessions: &Sessions) -> Result<(BTreeSet<Xid>, Position), Failure> {
+    let mut connection = sessions.take().await?;
+    let open = &mut connection;
     let mut xids = prepared_xa(open).await.map_err(Failure::Read)?;
     let end = reader::high_watermark(open).await.map_err(Failure::Read)?;
     // List again: a transaction that was still being prepared may have logged its commit before `end` without being
     // visible yet.
     xids.append(&mut prepared_xa(open).await.map_err(Failure::Read)?);
+    sessions.put(connection);
     Ok((xids, end))
 }
 

@@ -5,7 +5,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use millstream_wire::{ConnectOptions, Connection};
+use millstream_wire::{ConnectOptions, Connection, Flavor};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::config::throttle::ReadLimits;
 use crate::connect::connect;
 use crate::error::chain;
+use crate::snapshot::sessions::Sessions;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The time limit of a poll, and the time without readers after which polling ends.
@@ -20,21 +21,28 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a poll result permits reads.
 const VALID: Duration = Duration::from_secs(1);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
+const UNREACHABLE: &str = "cannot check the load of the source";
+
+/// The source's `Threads_running`, if it reports that.
+pub(crate) async fn threads_running(connection: &mut Connection) -> Result<Option<i64>, millstream_wire::Error> {
+    let status = connection.query_all("SHOW GLOBAL STATUS LIKE 'Threads_running'").await?;
+    Ok(status.text(0, "Value").and_then(|text| text.parse().ok()))
+}
 
 /// Returns why table reads must wait, or `None` if the source is within `limits`. Fails if the source's load cannot be
 /// determined.
-async fn busy_reason(connection: &mut Connection, limits: &ReadLimits) -> Result<Option<String>, String> {
+async fn busy_reason(connection: &mut Connection, limits: &ReadLimits) -> Answer {
     if let Some(limit) = limits.max_threads_running {
-        let status = connection.query_all("SHOW GLOBAL STATUS LIKE 'Threads_running'").await;
-        let status =
-            status.map_err(|e| format!("snapshot.max_threads_running: cannot read Threads_running: {}", chain(&e)))?;
-        let running = status.text(0, "Value").and_then(|text| text.parse::<i64>().ok());
+        let running = threads_running(connection)
+            .await
+            .map_err(|e| format!("snapshot.max_threads_running: cannot read Threads_running: {}", chain(&e)))?;
         let running = running.ok_or("snapshot.max_threads_running: the source does not report Threads_running")?;
         if running > limit {
             return Ok(Some(format!("Threads_running is {running}, above snapshot.max_threads_running = {limit}")));
         }
     }
     let Some(query) = &limits.query else { return Ok(None) };
+    prepare_for_query(connection).await;
     let result =
         connection.query_all(query).await.map_err(|e| format!("snapshot.throttle_query failed: {}", chain(&e)))?;
     let value = result.scalar().map_or(Ok(0.0), str::parse::<f64>);
@@ -43,15 +51,18 @@ async fn busy_reason(connection: &mut Connection, limits: &ReadLimits) -> Result
     Ok((value > 0.0).then(|| format!("snapshot.throttle_query returned {value}")))
 }
 
+/// Why reads must wait, if they must, or why that is unknown.
+type Answer = Result<Option<String>, String>;
+
 #[derive(Default)]
 struct Shared {
     /// The time and the result of the last poll, while the source is polled.
-    last: Mutex<Option<(Instant, Option<String>)>>,
+    last: Mutex<Option<(Instant, Answer)>>,
     wanted: Notify,
 }
 
 impl Shared {
-    fn last(&self) -> MutexGuard<'_, Option<(Instant, Option<String>)>> {
+    fn last(&self) -> MutexGuard<'_, Option<(Instant, Answer)>> {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -61,10 +72,10 @@ impl Shared {
 pub(crate) struct ReadThrottle(Option<(Arc<Shared>, Arc<JoinSet<()>>)>);
 
 impl ReadThrottle {
-    pub(crate) fn start(source: &ConnectOptions, limits: &ReadLimits) -> Self {
+    pub(crate) fn start(sessions: Sessions, limits: &ReadLimits) -> Self {
         Self((*limits != ReadLimits::default()).then(|| {
             let (shared, mut task) = (Arc::default(), JoinSet::new());
-            task.spawn(poll(source.clone(), limits.clone(), Arc::clone(&shared)));
+            task.spawn(poll(sessions, limits.clone(), Arc::clone(&shared)));
             (shared, Arc::new(task))
         }))
     }
@@ -73,7 +84,7 @@ impl ReadThrottle {
     pub(crate) fn allows_read(&self) -> bool {
         let Some((shared, _)) = &self.0 else { return true };
         shared.wanted.notify_one();
-        matches!(&*shared.last(), Some((at, None)) if at.elapsed() < VALID)
+        matches!(&*shared.last(), Some((at, Ok(None))) if at.elapsed() < VALID)
     }
 
     pub(crate) async fn wait(&self) {
@@ -84,65 +95,75 @@ impl ReadThrottle {
 
     /// Why reads are waiting, if any are.
     pub(crate) fn reason(&self) -> Option<String> {
-        self.0.as_ref()?.0.last().as_ref()?.1.clone()
+        self.failure().or_else(|| self.0.as_ref()?.0.last().as_ref()?.1.clone().ok()?)
+    }
+
+    /// Why the source's load cannot be determined. Reads then wait although the source may be idle.
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.0.as_ref()?.0.last().as_ref()?.1.clone().err()
     }
 }
 
-/// Sets session timeouts, so that the server aborts a query after its poll has timed out. Errors are ignored, because
-/// MySQL and MariaDB each reject one of these variables.
-async fn limit_query_time(connection: &mut Connection) {
-    let seconds = u128::from(TIMEOUT.as_secs());
-    for (name, value) in
-        [("max_execution_time", TIMEOUT.as_millis()), ("max_statement_time", seconds), ("lock_wait_timeout", seconds)]
-    {
-        connection.query_all(&format!("SET SESSION {name} = {value}")).await.ok();
-    }
-}
-
-/// Runs [`busy_reason`] with a time limit. `kept` holds the connection between calls; it is dropped after an error.
-pub(crate) async fn poll_once(
-    source: &ConnectOptions,
-    limits: &ReadLimits,
-    kept: &mut Option<Connection>,
-) -> Result<Option<String>, String> {
-    let ask = async {
-        let mut connection = match kept.take() {
-            Some(connection) => connection,
-            None => {
-                let mut connection =
-                    connect(source).await.map_err(|e| format!("cannot check the load of the source: {}", chain(&e)))?;
-                limit_query_time(&mut connection).await;
-                connection
-            }
-        };
-        let reason = busy_reason(&mut connection, limits).await?;
-        *kept = Some(connection);
-        Ok(reason)
+/// Gives the user's query the server's default settings, and makes the server abort it when its poll times out.
+async fn prepare_for_query(connection: &mut Connection) {
+    let (seconds, version) = (TIMEOUT.as_secs(), connection.version());
+    let limit = if version.is_mariadb() {
+        format!(", max_statement_time = {seconds}")
+    } else if version.is_at_least(Flavor::MySql, (5, 7, 9)) {
+        format!(", max_execution_time = {}", TIMEOUT.as_millis())
+    } else {
+        String::new()
     };
-    timeout(TIMEOUT, Box::pin(ask)).await.unwrap_or_else(|_| {
+    let settings = format!("SET SESSION time_zone = DEFAULT, sql_mode = DEFAULT, lock_wait_timeout = {seconds}{limit}");
+    // The query reports a broken connection.
+    connection.execute(&settings).await.ok();
+}
+
+async fn in_time(poll: impl Future<Output = Answer>) -> Answer {
+    timeout(TIMEOUT, poll).await.unwrap_or_else(|_| {
         Err(format!(
             "the check of the source's load (snapshot.throttle_query, max_threads_running) took over {TIMEOUT:?}"
         ))
     })
 }
 
-async fn poll(source: ConnectOptions, limits: ReadLimits, shared: Arc<Shared>) {
-    let (mut kept, mut logged) = (None::<Connection>, None::<Instant>);
+/// Runs [`busy_reason`] with a time limit, on a new connection.
+pub(crate) async fn poll_once(source: &ConnectOptions, limits: &ReadLimits) -> Answer {
+    in_time(Box::pin(async {
+        let mut connection = connect(source).await.map_err(|e| format!("{UNREACHABLE}: {}", chain(&e)))?;
+        let reason = busy_reason(&mut connection, limits).await;
+        connection.close().await;
+        reason
+    }))
+    .await
+}
+
+/// Runs [`busy_reason`] on one of the readers' connections. A connection of its own could be the last one allowed.
+async fn poll_shared(sessions: &Sessions, limits: &ReadLimits) -> Answer {
+    let mut connection = sessions.take().await.map_err(|e| format!("{UNREACHABLE}: {e}"))?;
+    let reason = busy_reason(&mut connection, limits).await;
+    if limits.query.is_none() && reason.is_ok() {
+        sessions.put(connection);
+    } else {
+        sessions.reset_and_put(connection).await;
+    }
+    reason
+}
+
+async fn poll(sessions: Sessions, limits: ReadLimits, shared: Arc<Shared>) {
+    let mut logged = None::<Instant>;
     loop {
         if timeout(TIMEOUT, shared.wanted.notified()).await.is_err() {
             *shared.last() = None;
-            if let Some(connection) = kept.take() {
-                connection.close().await;
-            }
             shared.wanted.notified().await;
         }
-        let answer = poll_once(&source, &limits, &mut kept).await;
-        let (pause, reason) = answer.map_or_else(|error| (TIMEOUT, Some(error)), |reason| (INTERVAL, reason));
+        let answer = in_time(Box::pin(poll_shared(&sessions, &limits))).await;
+        let (pause, reason) = answer.clone().map_or_else(|error| (TIMEOUT, Some(error)), |reason| (INTERVAL, reason));
         if reason.is_some() && logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
             logged = Some(Instant::now());
             tracing::info!(reason, "table reads are throttled; the binlog is still replicated");
         }
-        *shared.last() = Some((Instant::now(), reason));
+        *shared.last() = Some((Instant::now(), answer));
         sleep(pause).await;
     }
 }

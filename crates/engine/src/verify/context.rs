@@ -62,7 +62,7 @@ impl Context {
     }
 
     /// Starts to track a target's changes and loads, once the stream has passed the current end of the binlog.
-    pub(crate) async fn watch(&mut self, subject: &Arc<Subject>, room: Option<usize>) -> Result<Watch, Halt> {
+    pub(crate) async fn watch(&self, subject: &Arc<Subject>, room: Option<usize>) -> Result<Watch, Halt> {
         let end = self.source.end_of_log().await?;
         let watch = Watch::open(&self.link, subject, &self.progress, end, room).await;
         self.progress.with(|outcome, _| {

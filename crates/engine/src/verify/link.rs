@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use millstream_doris_sink::{DorisClient, EncodeOptions, Label, SinkError};
-use millstream_wire::ConnectOptions;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::config::{Config, NameCase};
@@ -20,6 +19,7 @@ use crate::sink::Sink;
 use crate::sink::doris::claims::Ledger;
 use crate::snapshot::ReadError;
 use crate::snapshot::pool::Failure;
+use crate::snapshot::sessions::Sessions;
 use crate::snapshot::watermark::WatermarkReader;
 use crate::source::throttle::ReadThrottle;
 
@@ -30,8 +30,7 @@ pub(crate) struct Setup {
     pub(crate) client: Arc<DorisClient>,
     pub(crate) claims: Option<Arc<Ledger>>,
     pub(crate) encoding: EncodeOptions,
-    pub(crate) connect: ConnectOptions,
-    pub(crate) server_uuid: String,
+    pub(crate) sessions: Sessions,
     pub(crate) fence: WatermarkReader,
     pub(crate) case: NameCase,
     pub(crate) era: u32,

@@ -17,7 +17,7 @@ use crate::verify::watch::BEHIND;
 
 /// Fails with [`Halt::Schema`] if the schemas differ, and with [`Halt::Changed`] if the cause is a DDL statement that
 /// the stream had not reached yet.
-pub(crate) async fn check(context: &mut Context, subject: &Arc<Subject>) -> Result<(), Halt> {
+pub(crate) async fn check(context: &Context, subject: &Arc<Subject>) -> Result<(), Halt> {
     let (setup, stored) = (Arc::clone(&context.link.setup), &subject.table);
     let excluded = setup.config.table_rules.excluded_names(&stored.schema.database, &stored.schema.table, setup.case);
     let found = context.source.catalog(&stored.schema).await?;

@@ -2,28 +2,33 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use millstream_binlog::TableSchema;
 use millstream_wire::{Connection, Row};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
 
 use crate::key::KeyRange;
 use crate::schema::catalog::{self, CatalogTable};
 use crate::schema::exact;
 use crate::schema::ident::quoted;
-use crate::snapshot::pool::{Failure, TableReader};
+use crate::snapshot::chunk::learn_order;
+use crate::snapshot::pool::TableReader;
 use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
 use crate::snapshot::spool::Spool;
 use crate::snapshot::{ReadError, table_lock};
 use crate::verify::link::{Halt, Setup};
 use crate::verify::watch::{HighWatermark, Judged};
 
+/// For how long, and at which interval, a lookup of locked rows is repeated.
+const LOCKED_RETRY: (Duration, Duration) = (Duration::from_secs(5), Duration::from_millis(50));
+
 /// A batch of rows from a full table scan. The last batch carries the high watermark.
 pub(crate) type Piece = Result<(Vec<Row>, Option<HighWatermark>), Halt>;
 
 pub(crate) struct Source {
     setup: Arc<Setup>,
-    connection: Option<Connection>,
 }
 
 fn wire(e: millstream_wire::Error) -> ReadError {
@@ -32,22 +37,24 @@ fn wire(e: millstream_wire::Error) -> ReadError {
 
 impl Source {
     pub(crate) const fn new(setup: Arc<Setup>) -> Self {
-        Self { setup, connection: None }
+        Self { setup }
     }
 
-    /// Takes the cached connection or opens a new one. Callers put it back only after a successful statement.
-    async fn connection(&mut self) -> Result<Connection, Halt> {
-        if let Some(connection) = self.connection.take() {
-            return Ok(connection);
-        }
-        let mut connection = Box::pin(crate::connect::connect(&self.setup.connect)).await.map_err(Failure::Wire)?;
-        reader::session_setup(&mut connection, self.setup.fence.dialect).await?;
-        let uuid = reader::server_identity(&mut connection).await?;
-        if uuid == self.setup.server_uuid { Ok(connection) } else { Err(Failure::OtherServer(uuid).into()) }
+    /// Takes a connection from the pool. Callers put it back only after a successful statement.
+    async fn connection(&self) -> Result<Connection, Halt> {
+        Ok(self.setup.sessions.take().await?)
+    }
+
+    /// Finds out in which order [`Self::chunk`] will return the table's rows.
+    pub(crate) async fn learn_order(&self, table: &TableReader) -> Result<(), Halt> {
+        let mut connection = self.connection().await?;
+        learn_order(&mut connection, &table.schema, &table.sql).await?;
+        self.setup.sessions.put(connection);
+        Ok(())
     }
 
     /// Takes the low watermark: returns a connection whose next SELECT sees everything that the stream has processed.
-    async fn low(&mut self, judged: &Judged) -> Result<Connection, Halt> {
+    async fn low(&self, judged: &Judged) -> Result<Connection, Halt> {
         self.setup.throttle.wait().await;
         let mut connection = self.connection().await?;
         self.setup.fence.low(&mut connection, &judged.offset, &judged.decided).await?;
@@ -56,22 +63,22 @@ impl Source {
 
     /// Takes the high watermark. This is always the end of the binlog, because a consistent snapshot's own position
     /// does not cover DDL that drops rows.
-    async fn high(&mut self, mut connection: Connection) -> Result<HighWatermark, Halt> {
+    async fn high(&self, mut connection: Connection) -> Result<HighWatermark, Halt> {
         self.setup.fence.leave(&mut connection).await?;
         let unlogged = self.setup.fence.unlogged(&mut connection).await?;
         let position = reader::high_watermark(&mut connection).await?;
-        self.connection = Some(connection);
+        self.setup.sessions.put(connection);
         Ok(HighWatermark { position, unlogged })
     }
 
-    pub(crate) async fn end_of_log(&mut self) -> Result<HighWatermark, Halt> {
+    pub(crate) async fn end_of_log(&self) -> Result<HighWatermark, Halt> {
         let connection = self.connection().await?;
         Ok(HighWatermark { unlogged: BTreeSet::new(), ..self.high(connection).await? })
     }
 
     /// Reads the table's current definition from the source's catalog. The inner error says why it is missing or
     /// unusable.
-    pub(crate) async fn catalog(&mut self, schema: &TableSchema) -> Result<Result<CatalogTable, String>, Halt> {
+    pub(crate) async fn catalog(&self, schema: &TableSchema) -> Result<Result<CatalogTable, String>, Halt> {
         let mut connection = self.connection().await?;
         let (config, case) = (&self.setup.config, self.setup.case);
         let excluded = config.table_rules.excluded_names(&schema.database, &schema.table, case);
@@ -83,8 +90,7 @@ impl Source {
             Some(cause) => Halt::Failed(format!("{e}: {cause}")),
             None => Halt::Failed(e.to_string()),
         })?;
-        reader::session_setup(&mut connection, self.setup.fence.dialect).await?;
-        self.connection = Some(connection);
+        self.setup.sessions.reset_and_put(connection).await;
         Ok(match found {
             Some(found) => found.map_err(|problems| problems.join("; ")),
             None => {
@@ -94,7 +100,7 @@ impl Source {
     }
 
     /// Waits for the table's metadata lock, which a DDL statement holds until it is in the binlog.
-    pub(crate) async fn wait_for_ddl(&mut self, schema: &TableSchema) -> Result<(), Halt> {
+    pub(crate) async fn wait_for_ddl(&self, schema: &TableSchema) -> Result<(), Halt> {
         let mut connection = self.connection().await?;
         let statement = format!("SELECT 1 FROM {}.{} LIMIT 0", quoted(&schema.database), quoted(&schema.table));
         match connection.execute(&statement).await.map_err(wire) {
@@ -102,7 +108,7 @@ impl Source {
                 return Err(e.into());
             }
             // Ignore other server errors. If the table was dropped, the next catalog query reports that.
-            _ => self.connection = Some(connection),
+            _ => self.setup.sessions.put(connection),
         }
         Ok(())
     }
@@ -113,7 +119,7 @@ impl Source {
 
     /// Reads up to `rows` rows from the start of a key range.
     pub(crate) async fn chunk(
-        &mut self,
+        &self,
         TableReader { schema, codec, sql }: &TableReader,
         KeyRange { lo, hi }: &KeyRange,
         rows: u64,
@@ -132,7 +138,7 @@ impl Source {
 
     /// The server's own count of the rows in a range. `None` if that takes too long for one statement.
     pub(crate) async fn count(
-        &mut self,
+        &self,
         table: &TableReader,
         KeyRange { lo, hi }: &KeyRange,
         judged: &Judged,
@@ -163,7 +169,7 @@ impl Source {
 
     /// Selects the rows that match `condition`. The result must be small.
     pub(crate) async fn select(
-        &mut self,
+        &self,
         table: &TableReader,
         condition: &str,
         judged: &Judged,
@@ -175,34 +181,45 @@ impl Source {
 
     /// Selects any number of rows that match `condition`, and passes them to `take` in batches.
     pub(crate) async fn select_each(
-        &mut self,
+        &self,
         table: &TableReader,
         condition: &str,
         judged: &Judged,
         mut take: impl FnMut(Vec<Row>),
     ) -> Result<HighWatermark, Halt> {
         let mut connection = self.low(judged).await?;
-        let lock = self.setup.fence.dialect.suffix(connection.version());
+        let lock = self.setup.fence.dialect.suffix_without_waiting(connection.version());
         let statement =
             connection.prepare(&format!("{} WHERE {condition}{lock}", table.sql.whole())).await.map_err(wire)?;
-        let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
-        loop {
-            let (rows, _, last) =
-                table_lock::next_rows(&mut result, &table.schema, u64::MAX, self.chunk_bytes()).await?;
-            take(rows);
-            if last {
-                break;
+        let (began, mut has_rows) = (Instant::now(), false);
+        let read = loop {
+            let read = async {
+                let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
+                loop {
+                    let (rows, _, last) =
+                        table_lock::next_rows(&mut result, &table.schema, u64::MAX, self.chunk_bytes()).await?;
+                    take(rows);
+                    has_rows = true;
+                    if last {
+                        return Ok::<_, ReadError>(());
+                    }
+                }
+            };
+            match read.await {
+                Err(e) if !e.is_locked() => return Err(e.into()),
+                Err(_) if !has_rows && began.elapsed() < LOCKED_RETRY.0 => sleep(LOCKED_RETRY.1).await,
+                read => break read,
             }
-        }
-        drop(result);
+        };
         connection.close_statement(statement).await.map_err(wire)?;
-        self.high(connection).await
+        let hw = self.high(connection).await?;
+        Ok(read.map(|()| hw)?)
     }
 
     /// Scans a table without a usable key in one non-locking SELECT. Stops when the receiver is dropped.
-    pub(crate) fn full_scan(&mut self, table: Arc<TableReader>, rows: u64, judged: Judged) -> mpsc::Receiver<Piece> {
+    pub(crate) fn full_scan(&self, table: Arc<TableReader>, rows: u64, judged: Judged) -> mpsc::Receiver<Piece> {
         let (pieces, receiver) = mpsc::channel(1);
-        let mut source = Self { setup: Arc::clone(&self.setup), connection: self.connection.take() };
+        let source = Self::new(Arc::clone(&self.setup));
         tokio::spawn(async move {
             tokio::select! {
                 last = Box::pin(source.send_pieces(&table, rows, &judged, &pieces)) => drop(pieces.send(last).await),
@@ -213,35 +230,33 @@ impl Source {
     }
 
     /// Sends all batches except the last, which it returns.
-    async fn send_pieces(
-        &mut self,
-        table: &TableReader,
-        most: u64,
-        judged: &Judged,
-        to: &mpsc::Sender<Piece>,
-    ) -> Piece {
+    async fn send_pieces(&self, table: &TableReader, most: u64, judged: &Judged, to: &mpsc::Sender<Piece>) -> Piece {
         let mut connection = self.low(judged).await?;
+        table_lock::limit_waits(&mut connection).await?;
         let statement = connection.prepare(&table.sql.whole()).await.map_err(wire)?;
         let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
         let (config, schema) = (&self.setup.config, &table.schema);
+        let (mut spool, bytes) = (Spool::new(&result, schema, &config.state_dir), self.chunk_bytes() / 2);
         if config.table_rules.capture().allows_read_lock(&schema.database, &schema.table, self.setup.case) {
             // The SELECT may block writers, so it must not wait for the comparison.
-            let mut spool = Spool::fill(result, schema, &config.state_dir).await?;
-            loop {
-                match spool.next_rows(most, self.chunk_bytes() / 2).await? {
-                    (rows, _, true) => return Ok((rows, Some(self.high(connection).await?))),
-                    (rows, ..) => drop(to.send(Ok((rows, None))).await),
-                }
+            spool.fill(&mut result).await?;
+        }
+        let mut last = None;
+        while let Some(room) = spool.wait_for(&mut result, to.reserve()).await? {
+            let room = room.map_err(|_| Halt::Away("the comparison has ended".to_owned()))?;
+            match spool.next_rows(&mut result, most, bytes).await? {
+                (rows, _, true) => last = Some(rows),
+                (rows, ..) => room.send(Ok((rows, None))),
             }
         }
-        loop {
-            let (rows, _, last) =
-                table_lock::next_rows(&mut result, &table.schema, most, self.chunk_bytes() / 2).await?;
-            if last {
-                drop(result);
-                return Ok((rows, Some(self.high(connection).await?)));
+        // This ends the transaction, if there is one, and its metadata lock.
+        connection.close().await;
+        while last.is_none() {
+            match spool.buffered_rows(most, bytes).await? {
+                (rows, _, true) => last = Some(rows),
+                (rows, ..) => drop(to.send(Ok((rows, None))).await),
             }
-            drop(to.send(Ok((rows, None))).await);
         }
+        Ok((last.unwrap_or_default(), Some(self.high(self.connection().await?).await?)))
     }
 }

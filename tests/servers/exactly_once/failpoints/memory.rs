@@ -69,9 +69,10 @@ fn chunks_stay_within_row_and_byte_limits_under_skew_and_writes() {
         assert!(chunk.rows <= CHUNK && chunk.bytes < most, "{chunk:?}");
     }
     let of = |table: &str| chunks.iter().filter(|chunk| chunk.table == table).count();
-    for (table, least) in [("apart", 24), ("tenant", 24), ("fat", 3), ("gone", 2), ("top", 5), ("tail", 30)] {
+    for (table, least) in [("apart", 24), ("tenant", 24), ("fat", 3), ("gone", 2), ("top", 5), ("tail", 12)] {
         assert!(of(table) >= least, "{table}: {} chunks", of(table));
     }
+    assert!(of("tail") < 36, "the snapshot has chased all inserts");
     Run::start(&rig).finish().unwrap();
     rig.assert_exact(&server.endpoint(), "walked", &["apart", "tenant", "fat", "gone", "top", "tail"]);
 }

@@ -29,8 +29,9 @@ fn collated_table(database: &'static str) -> Option<Rig> {
 }
 
 /// Pauses a chunk after its SELECT, and changes rows below, in and above it until a binlog event waits for
-/// collation weights. The chunk then continues.
-fn wait_for_weights(rig: &Rig, run: &Run, round: u32) -> GateId {
+/// collation weights. Returns the gates of the request and of the chunk. The chunk has the only connection of the
+/// pool, so the request must log in.
+fn wait_for_weights(rig: &Rig, run: &Run, round: u32) -> (GateId, GateId) {
     let chunk = run.script.gate(|seen| seen.point == Point::AfterSelect && seen.range.lo.is_some());
     run.script.reached(chunk);
     let weights = weights(run);
@@ -43,8 +44,7 @@ fn wait_for_weights(rig: &Rig, run: &Run, round: u32) -> GateId {
         round + 10,
     ));
     run.script.reached(weights);
-    run.script.open(chunk, Action::GoOn);
-    weights
+    (weights, chunk)
 }
 
 fn exact(rig: &Rig) {
@@ -62,7 +62,7 @@ fn weights(run: &Run) -> GateId {
 fn weights_request_survives_a_disconnect_at_any_stage() {
     let Some(rig) = collated_table(server::database()) else { return };
     let run = Run::start(&rig);
-    let mut at = wait_for_weights(&rig, &run, 1);
+    let (mut at, chunk) = wait_for_weights(&rig, &run, 1);
     // Cut during the greeting, the login, the session setup and the reply.
     for bytes in [1, 80, 150, 300, 600, 900] {
         let cuts = rig.source_proxy().stats().cut;
@@ -76,6 +76,7 @@ fn weights_request_survives_a_disconnect_at_any_stage() {
     }
     rig.source_proxy().pass().unwrap();
     run.script.open(at, Action::GoOn);
+    run.script.open(chunk, Action::GoOn);
     let report = run.finish().unwrap();
     assert_eq!((report.restarts, report.balances()), (0, true), "{report:?}");
     exact(&rig);
@@ -85,7 +86,7 @@ fn weights_request_survives_a_disconnect_at_any_stage() {
 fn weights_reply_after_a_stream_disconnect_is_harmless() {
     let Some(rig) = collated_table(server::database()) else { return };
     let run = Run::start(&rig);
-    let at = wait_for_weights(&rig, &run, 1);
+    let (at, chunk) = wait_for_weights(&rig, &run, 1);
     // The weights connection hangs in its login. Then all connections are cut, which discards the waiting event.
     let accepted = rig.source_proxy().stats().accepted;
     rig.source_proxy().freeze();
@@ -93,12 +94,14 @@ fn weights_reply_after_a_stream_disconnect_is_harmless() {
     assert!(rig.source_proxy().wait_for(PATIENCE, |stats| stats.accepted > accepted));
     rig.source_proxy().cut_now();
     rig.source_proxy().thaw();
+    run.script.open(chunk, Action::GoOn);
     // This time the request is pending when the stream disconnects, so its reply is for a discarded event.
-    let at = wait_for_weights(&rig, &run, 2);
+    let (at, chunk) = wait_for_weights(&rig, &run, 2);
     let cut = rig.source_proxy().stats().cut;
     rig.source_proxy().cut_now();
     assert!(rig.source_proxy().stats().cut > cut);
     run.script.open(at, Action::GoOn);
+    run.script.open(chunk, Action::GoOn);
     assert!(run.finish().unwrap().balances());
     exact(&rig);
 }
@@ -108,7 +111,7 @@ fn weights_from_another_server_are_not_used() {
     let Some(rig) = collated_table(server::database()) else { return };
     let Some(other) = server::or_skip(Server::start(ServerOptions::new())) else { return };
     let run = Run::start(&rig);
-    let at = wait_for_weights(&rig, &run, 1);
+    let (at, chunk) = wait_for_weights(&rig, &run, 1);
     let accepted = rig.source_proxy().stats().accepted;
     rig.source_proxy().freeze();
     rig.source_proxy().retarget(SocketAddr::from(([127, 0, 0, 1], other.port())));
@@ -116,6 +119,7 @@ fn weights_from_another_server_are_not_used() {
     assert!(rig.source_proxy().wait_for(PATIENCE, |stats| stats.accepted > accepted));
     rig.source_proxy().retarget(SocketAddr::from(([127, 0, 0, 1], rig.server.port())));
     rig.source_proxy().thaw();
+    run.script.open(chunk, Action::GoOn);
     let report = run.finish().unwrap();
     assert_eq!(report.restarts, 1, "{report:?}");
     exact(&rig);
@@ -129,13 +133,14 @@ fn rejected_weights_login_is_retried_and_loses_nothing() {
     );
     rig.source_url = format!("mysql://weigh_lock:w@127.0.0.1:{}", rig.source_proxy().port());
     let run = Run::start(&rig);
-    let at = wait_for_weights(&rig, &run, 1);
+    let (at, chunk) = wait_for_weights(&rig, &run, 1);
     let denied = || rig.server.sql("SHOW GLOBAL STATUS LIKE 'Locked_connects'");
     let before = denied();
     rig.server.sql("ALTER USER weigh_lock ACCOUNT LOCK");
     run.script.open(at, Action::GoOn);
     millstream_tests::wait::until("a denied login", || denied() != before);
     rig.server.sql("ALTER USER weigh_lock ACCOUNT UNLOCK");
+    run.script.open(chunk, Action::GoOn);
     assert!(run.finish().unwrap().balances());
     exact(&rig);
 }

@@ -12,7 +12,7 @@ use crate::connect::way_on;
 use crate::dispatch::ReadChunk;
 use crate::error::RunError;
 use crate::error::chain;
-use crate::merge::{ChunkId, GroupId, KeyRange};
+use crate::merge::{ChunkId, Covered, GroupId, KeyRange};
 use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::full_scan::FullScans;
 use crate::reason::StopReason;
@@ -44,8 +44,10 @@ pub(super) struct ChunkScheduler {
     pub(super) whole: BTreeSet<GroupId>,
     /// Tables whose schema changed during a read: when that was first seen, when to retry, and the source's error.
     pub(super) altered: BTreeMap<GroupId, (Instant, Instant, String)>,
-    /// The reduced chunk size in rows, for tables that had too many held changes or a lock conflict.
+    /// The reduced chunk size in rows, for tables that had too many held changes. It grows with each chunk.
     pub(super) rows: BTreeMap<GroupId, u64>,
+    /// Tables that need more than one chunk. Their next job ends the unread range at the greatest key, if it is open.
+    large: BTreeSet<GroupId>,
     /// The in-memory size of a row, measured from each table's last chunk.
     pub(super) row_bytes: BTreeMap<GroupId, usize>,
     /// The sizes of chunks that were read but not yet emitted.
@@ -71,6 +73,7 @@ impl ChunkScheduler {
             whole: BTreeSet::new(),
             altered: BTreeMap::new(),
             rows: BTreeMap::new(),
+            large: BTreeSet::new(),
             row_bytes: BTreeMap::new(),
             pending: BTreeMap::new(),
             tables: BTreeMap::new(),
@@ -98,6 +101,7 @@ impl ChunkScheduler {
         self.whole.remove(&group);
         self.altered.remove(&group);
         self.rows.remove(&group);
+        self.large.remove(&group);
         self.row_bytes.remove(&group);
         self.in_one_piece.forget(group);
     }
@@ -147,6 +151,13 @@ impl Driver<'_> {
                 self.chunks.backoff.reset();
                 if let Some(table) = self.chunks.tables.get(&chunk) {
                     self.chunks.altered.remove(table);
+                    if covered != Covered::ToEnd {
+                        self.chunks.large.insert(*table);
+                    }
+                    if let Some(rows) = self.chunks.rows.get_mut(table) {
+                        // Grow by less than a reduction takes away, because this chunk may still be abandoned.
+                        *rows = rows.saturating_add(rows.div_ceil(4)).min(self.limits.chunk_rows);
+                    }
                 }
                 if let (Some(table), Some(of_row)) = (self.chunks.tables.get(&chunk), bytes.checked_div(rows.len())) {
                     self.chunks.row_bytes.insert(*table, of_row);
@@ -177,9 +188,6 @@ impl Driver<'_> {
                     self.chunks.whole.insert(id);
                 }
                 if let Some(chunk) = chunk {
-                    if matches!(error, Failure::Locked(_)) {
-                        self.smaller_chunks(chunk);
-                    }
                     self.abandon_chunk(chunk);
                 }
                 match table {
@@ -216,8 +224,7 @@ impl Driver<'_> {
 
     /// Shrinks the pool after the source has hit a connection limit. Returns whether any reader remains.
     fn fewer_readers(&mut self, error: &Failure, now: Instant) -> bool {
-        let code = if let Failure::Wire(e) = error { e.server_error().map(|e| e.code) } else { None };
-        if !matches!(code, Some(1040 | 1203 | 1226)) {
+        if !error.is_connection_limit() {
             return false;
         }
         let before = self.workers.count();
@@ -259,7 +266,7 @@ impl Driver<'_> {
             return Ok(());
         }
         let text = match error {
-            Failure::Locked(_) | Failure::Busy => error.to_string(),
+            Failure::Locked(_) | Failure::Busy | Failure::Stalled => error.to_string(),
             Failure::OtherServer(uuid) => format!("the source is now a different server ({uuid})"),
             Failure::Data(text) => {
                 return Err(StopReason::SnapshotRow.stopped(format!("cannot read a snapshot row: {text}")));
@@ -337,7 +344,7 @@ impl Driver<'_> {
     pub(crate) fn next_job(&mut self, now: Instant) -> Option<Job> {
         let idle = self.workers.count().saturating_sub(self.workers.running());
         let mut ranges = 0usize;
-        let mut first: Option<(GroupId, Arc<TableReader>, KeyRange)> = None;
+        let mut first: Option<(GroupId, Arc<TableReader>, KeyRange, bool)> = None;
         for (captured, id) in self.dispatcher.to_read(false) {
             if self.chunks.cutting.contains(&id)
                 || self.chunks.altered.get(&id).is_some_and(|(_, until, _)| now < *until)
@@ -351,21 +358,24 @@ impl Driver<'_> {
             if first.is_none() {
                 let schema = &captured.schema;
                 let may = |range: &KeyRange| self.hooks.may_open(&schema.database, &schema.table, range);
-                first = unread.into_iter().find(may).map(|range| (id, Arc::clone(&captured.access), range));
+                let tail =
+                    unread.last().filter(|range| range.hi.is_none() && self.chunks.large.contains(&id) && may(range));
+                let range = tail.or_else(|| unread.iter().find(|range| may(range)));
+                first = range.map(|range| (id, Arc::clone(&captured.access), range.clone(), tail.is_some()));
             }
             if first.is_some() && ranges >= idle {
                 break;
             }
         }
-        let (id, access, range) = first?;
-        if ranges < idle && !self.chunks.whole.contains(&id) {
+        let (id, access, range, is_tail) = first?;
+        if !is_tail && ranges < idle && !self.chunks.whole.contains(&id) {
             self.chunks.cutting.insert(id);
             let pieces = idle.saturating_sub(ranges).saturating_add(1);
             return Some(Job::Cut { id, access, range, pieces });
         }
         let rows = self.chunks.rows.get(&id).copied().unwrap_or(self.limits.chunk_rows).min(self.fitting_rows(id));
         // Reserve rows from the rate limiter before opening the chunk, or its changes would be held needlessly.
-        let rows = self.session.rate.take(Reads::Ranges, rows, self.session.clock(now))?;
+        let rows = if is_tail { 0 } else { self.session.rate.take(Reads::Ranges, rows, self.session.clock(now))? };
         let Some(opening) = self.dispatcher.open_chunk(id, range.clone()) else {
             self.session.rate.give_back(rows);
             return None;
@@ -374,13 +384,14 @@ impl Driver<'_> {
         self.chunks.tables.insert(opening.chunk, id);
         // The rest of the range may be split again.
         self.chunks.whole.remove(&id);
+        self.chunks.large.remove(&id);
         Some(Job::Chunk {
             chunk: opening.chunk,
             access,
             range,
             covers: opening.covers,
             decided: self.dispatcher.recent_xa_decisions(),
-            rows,
+            rows: (!is_tail).then_some(rows),
             bytes: self.limits.chunk_bytes,
         })
     }

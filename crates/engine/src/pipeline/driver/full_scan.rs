@@ -111,15 +111,14 @@ impl Driver<'_> {
             if !is_next {
                 continue;
             }
-            let (connect, uuid) = (self.workers.connect(), self.plan.server_uuid.clone());
             let (config, schema) = (&self.preparer.config, &table.schema);
             let may_lock =
                 config.table_rules.capture().allows_read_lock(&schema.database, &schema.table, self.preparer.case);
-            let spool_dir = may_lock.then(|| config.state_dir.clone());
+            let (sessions, dir) = (self.workers.scan_sessions(), config.state_dir.clone());
             state.in_one_piece.reading.push(Reading {
                 id,
                 name: format!("{}.{}", table.schema.database, table.schema.table),
-                reader: FullScanReader::start(connect, uuid, Arc::clone(&table.access), spool_dir, self.hooks.clone()),
+                reader: FullScanReader::start(sessions, Arc::clone(&table.access), dir, may_lock, self.hooks.clone()),
                 hw: None,
                 asked: None,
                 piece: None,

@@ -16,14 +16,13 @@ use crate::verify::protocol::Reply;
 const EARLY: u64 = 1000;
 
 pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, throttle: ReadThrottle, era: u32) -> Verifier {
-    let TablePreparer { config, client, connect, server_uuid, case, .. } = preparer;
+    let TablePreparer { config, client, case, .. } = preparer;
     let setup = client.clone().map(|client| Setup {
         config: config.clone(),
         client,
         claims: preparer.claims.clone(),
         encoding: encode_options(config),
-        connect: connect.clone(),
-        server_uuid: server_uuid.clone(),
+        sessions: workers.sessions(),
         fence: workers.fence(),
         case: *case,
         throttle,

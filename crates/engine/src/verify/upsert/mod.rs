@@ -2,6 +2,7 @@
 
 mod count;
 mod findings;
+mod json;
 mod keys;
 mod live;
 mod order;
@@ -42,7 +43,9 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
     if !context.omits_rows {
         rows.omitted = Omitted::None;
     }
-    let ordered = keys::is_ordered(&rows.table, context.link.setup.encoding.invalid_date == InvalidDate::Epoch);
+    context.source.learn_order(&rows.table).await?;
+    let ordered = rows.table.sql.order().is_key_order()
+        && keys::is_ordered(&rows.table, context.link.setup.encoding.invalid_date == InvalidDate::Epoch);
     let total = context.doris.count(&rows.layout, &SinkRange::default()).await?;
     let bounds = bounds(context, &mut rows, total, ordered).await?;
     let (progress, repairs, lane) = (context.progress.clone(), context.options.repair, context.link.lane);

@@ -1,5 +1,6 @@
 //! Computes where the key of a change sorts in the source, for tables whose keys sort differently in Doris.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use millstream_binlog::ColumnValue;
@@ -22,8 +23,7 @@ pub(super) struct SourceOrder {
 
 impl SourceOrder {
     pub(super) fn new(setup: &Setup, collations: Collations) -> Self {
-        let (connect, uuid) = (setup.connect.clone(), setup.server_uuid.clone());
-        let fetcher = WeightFetcher::start(connect, uuid, collations, Hooks::default(), Some(RETRY_TIMEOUT));
+        let fetcher = WeightFetcher::start(setup.sessions.clone(), collations, Hooks::default(), Some(RETRY_TIMEOUT));
         Self { weights: Weights::new(setup.room() / 8), fetcher, order: Vec::new() }
     }
 
@@ -48,6 +48,9 @@ impl SourceOrder {
         self.order.clear();
         let value = |ordinal| row.value(ordinal, &rows.defaults);
         rows.table.codec.encode(value, |part, text| self.weights.get(part, text), &mut self.order).ok()?;
+        if let Cow::Owned(in_index) = rows.table.sql.order().sort_key(&self.order) {
+            self.order = in_index;
+        }
         Some(&self.order)
     }
 }

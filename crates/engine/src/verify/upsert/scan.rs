@@ -101,13 +101,7 @@ impl Scan {
         Ok((Chunk { rows, reach: reach.unwrap_or_else(|| self.end.clone()), last }, hw))
     }
 
-    async fn chunk(
-        &mut self,
-        context: &mut Context,
-        rows: &mut Rows,
-        most: u64,
-        judged: &Judged,
-    ) -> Result<Read, Halt> {
+    async fn chunk(&mut self, context: &Context, rows: &mut Rows, most: u64, judged: &Judged) -> Result<Read, Halt> {
         let mut tries = 0;
         let (read, hw) = loop {
             match context.source.chunk(&rows.table, &self.range, (most >> tries).max(1), judged).await {
@@ -119,7 +113,8 @@ impl Scan {
         self.row_bytes = read.bytes.checked_div(read.rows.len()).unwrap_or(self.row_bytes);
         let reach = match (read.covered, read.rows.last()) {
             (Covered::UpTo(bound), Some((_, last))) => {
-                let order = if self.ordered { rows.key(last).0 } else { bound.order().to_vec() };
+                let order =
+                    if self.ordered { rows.key(last).0 } else { rows.table.sql.order().sort_key(&bound).into_owned() };
                 self.range.lo = Some(bound);
                 Some(Reach::UpTo(order))
             }

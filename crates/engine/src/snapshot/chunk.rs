@@ -1,0 +1,383 @@
+//! Reads the rows and the boundaries of chunks over a connection.
+
+use millstream_binlog::{ColumnValue, TableSchema};
+use millstream_wire::{Connection, Row, Value};
+
+use crate::key::{KeyCodec, KeyError, KeyRange, KeyValue};
+use crate::merge::{Covered, Key};
+use crate::schema::ident::text_literal;
+use crate::snapshot::ReadError;
+use crate::snapshot::dialect::ChunkReadMode;
+use crate::snapshot::sql::{Bounds, TableSql};
+use crate::snapshot::values::{Mismatch, convert, select_values};
+
+/// The rows of a chunk.
+#[derive(Debug)]
+pub struct ChunkRows {
+    /// Encoded key and row, in key order.
+    pub rows: Vec<(Key, Row)>,
+    /// How much of the requested key range was read.
+    pub covered: Covered,
+    /// Bytes of all rows and keys.
+    pub bytes: usize,
+    /// Whether part of the result is unread. If so, drop the connection instead of reading the rest.
+    pub abandon_connection: bool,
+}
+
+/// The memory overhead of a buffered row, in addition to its packet and key.
+pub(crate) const ROW_OVERHEAD: usize = 96;
+
+/// The table that a chunk is read from.
+#[derive(Clone, Copy, Debug)]
+pub struct ChunkTable<'t> {
+    /// The table.
+    pub schema: &'t TableSchema,
+    /// The table's key codec.
+    pub codec: &'t KeyCodec,
+    /// The table's SQL statements.
+    pub sql: &'t TableSql,
+    /// How chunks are read.
+    pub dialect: ChunkReadMode,
+}
+
+impl ChunkTable<'_> {
+    fn name(&self) -> String {
+        format!("{}.{}", self.schema.database, self.schema.table)
+    }
+
+    fn bad_key(&self, e: KeyError) -> ReadError {
+        ReadError::key(self.name(), e)
+    }
+
+    /// A row's key as a range bound.
+    fn bound(&self, (key, row): &(Key, Row)) -> Key {
+        let mut parts = KeyParts::new(self.schema);
+        let parts = parts.read(self.schema, row).ok().map(|()| parts);
+        self.codec.bound(key, |ordinal| parts.as_ref().and_then(|p| p.get(ordinal)))
+    }
+}
+
+/// Asks the server once which columns of the key's index descend. Without that, it would sort each chunk's whole range.
+pub(crate) async fn learn_order(
+    connection: &mut Connection,
+    schema: &TableSchema,
+    sql: &TableSql,
+) -> Result<(), ReadError> {
+    if sql.knows_order() {
+        return Ok(());
+    }
+    let statement = format!(
+        "SELECT INDEX_NAME AS i, COLUMN_NAME AS descending FROM information_schema.STATISTICS \
+         WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {} AND COLLATION = 'D'",
+        text_literal(&schema.database),
+        text_literal(&schema.table)
+    );
+    let rows = connection.query_all(&statement).await.map_err(|e| ReadError::wire("reading an index definition", e))?;
+    sql.set_order((0..rows.len()).filter_map(|row| rows.text(row, "i").zip(rows.text(row, "descending"))));
+    Ok(())
+}
+
+/// Reads the rows of (low, high] in key order. Stops after `limit_rows` rows or once the rows reach `limit_bytes`, but
+/// reads at least one row if there is one. A locking read also stops before a locked row.
+///
+/// # Errors
+/// The connection fails, a row does not match the schema, or the keys are out of order.
+pub async fn read_chunk(
+    connection: &mut Connection,
+    table: ChunkTable<'_>,
+    low: Option<&Key>,
+    high: Option<&Key>,
+    limit_rows: u64,
+    limit_bytes: usize,
+) -> Result<ChunkRows, ReadError> {
+    let sql = table.sql;
+    let end = match sql.end_of_chunk(low, high, limit_rows).map_err(|e| table.bad_key(e))? {
+        Some(statement) => read_key(connection, table, &statement).await?.filter(|end| Some(end) != high),
+        None => None,
+    };
+    let (bounds, rest) = match end.as_ref() {
+        None => ((low, high), None),
+        end if sql.starts_high((low, high)) => ((end, high), Some((low, end))),
+        end => ((low, end), Some((end, high))),
+    };
+    let version = connection.version();
+    let text = sql.chunk_until(bounds, None, limit_rows).map_err(|e| table.bad_key(e))?;
+    let text = format!("{text}{}", table.dialect.suffix_without_waiting(version));
+    let mut read = match select(connection, table, &text, (limit_rows, limit_bytes)).await {
+        Err(e) if e.is_locked() && table.dialect.has_nowait(version) => {
+            Box::pin(wait_for_first_row(connection, table, bounds)).await?.ok_or(e)?
+        }
+        read => read?,
+    };
+    if !is_in_order(sql, &read.rows, bounds) {
+        return Err(ReadError::order(table.name()));
+    }
+    sql.found(u64::try_from(read.rows.len()).unwrap_or(u64::MAX), limit_rows);
+    if sql.leaves_gaps() {
+        let mut gaps = Box::pin(sort_into_key_order(connection, table, &mut read, bounds)).await?;
+        gaps.extend(rest.map(|(lo, hi)| KeyRange { lo: lo.cloned(), hi: hi.cloned() }));
+        read.covered = if gaps.is_empty() { Covered::ToEnd } else { Covered::Except(gaps) };
+    } else if read.covered == Covered::ToEnd {
+        read.covered = end.map_or(Covered::ToEnd, Covered::UpTo);
+    }
+    Ok(read)
+}
+
+/// Runs a chunk's SELECT. The rows and the covered range are in index order.
+async fn select(
+    connection: &mut Connection,
+    table: ChunkTable<'_>,
+    text: &str,
+    (limit_rows, limit_bytes): (u64, usize),
+) -> Result<ChunkRows, ReadError> {
+    let wire = |e| ReadError::wire("reading a chunk", e);
+    let statement = connection.prepare(text).await.map_err(wire)?;
+    let (mut rows, mut bytes) = (Vec::<(Key, Row)>::new(), 0_usize);
+    let fetch = async {
+        let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
+        let mut key = Vec::new();
+        while let Some(row) = result.next().await.map_err(wire)? {
+            key.clear();
+            encode_key(table.schema, table.codec, &row, &mut key)?;
+            bytes = bytes.saturating_add(row.packet().len()).saturating_add(key.len()).saturating_add(ROW_OVERHEAD);
+            rows.push((key.as_slice().into(), row));
+            if bytes >= limit_bytes {
+                return Ok(true);
+            }
+        }
+        Ok::<_, ReadError>(false)
+    };
+    let (cut_by_bytes, conflict) = match fetch.await {
+        Err(e) if e.is_locked() => (false, Some(e)),
+        cut => (cut?, None),
+    };
+    let full = u64::try_from(rows.len()).unwrap_or(u64::MAX) >= limit_rows;
+    // If the row limit was reached, only the end-of-result packet remains, so the connection can be reused.
+    let abandon_connection = cut_by_bytes && !full;
+    if !abandon_connection {
+        connection.close_statement(statement).await.map_err(wire)?;
+    }
+    // The rows before a locked one were read under their locks, so they form a valid chunk.
+    let is_cut = full || cut_by_bytes || conflict.is_some();
+    let covered = match (rows.last(), conflict) {
+        (None, Some(conflict)) => return Err(conflict),
+        (Some(last), _) if is_cut => Covered::UpTo(table.bound(last)),
+        _ => Covered::ToEnd,
+    };
+    Ok(ChunkRows { rows, covered, bytes, abandon_connection })
+}
+
+/// Waits for a locked row in a statement that locks no other. Polling would never get a row that always has writers
+/// queued. `None` if the row was deleted.
+async fn wait_for_first_row(
+    connection: &mut Connection,
+    table: ChunkTable<'_>,
+    bounds: Bounds<'_>,
+) -> Result<Option<ChunkRows>, ReadError> {
+    // Without this end, the statement would lock the first row of every partition.
+    let text = table.sql.chunk_until(bounds, None, 1).map_err(|e| table.bad_key(e))?;
+    let first = select(connection, table, &text, (1, usize::MAX)).await?.rows.first().map(|row| table.bound(row));
+    let mut text = table.sql.chunk_until(bounds, first.as_ref(), 1).map_err(|e| table.bad_key(e))?;
+    text.push_str(table.dialect.suffix(connection.version()));
+    let read = select(connection, table, &text, (1, usize::MAX)).await?;
+    Ok((first.is_none() || !read.rows.is_empty()).then_some(read))
+}
+
+/// Whether the server has ordered and bounded the rows as their encoded keys say.
+fn is_in_order(sql: &TableSql, rows: &[(Key, Row)], (low, high): Bounds<'_>) -> bool {
+    let (order, keys) = (sql.order(), || rows.iter().map(|(key, _)| key));
+    let is_within = if sql.leaves_gaps() {
+        keys().all(|key| low < Some(key) && high.is_none_or(|high| key <= high))
+    } else {
+        low.zip(keys().next()).is_none_or(|(low, first)| order.sort_key(low) < order.sort_key(first))
+            && high.zip(keys().next_back()).is_none_or(|(high, last)| order.sort_key(last) <= order.sort_key(high))
+    };
+    is_within && keys().map(|key| order.sort_key(key)).is_sorted_by(|a, b| a < b)
+}
+
+/// Sorts a chunk that was read in index order, and returns the parts of its range that remain unread.
+///
+/// A range includes its high bound, so the row after each gap is removed and read again later. No row may remain if the
+/// connection must be abandoned; the caller then has to ask for a single row.
+async fn sort_into_key_order(
+    connection: &mut Connection,
+    table: ChunkTable<'_>,
+    read: &mut ChunkRows,
+    (low, high): Bounds<'_>,
+) -> Result<Vec<KeyRange>, ReadError> {
+    let positions = table.sql.order().gaps(&mut read.rows);
+    if read.covered == Covered::ToEnd {
+        return Ok(Vec::new());
+    }
+    let bound = |at: usize| read.rows.get(at).map(|row| table.bound(row));
+    let mut gaps = Vec::from_iter(positions.into_iter().map(|at| KeyRange {
+        lo: at.checked_sub(1).and_then(bound).or_else(|| low.cloned()),
+        hi: bound(at).or_else(|| high.cloned()),
+    }));
+    let keeps_none = read.rows.iter().all(|(key, _)| gaps.iter().any(|gap| gap.contains(key)));
+    if let Some(first) = gaps.first_mut().filter(|_| keeps_none && !read.abandon_connection) {
+        first.hi = greatest_key(connection, table, first.hi.as_ref()).await?;
+        if first.hi.is_none() {
+            gaps.remove(0);
+        }
+    }
+    gaps.retain(|gap| gap.hi.is_none() || gap.lo < gap.hi);
+    read.rows.retain(|(key, _)| !gaps.iter().any(|gap| gap.contains(key)));
+    Ok(gaps)
+}
+
+/// Reads the empty chunk above the table's greatest key. Rows that are appended later then come from the binlog, so the
+/// snapshot does not chase them.
+pub(super) async fn read_tail(
+    connection: &mut Connection,
+    table: ChunkTable<'_>,
+    low: Option<&Key>,
+) -> Result<ChunkRows, ReadError> {
+    let rest = KeyRange { lo: low.cloned(), hi: greatest_key(connection, table, None).await? };
+    let covered = if rest.lo < rest.hi { Covered::Except(vec![rest]) } else { Covered::ToEnd };
+    Ok(ChunkRows { rows: Vec::new(), covered, bytes: 0, abandon_connection: false })
+}
+
+/// Finds the table's greatest key, or the greatest one below `below`. As with a chunk's SELECT, no transaction of the
+/// low watermark has left a greater one.
+async fn greatest_key(
+    connection: &mut Connection,
+    table: ChunkTable<'_>,
+    below: Option<&Key>,
+) -> Result<Option<Key>, ReadError> {
+    let decode = |key: &Key| table.codec.decode(key).map_err(|e| table.bad_key(e));
+    let below = below.map(decode).transpose()?.unwrap_or_default();
+    for shared in (0..below.len().max(1)).rev() {
+        let prefix = below.get(..shared).unwrap_or_default();
+        let Some(mut key) = greatest_in_run(connection, table, prefix, below.get(shared)).await? else { continue };
+        let mut known = table.sql.end_of_run(shared);
+        while known < table.codec.ordinals().len() {
+            let mut prefix = decode(&key)?;
+            prefix.truncate(known);
+            key = greatest_in_run(connection, table, &prefix, None).await?.unwrap_or(key);
+            known = table.sql.end_of_run(known);
+        }
+        return Ok(Some(key));
+    }
+    Ok(None)
+}
+
+/// Runs [`TableSql::greatest`] in the table's read mode.
+async fn greatest_in_run(
+    connection: &mut Connection,
+    table: ChunkTable<'_>,
+    prefix: &[KeyValue],
+    below: Option<&KeyValue>,
+) -> Result<Option<Key>, ReadError> {
+    let visible = read_key(connection, table, &table.sql.greatest(prefix, None, below)).await?;
+    if !table.dialect.locks() {
+        return Ok(visible);
+    }
+    // Without this floor, the statement would lock the last row of every partition.
+    let floor = visible.as_ref().and_then(|key| table.codec.decode(key).ok()?.into_iter().nth(prefix.len()));
+    let mut text = table.sql.greatest(prefix, floor.as_ref(), below);
+    text.push_str(table.dialect.suffix(connection.version()));
+    Ok(read_key(connection, table, &text).await?.or(visible))
+}
+
+/// MySQL's limit of columns in a key.
+const MAX_KEY_COLUMNS: usize = 16;
+
+/// Encodes the key of a row, and checks every value against the catalog: after this, [`select_values`] of the row gives no
+/// error.
+fn encode_key(schema: &TableSchema, codec: &KeyCodec, row: &Row, key: &mut Vec<u8>) -> Result<(), ReadError> {
+    let name = || format!("{}.{}", schema.database, schema.table);
+    let mut parts = KeyParts::new(schema);
+    parts.read(schema, row).map_err(|Mismatch { ordinal, what }| {
+        ReadError::value(name(), schema.columns.get(ordinal).map_or("", |c| c.name.as_str()), what)
+    })?;
+    // Parse collation weights lazily, because most keys have none.
+    let mut weights = None;
+    let weight = |_, _: &[u8]| match weights.get_or_insert_with(|| row.values().skip(schema.columns.len())).next() {
+        Some(Ok(Value::Bytes(weight))) => Some(weight),
+        _ => None,
+    };
+    codec.encode(|ordinal| parts.get(ordinal), weight, key).map_err(|e| ReadError::key(name(), e))
+}
+
+/// The values of a row's key columns.
+struct KeyParts<'r> {
+    key: &'r [usize],
+    values: [Option<ColumnValue<'r>>; MAX_KEY_COLUMNS],
+}
+
+impl<'r> KeyParts<'r> {
+    fn new(schema: &'r TableSchema) -> Self {
+        Self { key: &schema.key, values: [None; MAX_KEY_COLUMNS] }
+    }
+
+    /// Checks all values of a row and keeps those of the key. It works in place, because `Self` is large.
+    #[inline]
+    fn read(&mut self, schema: &'r TableSchema, row: &'r Row) -> Result<(), Mismatch> {
+        for (ordinal, value) in select_values(schema, row).enumerate() {
+            let value = value?;
+            for (slot, part) in self.values.iter_mut().zip(self.key) {
+                if *part == ordinal {
+                    *slot = Some(value);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn get(&self, ordinal: usize) -> Option<ColumnValue<'r>> {
+        self.values.iter().zip(self.key).find(|(_, k)| **k == ordinal).and_then(|(v, _)| *v)
+    }
+}
+
+/// Runs a statement from [`TableSql::first`], [`TableSql::last`] or `TableSql::dives`, and returns the selected key as
+/// a bound. Returns `None` if there is no row.
+///
+/// # Errors
+/// As [`read_chunk`].
+pub async fn read_key(
+    connection: &mut Connection,
+    table: ChunkTable<'_>,
+    statement: &str,
+) -> Result<Option<Key>, ReadError> {
+    const DURING: &str = "looking up a chunk boundary";
+    let ChunkTable { schema, codec, .. } = table;
+    let name = || format!("{}.{}", schema.database, schema.table);
+    let statement = connection.prepare(statement).await.map_err(|e| ReadError::wire(DURING, e))?;
+    let fetch = async {
+        let (mut rows, mut last) = (connection.execute_statement(&statement, &[]).await?, None);
+        while let Some(row) = rows.next().await? {
+            last = Some(row);
+        }
+        Ok(last)
+    };
+    let row = fetch.await;
+    // The connection is used again after a lock conflict.
+    let closed = connection.close_statement(statement).await;
+    let mut found = None;
+    if let Some(row) = row.and_then(|row| closed.map(|()| row)).map_err(|e| ReadError::wire(DURING, e))? {
+        let mut parts: Vec<(usize, ColumnValue<'_>)> = Vec::new();
+        for (ordinal, value) in codec.ordinals().zip(row.values()) {
+            let column = schema.columns.get(ordinal);
+            let part = column.zip(value.ok()).and_then(|(column, value)| convert(column, value));
+            let part = part.ok_or_else(|| {
+                ReadError::value(
+                    name(),
+                    column.map_or("", |c| c.name.as_str()),
+                    "the value does not match the column type",
+                )
+            })?;
+            parts.push((ordinal, part));
+        }
+        let mut weights = row.values().skip(codec.ordinals().len());
+        let weight = |_, _: &[u8]| match weights.next() {
+            Some(Ok(Value::Bytes(weight))) => Some(weight),
+            _ => None,
+        };
+        let value = |ordinal: usize| parts.iter().find(|(i, _)| *i == ordinal).map(|(_, v)| *v);
+        let mut order = Vec::new();
+        codec.encode(value, weight, &mut order).map_err(|e| ReadError::key(name(), e))?;
+        found = Some(codec.bound(&order, value));
+    }
+    Ok(found)
+}
