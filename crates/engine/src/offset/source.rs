@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millstream_binlog::{Gtid, GtidSet, Position};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// How a pipeline identifies the source's transactions. It is chosen at the first start and does not change.
+/// How a pipeline identifies the source's transactions. It changes only at a start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "every decision must handle both")]
 pub enum SourceKind {

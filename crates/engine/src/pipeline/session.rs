@@ -17,6 +17,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::doris::error_log;
 use crate::snapshot::rate_limit::RowRate;
+use crate::source::late_gtids::GtidSwitch;
 use crate::status::Board;
 use crate::status::CascadeStatus;
 use crate::status::table_totals::TableTotals;
@@ -35,6 +36,7 @@ pub(crate) struct RunContext {
     pub(crate) totals: TableTotals,
     /// Whether this process has retried its quarantined targets.
     pub(crate) has_retried: bool,
+    pub(crate) gtid_switch: GtidSwitch,
     /// Targets for which bulk loads are disabled, because Doris rejected a load as too large and it could not be made
     /// smaller. A merged table is listed under its first shard.
     pub(crate) without_bulk: BTreeSet<TargetNo>,
@@ -69,6 +71,7 @@ impl RunContext {
             workers,
             barrier: None,
             has_retried: false,
+            gtid_switch: GtidSwitch::default(),
             without_bulk: BTreeSet::new(),
             is_planned_restart: false,
             bad_values: error_log::Counts::default(),

@@ -5,7 +5,7 @@ use millstream_binlog::{Gtid, GtidSet};
 use millstream_wire::{ConnectOptions, Connection, DumpStart};
 
 use crate::offset::history::{Fingerprint, History, ReadPosition, table_map_time};
-use crate::source::scan::{ScanError, dump_from, files};
+use crate::source::scan::{ScanError, dump_from, files, is_at_anonymous};
 
 /// The current state of the binlog file that the pipeline read last.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,7 +99,12 @@ async fn first_transaction(
 ) -> Result<Found, ScanError> {
     let (mut stream, mut decoder) = dump_from(connect, server_id, start).await?;
     let mut found = Found::default();
-    while let Some(raw) = stream.next().await? {
+    while let Some(raw) = stream.next().await.transpose() {
+        if raw.as_ref().is_err_and(is_at_anonymous) {
+            found.gtid.get_or_insert_default();
+            break;
+        }
+        let raw = raw?;
         let event = decoder.decode(&raw)?;
         match event.body {
             EventBody::FormatDescription(_) => {

@@ -5,6 +5,7 @@ pub(crate) mod failover;
 mod filters;
 pub(crate) mod history;
 pub(crate) mod identity;
+pub(crate) mod late_gtids;
 pub(crate) mod liveness;
 pub(crate) mod lookahead;
 pub(crate) mod mariadb;

@@ -29,6 +29,11 @@ pub enum ScanError {
     Beyond(String),
 }
 
+/// Whether a dump has reached a transaction without a GTID, which MySQL does not send while `gtid_mode` is `ON`.
+pub(super) fn is_at_anonymous(e: &millstream_wire::Error) -> bool {
+    e.server_error().is_some_and(|e| e.code == 1236 && e.message.contains("Cannot replicate anonymous transaction"))
+}
+
 /// Starts a binlog dump that ends at the end of the binlog instead of waiting for new events.
 pub(super) async fn dump_from(
     connect: &ConnectOptions,

@@ -10,9 +10,10 @@ use millstream_wire::{Connection, Error, Flavor, ResultSet};
 use crate::config::NameCase;
 use crate::source::filters::{self, Filters};
 
-const VARIABLES: [&str; 8] = [
+const VARIABLES: [&str; 9] = [
     "group_replication_group_name",
     "gtid_binlog_pos",
+    "gtid_mode",
     "gtid_slave_pos",
     "log_replica_updates",
     "log_slave_updates",
@@ -42,6 +43,8 @@ pub(crate) struct Upstream {
     pub(crate) queue: Option<Queue>,
     /// MySQL's `gtid_purged`.
     pub(crate) purged: GtidSet,
+    /// Whether MySQL's `gtid_mode` is `ON`.
+    pub(crate) has_gtids: bool,
     /// The missing privilege that is needed to read the delay, and the object to grant it on.
     pub(crate) missing_privilege: Option<(&'static str, &'static str)>,
     /// Whether the source is a replica that does not write replicated changes to its own binlog.
@@ -90,6 +93,7 @@ impl Upstream {
             let purged = connection.query_all("SELECT @@GLOBAL.gtid_purged").await?;
             this.purged = purged.scalar().and_then(|text| text.parse().ok()).unwrap_or_default();
         }
+        this.has_gtids = variables.get("gtid_mode") == "ON";
         let is_off = |name| variables.get(name) == "OFF";
         this.omits_updates =
             !this.channels.is_empty() && (is_off("log_replica_updates") || is_off("log_slave_updates"));

@@ -1,6 +1,7 @@
 //! Sources as they run in production: replicas, clusters, proxies, crashes and restores.
 
 mod clusters;
+mod continuity;
 mod lost_transactions;
 mod mariadb;
 mod recovery;

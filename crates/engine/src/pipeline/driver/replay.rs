@@ -69,12 +69,24 @@ impl Replay {
                 false
             }
             // A restart would discard the rows of full table scans.
-            None => driver.chunks.in_one_piece.count() == 0 && Self::is_due(driver)?,
+            None => {
+                driver.chunks.in_one_piece.count() == 0 && (Self::is_due(driver)? || Self::switches_to_gtids(driver))
+            }
         };
         if restarts {
             (driver.ending, driver.replay.restarting) = (true, Some(now));
         }
         Ok(())
+    }
+
+    /// Whether to restart so that startup converts the stored positions to GTIDs.
+    fn switches_to_gtids(driver: &mut Driver<'_>) -> bool {
+        driver.session.gtid_switch.is_offered
+            && driver.dispatcher.merge().judged().place().is_some()
+            && driver.read_as_of().is_some_and(|as_of| Time::now().since(as_of) < CURRENT)
+            && driver.sink.unpublished().is_empty()
+            && driver.dispatcher.topology().all_resumable().next().is_none()
+            && driver.session.gtid_switch.attempt()
     }
 
     fn is_due(driver: &mut Driver<'_>) -> Result<bool, RunError> {

@@ -110,6 +110,7 @@ impl Driver<'_> {
                     .with_better_host(index))
             }
             Some(Finding::Settings(upstream)) => {
+                self.session.gtid_switch.is_offered = upstream.has_gtids;
                 self.warn_of_unlogged(upstream.purged.clone());
                 let tables = self.dispatcher.tables().map(|(_, t)| (&*t.schema.database, &*t.schema.table));
                 let Some(problem) = upstream.hides(tables, self.preparer.case) else { return Ok(()) };

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use millstream_binlog::{Gtid, GtidSet};
 use millstream_wire::{ConnectOptions, Connection};
 
+use crate::checkpoint::resume::{ReplayHead, ResumeRequest};
 use crate::checkpoint::{DynStore, MetadataKey, Relocation, SourceState, StoredState};
 use crate::config::Config;
 use crate::connect::is_permanent;
@@ -31,11 +32,13 @@ pub(super) struct Stored {
     pub(super) positions: Relocation,
     /// The arguments of `millstream accept`.
     accepted: Vec<String>,
+    /// Whether a replay is requested or running. Its positions cannot be converted to GTIDs.
+    is_replay: bool,
 }
 
 impl Stored {
     pub(super) const fn of(positions: Relocation) -> Self {
-        Self { positions, accepted: Vec::new() }
+        Self { positions, accepted: Vec::new(), is_replay: true }
     }
 
     /// Collects the stored positions. A target without its own position is at `begin`, as arranged by
@@ -61,7 +64,9 @@ impl Stored {
             keeps_ids: true,
             completes: None,
         };
-        Ok(Self { positions, accepted: store.metadata(MetadataKey::Accepted)?.unwrap_or_default() })
+        let is_replay = store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?.is_some()
+            || store.metadata::<ResumeRequest>(MetadataKey::Resume)?.is_some();
+        Ok(Self { positions, is_replay, accepted: store.metadata(MetadataKey::Accepted)?.unwrap_or_default() })
     }
 }
 
@@ -203,8 +208,26 @@ async fn by_position(
         let to = Box::pin(translate::to_mariadb((control, connect), (facts, config), at, &stored.accepted)).await;
         return Ok(to.map_err(unscanned)?.map(|to| Continuation::Relocated(Box::new(to))));
     }
-    if let Err(unfit) = identity::check_history(at, server.facts) {
+    let Candidate { control, connect, facts, config } = server;
+    if let Err(unfit) = identity::check_history(at, facts) {
+        // MariaDB's GTIDs can prove that the purged files had no further transaction.
+        if matches!(&unfit, Unfit::Other(e) if e.reason() == Some(StopReason::LogPurged))
+            && !matches!(binlog, Some(Binlog::Changed(_)))
+            && !at.history.gtids.is_empty()
+            && let Ok(to) = Box::pin(translate::to_mariadb((control, connect), (facts, config), at, &[]))
+                .await
+                .map_err(unscanned)?
+        {
+            return Ok(Ok(Continuation::Relocated(Box::new(Relocation { keeps_ids: true, completes: None, ..to }))));
+        }
         return Ok(Err(unfit));
+    }
+    if binlog == Some(Binlog::Same)
+        && !stored.is_replay
+        && let Some(to) =
+            Box::pin(translate::to_gtids(control, (connect, config.source.server_id), at)).await.map_err(unscanned)?
+    {
+        return Ok(Ok(Continuation::Relocated(Box::new(to))));
     }
     Ok(match (binlog, identity::retains(&at.xa, server.facts)) {
         (Some(Binlog::Changed(how)), _) => Err(lost(&how)),

@@ -14,6 +14,7 @@ use crate::offset::history::GtidsAt;
 use crate::reason::StopReason;
 use crate::source::ScanError;
 use crate::source::identity::{SourceFacts, Unfit};
+use crate::source::late_gtids::gtid_sets;
 use crate::source::mariadb::{NotFound, Search, Server, Wanted};
 
 /// The number of polls of a server that is behind, and the pause between them.
@@ -43,6 +44,31 @@ pub(super) fn in_other_binlog(mut to: Relocation, facts: &SourceFacts) -> Reloca
     }
     to.history.read = None;
     to
+}
+
+/// Converts file positions to GTID sets, if MySQL has GTIDs by now and no target would need a new snapshot.
+pub(super) async fn to_gtids(
+    control: &mut Connection,
+    connect: (&ConnectOptions, u32),
+    stored: &Relocation,
+) -> Result<Option<Relocation>, ScanError> {
+    let mut to = Relocation { keeps_ids: false, ..stored.clone() };
+    let may_resume = to.notes.values().flat_map(|notes| &notes.stops).any(|stop| stop.obstacle.is_none());
+    if control.version().is_mariadb() || may_resume || partial_starts(&mut to).next().is_some() {
+        return Ok(None);
+    }
+    to.notes.values_mut().for_each(|notes| drop(notes.since.take_if(|since| stored.stream.passed.is_superset(since))));
+    let positions = offsets(&mut to).filter_map(|at| Some(at.place()?.position.clone())).collect();
+    let Some(sets) = gtid_sets(control, connect, positions).await? else { return Ok(None) };
+    for offset in offsets(&mut to) {
+        if let Some(set) = offset.place().and_then(|place| sets.get(&place.position)) {
+            *offset = set.clone().into();
+        }
+    }
+    // The last transaction may lack a GTID, or be in a file that a dump by GTID cannot read.
+    to.history.last = None;
+    tracing::info!(position = %to.stream.passed, "the source has GTIDs now; switching from binlog positions to GTIDs");
+    Ok(Some(to))
 }
 
 fn unusable(why: StopReason, text: &str) -> Unfit {

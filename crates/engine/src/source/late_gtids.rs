@@ -1,0 +1,110 @@
+//! Converts a pipeline's binlog positions to GTID sets, after `gtid_mode` was turned on.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use millstream_binlog::event::EventBody;
+use millstream_binlog::{GtidSet, Position, PositionTracker};
+use millstream_wire::{ConnectOptions, Connection, DumpStart};
+use tokio::time::Instant;
+
+use crate::source::scan::{ScanError, dump_from, files, is_at_anonymous};
+
+/// The most binlog that a start reads for the conversion. A pipeline that is further behind catches up first.
+const MAX_BYTES: u64 = 4 << 30;
+const FILE_START: u64 = 4;
+
+/// Decides when a running pipeline restarts for the conversion.
+#[derive(Debug, Default)]
+pub(crate) struct GtidSwitch {
+    /// Whether the source was last seen with `gtid_mode = ON`.
+    pub(crate) is_offered: bool,
+    /// The last attempt, and the pause after it.
+    last: Option<(Instant, Duration)>,
+}
+
+impl GtidSwitch {
+    /// Whether to make an attempt now. The pauses double, because a restart may find the conversion impossible.
+    pub(crate) fn attempt(&mut self) -> bool {
+        let is_due = self.is_offered && self.last.is_none_or(|(at, pause)| at.elapsed() >= pause);
+        if is_due {
+            let pause = self.last.map_or(Duration::from_secs(15), |(_, pause)| pause.saturating_mul(2));
+            self.last = Some((Instant::now(), pause));
+        }
+        is_due
+    }
+}
+
+/// Returns the transactions before each position. `None` unless a dump by GTID can replace the dump from each of them.
+pub(crate) async fn gtid_sets(
+    control: &mut Connection,
+    connect: (&ConnectOptions, u32),
+    wanted: BTreeSet<Position>,
+) -> Result<Option<BTreeMap<Position, GtidSet>>, ScanError> {
+    let server = control.query_all("SELECT @@GLOBAL.gtid_mode AS mode, @@GLOBAL.gtid_purged AS purged").await?;
+    // The positions are still in the binlog, so purged transactions precede them or were never logged.
+    let purged = server.text(0, "purged").and_then(|text| text.parse::<GtidSet>().ok());
+    let (Some("ON"), Some(purged), Some(first)) = (server.text(0, "mode"), purged, wanted.first()) else {
+        return Ok(None);
+    };
+    let ends = Vec::from_iter(files(control).await?.into_iter().skip_while(|end| end.file != first.file));
+    let bytes = ends.iter().fold(0, |sum, end| end.offset.saturating_add(sum));
+    let Some(end) = ends.last().filter(|_| ends.len() == 1 || bytes <= MAX_BYTES) else { return Ok(None) };
+    // The first file may have transactions without GTIDs before the position, and can then be read only from there.
+    for offset in [FILE_START, first.offset] {
+        match scan(connect, (offset, end), purged.clone(), wanted.clone()).await {
+            Err(ScanError::Wire(e)) if is_at_anonymous(&e) => {}
+            found => return found,
+        }
+    }
+    Ok(None)
+}
+
+/// Reads the binlog from `offset` in the file of the first wanted position up to `end`.
+async fn scan(
+    (connect, server_id): (&ConnectOptions, u32),
+    (offset, end): (u64, &Position),
+    mut passed: GtidSet,
+    mut wanted: BTreeSet<Position>,
+) -> Result<Option<BTreeMap<Position, GtidSet>>, ScanError> {
+    let Some(first) = wanted.first().cloned() else { return Ok(None) };
+    let start = DumpStart::Position { file: first.file.to_string(), position: offset };
+    let (mut stream, mut decoder) = dump_from(connect, server_id, start).await?;
+    let mut at = PositionTracker::new(Position { offset, ..first.clone() });
+    let (mut found, mut has_gtid, mut file_has_anonymous) = (BTreeMap::new(), false, false);
+    while at.position() < end
+        && let Some(raw) = stream.next().await?
+    {
+        let event = decoder.decode(&raw)?;
+        at.follow(&event);
+        let gtid = match event.body {
+            EventBody::FormatDescription(_) => {
+                (has_gtid, file_has_anonymous) = (false, offset > FILE_START && at.position().file == first.file);
+                continue;
+            }
+            EventBody::PreviousGtids(previous) => {
+                passed.union(&previous.decode().map_err(|_| ScanError::NoPrevious(at.position().file.to_string()))?);
+                continue;
+            }
+            EventBody::Gtid(begin) => begin.gtid,
+            // MySQL 5.6 logs no GTID event for a transaction without a GTID.
+            EventBody::Query(_) if !has_gtid => None,
+            _ => continue,
+        };
+        has_gtid = gtid.is_some();
+        file_has_anonymous |= !has_gtid;
+        // A dump by GTID reads whole files, and fails at any transaction without a GTID.
+        if file_has_anonymous && *at.position() > first {
+            return Ok(None);
+        }
+        while wanted.first().is_some_and(|position| position < at.position()) {
+            found.extend(wanted.pop_first().map(|position| (position, passed.clone())));
+        }
+        if let Some(gtid) = gtid {
+            passed.insert(gtid);
+        }
+    }
+    found.extend(wanted.into_iter().map(|position| (position, passed.clone())));
+    // A server that shuts down ends the dump early.
+    Ok((at.position() >= end).then_some(found))
+}
