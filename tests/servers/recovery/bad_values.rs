@@ -287,3 +287,15 @@ fn flood_that_cannot_be_recorded_quarantines_within_the_memory_budget_on_mariadb
     let peak = rig.detach().peak_rss();
     assert!((1..=LIMIT).contains(&peak), "{} MiB", peak >> 20);
 }
+
+#[test]
+fn old_bad_values_exceed_the_limit_but_their_records_do_not_on_mariadb_10_11() {
+    let Some(mut rig) = on_mariadb() else { return };
+    (rig.appends, rig.sink) = (false, format!("{SETTINGS}max_bad_values = 10"));
+    rig.source_sql(&format!("INSERT INTO a SELECT seq, 0, {TOO_LONG} FROM seq_11_to_60"));
+    rig.go_live();
+    rig.source_sql(&format!("DELETE FROM a WHERE id > 40; INSERT INTO a VALUES (99, 0, {TOO_LONG})"));
+    rig.catch_up(&[]);
+    assert_eq!(rig.query("SELECT COUNT(*) FROM up_$db.a WHERE v IS NULL"), ["31"]);
+    assert_eq!(records(&rig, "up").len(), 11);
+}

@@ -1,9 +1,11 @@
 //! Records the values that `sink.on_bad_value = "null"` replaces in the table `ms_errors` of each target database.
 //!
 //! Records are written ahead: a load waits until those of its table are committed. So every such NULL in Doris has a
-//! record, although a record may belong to a row that was never committed.
+//! record, although a record may belong to a row that was never committed. Old values, those of snapshot rows and deleted
+//! rows, are the exception: any number of them is accepted, and only the first are recorded.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -46,7 +48,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 /// The number of failed writes to `ms_errors` after which a load that waits for them fails.
 const ATTEMPTS: u64 = 3;
 
-/// The number of error records for each source table. The counts are kept when a run retries.
+/// The number of bad values of each source table. The counts are kept when a run retries.
 pub(crate) type Counts = Arc<Mutex<BTreeMap<String, u64>>>;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -81,8 +83,16 @@ struct TargetRecorder {
     target: QualifiedName,
     partition_column: Option<String>,
     limit: u64,
-    /// The start of the current one-hour window, and the number of errors recorded in it.
+    /// The start of the current one-hour window, and the number of new bad values in it.
     window: Mutex<(Instant, u64)>,
+    /// The number of old bad values.
+    old: AtomicU64,
+}
+
+impl TargetRecorder {
+    fn count(&self) {
+        lock(&self.counts).entry(self.source.clone()).and_modify(|count| *count = count.saturating_add(1)).or_insert(1);
+    }
 }
 
 impl Recorder for TargetRecorder {
@@ -91,13 +101,22 @@ impl Recorder for TargetRecorder {
         if window.0.elapsed() >= HOUR {
             *window = (Instant::now(), 0);
         }
-        if window.1 >= self.limit || queue.lines.len() >= OVERFLOW {
+        let is_old = matches!(meta.op, Op::Read | Op::Delete);
+        let before = if is_old { self.old.fetch_add(1, Ordering::Relaxed) } else { window.1 };
+        if is_old && before >= self.limit {
+            if before == self.limit {
+                tracing::warn!(table = %self.target, "existing rows have more bad values than sink.max_bad_values; the rest become NULL and are counted, but not listed in ms_errors");
+            }
+            self.count();
+            return true;
+        }
+        if before >= self.limit || queue.lines.len() >= OVERFLOW {
             return false;
         }
-        if window.1 == 0 {
+        if before == 0 {
             tracing::warn!(table = %self.target, column, reason, "storing NULL for values that Doris cannot store; see the table ms_errors");
         }
-        window.1 = window.1.saturating_add(1);
+        window.1 = window.1.saturating_add((!is_old).into());
         let position = (meta.op != Op::Read)
             .then(|| meta.gtid.map_or_else(|| format!("{}:{}", meta.file, meta.pos), str::to_owned));
         let ordinal = match position {
@@ -119,7 +138,7 @@ impl Recorder for TargetRecorder {
         queue.added = queue.added.saturating_add(1);
         let number = queue.added;
         queue.last.insert(self.target.table.to_string(), number);
-        lock(&self.counts).entry(self.source.clone()).and_modify(|count| *count = count.saturating_add(1)).or_insert(1);
+        self.count();
         self.database.wake.notify_one();
         true
     }
@@ -165,6 +184,7 @@ impl ErrorLog {
             partition_column,
             limit: self.limit,
             window: Mutex::new((Instant::now(), 0)),
+            old: AtomicU64::new(0),
         })
     }
 
