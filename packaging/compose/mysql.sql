@@ -11,4 +11,4 @@ INSERT INTO shop.orders (status, total) VALUES ('new', 19.90), ('paid', 250.00),
 CREATE USER 'millstream'@'%' IDENTIFIED BY 'quickstart';
 GRANT REPLICATION SLAVE, REPLICATION CLIENT, XA_RECOVER_ADMIN, BACKUP_ADMIN ON *.* TO 'millstream'@'%';
 GRANT SELECT ON performance_schema.log_status TO 'millstream'@'%';
-GRANT SELECT ON shop.* TO 'millstream'@'%';
+GRANT SELECT, LOCK TABLES ON shop.* TO 'millstream'@'%';

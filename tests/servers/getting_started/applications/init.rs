@@ -58,6 +58,28 @@ fn init_writes_no_file_that_it_cannot_complete_and_overwrites_none() {
     assert_eq!(std::fs::read_to_string(&path).unwrap(), "mine");
 }
 
+#[test]
+fn the_settings_and_grants_of_init_work_on_a_busy_server_and_for_a_copied_table_on_mariadb_10_11() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(rig) = Rig::create(server, "busy", "CREATE TABLE t (id INT PRIMARY KEY) SELECT 1 AS id") else { return };
+    server.sql(&format!("CREATE USER busy IDENTIFIED BY '{PASSWORD}'; GRANT SELECT ON busy.* TO busy"));
+    let home = home(&rig, PASSWORD);
+    std::thread::scope(|scope| {
+        let mut holder = server.session().unwrap();
+        holder.sql("DO GET_LOCK('busy', 0)").unwrap();
+        for _ in 0..35 {
+            scope.spawn(|| server.sql("DO GET_LOCK('busy', 600), RELEASE_LOCK('busy')"));
+        }
+        let waiting = "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User lock'";
+        millstream_tests::wait::until("35 waiting sessions", || server.value(waiting) == "35");
+        grant(server, &init(&home, &rig, server, "busy").stdout);
+        let mut engine = home.spawn(None, &["run"]).unwrap();
+        rig.wait_for_rows(&mut engine, "up_busy", "t", 1);
+        rig.source_sql("CREATE TABLE saved AS SELECT * FROM t");
+        rig.wait_for_rows(&mut engine, "up_busy", "saved", 1);
+    });
+}
+
 /// A forum with the traits of real schemas.
 const FORUM: &str = "
     CREATE DATABASE forum CHARACTER SET utf8mb4; USE forum; SET sql_mode = '';

@@ -41,6 +41,8 @@ pub(super) struct Draft {
     /// A random replica server ID. The default ID is derived from the pipeline's name, so two configurations generated
     /// for the same database would conflict.
     server_id: u32,
+    /// The highest `Threads_running` that was measured.
+    pub(super) threads_running: i64,
     /// Additional lines of `[source]` and `[sink]`.
     source: Vec<String>,
     pub(super) sink: Vec<String>,
@@ -74,6 +76,7 @@ impl Draft {
             servers,
             state_dir,
             server_id: fastrand::u32(1 << 30..1 << 31),
+            threads_running: 0,
             source,
             sink,
             excluded: Vec::new(),
@@ -130,7 +133,11 @@ impl fmt::Display for Draft {
                 .try_for_each(|(pattern, why)| writeln!(f, "  {},  {}", string(pattern), comment(why)))?;
             writeln!(f, "]")?;
         }
-        writeln!(f, "\n[snapshot]\nmax_threads_running = 32  # table reads wait while the source runs more threads")?;
+        let threads = self.threads_running.saturating_mul(2).clamp(32, 100_000);
+        writeln!(
+            f,
+            "\n[snapshot]\nmax_threads_running = {threads}  # table reads wait while the source runs more threads"
+        )?;
         let (fe, sql) = (list(fe), if let [one] = &sql[..] { string(&one.to_string()) } else { list(sql) });
         writeln!(f, "\n[sink]\ntype = \"doris\"\nfe = {fe}\nsql = {sql}\nuser = {}", string(&doris.user))?;
         self.sink.iter().try_for_each(|line| writeln!(f, "{line}"))?;

@@ -1,5 +1,7 @@
 //! Inspects the source for `init`, and chooses the settings that its tables need.
 
+use std::time::Duration;
+
 use millstream_binlog::{Column, ColumnType, TableSchema};
 use millstream_doris_sink::{Cluster, Mode, TargetTable};
 use millstream_wire::{Connection, Error};
@@ -13,12 +15,15 @@ use crate::preflight::{self, Account, generated, login};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ident::quoted;
 use crate::schema::storage::{self, Storage};
+use crate::source::throttle::threads_running;
 use crate::text::some_of;
 
 /// If more tables than this need a read lock, one section with a wildcard covers them.
 const SECTIONS: usize = 10;
 /// How many rows of a table, and how many bytes of each value, are sampled to find text in binary columns.
 const SAMPLE: (usize, usize) = (200, 1000);
+/// How often, and at which interval, the source's load is measured.
+const LOAD_SAMPLES: (u32, Duration) = (10, Duration::from_millis(50));
 
 /// Adds the settings that the source's tables need to the draft. The error lists the problems to fix first.
 pub(super) async fn source(config: &Config, cluster: Cluster, draft: &mut Draft) -> Result<(), Vec<String>> {
@@ -68,13 +73,38 @@ fn has_match(catalog: &Catalog, pattern: &Pattern) -> bool {
 
 /// Builds the error message for a database name or pattern in which the account sees no table.
 fn no_tables(database: &str, account: &Account) -> String {
-    let (problem, scope) = if is_pattern(database) {
-        let like = database.replace('_', r"\_").replace('%', r"\%").replace('*', "%").replace('?', "_");
-        (format!("no database with tables matches {database}"), like)
+    let problem = if is_pattern(database) {
+        format!("no database with tables matches {database}")
     } else {
-        (format!("the database {database} does not exist or has no tables"), database.to_owned())
+        format!("the database {database} does not exist or has no tables")
     };
-    format!("{problem}, or {}", account.lacks("SELECT", &format!("{}.*", quoted(&scope))))
+    format!("{problem}, or {}", account.lacks("SELECT", &grant_scope(database)))
+}
+
+/// All tables of a database name or pattern, as GRANT writes them.
+fn grant_scope(database: &str) -> String {
+    let like = database.replace('_', r"\_").replace('%', r"\%").replace('*', "%").replace('?', "_");
+    format!("{}.*", quoted(if is_pattern(database) { &like } else { database }))
+}
+
+/// Names the privilege that `keyless = "append"` needs once a table without a key is created.
+async fn suggest_lock_grants(connection: &mut Connection, draft: &mut Draft) -> Result<(), Error> {
+    let account = Account::read(connection).await?;
+    for database in &draft.servers.databases {
+        // The server checks the privilege before it looks for the table, so this locks nothing.
+        let probe =
+            format!("LOCK TABLES {}.`millstream: no such table` READ", quoted(&database.replace(['*', '?'], "0")));
+        match connection.execute(&probe).await {
+            Ok(_) => drop(connection.execute("UNLOCK TABLES").await?),
+            Err(e) if e.is_access_denied() => draft.notes.push(format!(
+                "a new table without a key, as from CREATE TABLE ... AS SELECT, cannot be copied while {}",
+                account.lacks("LOCK TABLES", &grant_scope(database))
+            )),
+            Err(e) if e.server_error().is_some() => {}
+            Err(e) => return Err(e),
+        }
+    }
+    Ok(())
 }
 
 fn full_name(schema: &TableSchema) -> String {
@@ -121,6 +151,11 @@ fn choose_tables(config: &Config, cluster: Cluster, mut catalog: Catalog, draft:
 
 async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &mut Draft) -> Result<(), Error> {
     connection.execute("SET SESSION lock_wait_timeout = 2").await?;
+    for _ in 0..LOAD_SAMPLES.0 {
+        draft.threads_running = draft.threads_running.max(threads_running(connection).await?.unwrap_or(0));
+        tokio::time::sleep(LOAD_SAMPLES.1).await;
+    }
+    suggest_lock_grants(connection, draft).await?;
     let (zone, note) =
         time_zone::setting(connection, tables, draft.servers.source.options.time_zone.as_deref()).await?;
     draft.sink.push(zone);
