@@ -39,6 +39,7 @@ impl Source {
             .user(self.user.as_str())
             .password(self.password.reveal())
             .password_source(self.password.source())
+            .login_guard(self.password.guard())
             .ssl_mode(ssl_mode(self.ssl_mode))
             .allow_public_key_retrieval(self.allow_public_key_retrieval)
             .client_certificate(self.password.login().certificate.clone())

@@ -165,6 +165,8 @@ struct Findings {
     hash_version: u8,
     /// Whether the pipeline has started before.
     has_run: bool,
+    /// Whether the stored position is a binlog file and offset.
+    has_file_position: bool,
     /// Whether the pipeline is running during this check.
     running: bool,
     /// The source's `binlog_row_image`, once queried.
@@ -258,6 +260,7 @@ impl Findings {
             tables.map(|t| ((t.schema.database.clone(), t.schema.table.clone()), t.column_names())).collect();
         let pending = store.pending_changes().unwrap_or_default();
         let state = state.ok().flatten().filter(|state| state.source.is_some());
+        let has_file_position = state.as_ref().is_some_and(|state| state.stream.passed.place().is_some());
         let targets = state.as_ref().map(|state| stored_targets(state, &pending));
         let known: Option<BTreeSet<_>> = state.map(|state| {
             let left_out = state.left_out();
@@ -273,6 +276,7 @@ impl Findings {
             fresh,
             nulls_zero_dates,
             has_run: known.is_some(),
+            has_file_position,
             hash_version: store.semantics().map_or(0, |(_, version)| version),
             has_same_shapes: known.is_some()
                 && store.shaping(config.shaping()).is_ok_and(|stored| stored.settings == *config.shaping()),
@@ -504,6 +508,7 @@ async fn examine(
     }
     found.problems.extend(facts.problems(config.source.server_id));
     found.warnings.extend(facts.durability_warning());
+    found.warnings.extend(login::cache_warning(connection));
     found.row_image = Some(facts.setting("binlog_row_image").to_ascii_uppercase());
     found.full_images = facts.set("binlog_row_image", "'FULL'");
     let account = Account::read(connection).await?;
@@ -599,7 +604,7 @@ async fn read_catalog(
 }
 
 async fn choose_read_mode(connection: &mut Connection, facts: &Facts, found: &mut Findings) -> Option<ChunkReadMode> {
-    let kind = facts.kind();
+    let kind = if found.has_file_position { SourceKind::Position } else { facts.kind() };
     let dialect = match dialect_facts(connection, kind).await {
         Ok(facts) => ChunkReadMode::choose(&facts),
         Err(e) => {
@@ -616,6 +621,9 @@ async fn choose_read_mode(connection: &mut Connection, facts: &Facts, found: &mu
         match kind {
             SourceKind::Gtid => "GTID",
             SourceKind::Position if facts.number().is_mariadb() => "binlog position, with failover by GTID",
+            SourceKind::Position if facts.kind() == SourceKind::Gtid =>
+                "binlog position (no failover yet: a run switches to GTIDs when it has caught up and no target waits to \
+                 resume)",
             SourceKind::Position =>
                 "binlog position (gtid_mode is not ON, so failover to another server is not possible)",
         },

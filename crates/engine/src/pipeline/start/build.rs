@@ -45,6 +45,7 @@ use crate::sink::{self, CommitStrategy, DorisSink, JsonlSink, Sink};
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::pool::Workers;
 use crate::snapshot::reader;
+use crate::snapshot::sessions::Sessions;
 use crate::snapshot::watermark::{WatermarkReader, dialect_facts, logs_xa_late, prepared_xa};
 use crate::snapshot::weights::WeightFetcher;
 use crate::snapshot::xa_recover::{XaPoller, logs_prepare};
@@ -113,17 +114,12 @@ pub(crate) async fn build<'r>(
     // ends its chunk, so no reader waits for a second one while it holds the first.
     let large = LargePackets::over(chunk_bytes(limits.chunks, 1));
     let reads = (fencing, config.snapshot.backfill);
+    let sessions = Sessions::new(connect.clone(), server_uuid.clone(), fencing.dialect);
     let mut driver = Driver::new(Parts {
         monitor: Monitor::start(carried.hosts.watched(), server_uuid.clone(), &upstream, session.board.clone()),
-        workers: Workers::start(session.workers, &connect, large, &server_uuid, reads, hooks, rules),
-        xa_poller: XaPoller::start(connect.clone(), server_uuid.clone()),
-        weight_fetcher: WeightFetcher::start(
-            connect.clone(),
-            server_uuid.clone(),
-            collations.clone(),
-            hooks.clone(),
-            failover_after,
-        ),
+        workers: Workers::start(session.workers, sessions.clone(), large, reads, hooks, rules),
+        xa_poller: XaPoller::start(sessions.clone()),
+        weight_fetcher: WeightFetcher::start(sessions, collations.clone(), hooks.clone(), failover_after),
         plan: StreamPlan {
             connect: connect.clone(),
             server_id: config.source.server_id,
