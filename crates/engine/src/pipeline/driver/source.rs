@@ -126,6 +126,7 @@ impl Driver<'_> {
             }
             Finding::Polled(polled) => {
                 let (probe, upstream) = *polled;
+                self.session.gtid_switch.is_offered = upstream.has_gtids;
                 self.stream.missing_privilege = upstream.missing_privilege;
                 self.warn_of_unlogged(upstream.purged.clone());
                 let tables = self.dispatcher.tables().map(|(_, t)| (&*t.schema.database, &*t.schema.table));
