@@ -8,6 +8,7 @@ use millstream_doris_sink::types::DorisType;
 use serde::{Deserialize, Serialize};
 
 use super::metadata::MetadataKey;
+use crate::checkpoint::Leftover;
 use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::renewal::{DetachedTable, Request};
 use crate::checkpoint::{
@@ -177,6 +178,13 @@ pub(crate) struct Rebuild {
     pub(crate) since: Option<TargetOffset>,
     /// Whether a user requested the rebuild, in which case it needs no further confirmation.
     pub(crate) requested: bool,
+    /// Whether the new table has kept no partition or column that the source has dropped.
+    pub(crate) is_mirror: bool,
+    /// Whether a delete may have reached neither table. The age of an old row then does not show that it is kept.
+    pub(crate) has_gap: bool,
+    /// If the old table was not claimed for a time: the last sequence number that this pipeline loaded into it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) last_own: Option<i64>,
 }
 
 /// The removal of the rows that a refill has not written again. It is stored when the refill begins.
@@ -191,12 +199,15 @@ pub(crate) struct Sweep {
     /// the stale rows as deleted.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) missed_deletes: bool,
+    /// Whether the target has missed changes before the refill. The age of a row then does not show that it is kept.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) has_gap: bool,
 }
 
 impl Sweep {
     /// Creates the sweep for a refill whose sequence numbers start at `next`.
     pub(crate) const fn before(next: i64, reshaped: bool) -> Self {
-        Self { up_to: next.saturating_sub(1), reshaped, missed_deletes: false }
+        Self { up_to: next.saturating_sub(1), reshaped, missed_deletes: false, has_gap: false }
     }
 }
 
@@ -217,7 +228,7 @@ pub(crate) struct PendingChanges {
     pub(crate) requests: BTreeMap<QualifiedName, Request>,
     pub(crate) refusals: Vec<NotFollowed>,
     /// Tables of abandoned rebuilds that are still to be dropped.
-    pub(crate) leftovers: BTreeSet<QualifiedName>,
+    pub(crate) leftovers: BTreeSet<Leftover>,
 }
 
 impl PendingChanges {
@@ -400,7 +411,8 @@ impl<B: Backend + ?Sized> Store<B> {
             } else if let Some(table) = name(&key, RECOVER) {
                 found.requests.entry(table).or_default().join(Request::recover(decode(&key, &text)?));
             } else if let Some(table) = name(&key, LEFTOVER) {
-                found.leftovers.insert(table);
+                let rescue = if text == "true" { None } else { decode(&key, &text)? };
+                found.leftovers.insert(Leftover { table, rescue });
             } else if key == MetadataKey::Lineage.key() {
                 found.lineage = decode(&key, &text)?;
             } else if key == MetadataKey::Rebuild.key() {

@@ -106,6 +106,9 @@ pub(crate) struct TableNotes {
     /// Pre-existing Doris tables that are waiting to be replaced, as (database, table). Nothing is loaded into them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) replaces: Vec<(String, String)>,
+    /// Merged tables that had rows of this shard before the pipeline, until a sweep has moved those to a dated table.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) taken_over: BTreeSet<(String, String)>,
 }
 
 /// A shard's column `name` is loaded into the column `stored` of the merged table `sink`.
@@ -195,6 +198,7 @@ impl TableNotes {
     pub(crate) fn emptied(&mut self) {
         self.gaps.clear();
         self.replaces.clear();
+        self.taken_over.clear();
         self.outdated.clear();
         self.unmasked.clear();
         self.history_end = None;

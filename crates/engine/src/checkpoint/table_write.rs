@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::change::Step;
 use super::record::{SHARDS_LAST, shards_last};
+use crate::checkpoint::Leftover;
 use crate::checkpoint::change::{
     ALTERING, Altering, BEFORE, BESIDE, LAYOUT_REQUEST, LEFTOVER, NOTES, REBUILD, REBUILD_REQUEST, RECOVER, RENEWAL,
     Rebuild, SWEEP, SWEEP_REQUEST, Sweep, keys_of, keys_of_table, named, numbered, written,
@@ -25,7 +26,7 @@ pub(crate) enum TableWrite {
     /// A table is no longer captured. Its targets are stored in the `DetachedTable`, and its pending requests are kept.
     Released {
         renewal: Box<DetachedTable>,
-        leftovers: Vec<QualifiedName>,
+        leftovers: Vec<Leftover>,
     },
     /// The source has dropped a table that is not captured.
     Gone(QualifiedName),
@@ -40,7 +41,7 @@ pub(crate) enum TableWrite {
     Forgotten {
         tables: Vec<QualifiedName>,
         targets: Vec<TargetNo>,
-        leftovers: Vec<QualifiedName>,
+        leftovers: Vec<Leftover>,
     },
     /// A table goes back to the schema that it had at the start position, and its earlier schemas are removed.
     Rewound(Box<TableUpdate>),
@@ -59,7 +60,7 @@ pub(crate) struct TableUpdate {
     pub(crate) request: Request,
     pub(crate) targets: Vec<TargetUpdate>,
     /// Tables of abandoned rebuilds, to be dropped.
-    pub(crate) leftovers: Vec<QualifiedName>,
+    pub(crate) leftovers: Vec<Leftover>,
 }
 
 #[derive(Clone, Debug)]
@@ -104,8 +105,11 @@ impl Batch {
         self.set(key(RECOVER, name), request.recover.then_some(&request.discard))
     }
 
-    fn leftovers(&mut self, leftovers: &[QualifiedName]) -> Result<(), StoreError> {
-        leftovers.iter().try_for_each(|name| self.set(key(LEFTOVER, name), Some(&true)))
+    fn leftovers(&mut self, leftovers: &[Leftover]) -> Result<(), StoreError> {
+        leftovers.iter().try_for_each(|Leftover { table, rescue }| match rescue {
+            Some(rescue) => self.set(key(LEFTOVER, table), Some(rescue)),
+            None => self.set(key(LEFTOVER, table), Some(&true)),
+        })
     }
 }
 
@@ -295,7 +299,7 @@ impl<B: Backend + ?Sized> Store<B> {
             };
             let mut renewal = self.renewal(&name.database, &name.table)?.unwrap_or_else(new);
             let visible: Option<String> = self.decoded(&numbered(BESIDE, target.target))?;
-            let leftovers = Vec::from_iter(visible.as_ref().map(|_| QualifiedName::from(&target.sink)));
+            let leftovers = Vec::from_iter(visible.as_ref().map(|_| Leftover::expendable((&target.sink).into())));
             renewal.add(DetachedTarget {
                 no: target.target,
                 sink: (target.sink.0.clone(), visible.unwrap_or_else(|| target.sink.1.clone())),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use millstream_binlog::{Position, TableSchema};
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::DorisClient;
+use millstream_doris_sink::merged::SHARD;
 use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
 
@@ -13,6 +14,7 @@ use crate::checkpoint::Request;
 use crate::planner::protection;
 use crate::planner::siblings::Siblings;
 use crate::schema::lineage::Ancestry;
+use crate::sink::shards::has_live_rows;
 use crate::source::ScanError;
 use crate::source::lookahead::altered_after_rows;
 
@@ -154,6 +156,14 @@ impl TablePreparer {
             };
             let is_plausible = |name: &str| renewal.is_some_and(|renewal| renewal.owns(route)) || siblings.have(name);
             table.adopt_key_names((sink, *mode), &found, is_plausible, &mut notes);
+            if self.config.table_rules.capture().replaces
+                && renewal.is_none_or(|renewal| !renewal.owns(route))
+                && found.columns.iter().any(|column| column.name == SHARD)
+                && let Some(shard) = table.shard(sink)
+                && has_live_rows(client, sink, shard).await.map_err(crate::sink::unanswered)?
+            {
+                notes.taken_over.insert(route.pair());
+            }
         }
         table.check_shapes()?;
         let version =
@@ -314,7 +324,7 @@ impl TablePreparer {
             return Err(PrepareError::Refused(problem));
         }
         let found = all_notes.remove(&source).unwrap_or_default();
-        if found.replaces != notes.replaces {
+        if found.replaces != notes.replaces || found.taken_over != notes.taken_over {
             return Err(PrepareError::Later(
                 "its table in Doris has just been created or loaded by someone else".to_owned(),
             ));

@@ -7,14 +7,18 @@ use millstream_doris_sink::DorisClient;
 use millstream_wire::ConnectOptions;
 
 use crate::checkpoint::{DynStore, MetadataKey};
+use crate::checkpoint::{Leftover, Rescue};
 use crate::config::{Config, TableMode};
 use crate::delivery::TargetNo;
 use crate::error::{RunError, RunErrorKind};
+use crate::pipeline::clock::unix_seconds;
 use crate::planner::StartMode;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::{Claimant, History, Ledger, Obstacle, Slot, Wanted, retire};
+use crate::sink::evolve::leftover::dispose;
 use crate::source::liveness;
 use crate::topology::Topology;
+use crate::topology::names::{dated_name, rebuild_prefix};
 
 /// Lists each source table with its Doris tables. This includes source tables that are currently not captured but may
 /// be again; their entries have no target number.
@@ -99,6 +103,27 @@ impl StartClaims {
         acquired.refusal().map_or(Ok(predecessors), Err)
     }
 
+    /// Gives dated names to the tables of the rebuilds that a predecessor has not finished.
+    async fn keep_unfinished(&self, pipeline: u64) -> Result<(), RunError> {
+        for database in BTreeSet::from_iter(self.new.iter().map(|wanted| &wanted.sink.database)) {
+            for table in self.client.tables(database, "ms_new_").await.map_err(crate::sink::unanswered)? {
+                let is_its = |it: &&Wanted| {
+                    it.sink.database == *database && table.starts_with(&rebuild_prefix(pipeline, &it.sink.table))
+                };
+                let Some(Wanted { source, sink, .. }) = self.new.iter().find(is_its) else { continue };
+                let dated = dated_name(&sink.table, unix_seconds(), &mut fastrand::Rng::new());
+                let leftover = Leftover {
+                    table: QualifiedName::new(database, &table),
+                    rescue: Some(Rescue { source: source.pair(), dated, is_mirror: false }),
+                };
+                if let Some(kept) = dispose(&self.client, &leftover, &[]).await {
+                    tracing::warn!(table = format!("{database}.{kept}"), "kept the table of an abandoned rebuild");
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Retires the predecessor pipelines, and claims the targets that they owned.
     async fn succeed(&mut self, predecessors: BTreeSet<u64>) -> Result<(), RunError> {
         for pipeline in predecessors {
@@ -108,6 +133,7 @@ impl StartClaims {
             );
             let done = retire(&self.client, pipeline).await?;
             done.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+            self.keep_unfinished(pipeline).await?;
         }
         if self.acquire().await?.is_empty() {
             return Ok(());

@@ -191,7 +191,7 @@ async fn use_table(
     let name = format!("{database}.{table}");
     let mut greatest = None;
     match rows {
-        Rows::None => {}
+        Rows::None | Rows::Replace => {}
         Rows::Truncate => {
             reset_freshness(config, &name).await?;
             empty_for_snapshot(client, database, table, shards::permit_to_truncate()?).await.map_err(failed)?

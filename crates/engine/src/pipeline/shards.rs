@@ -20,7 +20,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::doris::empty::sweep;
 use crate::sink::open_load::rows_name;
 use crate::sink::removal::{Archive, Permit, Reason, grant};
-use crate::sink::shards::does_not_fit;
+use crate::sink::shards::{does_not_fit, has_live_rows};
 use crate::topology::impossible;
 use crate::verify::kept;
 
@@ -138,10 +138,14 @@ async fn existing_rows(
         if table_has_rows { client.max_shard_sequence(shard, plan.mode).await.map_err(failed)? } else { None };
     let mut kept = None;
     if let Some(greatest) = greatest
-        && client.has_any(RowSet::new((&plan.database, &plan.table), plan.mode, Some(name))).await.map_err(failed)?
+        && has_live_rows(client, (&plan.database, &plan.table), name).await.map_err(failed)?
     {
         match shard_rows(config, spec, shard).map_err(|why| StopReason::TargetHasRows.refused(why))? {
             Rows::None => {}
+            Rows::Replace => {
+                let notes = notes.entry(QualifiedName::of(&spec.schema).pair()).or_default();
+                notes.taken_over.insert((plan.database.clone(), plan.table.clone()));
+            }
             Rows::Truncate => {
                 let rows = RowSet::new((shard.database, shard.table), plan.mode, Some(name)).up_to(Some(greatest));
                 sweep(client, rows, permit_to_truncate()?).await.map_err(failed)?;

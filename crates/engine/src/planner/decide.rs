@@ -47,6 +47,8 @@ pub(crate) enum Rows {
     None,
     Truncate,
     Keep,
+    /// A shard is read again, and the rows that this does not overwrite move to a dated table.
+    Replace,
 }
 
 /// A target that is not a shard of a merged table.
@@ -93,8 +95,8 @@ impl Target<'_> {
             Ok(rows) => Decision::Use { rows, further_keys },
             Err(reason) => {
                 let advice = reason.unwrap_or_else(|| {
-                    "Set sink.on_existing = \"truncate\" to empty it, \"replace\" to swap in a new table, or \"keep\" to \
-                     keep its rows; or restore the state directory"
+                    "Restore the state directory, or set sink.on_existing = \"replace\" to swap in a new table and keep \
+                     this one under a dated name. \"keep\" writes over its rows, and \"truncate\" destroys them"
                         .to_owned()
                 });
                 let why =
@@ -126,7 +128,13 @@ impl Target<'_> {
         Ok(Some(match replacement.problem() {
             Some(why) => Decision::Reject { code: StopReason::TargetChanged, why },
             None => Decision::Replace {
-                columns: replacement.plan.columns.iter().map(|column| column.name.clone()).collect(),
+                columns: plan
+                    .columns
+                    .iter()
+                    .map(|column| &column.name)
+                    .chain(found.table.columns.iter().map(|column| &column.name))
+                    .cloned()
+                    .collect(),
                 further_keys,
                 changes: replacement.changes(),
             },
@@ -169,15 +177,19 @@ pub(super) fn cannot_create(cluster: Cluster, plan: &TargetTable, layout: &Table
 /// # Errors
 /// Why the shard is rejected.
 pub(crate) fn shard_rows(config: &Config, spec: &TableSpec, shard: Shard<'_>) -> Result<Rows, String> {
+    if config.existing_rows() == ExistingRows::Replace {
+        return Ok(Rows::Replace);
+    }
     rows(config, spec).map_err(|reason| {
         format!(
             "{}.{} already has rows of the shard {:?}, and this pipeline has no state for it. {}",
             shard.database,
             shard.table,
             shard.name,
-            reason
-                .as_deref()
-                .unwrap_or("Set sink.on_existing = \"truncate\" to remove that shard's rows, or \"keep\" to keep them")
+            reason.as_deref().unwrap_or(
+                "Set sink.on_existing = \"replace\" to read the shard again and move its other rows to a dated table, \
+                 or \"keep\" to keep them. \"truncate\" destroys the rows of every new target"
+            )
         )
     })
 }
@@ -190,7 +202,7 @@ fn rows(config: &Config, spec: &TableSpec) -> Result<Rows, Option<String>> {
         ExistingRows::Truncate => Ok(Rows::Truncate),
         ExistingRows::Keep if spec.is_whole() => Err(Some(format!(
             "They cannot be kept: {}.{} has no usable key, and an interrupted full table scan empties the target. Set \
-             sink.on_existing = \"truncate\", or route to another table",
+             sink.on_existing = \"replace\", or route to another table",
             spec.schema.database, spec.schema.table
         ))),
         ExistingRows::Keep => Ok(Rows::Keep),

@@ -1,6 +1,7 @@
 //! Compares an existing Doris table with the one that would replace it (`sink.on_existing = "replace"`).
 
 use millstream_doris_sink::TargetTable;
+use millstream_doris_sink::table::APPEND_SEQ;
 use millstream_doris_sink::table::{FoundTable, TargetColumn};
 
 pub(super) struct Replacement<'t> {
@@ -13,15 +14,21 @@ impl Replacement<'_> {
         self.plan.columns.iter().find(|column| column.name.to_lowercase() == name.to_lowercase())
     }
 
-    /// Why the table must not be replaced, if so.
+    /// Why the table must not be replaced, if so. An earlier pipeline's table always may be: the columns that it has
+    /// kept stay in the dated table.
     pub(super) fn problem(&self) -> Option<String> {
+        if self.found.table.sequence_type.is_some()
+            || self.found.table.columns.iter().any(|column| column.name == APPEND_SEQ)
+        {
+            return None;
+        }
         let names = self.found.table.columns.iter().map(|column| column.name.as_str());
         let lost: Vec<&str> =
             names.filter(|name| self.planned(name).is_none() && !name.starts_with("__DORIS_")).collect();
         (!lost.is_empty()).then(|| {
             format!(
-                "the Doris table {}.{} cannot be replaced, because it has columns that would get no values: {}. Drop these \
-                 columns, or route to another table",
+                "the Doris table {}.{} cannot be replaced, because it has columns that would get no values: {}. Rename \
+                 that table, route to another table, or drop these columns",
                 self.plan.database,
                 self.plan.table,
                 lost.join(", ")

@@ -63,7 +63,7 @@ fn summary(decision: &Decision) -> &'static str {
         Decision::Use { rows: Rows::None, .. } => "use",
         Decision::Use { rows: Rows::Truncate, .. } => "truncate",
         Decision::Use { rows: Rows::Keep, .. } => "keep",
-        Decision::Replace { .. } => "replace",
+        Decision::Use { rows: Rows::Replace, .. } | Decision::Replace { .. } => "replace",
         Decision::Reject { code: StopReason::TargetHasRows, .. } => "has rows",
         Decision::Reject { code: StopReason::TargetChanged, .. } => "differs",
         Decision::Reject { .. } => "rejected",
@@ -100,7 +100,7 @@ fn the_rows_of_a_new_shard_follow_on_existing() {
             let config = &config(&format!("on_existing = '{setting}'"));
             shard_rows(config, &planned(config, INT, mode, whole).0, Shard::new(SINK, "a")).ok()
         });
-        assert_eq!(decided, [None, Some(Rows::Truncate), (!whole).then_some(Rows::Keep), None]);
+        assert_eq!(decided, [None, Some(Rows::Truncate), (!whole).then_some(Rows::Keep), Some(Rows::Replace)]);
     }
 }
 

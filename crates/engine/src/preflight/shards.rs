@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use millstream_doris_sink::client::RowSet;
 use millstream_doris_sink::client::Shard;
 use millstream_doris_sink::merged::{SHARD, shard_name_problem};
 use millstream_doris_sink::{DorisClient, SinkError};
@@ -14,6 +13,7 @@ use crate::planner::merged::MergedTable;
 use crate::planner::prediction::Action;
 use crate::planner::{Rows, shard_rows};
 use crate::schema::ident::QualifiedName;
+use crate::sink::shards::has_live_rows;
 use crate::text::count;
 
 /// The maximum number of shards listed in the findings for one merged table.
@@ -100,15 +100,7 @@ async fn fate(
             unfit = unfit.saturating_add(1);
             found.warnings.extend((unfit <= NAMED).then(|| format!("{} will be quarantined: {why}", source(planned))));
             found.predictions.set(names, Action::Rejected, Some(format!("rejects a shard: {why}")));
-        } else if has_rows
-            && client
-                .has_any(RowSet::new(
-                    (shard.database, shard.table),
-                    millstream_doris_sink::Mode::Upsert,
-                    Some(shard.name),
-                ))
-                .await?
-        {
+        } else if has_rows && has_live_rows(client, (shard.database, shard.table), shard.name).await? {
             filled = filled.saturating_add(1);
             let decided = shard_rows(config, &planned.spec, shard);
             match &decided {
@@ -124,6 +116,7 @@ async fn fate(
         Ok(Rows::None) if !found.fresh => "will be resumed".to_owned(),
         Ok(Rows::None) => "exists, and has no rows of these shards".to_owned(),
         Ok(Rows::Truncate) => format!("the rows of {filled} of these shards will be removed"),
+        Ok(Rows::Replace) => format!("the rows of {filled} of these shards will be replaced"),
         Ok(Rows::Keep) => format!("keeps the rows of {filled} of these shards"),
         Err(_) => format!("has rows of {filled} of these shards"),
     })

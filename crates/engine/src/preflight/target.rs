@@ -67,7 +67,7 @@ pub(super) async fn fate(
             REPLACED
         }
         Ok(Decision::Use { rows, .. }) => match rows {
-            Rows::None => "exists and is empty",
+            Rows::None | Rows::Replace => "exists and is empty",
             Rows::Truncate => "its rows will be removed",
             Rows::Keep => {
                 found.warnings.push(format!(

@@ -34,6 +34,10 @@ pub(crate) struct Archive<'a> {
     pub(crate) kept_up_to: Option<i64>,
     /// Whether the existing rows were written under other settings, and so must not be mixed with new rows.
     pub(crate) is_outdated: bool,
+    /// Whether the target has missed deletes, so that an old row may be stale rather than kept.
+    pub(crate) has_gap: bool,
+    /// Whether the state does not show where the rows came from. Any of them may exist only in Doris.
+    pub(crate) is_foreign: bool,
 }
 
 /// Allows a bulk removal, and says what becomes of the rows.
@@ -53,12 +57,13 @@ pub(crate) const fn grant(reason: Reason, archive: Archive<'_>) -> Option<Permit
     let delete = if archive.has_marks { StaleRows::DeleteUnmarked(DELETED_AT) } else { StaleRows::Delete };
     let (rows, spared) = match (reason, archive.mark, archive.kept_up_to) {
         (Reason::Requested, ..) => (StaleRows::Delete, None),
-        _ if archive.is_history => return None,
+        _ if archive.is_history || archive.is_foreign => return None,
         (.., kept) if archive.is_outdated && (archive.has_marks || kept.is_some()) => return None,
         (Reason::RemovedInSource | Reason::ReadAgain, Some(value), _) => {
             (StaleRows::Mark { column: DELETED_AT, value }, None)
         }
         (Reason::RemovedInSource, _, Some(_)) => return None,
+        (.., Some(_)) if archive.has_gap => return None,
         (.., kept) => (delete, kept),
     };
     Some(Permit { rows, spared })
@@ -97,6 +102,9 @@ mod tests {
             (Archive { kept_up_to: Some(7), ..marked }, ["mark", "mark", "newer", "all"]),
             (Archive { is_outdated: true, ..marked }, ["denied", "denied", "denied", "all"]),
             (Archive { is_outdated: true, ..kept }, ["denied", "denied", "denied", "all"]),
+            (Archive { is_foreign: true, ..plain }, ["denied", "denied", "denied", "all"]),
+            (Archive { has_gap: true, ..kept }, ["denied", "denied", "denied", "all"]),
+            (Archive { has_gap: true, ..marked }, ["mark", "mark", "unmarked", "all"]),
             (Archive { is_history: true, ..plain }, ["denied", "denied", "denied", "all"]),
         ] {
             let reasons = [Reason::RemovedInSource, Reason::ReadAgain, Reason::Reshaped, Reason::Requested];

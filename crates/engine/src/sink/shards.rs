@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use millstream_doris_sink::Mode;
+use millstream_doris_sink::client::RowSet;
 use millstream_doris_sink::{DorisClient, SinkError, TargetTable};
 
 use crate::delivery::TargetNo;
 use crate::schema::ident::QualifiedName;
+use crate::schema::shape::DELETED_AT;
 use crate::topology::Topology;
 
 /// Why a shard cannot be loaded into its merged table, and what to do about it.
@@ -56,4 +59,16 @@ impl Members {
         });
         Ok(damaged.collect())
     }
+}
+
+/// Whether a shard has rows that `keep_deleted` has not marked. Marked rows are no obstacle to a new owner, because
+/// every removal recognizes them without a state.
+pub(crate) async fn has_live_rows(client: &DorisClient, table: (&str, &str), shard: &str) -> Result<bool, SinkError> {
+    let rows = RowSet::new(table, Mode::Upsert, Some(shard));
+    if !client.has_any(rows).await? {
+        return Ok(false);
+    }
+    let found = client.describe_table(table.0, table.1).await?;
+    let has_marks = found.is_some_and(|found| found.columns.iter().any(|column| column.name == DELETED_AT));
+    Ok(!has_marks || client.has_any(rows.matching(&format!("{DELETED_AT} IS NULL"))).await?)
 }

@@ -254,13 +254,15 @@ impl Topology {
                     Resumption::Rebuild { requested } if destination.shard.is_some() => {
                         destination.refill_shard(
                             (table.whole, barrier.sequence.1),
-                            true,
+                            // The heir of a renamed shard has no columns yet, and holds only kept rows.
+                            (true, !renewal.columns.is_empty()),
                             (requested, &renewal.statement),
                         );
                         lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
                     }
                     Resumption::Rebuild { requested } => {
-                        self.begin_rebuild(&mut destination, since, requested, &renewal.statement);
+                        let rebuild = self.begin_rebuild(&mut destination, since, requested, &renewal.statement);
+                        rebuild.last_own = detached.filter(|_| renewal.gone).and_then(|target| target.last);
                     }
                     Resumption::Continue => {
                         // Rows of a full table scan have lower sequence numbers than all changes, so a truncate marker
@@ -293,6 +295,9 @@ impl Topology {
                 destination.rebuild.is_none() && !destination.is_reset() && !destination.is_quarantined();
             if is_loaded_as_it_is && notes.replaces.contains(&destination.name.pair()) {
                 self.begin_replacement(&mut destination);
+            } else if old.is_none() && notes.taken_over.contains(&destination.name.pair()) {
+                destination.take_shard_over((table.whole, barrier.sequence.1));
+                lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
             }
             self.add_target(name, no, destination);
         }

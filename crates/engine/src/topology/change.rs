@@ -9,6 +9,7 @@ use super::failure::visible_up_to;
 use super::names::{dated_name, rebuild_name};
 use super::state::{CaptureState, Destination, DestinationState};
 use super::{Topology, impossible};
+use crate::checkpoint::Leftover;
 use crate::checkpoint::{Altering, Rebuild, Step, StoredTable, TableNotes, TableUpdate};
 use crate::config::Reread;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
@@ -36,22 +37,25 @@ impl Destination {
 }
 
 impl Topology {
-    /// Redirects a target's loads to a new Doris table. Returns the temporary tables of abandoned work, which must be
-    /// dropped.
-    pub(super) fn begin_rebuild(
+    /// Redirects a target's loads to a new Doris table. An earlier rebuild must have been abandoned.
+    pub(super) fn begin_rebuild<'d>(
         &mut self,
-        destination: &mut Destination,
+        destination: &'d mut Destination,
         since: TargetOffset,
         requested: bool,
         statement: &str,
-    ) -> Vec<QualifiedName> {
-        let requested = requested || destination.rebuild.as_ref().is_some_and(|earlier| earlier.requested);
-        let leftover = destination.abandon_rebuild();
+    ) -> &'d mut Rebuild {
         let table = rebuild_name(self.pipeline, &destination.name.table, &mut self.rng);
-        (destination.rebuild, destination.interrupted) =
-            (Some(Rebuild { table, since: Some(since), requested }), false);
+        destination.interrupted = false;
         destination.alter(vec![Step::Create], statement);
-        leftover
+        destination.rebuild.insert(Rebuild {
+            table,
+            since: Some(since),
+            requested,
+            is_mirror: true,
+            has_gap: true,
+            ..Rebuild::default()
+        })
     }
 
     /// Starts a rebuild that replaces a pre-existing Doris table (`sink.on_existing`).
@@ -65,19 +69,24 @@ impl Topology {
         no: TargetNo,
         (requested, statement): (bool, &str),
         context: &Context<'_>,
-    ) -> Result<Vec<QualifiedName>, RunError> {
-        if self.destination(no)?.shard.is_some() {
-            let whole = matches!(self.source(self.source_of(no)?)?.state, CaptureState::Captured { whole: true, .. });
+    ) -> Result<Vec<Leftover>, RunError> {
+        let (source, mut destination) = (self.source(self.source_of(no)?)?, self.destination(no)?.clone());
+        let (whole, keeps_rows) = (source.is_scanned(), source.notes.keeps_rows);
+        let is_open = destination.state == DestinationState::Open;
+        let (since, leftovers) = (visible_up_to(no, &destination, context), self.abandon(no)?);
+        if destination.shard.is_some() {
             // Before the `Started` event, only changed settings cause a rebuild, so the shard has missed no deletes.
-            let (is_started, leftovers) = (self.started, self.destination_mut(no)?.abandon_rebuild());
-            self.destination_mut(no)?.refill_shard((whole, context.sequence), is_started, (requested, statement));
-            return Ok(leftovers);
+            destination.refill_shard((whole, context.sequence), (self.started, !is_open), (requested, statement));
+        } else {
+            let earlier = destination.rebuild.take();
+            let requested = requested || earlier.as_ref().is_some_and(|earlier| earlier.requested);
+            let rebuild = self.begin_rebuild(&mut destination, since, requested, statement);
+            // The new table of a target with kept rows gets every delete, also for keys that are not read yet.
+            rebuild.has_gap = !(is_open && earlier.is_none() && keeps_rows);
+            rebuild.last_own = earlier.and_then(|earlier| earlier.last_own);
         }
-        let mut destination = self.destination(no)?.clone();
-        let since = visible_up_to(no, &destination, context);
-        let leftover = self.begin_rebuild(&mut destination, since, requested, statement);
         *self.destination_mut(no)? = destination;
-        Ok(leftover)
+        Ok(leftovers)
     }
 
     fn set_schema(&mut self, schema: Arc<TableSchema>, whole: Option<bool>) -> Result<(), RunError> {
@@ -114,7 +123,11 @@ impl Topology {
         notes.retries = core::mem::take(&mut source.notes.retries);
         notes.stops = core::mem::take(&mut source.notes.stops);
         notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
+        let keeps_more = notes.last_kept != source.notes.last_kept || notes.all_kept() != source.notes.all_kept();
         source.notes = notes;
+        for no in source.targets.clone() {
+            self.destination_mut(no)?.rebuild.iter_mut().for_each(|rebuild| rebuild.is_mirror &= !keeps_more);
+        }
         self.set_schema(Arc::new(table.schema.clone()), Some(table.whole))?;
         let plans = plans.into_iter().filter_map(|(no, plan)| Some((no, plan.ok()?)));
         let plans =
@@ -259,14 +272,18 @@ impl Topology {
         self.end_retry(no, now)?;
         let name = self.source_of(no)?.clone();
         let destination = self.destination_mut(no)?;
-        (destination.state, destination.rebuild) = (DestinationState::Open, None);
+        destination.state = DestinationState::Open;
+        let rebuild = destination.rebuild.take().unwrap_or_default();
         let (table, mode) = (destination.name.clone(), destination.mode);
         tracing::info!(%table, "rebuild done: the new table has replaced the old one");
         let is_behind = |d: &Destination| d.mode == mode && (d.is_changing() || d.is_quarantined());
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| is_behind(destination));
         let is_any_out = self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
+        let is_only_upsert = mode == TableMode::Upsert && self.upserts_of(&name).len() == 1;
         let notes = &mut self.source_mut(&name)?.notes;
         notes.rebuild_refused &= is_any_out;
+        // After a gap, the kept rows are in the dated table.
+        notes.keeps_rows &= !(is_only_upsert && rebuild.has_gap && rebuild.is_mirror && old.is_some());
         notes.replaces.retain(|name| *name != table.pair());
         if is_last && mode == TableMode::Upsert {
             notes.kept_columns.retain(|kept| is_among(kept, extra));

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use millstream_binlog::{Position, TableSchema};
 
+use crate::checkpoint::Leftover;
 use crate::checkpoint::Sweep;
 use crate::checkpoint::resume::ResumePoint;
 use crate::checkpoint::{DetachedTable, Request, Rewind, Step, StoredTable, TableNotes, TableWrite};
@@ -346,6 +347,8 @@ pub(crate) enum TableEvent {
     Drained(TargetNo),
     StepEnded(TargetNo, Outcome),
     LeftoverDropped(QualifiedName),
+    /// The table of an abandoned rebuild was kept under this name.
+    LeftoverKept(Leftover, String),
 }
 
 #[derive(Clone, Debug)]
@@ -366,8 +369,9 @@ pub(crate) enum TableAction {
     /// The state or name of a target's Doris table has changed: update whether its rows are loaded, held or dropped,
     /// and run its next step, if any.
     Advance(TargetNo),
-    /// Drop the table of an abandoned rebuild, and answer with [`TableEvent::LeftoverDropped`].
-    DropLeftover(QualifiedName),
+    /// Drop or rename the table of an abandoned rebuild. Answer with [`TableEvent::LeftoverDropped`] or
+    /// [`TableEvent::LeftoverKept`].
+    DropLeftover(Leftover),
     /// Ask the source where its binlog ends, and answer with [`TableEvent::LogEnd`].
     FindLogEnd { ticket: u64 },
     /// Count a table that cannot be captured.

@@ -7,6 +7,7 @@ use super::{QuarantinedTarget, Topology, impossible};
 use crate::checkpoint::Altering;
 use crate::checkpoint::Request;
 use crate::checkpoint::{DetachedTable, DetachedTarget, Quarantine, TableUpdate, TableWrite, Unfinished};
+use crate::config::Drops;
 use crate::delivery::{TableMode, TargetNo, TargetOffset};
 use crate::error::RunError;
 use crate::metrics::Quarantined;
@@ -102,8 +103,8 @@ impl Topology {
         let why = Quarantine { at, reason: failure.why.marked(&failure.text), since: context.now };
         let target = Quarantined::new(name.to_string(), destination.name.to_string(), &why.at, why.reason.clone());
         self.note_stop(no, failure, context)?;
+        let leftovers = self.abandon(no)?;
         let destination = self.destination_mut(no)?;
-        let leftovers = destination.abandon_rebuild();
         (destination.state, destination.interrupted, destination.sweep) =
             (DestinationState::Quarantined(why), false, None);
         let source = self.source_mut(&name)?;
@@ -301,7 +302,7 @@ impl Topology {
         let targets = core::mem::take(&mut source.targets);
         let was_attached = self.withdraw(name, &targets);
         for no in targets {
-            let mut destination = self.remove_target(no)?;
+            let destination = self.destination(no)?.clone();
             let (at, quarantine) = (visible_up_to(no, &destination, context), destination.quarantine().cloned());
             detach.extend((quarantine.is_none() && was_attached).then_some(TableAction::Detach(no)));
             let is_recovered = destination.rebuild.as_ref().is_some_and(|rebuild| rebuild.requested);
@@ -312,11 +313,17 @@ impl Topology {
             } else {
                 is_recovered.then_some(Unfinished::Rebuild)
             };
-            leftovers.extend(destination.abandon_rebuild());
+            leftovers.extend(self.abandon(no)?);
+            self.remove_target(no)?;
             let (sink, mode) = (destination.name.pair(), destination.mode);
             renewal.add(DetachedTarget { no, sink, mode, at, quarantine, unfinished, last: None });
         }
         adjust(&mut renewal);
+        let keeps_table = renewal.gone && (context.policy)(name).drops == Drops::Keep;
+        leftovers
+            .iter_mut()
+            .flat_map(|leftover| &mut leftover.rescue)
+            .for_each(|rescue| rescue.is_mirror &= !keeps_table);
         self.persist(TableWrite::Released { renewal: Box::new(renewal.clone()), leftovers: leftovers.clone() });
         self.actions.extend(detach);
         self.drop_leftovers(leftovers);

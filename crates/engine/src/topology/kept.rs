@@ -1,6 +1,7 @@
 //! Transitions that track retained rows: rows that the source has dropped and that now exist only in Doris.
 
 use super::{Context, Destination, Topology};
+use crate::checkpoint::TableNotes;
 use crate::checkpoint::{DetachedTable, DetachedTarget, Step};
 use crate::config::Drops;
 use crate::delivery::{TableMode, TargetNo};
@@ -13,13 +14,22 @@ impl Topology {
         if (context.policy)(name).drops != Drops::Keep || self.upserts_of(name).is_empty() {
             return Ok(());
         }
-        let (source, up_to) = (self.source_mut(name)?, context.sequence.saturating_sub(1));
+        self.change_notes(name, |notes| notes.keep_rows(context.sequence.saturating_sub(1)))
+    }
+
+    /// Changes and stores the metadata of a table, whether it is captured or detached.
+    pub(super) fn change_notes(
+        &mut self,
+        name: &QualifiedName,
+        change: impl FnOnce(&mut TableNotes),
+    ) -> Result<(), RunError> {
+        let source = self.source_mut(name)?;
         if let Some(mut renewal) = source.renewal.clone() {
-            renewal.notes.keep_rows(up_to);
+            change(&mut renewal.notes);
             self.renewal_changed(renewal);
             self.describe(name);
-        } else {
-            source.notes.keep_rows(up_to);
+        } else if source.is_captured() {
+            change(&mut source.notes);
             self.commit(self.update(name, [])?);
         }
         Ok(())
@@ -87,6 +97,7 @@ impl Topology {
             Some(Step::Empty) if rebuild.is_some() && notes.keeps_rows => drop(notes.outdated.insert(table.pair())),
             Some(Step::Sweep | Step::Replace | Step::Reset) => {
                 notes.outdated.remove(&table.pair());
+                notes.taken_over.remove(&table.pair());
                 notes.unmasked.remove(&table.pair());
                 notes.former_shards.retain(|(sink, _)| *sink != table.pair());
             }

@@ -39,6 +39,7 @@ mod copy_check;
 mod event;
 mod failure;
 mod kept;
+mod leftover;
 #[cfg(test)]
 mod model_tests;
 pub(crate) mod names;
@@ -70,6 +71,7 @@ pub(crate) use report::QuarantinedTarget;
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
 use state::{DestinationId, Target};
 
+use crate::checkpoint::Leftover;
 use crate::checkpoint::{Request, TableUpdate, TableWrite, TargetUpdate};
 use crate::config::Writers;
 use crate::config::{Config, NameCase, OnPoison, Sink, SnapshotMode, TableRules};
@@ -130,7 +132,7 @@ pub(crate) struct Topology {
     requests: BTreeMap<QualifiedName, Request>,
     sweep_fence: sweep::Fence,
     /// Tables of abandoned rebuilds that are still to be dropped.
-    leftovers: BTreeSet<QualifiedName>,
+    leftovers: BTreeSet<Leftover>,
     /// The highest target number ever used. `last_ticket` is the ID of the latest `Describe` action.
     last_target: u32,
     last_ticket: u64,
@@ -156,6 +158,9 @@ pub(crate) struct Topology {
     /// Whether `Started` was applied. Until then, a start only quarantines targets.
     started: bool,
     rng: fastrand::Rng,
+    /// The time and the next sequence number of the event that is being applied.
+    now: u64,
+    sequence: i64,
     /// The actions of the event that is being applied.
     actions: Vec<TableAction>,
     touched: BTreeSet<QualifiedName>,
@@ -174,6 +179,7 @@ impl Topology {
     /// The run must stop: a target failed that may not be quarantined, or the event is impossible in this state.
     pub(crate) fn apply(&mut self, event: TableEvent, context: &Context<'_>) -> Result<Vec<TableAction>, RunError> {
         self.actions.clear();
+        (self.now, self.sequence) = (context.now, context.sequence);
         match event {
             TableEvent::Unrouted { tables, targets } => self.unrouted(tables, targets)?,
             TableEvent::Rewound(rewind) => self.rewound(*rewind)?,
@@ -219,10 +225,8 @@ impl Topology {
             TableEvent::Filled(target) => self.filled(target)?,
             TableEvent::Drained(target) => self.drained(target, context)?,
             TableEvent::StepEnded(target, outcome) => self.step_ended(target, outcome, context)?,
-            TableEvent::LeftoverDropped(name) => {
-                self.leftovers.remove(&name);
-                self.persist(TableWrite::LeftoverDropped(name));
-            }
+            TableEvent::LeftoverDropped(name) => self.leftover_dropped(name),
+            TableEvent::LeftoverKept(leftover, name) => self.leftover_kept(leftover, name)?,
         }
         while !self.touched.is_empty() {
             for name in core::mem::take(&mut self.touched) {
@@ -401,11 +405,6 @@ impl Topology {
         let targets = targets.into_iter().map(target).collect::<Result<Vec<TargetUpdate>, RunError>>()?;
         let (notes, request) = (self.source(name)?.notes.clone(), self.request(name));
         Ok(TableUpdate { name: name.clone(), table: None, notes, request, targets, leftovers: Vec::new() })
-    }
-
-    fn drop_leftovers(&mut self, leftovers: Vec<QualifiedName>) {
-        self.leftovers.extend(leftovers.iter().cloned());
-        self.actions.extend(leftovers.into_iter().map(TableAction::DropLeftover));
     }
 
     /// Makes an update durable, and then drops the tables of the rebuilds that it abandons.

@@ -159,7 +159,7 @@ impl World {
             TableAction::Advance(no) => {
                 assert!(self.run.attached.contains_key(&no) && self.run.topology.gate(no).takes_rows())
             }
-            TableAction::DropLeftover(table) => self.run.leftovers.push(table),
+            TableAction::DropLeftover(leftover) => self.run.leftovers.push(leftover.table),
             TableAction::FindLogEnd { ticket } => self.run.log_ends.push(ticket),
             TableAction::CountRefusal => {}
         }

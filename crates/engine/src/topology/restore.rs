@@ -7,6 +7,7 @@ use super::event::TableAction;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{Context, Policy, Topology, impossible};
 use crate::checkpoint::Altering;
+use crate::checkpoint::Leftover;
 use crate::checkpoint::{PendingChanges, Rebuild, Request, Step, StoredState, StoredTarget, TableUpdate};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
@@ -79,8 +80,8 @@ impl Topology {
         }
         if let Some(why) = &target.quarantine {
             destination.state = DestinationState::Quarantined(why.clone());
-            for leftover in destination.abandon_rebuild() {
-                self.leftovers.insert(leftover);
+            if destination.rebuild.take().is_some() {
+                self.leftovers.insert(Leftover::expendable((&target.sink).into()));
                 self.outdated.insert(no);
             }
         } else if target.emptying && visible.is_none() && notes.history_end.is_none() {

@@ -5,6 +5,7 @@
 
 use super::names::rebuild_name;
 use super::{Barrier, Context, Destination, DestinationState, Topology};
+use crate::checkpoint::Leftover;
 use crate::checkpoint::{Altering, Step, TableUpdate, TableWrite};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
@@ -64,7 +65,7 @@ impl Topology {
         if self.exclusive_shard(&name).is_some_and(|other| other != no) {
             return self.advance(no, false);
         }
-        let leftovers = Vec::from_iter(self.destination(no)?.rewritten_table());
+        let leftovers = Vec::from_iter(self.destination(no)?.rewritten_table().map(Leftover::expendable));
         let table = rebuild_name(self.pipeline, &name.table, &mut self.rng);
         let mut rest = change.steps.into_iter().skip(change.next);
         let first = match rest.next() {
@@ -85,7 +86,7 @@ impl Topology {
     /// Gives up `resync --layout`. The table is unchanged, so the target continues.
     pub(super) fn keep_layout(&mut self, no: TargetNo, why: &str) -> Result<(), RunError> {
         let (name, destination) = (self.source_of(no)?.clone(), self.destination_mut(no)?);
-        let leftovers = Vec::from_iter(destination.rewritten_table());
+        let leftovers = Vec::from_iter(destination.rewritten_table().map(Leftover::expendable));
         destination.state = DestinationState::Open;
         let text = format!("{} keeps its layout, because `resync --layout` failed: {why}", destination.name);
         tracing::error!("{text}");

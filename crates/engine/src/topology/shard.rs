@@ -21,15 +21,20 @@ impl Destination {
     pub(super) fn refill_shard(
         &mut self,
         (whole, next): (bool, i64),
-        missed_deletes: bool,
+        (missed_deletes, has_gap): (bool, bool),
         (requested, statement): (bool, &str),
     ) {
         self.interrupted = false;
-        self.add_sweep(Sweep { missed_deletes, ..Sweep::before(next, true) });
+        self.add_sweep(Sweep { missed_deletes, has_gap, ..Sweep::before(next, true) });
         self.alter(vec![if whole { Step::Reset } else { Step::Adopt }], statement);
         if let DestinationState::Altering(change) = &mut self.state {
             change.requested = requested;
         }
+    }
+
+    /// Starts to replace the rows that a new shard already has in its merged table.
+    pub(super) fn take_shard_over(&mut self, read: (bool, i64)) {
+        self.refill_shard(read, (true, true), (false, "sink.on_existing = replace"));
     }
 
     /// Whether the target's existing rows are being replaced by a new snapshot.

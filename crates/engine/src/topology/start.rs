@@ -35,7 +35,8 @@ impl Topology {
             source.targets.retain(|other| other != no);
             source.notes.retries.retain(|retry| retry.target != *no);
             source.notes.stops.retain(|stop| stop.target != *no);
-            leftovers.extend(self.remove_target(*no)?.abandon_rebuild());
+            leftovers.extend(self.abandon(*no)?);
+            self.remove_target(*no)?;
             self.outdated.remove(no);
         }
         self.persist(TableWrite::Forgotten { tables, targets, leftovers: leftovers.clone() });
@@ -119,6 +120,10 @@ impl Topology {
                 self.begin_rebuild(&mut destination, TargetOffset::default(), true, "a change of its mode");
             }
             Origin::New if notes.replaces.contains(&target.name.pair()) => self.begin_replacement(&mut destination),
+            Origin::New if notes.taken_over.contains(&target.name.pair()) => {
+                let whole = self.source(name)?.is_scanned();
+                destination.take_shard_over((whole, self.sequence));
+            }
             Origin::New => {}
         }
         self.add_target(name, target.no, destination);

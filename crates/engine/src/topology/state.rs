@@ -41,6 +41,11 @@ impl SourceTable {
         if let CaptureState::Refused { awaited } = &self.state { awaited } else { &[] }
     }
 
+    /// Whether the table is read by a full table scan.
+    pub(super) const fn is_scanned(&self) -> bool {
+        matches!(self.state, CaptureState::Captured { whole: true, .. })
+    }
+
     pub(crate) const fn is_captured(&self) -> bool {
         matches!(self.state, CaptureState::Captured { .. })
     }
@@ -183,12 +188,6 @@ impl Destination {
 
     pub(super) fn is_atomic(&self, policy: &Policy) -> bool {
         policy.atomic.as_deref() == Some(&*self.name.database)
-    }
-
-    /// Cancels any rebuild or rewrite, and returns their temporary tables, which must be dropped.
-    pub(super) fn abandon_rebuild(&mut self) -> Vec<QualifiedName> {
-        let rebuilt = self.rebuild.take().map(|rebuild| QualifiedName::new(&self.name.database, &rebuild.table));
-        rebuilt.into_iter().chain(self.rewritten_table()).collect()
     }
 
     pub(super) fn stored(&self, no: TargetNo, state: Option<TargetState>) -> TargetUpdate {

@@ -50,7 +50,8 @@ impl Destination {
     pub(super) fn add_sweep(&mut self, sweep: Sweep) {
         let reshaped = sweep.reshaped || self.sweep.is_some_and(|earlier| earlier.reshaped);
         let missed_deletes = sweep.missed_deletes || self.sweep.is_some_and(|earlier| earlier.missed_deletes);
-        self.sweep = Some(Sweep { reshaped, missed_deletes, ..sweep });
+        let has_gap = sweep.has_gap || self.sweep.is_some_and(|earlier| earlier.has_gap);
+        self.sweep = Some(Sweep { reshaped, missed_deletes, has_gap, ..sweep });
     }
 }
 

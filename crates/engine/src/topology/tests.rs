@@ -282,7 +282,7 @@ fn a_table_that_is_swapped_a_thousand_times_leaves_nothing_behind() {
         for event in [TableEvent::Appeared(copy.clone()), TableEvent::Vanished(copy), Bench::replaced(false)] {
             for action in bench.apply(event) {
                 if let TableAction::DropLeftover(table) = action {
-                    bench.apply(TableEvent::LeftoverDropped(table));
+                    bench.apply(TableEvent::LeftoverDropped(table.table));
                 }
             }
         }

@@ -61,6 +61,8 @@ pub(crate) struct Work {
     /// If the source table needs a full table scan: the sequence number that the next scanned row will receive.
     pub(crate) next_scan_row: Option<i64>,
     pub(crate) has_source_key: bool,
+    /// Whether the table of an earlier rebuild may have rows that exist nowhere else.
+    pub(crate) has_leftover: bool,
     /// The layout for any table that the step creates. It also provides the comments of added columns.
     pub(crate) layout: TableLayout,
 }
@@ -231,7 +233,9 @@ impl Work {
         extra: &ExtraColumns,
     ) -> Result<(), SinkError> {
         let name = &self.destination.name.table;
-        drop_unfinished(&self.client, (self.pipeline, &self.destination.name), &plan.table).await?;
+        if !self.has_leftover {
+            drop_unfinished(&self.client, (self.pipeline, &self.destination.name), &plan.table).await?;
+        }
         if visible.model != if plan.mode == Mode::Upsert { Model::Unique } else { Model::Duplicate } {
             return self.create_plain(plan).await;
         }

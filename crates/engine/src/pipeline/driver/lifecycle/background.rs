@@ -10,14 +10,17 @@ use tokio::time::Instant;
 
 use super::Lifecycle;
 use crate::checkpoint::DetachedTable;
+use crate::checkpoint::Leftover;
 use crate::delivery::TargetNo;
-use crate::error::{RunError, chain};
+use crate::error::RunError;
 use crate::key::Collations;
 use crate::pipeline::add_table::PrepareError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::memory_tables;
 use crate::planner::siblings::{Siblings, merged_targets};
 use crate::schema::ident::QualifiedName;
+use crate::sink::Sink;
+use crate::sink::evolve::leftover::dispose;
 use crate::sink::evolve::queue::Steps;
 use crate::sink::evolve::run::StepResult;
 use crate::status::delay::Retrying;
@@ -112,23 +115,18 @@ impl Background {
         self.postponed.extend(now.checked_add(pause).map(|at| (table.clone(), at)));
     }
 
-    #[allow(clippy::disallowed_methods, reason = "no reader has seen this table")]
-    pub(super) fn drop_leftover(&mut self, client: Option<Arc<DorisClient>>, table: QualifiedName) {
+    pub(super) fn drop_leftover(&mut self, client: Option<Arc<DorisClient>>, leftover: Leftover, sink: &Sink) {
+        let unseen = sink.unseen_loads().into_iter().filter(|(_, database, _)| **database == *leftover.table.database);
+        let unseen = Vec::from_iter(unseen.filter_map(|(.., label)| label.parse().ok()));
         self.others.spawn(async move {
-            while let Some(client) = &client
-                && let Err(e) = client.drop_table(&table.database, &table.table).await
-            {
-                if !e.is_retryable() {
-                    tracing::warn!(
-                        %table,
-                        reason = chain(&e),
-                        "cannot drop the table of an abandoned rebuild; drop it manually"
-                    );
-                    break;
-                }
-                tokio::time::sleep(PAUSE).await;
-            }
-            Finished::Event(Box::new(TableEvent::LeftoverDropped(table)))
+            let kept = match client {
+                Some(client) => dispose(&client, &leftover, &unseen).await,
+                None => None,
+            };
+            Finished::Event(Box::new(match kept {
+                Some(name) => TableEvent::LeftoverKept(leftover, name),
+                None => TableEvent::LeftoverDropped(leftover.table),
+            }))
         });
     }
 

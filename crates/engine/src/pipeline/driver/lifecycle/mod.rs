@@ -107,7 +107,9 @@ impl Lifecycle<'_> {
             TableAction::Detach(no) => self.detach(no)?,
             TableAction::Reconfigure { targets, reread } => self.reconfigure(targets, reread)?,
             TableAction::Advance(no) => self.advance(no)?,
-            TableAction::DropLeftover(table) => self.background.drop_leftover(self.preparer.client.clone(), table),
+            TableAction::DropLeftover(table) => {
+                self.background.drop_leftover(self.preparer.client.clone(), table, self.sink)
+            }
             TableAction::FindLogEnd { ticket } => self.background.find_log_end(Arc::clone(self.preparer), ticket),
             TableAction::CountRefusal => self.dispatcher.count(|report| &mut report.tables_refused),
         }

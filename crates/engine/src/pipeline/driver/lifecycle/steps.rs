@@ -202,6 +202,7 @@ impl Lifecycle<'_> {
                 members: self.members(&destination.name),
                 mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::shaper::now())),
                 last: self.sink.last_label(target.lane()),
+                has_leftover: topology.has_leftover(topology.source_of(no)?),
                 has_source_key: !table.schema.key.is_empty(),
                 next_scan_row: table.is_whole().then(|| outputs.sequence().upcoming().0),
                 layout,

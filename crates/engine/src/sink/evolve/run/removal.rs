@@ -29,6 +29,8 @@ impl Work {
             has_marks,
             mark: self.mark.as_deref().filter(|_| has_marks),
             kept_up_to: self.notes.kept_up_to(),
+            has_gap: self.destination.sweep.is_some_and(|sweep| sweep.has_gap),
+            is_foreign: self.notes.taken_over.contains(&self.destination.name.pair()),
             // Before a full table scan, existing rows also count as outdated: their sequence numbers could be higher
             // than those of the scanned rows.
             is_outdated: self.notes.outdated.contains(&self.destination.name.pair()) || self.next_scan_row.is_some(),
@@ -53,7 +55,8 @@ impl Work {
         archive.is_outdated |= former.is_some();
         let rows = former.unwrap_or(rows);
         if grant(reason, archive).is_none() {
-            let rows = rows.up_to(archive.kept_up_to.filter(|_| !archive.is_history && !archive.has_marks));
+            let rows = rows
+                .up_to(archive.kept_up_to.filter(|_| !archive.is_history && !archive.has_marks && !archive.is_foreign));
             match (&self.change.keep_as, self.change.carried) {
                 (None, _) if self.client.has_any(rows).await? => return Ok(Outcome::NeedsDatedTable),
                 (None, _) | (_, Some(COPIED)) => archive = Archive::default(),

@@ -31,6 +31,16 @@ impl Work {
         Ok(Outcome::Swapped { extra, old: kept_table(client, database, &self.change).await? })
     }
 
+    /// Whether an old upsert table has rows that this pipeline is not known to have loaded.
+    async fn has_foreign_rows(&self, old: &ExistingTable) -> Result<bool, SinkError> {
+        let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None);
+        if self.notes.replaces.contains(&self.destination.name.pair()) || old.sequence_type.is_none() {
+            return self.client.has_any(rows).await;
+        }
+        let last = self.destination.rebuild.as_ref().and_then(|rebuild| rebuild.last_own);
+        Ok(last.is_some() && self.client.has_any(rows.after(last)).await?)
+    }
+
     async fn can_carry(&self, old: &ExistingTable, new: &ExistingTable) -> Result<bool, SinkError> {
         let Some(unfit) = unfit_rows(old, new, &self.notes) else { return Ok(false) };
         let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None);
@@ -67,14 +77,12 @@ impl Work {
                 return Ok(Some(Outcome::WouldLose(added)));
             }
             archive = self.archive(&old.columns);
-            let is_taken_over = self.notes.replaces.contains(&self.destination.name.pair());
-            // A table taken over from another tool may keep deleted rows without having a `keep_deleted` column.
-            archive.has_marks |= is_taken_over && self.mark.is_some();
+            archive.has_gap = self.destination.rebuild.as_ref().is_none_or(|rebuild| rebuild.has_gap);
+            archive.is_foreign = !archive.is_history && self.has_foreign_rows(&old).await?;
             let mut carried = extra.carried();
             carried.retain(|name| name != DELETED_AT);
             let reuses_name = self.plan.columns.iter().any(|column| is_among(&column.name, &carried));
             if let Some(permit) = grant(Reason::ReadAgain, archive).filter(|permit| permit.full().is_none())
-                && !is_taken_over
                 && !reuses_name
                 && self.can_carry(&old, new).await?
             {

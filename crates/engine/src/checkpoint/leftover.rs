@@ -1,0 +1,27 @@
+//! The temporary tables of abandoned rebuilds and copies, until they are dropped or renamed.
+
+use serde::{Deserialize, Serialize};
+
+use crate::schema::ident::QualifiedName;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Leftover {
+    pub(crate) table: QualifiedName,
+    /// `None` if another table has all of its rows, or if the user has asked to empty the target.
+    pub(crate) rescue: Option<Rescue>,
+}
+
+/// How a leftover table is kept if it has rows that exist nowhere else.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Rescue {
+    pub(crate) source: (String, String),
+    pub(crate) dated: String,
+    /// Whether the source can supply all rows again, apart from marked rows and the changes in a history.
+    pub(crate) is_mirror: bool,
+}
+
+impl Leftover {
+    pub(crate) const fn expendable(table: QualifiedName) -> Self {
+        Self { table, rescue: None }
+    }
+}

@@ -1,0 +1,74 @@
+//! Drops the table of an abandoned rebuild, or gives it a dated name if it has rows that exist nowhere else.
+
+use std::time::Duration;
+
+use millstream_doris_sink::client::RowSet;
+use millstream_doris_sink::table::APPEND_SEQ;
+use millstream_doris_sink::txn::TxnStatus;
+use millstream_doris_sink::{DorisClient, Label, Mode, SinkError};
+
+use crate::checkpoint::{Leftover, Rescue};
+use crate::error::chain;
+use crate::schema::ident::QualifiedName;
+use crate::schema::shape::DELETED_AT;
+
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Returns the table's name if it is kept. `unseen` lists the loads of its database that may not be visible yet.
+#[allow(clippy::disallowed_methods, reason = "the table has no row that exists nowhere else")]
+pub(crate) async fn dispose(
+    client: &DorisClient,
+    Leftover { table, rescue }: &Leftover,
+    unseen: &[Label],
+) -> Option<String> {
+    while let Some(rescue) = rescue {
+        match keep(client, table, rescue, unseen).await {
+            Ok(true) => return Some(rescue.dated.clone()),
+            Ok(false) => break,
+            Err(e) if e.is_retryable() => tokio::time::sleep(PAUSE).await,
+            Err(e) => {
+                tracing::warn!(%table, reason = chain(&e), "cannot give the table of an abandoned rebuild a dated name");
+                return Some(table.table.to_string());
+            }
+        }
+    }
+    while let Err(e) = client.drop_table(&table.database, &table.table).await {
+        if !e.is_retryable() {
+            tracing::warn!(%table, reason = chain(&e), "cannot drop the table of an abandoned rebuild; drop it manually");
+            break;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    None
+}
+
+/// Renames the table unless it only mirrors the source. Returns whether the dated table exists. Safe to repeat.
+#[allow(clippy::disallowed_methods, reason = "no table has the dated name, so none is replaced")]
+async fn keep(
+    client: &DorisClient,
+    QualifiedName { database, table }: &QualifiedName,
+    rescue: &Rescue,
+    unseen: &[Label],
+) -> Result<bool, SinkError> {
+    let Some(found) = client.describe_table(database, table).await? else {
+        return Ok(client.describe_table(database, &rescue.dated).await?.is_some());
+    };
+    let has = |name: &str| found.columns.iter().any(|column| column.name == name);
+    let all = RowSet::new((database, table), if has(APPEND_SEQ) { Mode::Append } else { Mode::Upsert }, None);
+    let is_marked = format!("{DELETED_AT} IS NOT NULL");
+    let rows = match all.mode {
+        _ if !rescue.is_mirror => all,
+        Mode::Append => all.matching("_ms_op <> 'r'"),
+        Mode::Upsert if has(DELETED_AT) => all.matching(&is_marked),
+        Mode::Upsert => return Ok(false),
+    };
+    for label in unseen {
+        while client.label_status(database, *label).await? == TxnStatus::Committed {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+    if !client.has_any(rows).await? {
+        return Ok(false);
+    }
+    client.replace_table(database, &rescue.dated, table).await.map(|()| true)
+}

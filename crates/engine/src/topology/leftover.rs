@@ -1,0 +1,54 @@
+//! Abandons rebuilds. The new table may be the only one with some rows, so it is dropped only with proof that it is not.
+
+use super::names::dated_name;
+use super::{TableAction, Topology};
+use crate::checkpoint::{Leftover, Rescue, TableWrite};
+use crate::delivery::TargetNo;
+use crate::error::RunError;
+use crate::schema::ident::QualifiedName;
+
+impl Topology {
+    /// Cancels a target's rebuild or rewrite, if any, and returns their temporary tables.
+    pub(super) fn abandon(&mut self, no: TargetNo) -> Result<Vec<Leftover>, RunError> {
+        let source = self.source_of(no)?.clone();
+        let destination = self.destination_mut(no)?;
+        let mut leftovers = Vec::from_iter(destination.rewritten_table().map(Leftover::expendable));
+        let Some(rebuild) = destination.rebuild.take() else { return Ok(leftovers) };
+        let visible = destination.name.clone();
+        let rescue = (!self.request(&source).truncate).then(|| Rescue {
+            source: source.pair(),
+            dated: dated_name(&visible.table, self.now, &mut self.rng),
+            is_mirror: rebuild.is_mirror,
+        });
+        leftovers.push(Leftover { table: QualifiedName::new(&visible.database, &rebuild.table), rescue });
+        Ok(leftovers)
+    }
+
+    /// Whether a source table has a leftover that may have to be kept, and still has its temporary name.
+    pub(crate) fn has_leftover(&self, name: &QualifiedName) -> bool {
+        let mut kept = self.sources.get(name).into_iter().flat_map(|source| &source.notes.old_tables);
+        kept.any(|(_, table)| table.starts_with("ms_new_"))
+            || self.leftovers.iter().flat_map(|leftover| &leftover.rescue).any(|rescue| rescue.source == name.pair())
+    }
+
+    pub(super) fn drop_leftovers(&mut self, leftovers: Vec<Leftover>) {
+        self.leftovers.extend(leftovers.iter().cloned());
+        self.actions.extend(leftovers.into_iter().map(TableAction::DropLeftover));
+    }
+
+    pub(super) fn leftover_dropped(&mut self, table: QualifiedName) {
+        self.leftovers.retain(|leftover| leftover.table != table);
+        self.persist(TableWrite::LeftoverDropped(table));
+    }
+
+    pub(super) fn leftover_kept(&mut self, Leftover { table, rescue }: Leftover, kept: String) -> Result<(), RunError> {
+        let name = rescue.map(|rescue| QualifiedName::from(&rescue.source));
+        if let Some(name) = name.filter(|name| self.sources.contains_key(name)) {
+            self.change_notes(&name, |notes| notes.keep_old_table(&table.database, Some(kept)))?;
+        } else {
+            tracing::warn!(table = format!("{}.{kept}", table.database), "kept the table of an abandoned rebuild");
+        }
+        self.leftover_dropped(table);
+        Ok(())
+    }
+}
