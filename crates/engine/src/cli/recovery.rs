@@ -9,7 +9,7 @@ use crate::checkpoint::{DynStore, Store};
 use crate::cli::control::{Command, Holder, copy, hold, stored, unexpected};
 use crate::cli::file::DEFAULT;
 use crate::config::Locator;
-use crate::control::protocol::{Reply, Request};
+use crate::control::protocol::{Reply, Resync};
 use crate::control::recovery;
 use crate::control::retry::Retry;
 use crate::standby;
@@ -63,9 +63,8 @@ pub(super) fn rebuild_all(pipeline: &Locator) -> Result<String, String> {
                 .to_owned(),
         );
     }
-    let running = "--rebuild skips to the current binlog position, so the pipeline must be stopped. Stop it and run this command again";
-    let holder = hold::<Reply>(pipeline, &Request::Status)?;
-    when_stopped(pipeline, holder, recovery::request_rebuild, |_| Err(running.to_owned()))
+    let holder = hold(pipeline, &Command::Rebuild(Resync { tables: Vec::new(), all: true, truncate: false }))?;
+    when_stopped(pipeline, holder, recovery::request_rebuild, done)
 }
 
 /// `millstream retry`.

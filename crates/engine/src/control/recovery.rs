@@ -25,15 +25,15 @@ pub(crate) fn accept(store: &mut DynStore<'_>, gtids: &str) -> Result<String, St
     ))
 }
 
-/// Stores a request that the next run continue from the current binlog position. Returns the reply for the user.
+/// Stores a request that the next run rebuild all targets. Returns the reply for the user.
 pub(crate) fn request_rebuild(store: &mut DynStore<'_>) -> Result<String, String> {
     store.clear_metadata(MetadataKey::RebuildIsAutomatic).map_err(|e| e.to_string())?;
     store
-        .set_metadata(MetadataKey::Rebuild, &RebuildWhen::Always)
+        .set_metadata(MetadataKey::Rebuild, &RebuildWhen::Requested)
         .and_then(|()| store.flush())
         .map_err(|e| e.to_string())?;
-    Ok("the next start continues from the current binlog position. Upsert targets are rebuilt, and show their old \
-        rows until that is complete. Append targets keep their rows and get a new snapshot; `millstream status` \
-        shows their gap"
+    Ok("the next start rebuilds all targets, and keeps each history under a dated name. Only if the binlog cannot be read \
+        any further, it continues from the current binlog position. Append targets then keep their rows and get a new \
+        snapshot; `millstream status` shows their gap"
         .to_owned())
 }

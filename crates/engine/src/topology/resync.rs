@@ -90,6 +90,11 @@ impl Topology {
         Ok(())
     }
 
+    /// Whether a `resync --rebuild` has not begun yet.
+    pub(crate) fn awaits_rebuilds(&self) -> bool {
+        self.pending.iter().any(|name| self.request(name).rebuild)
+    }
+
     /// Whether any table could be added or resynced if the stream paused at `here`.
     pub(crate) fn wants_barrier(&self, here: Option<&Position>, may_add: bool) -> bool {
         self.next_ready(here, may_add).is_some() || self.renamable().next().is_some()

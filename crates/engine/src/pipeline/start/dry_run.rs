@@ -5,7 +5,7 @@ use millstream_wire::{ConnectOptions, Connection};
 use super::continuity::{self, Candidate, Stored};
 use super::executor::Executor;
 use super::survey::Survey;
-use super::swaps;
+use super::{gap, swaps};
 use crate::checkpoint::{MemoryBackend, MetadataKey, RebuildWhen, Store, StoredState};
 use crate::config::{Config, Shaping, SnapshotMode};
 use crate::control::command::{Answer, Command};
@@ -62,7 +62,7 @@ async fn dry_run(config: &Config, store: &mut Store<MemoryBackend>, checked: &mu
     let stored = store.read()?;
     let past = |case| StartMode::of(config, stored.as_ref(), case);
     let rebuild = store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?;
-    let is_continued = |case| past(case) == StartMode::Kept && rebuild != Some(RebuildWhen::Always);
+    let is_continued = |case| past(case) == StartMode::Kept && rebuild.is_none_or(|when| when == RebuildWhen::Purged);
     let kind = |case| stored.as_ref().filter(|_| is_continued(case)).map(|state| state.stream.passed.kind());
     let mut facts = identity::source_facts(&mut control, kind).await?;
     let past = past(facts.case);
@@ -109,7 +109,7 @@ async fn predict(
         reshaped: reshaped.map(|target| (target.no, target)).collect(),
 
         in_snapshot: state.targets.iter().filter(|t| t.state.done != [KeyRange::default()]).map(|t| t.target).collect(),
-        rebuilds_all: rebuild == Some(RebuildWhen::Always),
+        rebuilds_all: rebuild.is_some_and(|when| when != RebuildWhen::Purged),
         is_automatic: false,
     };
     for (no, why) in resumed.reshaped.values().filter_map(|t| Some((t.no, t.plan.as_ref()?.as_ref().err()?))) {
@@ -123,11 +123,14 @@ async fn predict(
         let mut places = served.map(|t| (t.target, t.state.clone())).collect();
         let stored = Stored::read(store, state, &resume(&state.stream, &mut places).passed, &places)?;
         match continuity::check(&mut Candidate { control, connect, facts, config }, &stored).await? {
-            Err(Unfit::Other(e))
-                if (rebuild.is_some() || config.recovery().rebuilds_if_purged)
-                    && e.reason() == Some(StopReason::LogPurged) =>
-            {
-                (resumed.rebuilds_all, resumed.is_automatic) = (true, rebuild.is_none());
+            Err(Unfit::Other(e)) if e.reason() == Some(StopReason::LogPurged) => {
+                let positions = (&state.stream, &stored.positions);
+                if gap::stop_late_targets((config, facts), positions, &mut executor)?.is_none() {
+                    if rebuild.is_none() && !gap::skips_automatically(config, (control, facts), positions).await? {
+                        return Err(e);
+                    }
+                    (resumed.rebuilds_all, resumed.is_automatic) = (true, rebuild.is_none());
+                }
             }
             Err(Unfit::Behind(e) | Unfit::Other(e)) => return Err(e),
             Ok(_) => {}

@@ -8,6 +8,7 @@ pub(super) mod dry_run;
 mod executor;
 #[cfg(feature = "mutants")]
 pub mod facade;
+mod gap;
 mod identify;
 mod layout;
 mod lines;
@@ -64,6 +65,8 @@ pub(crate) struct RetryState {
     hold: Hold,
     /// Whether the warning about an unwritable marker table (`ms_mark_*`) was already logged.
     told: bool,
+    /// Whether every host was tried, and none has the binlogs that the pipeline needs.
+    is_purged: bool,
 }
 
 impl RetryState {
@@ -76,6 +79,7 @@ impl RetryState {
             partial_updates: BTreeSet::new(),
             hold: Hold::default(),
             told: false,
+            is_purged: false,
         }
     }
 }
@@ -90,17 +94,42 @@ pub(crate) async fn run_once(
     carried: &mut RetryState,
     stop: watch::Receiver<bool>,
 ) -> Result<(), RunError> {
+    loop {
+        let Err(error) = Box::pin(attempt(config, options, store, session, carried, stop.clone())).await else {
+            return Ok(());
+        };
+        // The response to a purge needs a connection, so one more attempt follows when all hosts are rejected.
+        let responds = error.reason() == Some(StopReason::LogPurged)
+            && carried.hosts.are_several()
+            && !core::mem::replace(&mut carried.is_purged, true);
+        if !responds && !gap::skip_on_request(&error, store)? {
+            return Err(error);
+        }
+    }
+}
+
+async fn attempt(
+    config: &Config,
+    options: &RunOptions,
+    store: &mut DynStore<'_>,
+    session: &mut RunContext,
+    carried: &mut RetryState,
+    stop: watch::Receiver<bool>,
+) -> Result<(), RunError> {
     let (mut known, mut layout, offset) = loop {
         session.board.starting("connecting to the source and the sink");
         let mut known = identify(config, store, &mut carried.hosts).await?;
         session.board.starting("finishing the last epoch and preparing the targets");
         let mut layout = lay_out(&mut known, options, store, (&mut carried.hold, &mut carried.told)).await?;
         session.board.starting("finding the binlog position");
-        if let Some(offset) = Box::pin(find_offset(&mut known, &mut layout, store, &mut carried.hosts)).await? {
+        if let Some(offset) =
+            Box::pin(find_offset(&mut known, &mut layout, store, (&mut carried.hosts, carried.is_purged))).await?
+        {
             break (known, layout, offset);
         }
         known.control.close().await;
     };
+    carried.is_purged = false;
     session.board.starting("writing the state");
     let new = persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;
     session.board.starting("aborting loads that earlier runs left open");

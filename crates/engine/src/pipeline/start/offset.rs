@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::replay;
+use super::{gap, replay};
 use crate::checkpoint::resume::ReplayHead;
 use crate::checkpoint::resume::ResumeRequest;
 use crate::offset::history::{GtidsAt, History};
@@ -33,12 +33,12 @@ pub(crate) struct Offset {
 }
 
 /// Finds the start position, and each table's schema at that position. `None`: the stored positions were replaced, so
-/// startup must be repeated.
+/// startup must be repeated. `is_purged` says that no other host has the binlogs either.
 pub(crate) async fn find_offset(
     known: &mut Known,
     layout: &mut Layout,
     store: &mut DynStore<'_>,
-    hosts: &mut Hosts,
+    (hosts, is_purged): (&mut Hosts, bool),
 ) -> Result<Option<Offset>, RunError> {
     if known.past == StartMode::Kept && store.metadata(MetadataKey::Rebuild)? == Some(RebuildWhen::Always) {
         return rebuild_all(known, layout, store).await.map(|()| None);
@@ -84,7 +84,7 @@ pub(crate) async fn find_offset(
     let mut offset = Offset { begin, source, xa: xa_place, history: History::default() };
     if past == StartMode::Kept {
         let stored = Stored::read(store, state, &offset.begin, &layout.recovered)?;
-        let Known { control, connect, facts, config, .. } = known;
+        let Known { state, control, connect, facts, config, .. } = known;
         match check(&mut Candidate { control, connect, facts, config }, &stored).await? {
             Ok(Continuation::Same(history)) => offset.history = history,
             Ok(Continuation::Relocated(mut to)) => {
@@ -105,19 +105,22 @@ pub(crate) async fn find_offset(
             {
                 return Ok(None);
             }
-            Err(Unfit::Other(e))
-                if e.reason() == Some(StopReason::LogPurged)
-                    && store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?.is_some() =>
-            {
-                store.set_metadata(MetadataKey::Rebuild, &RebuildWhen::Always)?;
-                return Ok(None);
+            Err(Unfit::Behind(e)) if store.metadata(MetadataKey::Rebuild)? != Some(RebuildWhen::Requested) => {
+                return Err(hosts.wait_for(e));
             }
-            Err(Unfit::Behind(e)) => return Err(hosts.wait_for(e)),
-            Err(Unfit::Other(e)) => {
-                // The error has no `StopReason` while other hosts remain to be tried.
-                let error = hosts.refuse(e);
-                if error.reason() != Some(StopReason::LogPurged) || !config.recovery().rebuilds_if_purged {
-                    return Err(error);
+            Err(Unfit::Behind(e) | Unfit::Other(e)) => {
+                if e.reason() != Some(StopReason::LogPurged) || hosts.are_several() && !is_purged {
+                    return Err(hosts.refuse(e));
+                }
+                let positions = (&state.stream, &stored.positions);
+                if let Some(to) = gap::stop_late_targets((config, facts), positions, &mut layout.executor)? {
+                    store.relocate(era, &to)?;
+                    return layout.executor.persist(store).map(|_| None);
+                }
+                if store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?.is_some()
+                    || !gap::skips_automatically(config, (control, facts), positions).await?
+                {
+                    return Err(e);
                 }
                 tracing::error!(
                     "the source has purged binlogs that this pipeline still needs; rebuilding the upsert targets (source.on_purged)"
@@ -128,6 +131,9 @@ pub(crate) async fn find_offset(
             }
         }
         hosts.accept();
+        if gap::request_each(layout.executor.topology(), era, store)? {
+            return Ok(None);
+        }
     }
     let gtids = &mut offset.history.gtids;
     if let Some(BinlogOffset { position, .. }) = offset.begin.place()

@@ -10,6 +10,7 @@ use super::layout::Layout;
 use super::offset::Offset;
 use super::survey::Survey;
 use super::{missing, reshape};
+use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::first_number;
 use crate::checkpoint::{DynStore, MetadataKey, StoredTarget};
@@ -56,7 +57,9 @@ pub(crate) async fn persist(
     if past != StartMode::Dropped {
         store_source(offset, era, store)?;
     }
-    store.clear_metadata(MetadataKey::Rebuild)?;
+    if store.metadata(MetadataKey::Rebuild)? != Some(RebuildWhen::Blocked) {
+        store.clear_metadata(MetadataKey::Rebuild)?;
+    }
     store.clear_metadata(MetadataKey::RebuildIsAutomatic)?;
     if store.begins_to_follow(era)? && past == StartMode::Kept {
         tracing::info!(

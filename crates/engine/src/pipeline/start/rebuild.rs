@@ -1,4 +1,4 @@
-//! Carries out `resync --all --rebuild`: the stream continues at the source's current position, and every table is
+//! Skips a binlog that cannot be read: the stream continues at the source's current position, and every table is
 //! captured again as if it had been replaced. Upsert targets are then rebuilt, and append targets keep their rows.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use crate::schema::catalog;
 use crate::source::identity::unavailable;
 use crate::topology::TableEvent;
 
-/// Carries out `resync --all --rebuild`. It is safe to interrupt: each step is idempotent, and only the last write
+/// Skips to the current position. It is safe to interrupt: each step is idempotent, and only the last write
 /// clears the request.
 pub(super) async fn rebuild_all(
     known: &mut Known,

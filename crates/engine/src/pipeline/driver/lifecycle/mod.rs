@@ -17,6 +17,7 @@ pub(super) use background::Background;
 use super::chunks::ChunkScheduler;
 use super::deliver::CommitState;
 use super::report::Reporter;
+use crate::checkpoint::MetadataKey;
 use crate::checkpoint::{DynStore, TableNotes, TableWrite};
 use crate::config::SnapshotMode;
 use crate::delivery::{TableMode, TargetNo, TargetState};
@@ -166,6 +167,10 @@ impl Lifecycle<'_> {
                 }
                 self.apply(TableEvent::Created { table, result })?;
             }
+        }
+        // `resync --all --rebuild` may skip the binlog only until its rebuilds have begun.
+        if !self.dispatcher.topology().awaits_rebuilds() {
+            self.store.clear_metadata(MetadataKey::Rebuild)?;
         }
         Ok(())
     }

@@ -1,0 +1,121 @@
+//! Decides whether a part of the binlog is skipped. That needs a stream that cannot continue, and the user's permission.
+
+use millstream_binlog::Position;
+use millstream_wire::Connection;
+
+use super::executor::Executor;
+use crate::checkpoint::{DynStore, MetadataKey, RebuildWhen, Relocation, Request, TableWrite};
+use crate::config::Config;
+use crate::delivery::{SourceOffset, TargetOffset};
+use crate::error::{REBUILD_HINT, RunError};
+use crate::reason::StopReason;
+use crate::source::files;
+use crate::source::identity::{SourceFacts, unavailable};
+use crate::topology::{Cause, Failure, TableEvent, Topology};
+
+/// Carries out `resync --all --rebuild` for a stream that can continue. Returns whether that was requested.
+pub(super) fn request_each(topology: &Topology, era: u32, store: &mut DynStore<'_>) -> Result<bool, RunError> {
+    if store.metadata(MetadataKey::Rebuild)? != Some(RebuildWhen::Requested) {
+        return Ok(false);
+    }
+    let loaded = topology.sources().filter(|(_, source)| source.is_captured() || source.renewal.is_some());
+    store
+        .write_table(era, &TableWrite::Requests(loaded.map(|(name, _)| (name.clone(), Request::REBUILD)).collect()))?;
+    store.set_metadata(MetadataKey::Rebuild, &RebuildWhen::Blocked)?;
+    Ok(true)
+}
+
+/// Makes the next start skip the binlog if `error` stops the stream and a resync permits that. Returns whether it did.
+pub(super) fn skip_on_request(error: &RunError, store: &mut DynStore<'_>) -> Result<bool, RunError> {
+    let is_lost = match error.reason() {
+        Some(
+            StopReason::OtherSource
+            | StopReason::LogPurged
+            | StopReason::GtidsTurnedOff
+            | StopReason::PreparedXa
+            | StopReason::UnreadableLog,
+        ) => true,
+        reason => reason.is_some() && error.to_string().contains(REBUILD_HINT),
+    };
+    if !is_lost {
+        return Ok(false);
+    }
+    match store.metadata(MetadataKey::Rebuild)? {
+        Some(RebuildWhen::Requested) => {}
+        Some(RebuildWhen::Purged) if error.reason() == Some(StopReason::LogPurged) => {}
+        Some(RebuildWhen::Blocked) => continue_histories(store)?,
+        _ => return Ok(false),
+    }
+    tracing::warn!(
+        reason = error.reason().map(StopReason::title),
+        "the stream cannot continue, so the resync skips the rest of the binlog"
+    );
+    store.set_metadata(MetadataKey::Rebuild, &RebuildWhen::Always)?;
+    Ok(true)
+}
+
+/// Withdraws the requests of [`request_each`], because histories continue in their tables after a gap.
+fn continue_histories(store: &mut DynStore<'_>) -> Result<(), RunError> {
+    let (era, mut requests) = (store.read()?.map_or(0, |state| state.era), store.pending_changes()?.requests);
+    requests.retain(|_, request| *request == Request::REBUILD);
+    store.write_table(era, &TableWrite::RequestsDone(requests.keys().cloned().collect()))?;
+    Ok(store
+        .write_table(era, &TableWrite::Requests(requests.into_keys().map(|name| (name, Request::REFILL)).collect()))?)
+}
+
+fn is_purged(offset: &SourceOffset, facts: &SourceFacts) -> bool {
+    match offset {
+        SourceOffset::Gtids(set) => !set.is_superset(&facts.purged),
+        SourceOffset::Position(at) => !facts.files.iter().any(|file| **file == *at.position.file),
+    }
+}
+
+/// Quarantines the targets that are behind a purge which the `stream` has passed. If there are any, returns the
+/// positions from which the others continue.
+pub(super) fn stop_late_targets(
+    (config, facts): (&Config, &SourceFacts),
+    (stream, at): (&TargetOffset, &Relocation),
+    executor: &mut Executor,
+) -> Result<Option<Relocation>, RunError> {
+    let (mut to, mut late) = (Relocation { stream: stream.clone(), ..at.clone() }, Vec::new());
+    for (no, state) in &mut to.targets {
+        late.extend(is_purged(&state.ahead.get_or_insert_with(|| at.stream.clone()).passed, facts).then_some(*no));
+    }
+    let cause = if config.recovery().rebuilds_if_purged { Cause::Destination } else { Cause::Decision };
+    if is_purged(&stream.passed, facts)
+        || late.is_empty()
+        || late.len() == to.targets.len()
+        || !executor.topology().may_quarantine(&late, cause)
+    {
+        return Ok(None);
+    }
+    for no in &late {
+        let text = "the source has purged binlogs while this target was behind the others".to_owned();
+        executor.apply(TableEvent::Failed(*no, Failure { why: StopReason::LogPurged, text, cause }))?;
+    }
+    // The search for prepared XA transactions went back to the late targets. A commit whose rows it now misses stops
+    // the stream.
+    match (&mut to.xa.read_from, facts.files.first()) {
+        (Some(SourceOffset::Gtids(from)), _) => from.union(&facts.purged),
+        (Some(from), Some(oldest)) if is_purged(from, facts) => *from = Position::new(oldest.as_str(), 4).into(),
+        _ => {}
+    }
+    Ok(Some(to))
+}
+
+/// Whether `source.on_purged` applies. It does not if the missing GTIDs were only added to `gtid_purged`, as by a dump:
+/// the binlog can then still be read, and `millstream accept` loses nothing.
+pub(super) async fn skips_automatically(
+    config: &Config,
+    (control, facts): (&mut Connection, &SourceFacts),
+    (stream, at): (&TargetOffset, &Relocation),
+) -> Result<bool, RunError> {
+    if !config.recovery().rebuilds_if_purged {
+        return Ok(false);
+    }
+    let is_plain = at.source.server_uuid == facts.server_uuid
+        && at.stream.passed.gtids().is_some()
+        && is_purged(&stream.passed, facts);
+    let Some(read) = at.history.read.as_ref().filter(|_| is_plain) else { return Ok(true) };
+    Ok(files(control).await.map_err(unavailable)?.iter().all(|end| end.file != read.position.file))
+}
