@@ -94,6 +94,9 @@ pub(crate) struct TableNotes {
     pub(crate) retries: Vec<Retry>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) stops: Vec<Stop>,
+    /// The upsert targets that the pipeline has emptied, each with the next sequence number at that time.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) emptied_at: Vec<(TargetNo, i64)>,
     /// Set while the upsert targets must be compared with the source. The value is the ID of the comparison request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unchecked: Option<u64>,

@@ -63,6 +63,11 @@ impl Dispatcher {
     /// Queues table events for a statement that creates, alters, renames or drops tables which match the configuration
     /// but are not being replicated.
     pub(crate) fn track_ddl(&mut self, statement: &Statement, default_database: &str) {
+        if let Statement::Create { table, .. } = statement
+            && let Some(name) = self.topology.find(&(&table.in_database(default_database)).into())
+        {
+            self.events.push_back(TableEvent::CreatedInSource(name.clone()));
+        }
         let mut appears = |name: &TableName| {
             self.table_created(name.database.as_deref().unwrap_or(default_database), &name.table);
         };

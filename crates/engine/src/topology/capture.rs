@@ -312,11 +312,12 @@ impl Topology {
             tracing::warn!(table = %name, from, "unless it has inherit = false, the table inherits masks, exclusions and filters");
         }
         self.source_mut(name)?.notes = notes;
+        let is_preexisting = self.preexisting.remove(name) && renewal.is_none();
         let source = self.source(name)?;
         // A replacement table always gets a snapshot, whatever the snapshot mode.
         let is_filled = |d: &Destination| d.is_replaced() || d.is_reset();
-        let is_resynced = renewal.is_some() && request.refill;
-        let live = barrier.skips_snapshot && !is_resynced && !self.targets_of(source).any(|(_, d)| is_filled(d));
+
+        let live = barrier.skips_snapshot && is_preexisting && !self.targets_of(source).any(|(_, d)| is_filled(d));
         let state = TargetState { done: Vec::from_iter(live.then(KeyRange::default)), ..TargetState::default() };
         let mut update = self.update(name, source.targets.iter().map(|no| (*no, Some(state.clone()))))?;
         for target in &mut update.targets {

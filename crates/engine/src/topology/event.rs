@@ -51,7 +51,7 @@ pub(crate) struct Barrier {
     pub(crate) offset: TargetOffset,
     /// Whether tables may be added here. False while a prepared XA transaction prevents it.
     pub(crate) may_add: bool,
-    /// Whether new targets get no snapshot (`snapshot.mode = "never"`).
+    /// Whether preexisting tables get no snapshot (`snapshot.mode = "never"`).
     pub(crate) skips_snapshot: bool,
     /// The next sequence number for full table scan rows, and the next one for changes. The number just below the
     /// latter is unused.
@@ -245,6 +245,10 @@ pub(crate) enum TableEvent {
     },
     /// A table that matches the configuration was created, or was seen in a statement or row event.
     Appeared(QualifiedName),
+    /// At startup: these new tables are older than their selection, so `snapshot.mode = "never"` applies to them.
+    Preexisting(BTreeSet<QualifiedName>),
+    /// The binlog shows that a table is not one of those.
+    CreatedInSource(QualifiedName),
     /// A statement dropped or renamed a table.
     Vanished(QualifiedName),
     DatabaseDropped(String),
@@ -330,7 +334,8 @@ pub(crate) enum TableEvent {
     Resumed(TargetNo, Box<TargetState>),
     /// A quarantined target's resume point is unusable, for this reason.
     CannotResume(TargetNo, String),
-    /// Foreign key cascades are being repaired, and this target misses the repair because it is quarantined.
+    /// A quarantined target must be compared with the source when it resumes: it misses a repair of foreign key
+    /// cascades, or it is empty.
     CascadesMissed(TargetNo),
     /// Doris does not accept a target's loads. This blocks adding and resyncing tables, which requires all loads to be
     /// committed.

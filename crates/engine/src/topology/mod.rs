@@ -131,6 +131,8 @@ pub(crate) struct Topology {
     /// Accepted resync requests.
     requests: BTreeMap<QualifiedName, Request>,
     sweep_fence: sweep::Fence,
+    /// See [`TableEvent::Preexisting`].
+    preexisting: BTreeSet<QualifiedName>,
     /// Tables of abandoned rebuilds that are still to be dropped.
     leftovers: BTreeSet<Leftover>,
     /// The highest target number ever used. `last_ticket` is the ID of the latest `Describe` action.
@@ -187,6 +189,8 @@ impl Topology {
             TableEvent::RenewalChanged(renewal) => self.renewal_changed(renewal),
             TableEvent::ResyncBegun(tables) => self.resync_begun(tables),
             TableEvent::Started { states, new } => self.started(states, &new, context)?,
+            TableEvent::Preexisting(names) => self.preexisting = names,
+            TableEvent::CreatedInSource(name) => drop(self.preexisting.remove(&name)),
             TableEvent::Appeared(name) => self.appeared(&name),
             TableEvent::Vanished(name) => self.vanished(&name, context)?,
             TableEvent::DatabaseDropped(database) => self.database_dropped(&database, context)?,
@@ -408,7 +412,8 @@ impl Topology {
     }
 
     /// Makes an update durable, and then drops the tables of the rebuilds that it abandons.
-    fn commit(&mut self, update: TableUpdate) {
+    fn commit(&mut self, mut update: TableUpdate) {
+        self.note_emptied(&mut update);
         let leftovers = update.leftovers.clone();
         self.persist(TableWrite::Update(Box::new(update)));
         self.drop_leftovers(leftovers);

@@ -6,6 +6,8 @@ use std::time::Duration;
 use super::{CaptureState, Cause, Context, DestinationState, Failure, Topology};
 use crate::checkpoint::RetryPhase;
 use crate::checkpoint::resume::Stop;
+use crate::checkpoint::{Step, TableUpdate};
+use crate::delivery::TableMode;
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::reason::StopReason;
@@ -80,6 +82,22 @@ impl Topology {
             slice,
         });
         Ok(())
+    }
+
+    /// Records which upsert targets an update begins to empty, so that a replay does not take them for emptied in Doris.
+    pub(super) fn note_emptied(&mut self, update: &mut TableUpdate) {
+        let Some(source) = self.sources.get_mut(&update.name) else { return };
+        // The rows of a full table scan have lower numbers than earlier changes, so no number shows their absence.
+        let is_scanned = source.is_scanned();
+        let empties = |step: &Step| *step == Step::Empty || !is_scanned && matches!(step, Step::Create | Step::Reset);
+        for target in update.targets.iter().filter(|target| target.mode == TableMode::Upsert && target.state.is_some())
+        {
+            if target.altering.iter().flat_map(|change| &change.steps).any(empties) {
+                source.notes.emptied_at.retain(|(no, _)| *no != target.no && source.targets.contains(no));
+                source.notes.emptied_at.push((target.no, self.sequence));
+                update.notes.emptied_at.clone_from(&source.notes.emptied_at);
+            }
+        }
     }
 
     fn change_stop(&mut self, no: TargetNo, change: impl FnOnce(&mut Stop)) -> Result<(), RunError> {

@@ -20,6 +20,7 @@ mod rebuild;
 mod recover;
 mod replay;
 mod reshape;
+mod selection;
 mod survey;
 mod swaps;
 mod translate;

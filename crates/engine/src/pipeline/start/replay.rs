@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use super::continuity::{Candidate, Continuation, Stored, check};
 use super::identify::Known;
 use super::layout::Layout;
+use super::uncertain::{Content, content};
 use super::uncertain::{Verdict, settle};
 use crate::checkpoint::DynStore;
 use crate::checkpoint::MetadataKey;
@@ -44,7 +45,7 @@ fn rewound(from: &Relocation, no: TargetNo, state: &TargetState, xa: &XaCheckpoi
 
 async fn judge(
     known: &Known,
-    layout: &Layout,
+    layout: &mut Layout,
     store: &DynStore<'_>,
     stop: &Stop,
     is_manual: bool,
@@ -53,6 +54,9 @@ async fn judge(
     let destination = topology.destination(stop.target)?;
     let Some(client) = &known.doris else { return Ok(Verdict::Never("it is not a Doris table".to_owned())) };
     let last = store.last_sequence(stop.target)?;
+    let emptied = &topology.source(topology.source_of(stop.target)?)?.notes.emptied_at;
+    let emptied_at = emptied.iter().find(|(no, _)| *no == stop.target).map(|(_, at)| *at);
+    let mut found = Content::Intact;
     let verdict = async {
         if !is_manual && stop.failures >= FAILURES_BEFORE_REBUILD && topology.is_rebuilt_automatically(stop.target) {
             let sizes = client.partition_sizes(&destination.name.database, &destination.name.table).await?;
@@ -60,9 +64,14 @@ async fn judge(
                 return Ok(Verdict::Never(format!("{} replays have failed at the same position", stop.failures)));
             }
         }
-        settle(client, destination, stop, last.is_some()).await
+        found = content(client, destination, stop, (last, emptied_at)).await?;
+        settle(client, destination, stop, found).await
     };
-    Ok(verdict.await.unwrap_or_else(|error| Verdict::Later(chain(&error))))
+    let verdict = verdict.await.unwrap_or_else(|error| Verdict::Later(chain(&error)));
+    if found == Content::Emptied {
+        layout.executor.apply(TableEvent::CascadesMissed(stop.target))?;
+    }
+    Ok(verdict)
 }
 
 /// Rewinds the stream for the stored resume request. The `stored` positions must be valid on this server. Returns

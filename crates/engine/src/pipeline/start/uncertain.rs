@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millstream_doris_sink::client::RowSet;
+use millstream_doris_sink::client::{RowSet, Shard};
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisClient, Label, SinkError};
 
@@ -22,6 +22,44 @@ pub(super) enum Verdict {
     Never(String),
 }
 
+/// What Doris has of a quarantined target.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Content {
+    Intact,
+    /// No rows, and signs that the source has removed them. A `DELETE` in Doris leaves the same signs, so the target is
+    /// compared with the source after it has resumed.
+    Emptied,
+    Lost,
+}
+
+/// `last` is the highest sequence number that a checkpoint has listed for the target, and `emptied_at` the one at which
+/// the pipeline last emptied it.
+pub(super) async fn content(
+    client: &DorisClient,
+    destination: &Destination,
+    stop: &Stop,
+    (last, emptied_at): (Option<i64>, Option<i64>),
+) -> Result<Content, SinkError> {
+    let (table, progress) = ((&*destination.name.database, &*destination.name.table), &stop.point.progress);
+    let rows = RowSet::new(table, sink_mode(destination.mode), destination.shard.as_deref());
+    if client.describe_table(table.0, table.1).await?.is_none() {
+        return Ok(Content::Lost);
+    }
+    if last.is_none() || progress.state.done.is_empty() || client.has_any(rows).await? {
+        return Ok(Content::Intact);
+    }
+    let is_uncertain = progress.loads.iter().any(|load| Some(load.seq.1) == last);
+    if last < emptied_at || is_uncertain && emptied_at.is_some() {
+        return Ok(Content::Emptied);
+    }
+    // A deleted row leaves a delete marker until a base compaction. TRUNCATE leaves none.
+    let deleted = match rows.shard {
+        Some(name) => client.max_shard_sequence(Shard::new(table, name), rows.mode).await?,
+        None => client.max_sequence(table.0, table.1, rows.mode).await?,
+    };
+    Ok(if deleted.is_some() { Content::Emptied } else { Content::Lost })
+}
+
 /// Aborts a load if it is still open, and returns its final transaction status.
 async fn final_status(client: &DorisClient, database: &str, load: &LoadRecord) -> Result<TxnStatus, SinkError> {
     // A shard's batch has no label until it is combined into a load for the merged table.
@@ -36,20 +74,18 @@ async fn final_status(client: &DorisClient, database: &str, load: &LoadRecord) -
     Ok(TxnStatus::Committed)
 }
 
-/// Decides whether a quarantined target can resume, and from which position. `had_rows` says that some checkpoint has
-/// listed a load for the target. The last checkpoint must already be recovered.
+/// Decides whether a quarantined target can resume, and from which position.
+/// The last checkpoint must already be recovered.
 pub(super) async fn settle(
     client: &DorisClient,
     destination: &Destination,
     stop: &Stop,
-    had_rows: bool,
+    content: Content,
 ) -> Result<Verdict, SinkError> {
     let (database, table) = (&*destination.name.database, &*destination.name.table);
     let rows = RowSet::new((database, table), sink_mode(destination.mode), destination.shard.as_deref());
     let mut progress = stop.point.progress.clone();
-    if client.describe_table(database, table).await?.is_none()
-        || had_rows && !progress.state.done.is_empty() && !client.has_any(rows).await?
-    {
+    if content == Content::Lost {
         return Ok(Verdict::Never("its table in Doris was dropped or emptied".to_owned()));
     }
     let may_be_in_flight = destination.quarantine().is_some_and(|why| {
