@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::checkpoint::notes::TableNotes;
 use crate::delivery::TableMode;
+use crate::schema::hidden::is_among;
 
 /// A target that still holds clear text in a masked or excluded column. The entry is kept until the clear text is
 /// removed from both the target and its dated backup tables.
@@ -17,4 +19,69 @@ pub(crate) struct Exposure {
     pub(crate) up_to: i64,
     /// The tables in which the last search found clear text, each with the SQL statement that removes the clear text.
     pub(crate) found: Vec<(String, String)>,
+    /// The column's earlier names, as far as the binlog has shown them.
+    #[serde(default)]
+    pub(crate) earlier_names: Vec<String>,
+    /// The names of the table's columns when the mask was added. Empty if they are not known.
+    #[serde(default)]
+    pub(crate) present: Vec<String>,
+    /// The tables in which the column was found by one of its names.
+    #[serde(default)]
+    pub(crate) identified: Vec<String>,
+}
+
+impl Exposure {
+    pub(crate) fn new(
+        (source, notes): ((String, String), &TableNotes),
+        (sink, mode): ((String, String), TableMode),
+        column: String,
+        up_to: i64,
+    ) -> Self {
+        let mut earlier_names = Vec::new();
+        for (from, to) in notes.renames.iter().rev() {
+            if to.eq_ignore_ascii_case(&column) || is_among(to, &earlier_names) {
+                earlier_names.push(from.clone());
+            }
+        }
+        let shard = notes.shard((&sink.0, &sink.1)).map(str::to_owned);
+        let (found, present, identified) = Default::default();
+        Self { source, sink, mode, shard, column, up_to, found, earlier_names, present, identified }
+    }
+
+    /// Those of a table's `columns` that may have the clear text. A table that `is_old` has missed later renames.
+    pub(crate) fn suspects<'c>(&mut self, (table, is_old): (&str, bool), columns: &[&'c str]) -> Vec<&'c str> {
+        let is_named = |name: &&str| {
+            let stem = name.rsplit_once("_until_").map_or(*name, |(stem, _)| stem);
+            [*name, stem].iter().any(|name| name.eq_ignore_ascii_case(&self.column))
+                || is_among(stem, &self.earlier_names) && (is_old || !is_among(name, &self.present))
+        };
+        let (named, is_identified) =
+            (Vec::from_iter(columns.iter().copied().filter(is_named)), is_among(table, &self.identified));
+        if !named.is_empty() || is_identified || !is_old || self.present.is_empty() {
+            self.identified.extend((!named.is_empty() && !is_identified).then(|| table.to_owned()));
+            return named;
+        }
+        // The rename may have been in a part of the binlog that was not applied.
+        columns.iter().copied().filter(|name| !name.starts_with("_ms_") && !is_among(name, &self.present)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_table_is_searched_by_earlier_names_or_else_by_unknown_ones() {
+        let notes = TableNotes { renames: vec![("tel".into(), "phone".into())], ..TableNotes::default() };
+        let mut exposure =
+            Exposure::new((Default::default(), &notes), (Default::default(), TableMode::Append), "phone".into(), 1);
+        exposure.present = ["id", "phone", "tel"].map(str::to_owned).into();
+        assert_eq!(
+            exposure.suspects(("t", false), &["id", "phone", "tel", "phone_until_1"]),
+            ["phone", "phone_until_1"]
+        );
+        assert_eq!(exposure.suspects(("a", true), &["id", "tel", "dropped"]), ["tel"]);
+        assert!(exposure.suspects(("a", true), &["id", "dropped"]).is_empty());
+        assert_eq!(exposure.suspects(("b", true), &["_ms_op", "id", "number"]), ["number"]);
+    }
 }

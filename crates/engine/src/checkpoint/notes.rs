@@ -82,6 +82,9 @@ pub(crate) struct TableNotes {
     /// The old Doris tables that were kept after rebuilds, as (database, table).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) old_tables: Vec<(String, String)>,
+    /// The Doris tables of earlier routes, each with its mode.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) former_targets: BTreeSet<((String, String), TableMode)>,
     /// Whether Doris rejected a rebuild, so that a target can be recovered only by truncating it.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) rebuild_refused: bool,

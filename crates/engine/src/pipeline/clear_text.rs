@@ -16,6 +16,7 @@ use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::{DynStore, MetadataKey, StoreError};
 use crate::delivery::TableMode;
 use crate::error::chain;
+use crate::schema::hidden::is_among;
 use crate::topology::{Topology, dated_prefix};
 
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -40,40 +41,77 @@ fn is_changing(exposure: &Exposure, topology: &Topology) -> bool {
     })
 }
 
-async fn search(client: &DorisClient, exposure: &Exposure, is_gone: bool) -> Result<Vec<(String, String)>, SinkError> {
-    let Exposure { sink: (database, target), shard, column, up_to, .. } = exposure;
+async fn search(
+    client: &DorisClient,
+    exposure: &mut Exposure,
+    is_gone: bool,
+) -> Result<Vec<(String, String)>, SinkError> {
+    let Exposure { sink: (database, target), shard, up_to, .. } = &exposure.clone();
     let mode = if exposure.mode == TableMode::Upsert { Mode::Upsert } else { Mode::Append };
-    let (has_value, mut found) = (format!("{} IS NOT NULL", quote_name(column)), Vec::new());
+    let mut found = Vec::from_iter(search_errors(client, exposure).await?);
     for table in client.tables(database, &dated_prefix(target)).await?.iter().chain([target]) {
         let columns = client.describe_table(database, table).await?.map(|table| table.columns).unwrap_or_default();
-        let Some(is_key) = columns.iter().find(|c| c.name.eq_ignore_ascii_case(column)).map(|c| c.key) else {
-            continue;
-        };
+        let is_old = is_gone || table != target;
+        let suspects = exposure.suspects((table, is_old), &Vec::from_iter(columns.iter().map(|column| &*column.name)));
         let rows = RowSet::new((database, table), mode, shard.as_deref().filter(|_| table == target));
-        // The query can fail on the backup of a user-created table, which may lack `_ms_seq`. Then search all of its
-        // rows.
-        let has_any = match client.has_any(rows.up_to(Some(*up_to)).matching(&has_value)).await {
-            Err(e) if !e.is_retryable() && table != target => client.has_any(rows.matching(&has_value)).await?,
-            result => result?,
-        };
         let name = format!("{}.{}", quote_name(database), quote_name(table));
-        found.extend(
-            has_any
-                .then(|| match (rows.shard, mode) {
-                    (Some(_), Mode::Append) => format!("DELETE FROM {}", rows.up_to(Some(*up_to)).sql()),
-                    (Some(_), _) if is_gone => format!("DELETE FROM {}", rows.sql()),
-                    _ if is_key && (is_gone || table != target) => format!("DROP TABLE {name} FORCE"),
-                    _ => format!("ALTER TABLE {name} DROP COLUMN {}", quote_name(column)),
-                })
-                .map(|fix| (format!("{database}.{table}"), fix)),
-        );
+        for column in columns.iter().filter(|column| suspects.contains(&&*column.name)) {
+            let has_value = format!("{} IS NOT NULL", quote_name(&column.name));
+            // The query can fail on the backup of a user-created table, which may lack `_ms_seq`. Then search all of
+            // its rows.
+            let has_any = match client.has_any(rows.up_to(Some(*up_to)).matching(&has_value)).await {
+                Err(e) if !e.is_retryable() && table != target => client.has_any(rows.matching(&has_value)).await?,
+                result => result?,
+            };
+            let fix = match (rows.shard, mode) {
+                (Some(_), Mode::Append) => format!("DELETE FROM {}", rows.up_to(Some(*up_to)).sql()),
+                (Some(_), _) if is_gone => format!("DELETE FROM {}", rows.sql()),
+                _ if column.key && is_old => format!("DROP TABLE {name} FORCE"),
+                _ => format!("ALTER TABLE {name} DROP COLUMN {}", quote_name(&column.name)),
+            };
+            found.extend(has_any.then(|| (format!("{database}.{table}"), fix)));
+        }
     }
     Ok(found)
+}
+
+/// Searches `ms_errors`, which has the key of each row with a bad value.
+async fn search_errors(client: &DorisClient, exposure: &Exposure) -> Result<Option<(String, String)>, SinkError> {
+    let (database, target) = &exposure.sink;
+    if client.describe_table(database, "ms_errors").await?.is_none() {
+        return Ok(None);
+    }
+    let escaped = |text: &str| text.replace('\\', "\\\\").replace('\'', "''");
+    let names =
+        exposure.earlier_names.iter().filter(|name| !is_among(name, &exposure.present)).chain([&exposure.column]);
+    let has_name =
+        Vec::from_iter(names.map(|name| format!("`row_key` LIKE '{0}=%' OR `row_key` LIKE '%, {0}=%'", escaped(name))));
+    let condition = format!("`target_table` = '{}' AND ({})", escaped(target), has_name.join(" OR "));
+    let rows = RowSet::new((database, "ms_errors"), Mode::Upsert, None).matching(&condition);
+    Ok(client.has_any(rows).await?.then(|| (format!("{database}.ms_errors"), format!("DELETE FROM {}", rows.sql()))))
+}
+
+/// Whether the target no longer gets the rows of its source table.
+fn is_gone(exposure: &Exposure, topology: &Topology) -> bool {
+    !topology
+        .source(&(&exposure.source).into())
+        .is_ok_and(|source| topology.targets_of(source).any(|(_, target)| target.name.pair() == exposure.sink))
 }
 
 impl ClearTextSearch {
     pub(crate) fn exposures(&self) -> &[Exposure] {
         self.exposures.as_deref().unwrap_or_default()
+    }
+
+    /// Stores an exposure, unless its column is already searched for.
+    pub(crate) fn add(&mut self, new: Exposure, store: &mut DynStore<'_>) -> Result<(), StoreError> {
+        let mut all: Vec<Exposure> = store.metadata(MetadataKey::Exposures)?.unwrap_or_default();
+        if all.iter().all(|it| (&it.sink, &it.shard, &it.column) != (&new.sink, &new.shard, &new.column)) {
+            all.push(new);
+            store.set_metadata(MetadataKey::Exposures, &all)?;
+            *self = Self { exposures: Some(all), ..Self::default() };
+        }
+        Ok(())
     }
 
     fn changing_now(&self, topology: &Topology) -> usize {
@@ -103,8 +141,7 @@ impl ClearTextSearch {
         }
         let is_due = self.is_busy(topology) || self.ended.is_some_and(|ended| ended.elapsed() >= INTERVAL);
         if is_due && self.running.is_empty() && !self.exposures().is_empty() {
-            let job =
-                |it: &Exposure| (it.clone(), is_changing(it, topology), topology.source(&(&it.source).into()).is_err());
+            let job = |it: &Exposure| (it.clone(), is_changing(it, topology), is_gone(it, topology));
             self.running.spawn(search_all(Arc::clone(client), self.exposures().iter().map(job).collect()));
             (self.ended, self.changing) = (None, self.changing_now(topology));
         }
@@ -113,12 +150,12 @@ impl ClearTextSearch {
 }
 
 /// Returns the exposures that may still have clear text. Each job is a tuple: the exposure, whether its target is being
-/// changed, and whether its source table is no longer part of the pipeline.
+/// changed, and whether it is no longer part of the pipeline.
 async fn search_all(client: Arc<DorisClient>, jobs: Vec<(Exposure, bool, bool)>) -> Vec<Exposure> {
     let mut left = Vec::new();
     for (mut exposure, is_changing, is_gone) in jobs {
         if !is_changing {
-            match search(&client, &exposure, is_gone).await {
+            match search(&client, &mut exposure, is_gone).await {
                 Ok(found) if found.is_empty() => continue,
                 Ok(found) => {
                     for (table, fix) in found.iter().filter(|it| !exposure.found.contains(it)) {

@@ -10,6 +10,7 @@ mod clear_text;
 mod clock;
 mod driver;
 mod gone;
+mod masks;
 mod memory_tables;
 mod prepare;
 mod progress;

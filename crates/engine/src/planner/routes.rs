@@ -78,6 +78,11 @@ impl Routing {
         }
         let routed: HashSet<TargetNo> = all.targets.iter().map(|t| t.target).collect();
         all.released = state.targets.iter().filter(|t| !routed.contains(&t.target)).cloned().collect();
+        let sources: HashSet<&TableKey> = all.targets.iter().map(|t| &t.source).collect();
+        for target in all.released.iter().filter(|t| sources.contains(&t.source)) {
+            let former = (pending.visible(target), target.mode);
+            pending.notes.entry(target.source.clone()).or_default().former_targets.insert(former);
+        }
         Ok(all)
     }
 

@@ -17,6 +17,7 @@ use crate::checkpoint::{DynStore, MetadataKey, StoredTarget};
 use crate::config::{self, Config, SnapshotMode};
 use crate::delivery::{TargetNo, TargetOffset};
 use crate::error::RunError;
+
 use crate::planner::exposure;
 use crate::planner::{StartMode, name};
 use crate::reason::StopReason;
@@ -147,8 +148,7 @@ fn store_tables(
     unfit.iter().try_for_each(|(no, reason)| executor.fail(*no, StopReason::TargetChanged, reason))?;
     if let Some(former) = former {
         let (changed, up_to) = (reshaped.iter().flat_map(|(_, targets)| targets), first_number(*era).saturating_sub(1));
-        let mut exposures =
-            exposure::all(([former, config], plan.case), (&plan.routing.targets, pending), changed, up_to);
+        let mut exposures = exposure::all([former, config], (plan, pending), changed, up_to);
         if !exposures.is_empty() && matches!(config.sink, config::Sink::Doris(_)) {
             exposures.extend(store.metadata::<Vec<Exposure>>(MetadataKey::Exposures)?.unwrap_or_default());
             store.set_metadata(MetadataKey::Exposures, &exposures)?;

@@ -12,6 +12,7 @@ use crate::checkpoint::{
 use crate::config::{Changes, Config};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
+use crate::pipeline::masks;
 use crate::pipeline::prepare::unfit_targets;
 use crate::planner::{Start, StartMode, StartPlan, TableKey, TableSpec, name, reshape};
 use crate::reason::StopReason;
@@ -83,12 +84,16 @@ impl Survey {
         pending.notes = noted.map(|(name, source)| (name.pair(), source.notes.clone())).collect();
         let stored_notes = pending.notes.clone();
         let former = if past == StartMode::Kept { reshape::former(config, store)? } else { None };
+        let catalog = &read_catalog(config, (control, facts), (state, past)).await?;
+        if past == StartMode::New && config.protects_any() {
+            Box::pin(masks::restore(config, catalog, &mut pending.lineage)).await?;
+        }
         let start = Start {
             config,
             former: former.as_ref(),
             state,
             past,
-            catalog: &read_catalog(config, (control, facts), (state, past)).await?,
+            catalog,
             is_behind: past == StartMode::Kept && !state.stream.passed.is_superset(&facts.now()),
             empties_silently: storage::may_empty_silently(control.version()),
         };

@@ -14,6 +14,7 @@ use crate::config::{Config, TableMode};
 use crate::error::{RunError, RunErrorKind};
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::claims::{remember, routes};
+use crate::pipeline::masks::MaskCopier;
 use crate::pipeline::prune::Pruner;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -38,6 +39,7 @@ pub(crate) struct ClaimKeeper {
     is_tidy: bool,
     releasing: JoinSet<()>,
     pruner: Pruner,
+    pub(super) masks: MaskCopier,
     /// The task that reads the claims again. It returns the waiting tables whose targets no other pipeline claims any
     /// more.
     refreshing: JoinSet<Result<Vec<QualifiedName>, RunError>>,
@@ -53,7 +55,7 @@ impl ClaimKeeper {
 
     /// Whether a first attempt to release claims is due or running.
     pub(crate) fn is_busy(&self) -> bool {
-        !self.is_tidy || !self.releasing.is_empty()
+        !self.is_tidy || !self.releasing.is_empty() || self.masks.is_busy()
     }
 }
 
@@ -187,6 +189,7 @@ impl Lifecycle<'_> {
             return Ok(());
         };
         ledger.is_active()?;
+        self.preparer.client.iter().for_each(|client| self.background.claims.masks.tick(client, now));
         if let Some(Ok(free)) = self.background.claims.refreshing.try_join_next() {
             self.background.claims.touch();
             self.share_loads(&ledger, now);

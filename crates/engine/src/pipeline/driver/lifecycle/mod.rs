@@ -4,6 +4,7 @@
 mod background;
 mod claims;
 mod comments;
+mod protection;
 mod statements;
 mod steps;
 
@@ -236,6 +237,8 @@ impl Lifecycle<'_> {
 
     fn attach(&mut self, name: &QualifiedName, targets: Vec<(TargetNo, TargetState)>) -> Result<(), RunError> {
         let (table, notes) = self.stored(name)?;
+        self.copy_masks(&table.schema, &notes);
+        self.search_taken_over(&table.schema, &notes)?;
         let mut outputs = Vec::new();
         for (no, state) in targets {
             let mut target = self.output(no, &table, state)?;

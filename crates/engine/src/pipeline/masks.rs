@@ -1,0 +1,133 @@
+//! Keeps a copy in Doris of what masks, exclusions and filters have followed, so that a lost state does not lift them.
+//!
+//! Each protected table has a released row in `ms_claims` that belongs to no pipeline. It holds only names.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_doris_sink::client::{Claim, ClaimState};
+use millstream_doris_sink::{DorisClient, SinkError};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use crate::checkpoint::TableNotes;
+use crate::config::{Config, NameCase};
+use crate::error::{RunError, chain};
+use crate::planner::name;
+use crate::planner::protection::inherited_protection;
+use crate::reason::StopReason;
+use crate::schema::catalog::Catalog;
+use crate::schema::ident::QualifiedName;
+use crate::schema::lineage::{Ancestry, Lineage};
+use crate::sink::unanswered;
+use crate::topology::names::name_hash;
+
+/// The `target` and the `pipeline` of these rows.
+const TARGET: &str = "ms_masks";
+const NO_PIPELINE: u64 = 0;
+const RETRY: Duration = Duration::from_secs(10);
+
+/// Rows by Doris database.
+type Rows = BTreeMap<String, Vec<Claim>>;
+
+/// Writes the rows in the background.
+#[derive(Default)]
+pub(crate) struct MaskCopier {
+    waiting: Rows,
+    /// Returns the rows that must be written again.
+    writing: JoinSet<Rows>,
+    failed_at: Option<Instant>,
+}
+
+impl MaskCopier {
+    /// Queues the row of a table with these `columns`, if it is protected.
+    pub(crate) fn add(
+        &mut self,
+        (config, case): (&Config, NameCase),
+        source: &QualifiedName,
+        columns: Vec<String>,
+        notes: &TableNotes,
+    ) {
+        let table = (&*source.database, &*source.table);
+        if !config.protection(table, &notes.shaped.origins, case).exists() {
+            return;
+        }
+        let mut ancestry = inherited_protection((config, case), &Lineage::default(), table, Some(notes));
+        ancestry.origins.extend(notes.shaped.origins.iter().cloned());
+        (ancestry.before_gap, ancestry.needs_consent) = (columns, false);
+        let mut row = Claim::default();
+        (row.target, row.pipeline, row.state) = (TARGET.to_owned(), NO_PIPELINE, ClaimState::Released);
+        (row.name, row.source) = (config.name.clone(), source.to_string());
+        row.shard = format!("{:016x}{:016x}", name_hash(&row.name), name_hash(&row.source));
+        row.fingerprint = serde_json::to_string(&ancestry).unwrap_or_default();
+        row.version = i64::try_from(crate::sink::shaper::now()).unwrap_or(i64::MAX);
+        for target in config.routes.targets(table.0, table.1, case) {
+            let rows = self.waiting.entry(target.database).or_default();
+            rows.retain(|other| other.shard != row.shard);
+            rows.push(row.clone());
+        }
+    }
+
+    /// Whether a first attempt is due or running.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.failed_at.is_none() && !(self.waiting.is_empty() && self.writing.is_empty())
+    }
+
+    pub(crate) fn tick(&mut self, client: &Arc<DorisClient>, now: Instant) {
+        if let Some(Ok(failed)) = self.writing.try_join_next() {
+            self.failed_at = (!failed.is_empty()).then_some(now);
+            failed.into_iter().for_each(|(database, rows)| self.waiting.entry(database).or_default().extend(rows));
+        }
+        let is_due = self.failed_at.is_none_or(|at| now.saturating_duration_since(at) >= RETRY);
+        if is_due && self.writing.is_empty() && !self.waiting.is_empty() {
+            self.writing.spawn(write(Arc::clone(client), core::mem::take(&mut self.waiting)));
+        }
+    }
+}
+
+async fn write(client: Arc<DorisClient>, all: Rows) -> Rows {
+    let mut failed = Rows::new();
+    for (database, rows) in all {
+        let Err(e) = client.claims(&database).write(&rows).await else { continue };
+        tracing::warn!(
+            database,
+            reason = chain(&e),
+            "cannot record the hidden columns in ms_claims; after a lost state, check that the configuration has their present names"
+        );
+        failed.extend(e.is_retryable().then_some((database, rows)));
+    }
+    failed
+}
+
+/// Adds to the lineage of a new pipeline what earlier pipelines have recorded.
+pub(super) async fn restore(config: &Config, catalog: &Catalog, lineage: &mut Lineage) -> Result<(), RunError> {
+    let Some(client) = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))? else {
+        return Ok(());
+    };
+    let tables = BTreeMap::from_iter(
+        catalog.tables.iter().map(|table| (QualifiedName::of(&table.schema).to_string(), name(&table.schema))),
+    );
+    let targets = tables.values().flat_map(|(database, table)| config.routes.targets(database, table, catalog.case));
+    let databases = BTreeSet::from_iter(targets.map(|target| target.database));
+    for row in read(&client, databases).await.map_err(unanswered)? {
+        if let (Some(table), Ok(ancestry)) =
+            (tables.get(&row.source), serde_json::from_str::<Ancestry>(&row.fingerprint))
+        {
+            lineage.add((config, catalog.case), *table, ancestry);
+        }
+    }
+    Ok(())
+}
+
+async fn read(client: &DorisClient, databases: BTreeSet<String>) -> Result<Vec<Claim>, SinkError> {
+    let mut all = Vec::new();
+    for database in databases {
+        match client.claims(&database).read(&[], NO_PIPELINE).await {
+            // An account that may not use claims has written none.
+            Err(e) if e.is_auth() => {}
+            rows => all.extend(rows?.unwrap_or_default()),
+        }
+    }
+    Ok(all)
+}
