@@ -13,6 +13,7 @@ use crate::schema::hidden::is_among;
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::{Migrations, belongs_to};
 use crate::schema::shape::ColumnHistory;
+use crate::text::advice::argument;
 
 /// A position in one server's binlog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +66,12 @@ pub(crate) struct TableNotes {
     pub(crate) keeps_deleted: bool,
     /// Whether append targets lack rows that `EXCHANGE PARTITION` added.
     pub(crate) history_lacks_rows: bool,
+    /// When the first targets were created, in Unix seconds, if the table had no key then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) keyless_since: Option<u64>,
+    /// Whether a target is a history only because the table once had no key.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) has_late_key: bool,
     /// Set if append targets hold the history of an earlier table with this name, which a restarted full scan must
     /// preserve. The values are the current table's first sequence numbers for snapshot rows and for changes.
     pub(crate) history_end: Option<(i64, i64)>,
@@ -217,6 +224,13 @@ impl TableNotes {
         (self.last_kept, self.keeps_rows) = (self.last_kept.max(Some(up_to)), true);
     }
 
+    /// Whether a key that arrives at `time` turns the histories that `sink.keyless` chose into upsert targets. Dumps add
+    /// keys after the rows, and nobody relies on so young a history.
+    pub(crate) fn expects_key(&self, time: u64) -> bool {
+        const DAY: u64 = 86_400;
+        self.shards.is_empty() && self.keyless_since.is_some_and(|since| time.saturating_sub(since) < DAY)
+    }
+
     pub(crate) fn kept_up_to(&self) -> Option<i64> {
         self.keeps_rows.then_some(self.last_kept.unwrap_or(i64::MAX))
     }
@@ -321,7 +335,9 @@ impl TableNotes {
                 "its targets keep rows that are not in the source (dropped partitions, sink.on_existing)".to_owned()
             }),
             self.history_lacks_rows.then(|| "its append targets lack rows that EXCHANGE PARTITION added".to_owned()),
-            listed("its append targets lack the changes of binlog gaps, which ended at", &self.gaps),
+            self.has_late_key.then(|| format!("it has a key now, but its target stays a history: `millstream resync -c FILE --rebuild {}` makes it an \
+                     upsert target, and keeps the history under a dated name", argument(name))),
+listed("its append targets lack the changes of binlog gaps, which ended at", &self.gaps),
             listed(
                 "its merged table keeps the earlier name of",
                 &Vec::from_iter(self.aliases.iter().map(|alias| alias.name.clone())),

@@ -11,6 +11,8 @@ use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
 
 use crate::checkpoint::Request;
+use crate::pipeline::clock::unix_seconds;
+use crate::planner::prefers_upsert;
 use crate::planner::protection;
 use crate::planner::siblings::Siblings;
 use crate::schema::lineage::Ancestry;
@@ -119,6 +121,7 @@ impl TablePreparer {
         let is_history = |sink: &TableKey| {
             !empties
                 && renewal
+                    .filter(|renewal| !renewal.notes.expects_key(unix_seconds()))
                     .and_then(|renewal| renewal.detached(&sink.into()))
                     .is_some_and(|t| t.mode == TableMode::Append)
         };
@@ -130,6 +133,10 @@ impl TablePreparer {
             return Err(PrepareError::Refused(why.to_owned()));
         }
         let mut notes = renewal.map(DetachedTable::next_notes).unwrap_or_default();
+        notes.has_late_key = routes.iter().any(|(sink, mode)| {
+            *mode == TableMode::Append
+                && prefers_upsert((&self.config, self.case), &table.schema, (&sink.database, &sink.table))
+        });
         let (before, has_gap) = renewal.map_or((&[][..], false), |renewal| (&*renewal.columns, renewal.has_gap));
         protection::reload((&self.config, self.case), (before, &table.schema), (ancestry, has_gap), &mut notes);
         // Learn from the other shards which columns must be masked or excluded. Metadata left by a dropped or renamed

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::mode::StartMode;
 use super::shard_name::name_shard;
+use super::spec::prefers_upsert;
 use super::spec::{TableKey, TableSpec, targets_of};
 use crate::checkpoint::{PendingChanges, StoredState, StoredTarget};
 use crate::config::{Config, NameCase};
@@ -47,7 +48,14 @@ impl Routing {
                 |sink: &_| past != StartMode::Dropped && stored(sink).is_some_and(|t| t.mode == TableMode::Append);
             let request = pending.requests.get(&QualifiedName::from(&source));
             let empties = past == StartMode::Dropped || request.is_some_and(|request| request.starts_over());
-            for (sink, mode) in targets_of(config, table, case, is_history) {
+            let targets = targets_of(config, table, case, is_history);
+            let has_late_key = targets.iter().any(|(sink, mode)| {
+                *mode == TableMode::Append && prefers_upsert((config, case), table, (&sink.0, &sink.1))
+            });
+            if has_late_key || pending.notes.contains_key(&source) {
+                pending.notes.entry(source.clone()).or_default().has_late_key = has_late_key;
+            }
+            for (sink, mode) in targets {
                 let (stored, mut notes) = (stored(&sink), pending.notes(&source.0, &source.1));
                 let shards = notes.shards.clone();
                 name_shard((config, case), (&source, &sink), (stored.is_some(), empties), &mut notes)

@@ -292,3 +292,11 @@ pub(crate) fn targets_of(
     };
     config.targets(schema, case).into_iter().map(with_mode).collect()
 }
+
+/// Whether the table `sink` would be an upsert target if it were created now. A merged table never changes its mode.
+pub(crate) fn prefers_upsert((config, case): (&Config, NameCase), schema: &TableSchema, sink: (&str, &str)) -> bool {
+    config.routes.shard_of(name(schema), sink, case).is_none()
+        && targets_of(config, schema, case, |_| false)
+            .iter()
+            .any(|((database, table), mode)| (&**database, &**table) == sink && *mode == TableMode::Upsert)
+}

@@ -161,8 +161,9 @@ impl Topology {
     ) -> Result<(), RunError> {
         let (renewal, request) = (self.source(name)?.renewal.as_deref(), self.request(name));
         let must_ask = (context.policy)(name).reread == Reread::Ask;
-        if let Some(reason) =
-            self.conflict(&description).or_else(|| Self::needs_decision(renewal?, &description, request, must_ask))
+        if let Some(reason) = self
+            .conflict(&description)
+            .or_else(|| Self::needs_decision(renewal?, &description, request, (must_ask, context.now)))
         {
             return self.refuse(name, reason);
         }
@@ -240,6 +241,9 @@ impl Topology {
             notes.reconcile(&renewal.columns, &table.column_names(), keeps && renewal.altered);
             notes.recovered(&table.column_names(), keeps);
             notes.supersede(excluded);
+        }
+        if renewal.is_none() && table.schema.key.is_empty() {
+            notes.keyless_since = Some(context.now);
         }
         let (mut lasts, mut kept_modes) = (Vec::new(), Vec::new());
         for (route, mode) in routes {

@@ -146,7 +146,10 @@ impl Topology {
                 )));
             }
             if plan.steps.first() == Some(&Step::Create) {
-                leftovers.extend(self.rebuild(*no, (false, statement), context)?);
+                leftovers.extend(self.rebuild(*no, (plan.gains_key, statement), context)?);
+                if plan.gains_key {
+                    self.destination_mut(*no)?.mode = TableMode::Upsert;
+                }
             } else {
                 plan.sweep.into_iter().for_each(|sweep| destination.add_sweep(sweep));
                 destination.alter(plan.steps.clone(), statement);

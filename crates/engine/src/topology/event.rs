@@ -153,12 +153,14 @@ pub(crate) struct Failure {
 }
 
 /// How a target applies a schema change.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct TargetPlan {
     pub(crate) steps: Vec<Step>,
     /// Whether the target needs a new snapshot. The snapshot is loaded into a new Doris table if `steps` begins with
     /// [`Step::Create`].
     pub(crate) reread: bool,
+    /// Whether the rebuild turns a history into an upsert target.
+    pub(crate) gains_key: bool,
     /// Set if stale rows must be removed after the target's new snapshot.
     pub(crate) sweep: Option<Sweep>,
     /// The target's position after the DDL statement.

@@ -240,8 +240,9 @@ impl World {
                         Ok(TargetPlan {
                             steps,
                             reread,
-                            sweep: None,
+
                             state: if reread { TargetState::default() } else { self.run.attached[no].clone() },
+                            ..TargetPlan::default()
                         }),
                     )
                 };

@@ -24,7 +24,10 @@ impl<'r> Resumption<'r> {
     pub(super) fn of(renewal: &'r DetachedTable, (route, mode): (&QualifiedName, TableMode), request: Request) -> Self {
         let (quarantine, unfinished) =
             renewal.detached(route).map_or((None, None), |target| (target.quarantine.as_ref(), target.unfinished));
-        let requested = request.is_any() || unfinished.is_some();
+        let gains_key = mode == TableMode::Upsert
+            && quarantine.is_none()
+            && renewal.detached(route).is_some_and(|target| target.mode != mode);
+        let requested = request.is_any() || unfinished.is_some() || gains_key;
         match (mode, quarantine) {
             _ if request.truncate || unfinished == Some(Unfinished::Reset) => Self::Reset,
             (_, Some(_)) if request.discard && renewal.notes.is_discarded(mode) => Self::Reset,
@@ -46,12 +49,14 @@ impl Topology {
         renewal: &DetachedTable,
         description: &Description,
         request: Request,
-        must_ask: bool,
+        (must_ask, now): (bool, u64),
     ) -> Option<String> {
         let obstacle =
             |(route, mode): &(QualifiedName, TableMode)| match Resumption::of(renewal, (route, *mode), request) {
                 Resumption::Reset => None,
-                _ if !request.rebuild && renewal.detached(route).is_some_and(|target| target.mode != *mode) => {
+                _ if !(request.rebuild || *mode == TableMode::Upsert && renewal.notes.expects_key(now))
+                    && renewal.detached(route).is_some_and(|target| target.mode != *mode) =>
+                {
                     Some(("it was loaded in a different mode before", "--rebuild "))
                 }
 

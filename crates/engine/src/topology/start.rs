@@ -64,6 +64,9 @@ impl Topology {
             return Err(impossible(format_args!("{name} is planned after the start")));
         }
         let known = self.sources.get(&name).filter(|source| source.is_captured()).map(|source| source.targets.clone());
+        if known.is_none() && table.schema.key.is_empty() {
+            notes.keyless_since = Some(self.now);
+        }
         if let Some(known) = known.filter(|_| is_reset) {
             self.discard(vec![name.clone()], known)?;
         }

@@ -142,10 +142,7 @@ impl Bench {
     }
 
     fn changed(steps: Vec<Step>) -> TableEvent {
-        let plans = vec![(
-            UPSERT,
-            Ok(TargetPlan { reread: steps == [Step::Create], steps, sweep: None, state: TargetState::default() }),
-        )];
+        let plans = vec![(UPSERT, Ok(TargetPlan { reread: steps == [Step::Create], steps, ..TargetPlan::default() }))];
         let (table, notes) = (Box::new(table("t", false)), Box::default());
         TableEvent::Changed { proof: proof(), table, notes, statement: "ALTER".into(), plans }
     }

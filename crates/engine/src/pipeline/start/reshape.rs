@@ -76,7 +76,13 @@ fn place(
     let state = recovered.get_mut(&target.no).filter(|_| !plan.is_idle())?;
     *state = plan.state(target.mode, state.clone());
     let sweep = sweep.then(|| Sweep::before(first_number(era), true));
-    Some(Ok(TargetPlan { state: state.clone(), reread: plan.read != Read::No, steps: plan.steps, sweep }))
+    Some(Ok(TargetPlan {
+        state: state.clone(),
+        reread: plan.read != Read::No,
+        steps: plan.steps,
+        sweep,
+        gains_key: false,
+    }))
 }
 
 /// Quarantines the append targets of a currently uncaptured table if its shape settings have changed. They would

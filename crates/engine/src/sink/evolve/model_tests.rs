@@ -343,8 +343,10 @@ impl World {
             let behind = run.at + usize::from(self.holds(Rule::PlaceWithSchema));
             let notes = Box::new(TableNotes { since: Some(place(behind)), ..notes });
             let state = plan.state(TableMode::Upsert, run.state(behind));
-            let plans =
-                vec![(NO, Ok(TargetPlan { steps: plan.steps, reread: plan.read != Read::No, sweep: None, state }))];
+            let plans = vec![(
+                NO,
+                Ok(TargetPlan { steps: plan.steps, reread: plan.read != Read::No, state, ..TargetPlan::default() }),
+            )];
             self.apply(
                 run,
                 TableEvent::Changed { proof, table: Box::new(table.clone()), notes, statement: sql.to_owned(), plans },

@@ -61,7 +61,7 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    fn rebuild() -> Self {
+    pub(crate) fn rebuild() -> Self {
         Self { steps: vec![Step::Create], read: Read::Rebuild, done: TableNotes::REBUILDING }
     }
 

@@ -129,7 +129,7 @@ impl World {
         let sweep = (!destination.is_held()).then(|| Sweep::before(self.sequence + 1, true));
         let steps = Vec::from_iter(sweep.is_none().then_some(Step::Create));
         let state = TargetState { may_hold_more: sweep.is_some(), ..TargetState::default() };
-        let plans = vec![(no, Ok(TargetPlan { steps, reread: true, sweep, state }))];
+        let plans = vec![(no, Ok(TargetPlan { steps, reread: true, sweep, state, ..TargetPlan::default() }))];
         let notes = Box::new(self.run.topology.source(&name(source)).unwrap().notes.clone());
         let table = Box::new(table(source, source == "whole"));
         self.writes_of(TableEvent::Changed { proof: proof(), table, notes, statement: String::new(), plans })

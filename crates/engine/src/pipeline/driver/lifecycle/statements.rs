@@ -11,6 +11,7 @@ use crate::checkpoint::MetadataKey;
 use crate::checkpoint::Step;
 use crate::checkpoint::{LogPlace, StoredTable, TableNotes};
 use crate::config::Drops;
+use crate::config::Reread;
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::dispatch::{ChangedTable, Held, TableVersion};
@@ -21,6 +22,7 @@ use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::gone::{Fate, Removal};
 use crate::pipeline::targets::encode_options;
 use crate::planner::TableSpec;
+use crate::planner::prefers_upsert;
 use crate::planner::protection;
 use crate::reason::StopReason;
 use crate::schema::ddl::{Evolution, Follow, Rows};
@@ -140,6 +142,7 @@ impl Lifecycle<'_> {
             let place = |plan: Plan| TargetPlan {
                 state: plan.state(target.mode, now),
                 reread: plan.read != Read::No,
+                gains_key: target.mode == TableMode::Append && plan.read == Read::Rebuild,
                 steps: plan.steps,
                 sweep: None,
             };
@@ -256,6 +259,7 @@ impl Lifecycle<'_> {
         if schema.key.is_empty() && modes.any(|mode| mode == TableMode::Upsert) {
             return Err("it has no key any more".to_owned());
         }
+        notes.has_late_key &= !schema.key.is_empty();
         let change = Change {
             before: &before.schema,
             evolution,
@@ -300,6 +304,22 @@ impl Lifecycle<'_> {
             rebuilding: target.table != target.visible,
         };
         let mut plan = change.plan(&standing, notes)?;
+        if target.mode == TableMode::Append
+            && change.before.key.is_empty()
+            && prefers_upsert(
+                (&self.preparer.config, self.preparer.case),
+                &table.schema,
+                (&target.database, &target.visible),
+            )
+        {
+            if notes.expects_key(change.marker.time / 1_000_000) && change.policy.reread != Reread::Ask {
+                return Ok(Plan {
+                    done: "is rebuilt as an upsert target, and its history gets a dated name",
+                    ..Plan::rebuild()
+                });
+            }
+            notes.has_late_key = true;
+        }
         // Omit the truncation marker row while a full table scan is pending, because the scan's rows would have lower
         // sequence numbers than the marker.
         plan.steps.retain(|step| !matches!(step, Step::Mark(_)) || !change.whole || merge.is_live(target.group));
