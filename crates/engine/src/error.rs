@@ -18,7 +18,12 @@ pub(crate) fn accept_hint(gtids: impl fmt::Display) -> String {
     format!("run `millstream accept -c FILE {gtids}`")
 }
 
-/// How to recover when the targets do not match the state.
+/// How to recover when the Doris tables do not match the state. This loses no rows.
+pub(crate) const REPLACE_HINT: &str = "move this state away and start once with `millstream run -c FILE --on-existing \
+    replace`, which keeps the old tables under dated names. `millstream resync -c FILE --all --truncate` also works, \
+    but destroys the rows that only Doris has";
+
+/// How to recover when the output file does not match the state.
 pub(crate) const RESYNC_HINT: &str =
     "resync all tables (`millstream resync -c FILE --all --truncate`, then `millstream run`)";
 

@@ -117,8 +117,8 @@ reasons! {
     TargetHasRows "E0203" "a target table of a new pipeline already has rows"
         "The configuration does not say what to do with the existing rows."
         "If the pipeline has run before, look for its state first. Otherwise start once with `millstream run \
-         --on-existing MODE`: `replace` swaps in new tables when they are full, `truncate` empties the tables, and \
-         `keep` writes over their rows.";
+         --on-existing MODE`: `replace` swaps in new tables and keeps the old ones under dated names, `keep` writes \
+         over their rows, and `truncate` destroys them.";
     LoadRefused "E0204" "Doris rejects the loads of a table"
         "Doris repeatedly rejected rows or the whole table, or accepted no load for this table for 15 minutes while \
          it accepted loads for other tables."
@@ -150,8 +150,9 @@ reasons! {
     OldState "E0301" "the state directory is an old copy"
         "The targets contain rows that are newer than the state. An old copy of the state was restored, or the state \
          file was lost."
-        "Restore the latest copy of the state directory. If you do not have it, run `millstream resync -c FILE --all \
-         --truncate`, then start millstream again.";
+        "Restore the latest copy of the state directory. If you do not have it, move the directory away and start once \
+         with `millstream run --on-existing replace`, which keeps the old tables under dated names. For JSON Lines, \
+         run `millstream resync -c FILE --all --truncate`, which empties the file.";
     TakenOver "E0302" "another millstream process has taken over the pipeline"
         "Two processes are running the same pipeline, each with its own copy of the state directory."
         "Run only one of them.";
@@ -164,8 +165,8 @@ reasons! {
          No data is lost.";
     StateDamaged "E0305" "the state is damaged"
         "The disk lost data, or a file in the state directory was edited."
-        "Restore the latest copy of the state directory. Or delete the directory and start once with `millstream run \
-         --on-existing replace`, which copies every table again.";
+        "Restore the latest copy of the state directory. Or move the directory away and start once with `millstream \
+         run --on-existing replace`, which copies every table again and keeps the old tables under dated names.";
     OutputFile "E0306" "the JSON Lines output cannot be used"
         "Standard output was closed, the disk is full, or the output file is not the one that the pipeline wrote \
          before."
@@ -179,8 +180,8 @@ reasons! {
     Retired "E0308" "the pipeline was retired"
         "`millstream retire` was run for this pipeline, or a new pipeline with the same name and the same source has \
          taken its targets over."
-        "Remove this pipeline. To start it over instead, run `millstream resync -c FILE --all --truncate`, then start \
-         millstream again.";
+        "Remove this pipeline. To start it over instead, move its state away and start once with `millstream run \
+         --on-existing replace`, which keeps the old tables under dated names.";
     TableRefused "E0401" "a table cannot be replicated"
         "The table lacks the key that its targets need, has an unsupported column type, or does not match its \
          settings in `[[table]]`."

@@ -2,6 +2,7 @@
 
 pub mod binlog;
 mod check;
+mod confirm;
 pub mod control;
 mod exit;
 mod file;
@@ -82,6 +83,9 @@ enum Commands {
         /// Override sink.on_existing: what to do with rows that a new target already has
         #[arg(long, value_name = "MODE")]
         on_existing: Option<ExistingRows>,
+        /// Do not ask before `--on-existing truncate` destroys rows
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Check settings, privileges and tables, and show what a run will do. Changes nothing
     #[command(after_help = "Examples:
@@ -122,7 +126,7 @@ enum Commands {
     #[command(after_help = "Examples:
   millstream resync shop.orders
   millstream resync --sweep shop.orders
-  millstream resync --truncate 'shop.*' '!shop.audit_log'
+  millstream resync --rebuild 'shop.*' '!shop.audit_log'
   millstream resync --all --quarantined")]
     Resync {
         #[command(flatten)]
@@ -135,14 +139,16 @@ enum Commands {
         #[arg(long, conflicts_with_all = ["truncate", "quarantined"])]
         sweep: bool,
         /// Fill new tables and swap them in. Rows that only Doris has are carried over, or kept in a dated table.
-        /// With --all, for a stopped pipeline: continue from the current binlog position without emptying any target.
-        /// Upsert targets are rebuilt, and append targets keep their rows. Use this after binlogs were purged or lost
+        /// With --all, a stopped pipeline also skips binlogs that were purged or cannot be read
         #[arg(long, conflicts_with_all = ["truncate", "quarantined", "sweep"])]
         rebuild: bool,
         /// Apply the configured buckets, partitions, indexes and replicas by copying the targets inside Doris. Reads nothing
         /// from the source. After a change of the configuration, restart the pipeline first
         #[arg(long, conflicts_with_all = ["truncate", "quarantined", "sweep", "rebuild"])]
         layout: bool,
+        /// Do not ask before --truncate destroys rows
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Resume the quarantined targets of tables from the binlog, without reading the tables again
     Retry(recovery::RetryArgs),
@@ -175,7 +181,13 @@ impl Program {
     /// Returns the message to print and the exit code.
     pub fn execute(self) -> Result<(), Failure> {
         let command = match self.command {
-            Commands::Run { args, verify, on_existing } => return run::run(&args, verify, on_existing),
+            Commands::Run { args, verify, on_existing, yes } => {
+                if on_existing == Some(ExistingRows::Truncate) {
+                    confirm::truncation("--on-existing truncate", "--on-existing replace", yes)
+                        .map_err(Failure::refused)?;
+                }
+                return run::run(&args, verify, on_existing);
+            }
             Commands::Init(args) => return init::init(&args),
             Commands::Verify(args) => return verify::verify(&args),
             Commands::Check { args, ddl, json, on_existing } => {
@@ -185,7 +197,10 @@ impl Program {
             Commands::Resync { args, rebuild: true, .. } if args.all => {
                 return print_reply(recovery::rebuild_all(&locate(&args.config)?));
             }
-            Commands::Resync { args, quarantined, sweep, rebuild, layout } => {
+            Commands::Resync { args, quarantined, sweep, rebuild, layout, yes } => {
+                if args.truncate && locate(&args.config)?.is_doris {
+                    confirm::truncation("--truncate", "--rebuild", yes).map_err(Failure::refused)?;
+                }
                 return resync(&args, ResyncOptions { only_quarantined: quarantined, sweep, rebuild, layout });
             }
 
@@ -316,11 +331,11 @@ pub struct ResyncArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     pub config: PathBuf,
-    /// Empty all targets of the tables first. Required for append targets. For upsert targets, this also removes rows
-    /// that exist only in Doris. The targets are incomplete until the snapshot finishes
+    /// Destroy the rows that only Doris has, such as histories, by emptying all targets of the tables first. They are
+    /// incomplete until the snapshot finishes. --rebuild loses nothing
     #[arg(long)]
     pub truncate: bool,
-    /// Resync all captured tables. With --truncate or --rebuild on a stopped pipeline, the next run starts from the
+    /// Resync all captured tables. With --truncate on a stopped pipeline, the next run starts from the
     /// current binlog position
     #[arg(long, conflicts_with = "tables")]
     pub all: bool,

@@ -243,7 +243,7 @@ impl Asking<'_> {
                 }
                 _ => {
                     "Rows already deleted in the source stay in Doris, unless the target has a filter or a partition \
-                     column. Add --sweep or --truncate to remove them."
+                     column. Add --sweep to remove them."
                 }
             };
             kinds.entry(how).or_default().push(k.name.to_string());

@@ -10,6 +10,7 @@ use super::start::{CATCH_UP, StartPlan};
 use crate::checkpoint::{Backend, PendingChanges, Step, Store, StoredState, StoredTable, StoredTarget, TableNotes};
 use crate::config::{Config, NameCase, Shaping, Sink};
 use crate::delivery::{TableMode, TargetNo};
+use crate::error::REPLACE_HINT;
 use crate::error::RunError;
 use crate::key::KeyRange;
 use crate::reason::StopReason;
@@ -47,7 +48,7 @@ pub(crate) fn with_settings(config: &Config, settings: &Shaping) -> Result<Confi
     config.with_shaping(settings).map_err(|e| {
         StopReason::StateDamaged.refused(format!(
             "this version cannot read the shape settings of the last run ({e}). Use the version that wrote them, or \
-             run `millstream resync -c FILE --all --truncate`"
+             {REPLACE_HINT}"
         ))
     })
 }

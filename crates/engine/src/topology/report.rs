@@ -161,6 +161,7 @@ impl Topology {
             || is_history
             || notes.keeps_rows
             || notes.keeps_deleted
+            || !notes.replaces.is_empty()
             || !notes.kept_columns.is_empty()
         {
             let first = if notes.rebuild_refused { "Fix what Doris reports. Then run" } else { first };

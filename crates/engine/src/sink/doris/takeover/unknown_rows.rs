@@ -9,7 +9,7 @@ use crate::checkpoint::PendingChanges;
 use crate::checkpoint::{Reach, StoredTarget};
 use crate::delivery::sink_mode;
 use crate::delivery::{TableMode, TargetNo};
-use crate::error::{RESYNC_HINT, RunError};
+use crate::error::{REPLACE_HINT, RunError};
 use crate::reason::StopReason;
 use crate::sink::doris::takeover::Marks;
 use crate::sink::doris::txn::unanswered;
@@ -60,7 +60,7 @@ impl Look<'_> {
         Err(StopReason::OldState.stopped(format!(
             "{}.{}{others} contains changes that are newer than the checkpoint, and continuing would duplicate them. \
              The state directory is an old copy, or another millstream process is using a copy of it. Restore the \
-             latest state directory, or {RESYNC_HINT}",
+             latest state directory, or {REPLACE_HINT}",
             first.sink.0, first.sink.1
         )))
     }
