@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::metadata::MetadataKey;
 use crate::checkpoint::Leftover;
+use crate::checkpoint::Overlap;
 use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::renewal::{DetachedTable, Request};
 use crate::checkpoint::{
@@ -30,6 +31,7 @@ pub(super) const LAYOUT_REQUEST: &str = "layout_request/";
 pub(super) const RENEWAL: &str = "renewal/";
 pub(super) const RECOVER: &str = "recover/";
 pub(super) const LEFTOVER: &str = "leftover/";
+pub(super) const OVERLAP: &str = "overlap/";
 pub(super) const NOTES: &str = "notes/";
 pub(super) const MIGRATIONS: &str = "copies";
 pub(super) const BEFORE: &str = "before/";
@@ -185,6 +187,20 @@ pub(crate) struct Rebuild {
     /// If the old table was not claimed for a time: the last sequence number that this pipeline loaded into it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last_own: Option<i64>,
+    /// The target that loads the old table meanwhile.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) feed: Option<Feed>,
+    /// If the old table has been fed: the first sequence number that both tables may have.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) fed_from: Option<i64>,
+}
+
+/// A stored target that has no route. It keeps the old table of a [`Rebuild`] current.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Feed {
+    pub(crate) target: TargetNo,
+    /// False if the old table has rows that only the rebuild corrects.
+    pub(crate) is_exact: bool,
 }
 
 /// The removal of the rows that a refill has not written again. It is stored when the refill begins.
@@ -229,6 +245,8 @@ pub(crate) struct PendingChanges {
     pub(crate) refusals: Vec<NotFollowed>,
     /// Tables of abandoned rebuilds that are still to be dropped.
     pub(crate) leftovers: BTreeSet<Leftover>,
+    /// The overlaps that are still to be removed, by dated table.
+    pub(crate) overlaps: BTreeMap<QualifiedName, Overlap>,
 }
 
 impl PendingChanges {
@@ -239,6 +257,11 @@ impl PendingChanges {
     /// The Doris table that users query. During a rebuild, this is the old table.
     pub(crate) fn visible(&self, target: &StoredTarget) -> (String, String) {
         (target.sink.0.clone(), self.beside.get(&target.target).unwrap_or(&target.sink.1).clone())
+    }
+
+    /// For each [`Feed`], the target whose rebuild it belongs to.
+    pub(crate) fn feeds(&self) -> BTreeMap<TargetNo, TargetNo> {
+        self.rebuilds.iter().filter_map(|(no, rebuild)| Some((rebuild.feed?.target, *no))).collect()
     }
 
     /// A target's shard name, if it is in a merged table.
@@ -410,6 +433,8 @@ impl<B: Backend + ?Sized> Store<B> {
                 found.requests.entry(table).or_default().layout = true;
             } else if let Some(table) = name(&key, RECOVER) {
                 found.requests.entry(table).or_default().join(Request::recover(decode(&key, &text)?));
+            } else if let Some(table) = name(&key, OVERLAP) {
+                found.overlaps.insert(table, decode(&key, &text)?);
             } else if let Some(table) = name(&key, LEFTOVER) {
                 let rescue = if text == "true" { None } else { decode(&key, &text)? };
                 found.leftovers.insert(Leftover { table, rescue });

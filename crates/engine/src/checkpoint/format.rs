@@ -11,5 +11,9 @@ pub(super) const WITH_BASES: u32 = 2;
 /// sets.
 pub(super) const WITH_SHAPES: u32 = 3;
 /// The format used while the binlog is replayed for resumed targets. It locks out earlier releases, which would apply
-/// old statements again. This is the newest format that this version reads.
+/// old statements again.
 pub(super) const REPLAYING: u32 = 4;
+
+/// The format used while a rebuild feeds its old table. It locks out earlier releases, which would take the feed for
+/// the target and cancel the rebuild. This is the newest format that this version reads.
+pub(super) const FEEDING: u32 = 5;

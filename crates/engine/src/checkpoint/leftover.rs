@@ -1,4 +1,4 @@
-//! The temporary tables of abandoned rebuilds and copies, until they are dropped or renamed.
+//! What rebuilds leave to be cleaned up in Doris: temporary tables, and changes that are in two tables.
 
 use serde::{Deserialize, Serialize};
 
@@ -24,4 +24,12 @@ impl Leftover {
     pub(crate) const fn expendable(table: QualifiedName) -> Self {
         Self { table, rescue: None }
     }
+}
+
+/// The changes that a history and its dated table have both received during a rebuild.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Overlap {
+    pub(crate) history: String,
+    /// Their lowest possible sequence number.
+    pub(crate) from: i64,
 }

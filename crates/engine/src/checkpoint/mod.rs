@@ -32,12 +32,12 @@ mod table_write;
 
 use std::collections::BTreeMap;
 
-pub(crate) use change::{Altering, Marker, PendingChanges, Rebuild, Rewind, Step, Sweep};
+pub(crate) use change::{Altering, Feed, Marker, PendingChanges, Rebuild, Rewind, Step, Sweep};
 pub(crate) use comments::CopiedComments;
 pub use compat::{Again, with_interrupted};
 pub use fencing::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};
 pub use file::FileBackend;
-pub(crate) use leftover::{Leftover, Rescue};
+pub(crate) use leftover::{Leftover, Overlap, Rescue};
 pub use memory::MemoryBackend;
 pub(crate) use metadata::{MetadataKey, RebuildWhen};
 pub(crate) use notes::{Alias, LogPlace, Retry, RetryPhase, TableNotes};

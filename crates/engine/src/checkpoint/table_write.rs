@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::change::Step;
 use super::record::{SHARDS_LAST, shards_last};
-use crate::checkpoint::Leftover;
 use crate::checkpoint::change::{
-    ALTERING, Altering, BEFORE, BESIDE, LAYOUT_REQUEST, LEFTOVER, NOTES, REBUILD, REBUILD_REQUEST, RECOVER, RENEWAL,
-    Rebuild, SWEEP, SWEEP_REQUEST, Sweep, keys_of, keys_of_table, named, numbered, written,
+    ALTERING, Altering, BEFORE, BESIDE, LAYOUT_REQUEST, LEFTOVER, NOTES, OVERLAP, REBUILD, REBUILD_REQUEST, RECOVER,
+    RENEWAL, Rebuild, SWEEP, SWEEP_REQUEST, Sweep, keys_of, keys_of_table, named, numbered, written,
 };
+use crate::checkpoint::format::{FEEDING, FORMAT, REPLAYING, WITH_SHAPES};
 use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::renewal::{DetachedTable, DetachedTarget, Request};
 use crate::checkpoint::{
     Backend, NOT_FOLLOWED, NotFollowed, Quarantine, ResyncRequest, Store, StoreError, StoredState, StoredTable,
     StoredTarget, encode, kept, state,
 };
+use crate::checkpoint::{Leftover, MetadataKey, Overlap};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::schema::ident::QualifiedName;
 
@@ -37,6 +38,16 @@ pub(crate) enum TableWrite {
     /// Replaces the list of tables that cannot be captured.
     Refusals(Vec<NotFollowed>),
     LeftoverDropped(QualifiedName),
+    /// Removes the feed of a target's rebuild.
+    FeedEnded {
+        target: TargetNo,
+        rebuild: Box<Rebuild>,
+        feed: TargetNo,
+    },
+    /// No rebuild has a feed any more.
+    FeedingEnded,
+    /// Stores or removes the overlap of this dated table.
+    Overlap(QualifiedName, Option<Overlap>),
     /// Removes these source tables, their requests and these targets from the state. The Doris tables are not dropped.
     Forgotten {
         tables: Vec<QualifiedName>,
@@ -199,6 +210,15 @@ impl<B: Backend + ?Sized> Store<B> {
                 batch.leftovers(leftovers)?;
             }
             TableWrite::Refusals(tables) => batch.set(NOT_FOLLOWED.to_owned(), Some(tables))?,
+            TableWrite::FeedEnded { target, rebuild, feed } => {
+                batch.set(numbered(REBUILD, *target), Some(rebuild))?;
+                batch.removed.extend(keys_of(*feed).into_iter().chain([state::target_key(*feed)]));
+            }
+            TableWrite::FeedingEnded => {
+                let is_replaying = self.backend.value(MetadataKey::ReplayHead.key())?.is_some();
+                batch.set(FORMAT.to_owned(), Some(if is_replaying { &REPLAYING } else { &WITH_SHAPES }))?;
+            }
+            TableWrite::Overlap(dated, overlap) => batch.set(key(OVERLAP, dated), overlap.as_ref())?,
             TableWrite::LeftoverDropped(name) => batch.removed.push(key(LEFTOVER, name)),
         }
         Ok(batch)
@@ -245,6 +265,9 @@ impl<B: Backend + ?Sized> Store<B> {
             batch.set(numbered(BESIDE, target.no), target.rebuild.as_ref().map(|_| &visible))?;
             batch.set(numbered(REBUILD, target.no), target.rebuild.as_ref())?;
             batch.set(numbered(SWEEP, target.no), target.sweep.as_ref())?;
+            if target.rebuild.as_ref().is_some_and(|rebuild| rebuild.feed.is_some()) {
+                batch.set(FORMAT.to_owned(), Some(&FEEDING))?;
+            }
         }
         Ok(())
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use smallvec::SmallVec;
 
+use crate::delivery::TableMode;
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::dispatch::{Captured, Dispatcher, Group, TableVersion};
 use crate::merge::GroupId;
@@ -188,7 +189,14 @@ impl Dispatcher {
 
     /// Whether the Doris tables of all targets in a group are ready for snapshot rows.
     pub(super) fn may_fill(&self, group: &Group) -> bool {
-        group.targets.iter().all(|index| self.target(*index).is_some_and(|t| self.topology.may_read(t.no)))
+        // While a chunk is open, a history that gets the changes of unread keys would get delivered ones again.
+        let repeats = |t: &OpenLoad| {
+            t.mode == TableMode::Append && self.merge.keeps_emitting(group.id) && self.merge.ahead(group.id).is_some()
+        };
+        group
+            .targets
+            .iter()
+            .all(|index| self.target(*index).is_some_and(|t| self.topology.may_read(t.no) && !repeats(t)))
     }
 
     /// The groups that are not live and may be read now: by a full table scan (`whole`), or in chunks.

@@ -355,7 +355,9 @@ impl Dispatcher {
             };
             let is_only_copied = matches!(&harm.follow, Follow::Evolve(e)
                 if e.copied && e.rows == Rows::Same && self.tables.get(table).is_some_and(|t| *t.schema == e.schema));
-            if !is_change && !is_only_copied && !self.follows_changes(table) {
+            let stops = !is_change && !is_only_copied && !self.follows_changes(table);
+            // A requested rebuild takes the table's new schema from the catalog.
+            if stops && !self.topology.request(&self.qualified(table)?).rebuild {
                 return Err(self.stop_for(StopReason::Statement, format_args!(
                     "{}: {text:?}. Schema changes are not applied (schema.changes = \"stop\"). Set schema.changes = \
                      \"follow\", or {REBUILD_HINT}",
@@ -368,7 +370,7 @@ impl Dispatcher {
                 reason,
                 gone: harm.gone,
                 renamed: None,
-                follow: harm.follow,
+                follow: if stops && !harm.gone { Follow::LeaveOut } else { harm.follow },
                 what: harm.what,
                 statement: text.to_owned(),
             });
@@ -450,7 +452,7 @@ impl Dispatcher {
     pub(crate) fn is_ready_for_held(&self) -> bool {
         let sources = self.held_tables().iter().filter_map(|changed| self.topology.source(&changed.name).ok());
         let mut upserts = self.held_tables().iter().flat_map(|changed| self.topology.upserts_of(&changed.name));
-        !sources.flat_map(|source| self.topology.targets_of(source)).any(|(_, destination)| destination.is_held())
+        !sources.flat_map(|source| self.topology.writers_of(source)).any(|(_, destination)| destination.is_held())
             && upserts.all(|(_, table, _)| self.topology.exclusive_shard(&table).is_none())
     }
 
@@ -463,7 +465,7 @@ impl Dispatcher {
         let lanes = self.delivery.late_lanes();
         let is_late = |no: TargetNo| lanes.contains(&self.delivery.lane(no));
         let sources = self.held_tables().iter().filter_map(|changed| self.topology.source(&changed.name).ok());
-        !sources.flat_map(|source| self.topology.targets_of(source)).any(|(no, _)| is_late(no))
+        !sources.flat_map(|source| self.topology.writers_of(source)).any(|(no, _)| is_late(no))
             && self.is_clean_but(|target| target.gate.holds_loads() || is_late(target.no))
     }
 

@@ -98,6 +98,9 @@ pub(crate) fn output(
         && at.done.is_empty()
         && !table.is_whole()
         && (keeps_deleted || topology.source(topology.source_of(no)?)?.notes.keeps_rows);
+    // A shard is read again in the table that readers see, so it needs no feed to stay current.
+    let stays_current =
+        at.done.is_empty() && !table.is_whole() && destination.sweep.is_some_and(|sweep| !sweep.has_gap);
     let mut staging = None;
     let (writer, columns) = match &config.sink {
         config::Sink::Jsonl(_) => {
@@ -133,7 +136,7 @@ pub(crate) fn output(
         group: GroupId(0),
         writer,
         mapping,
-        last: TargetState { may_hold_more: at.may_hold_more || gets_old_rows, ..at },
+        last: TargetState { may_hold_more: at.may_hold_more || gets_old_rows || stays_current, ..at },
         dirty: false,
         loads: 0,
         spilled: Spilled::default(),

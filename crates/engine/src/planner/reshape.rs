@@ -38,6 +38,8 @@ pub(crate) struct Reshaped {
     /// Whether a quarantined target may still be rebuilt automatically. True if a healthy target would also apply this
     /// change without a resync.
     pub(crate) allows_retry: bool,
+    /// Whether the table in Doris can hold the rows of the new shape exactly as it is.
+    pub(crate) fits: bool,
     /// The steps to apply, or the reason why a resync is required. `None` if nothing is needed or the target starts
     /// empty.
     pub(crate) plan: Option<Result<Reshape, String>>,
@@ -67,6 +69,19 @@ pub(crate) fn settings_differ([old, new]: [&Config; 2], case: NameCase, (databas
     old.shaping().of_table(database, table, case) != new.shaping().of_table(database, table, case)
         || old.table_rules.excluded_names(database, table, case)
             != new.table_rules.excluded_names(database, table, case)
+}
+
+/// Whether a table of the `old` shape has the key and the columns of the `new` one.
+fn holds(old: &Form, new: &Form) -> bool {
+    let [old_key, new_key] = [old, new].map(|form| form.columns.iter().filter(|column| column.is_key));
+    old_key.eq(new_key)
+        && old.source_key == new.source_key
+        && new.columns.iter().all(|now| {
+            old.columns.iter().any(|was| {
+                (&was.name, &was.source, was.ty, &was.conversion, &was.recipe.zone)
+                    == (&now.name, &now.source, now.ty, &now.conversion, &now.recipe.zone)
+            })
+        })
 }
 
 /// The definition of a target under `config`.
@@ -190,6 +205,7 @@ fn plan_target(
         exposed: Vec::new(),
         is_unmasked: false,
         allows_retry: false,
+        fits: false,
         plan: None,
     };
     if let Ok(old) = &old {
@@ -197,6 +213,7 @@ fn plan_target(
         reshaped.renames.extend(new.iter().flat_map(|new| reshape::renames([old, new])));
     }
     if let (Ok(old), Ok(new)) = (&old, &new) {
+        reshaped.fits = matches!(configs[1].sink, Sink::Doris(_)) && holds(old, new);
         reshaped.exposed = reshape::newly_hidden([old, new]);
         reshaped.is_unmasked = !is_emptied && !reshape::newly_hidden([new, old]).is_empty();
     }

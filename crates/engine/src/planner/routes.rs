@@ -16,7 +16,7 @@ use crate::schema::ident::QualifiedName;
 /// The targets that the configured routes produce at startup.
 #[derive(Debug, Default)]
 pub(crate) struct Routing {
-    /// Every target of every table. Stored ones keep their numbers.
+    /// Every target of every table, and the feeds of their rebuilds. Stored ones keep their numbers.
     pub(crate) targets: Vec<StoredTarget>,
     /// New targets that replace a target with a different mode.
     pub(crate) remoded: BTreeSet<TargetNo>,
@@ -40,7 +40,9 @@ impl Routing {
         past: StartMode,
     ) -> Result<Self, RunError> {
         let (mut all, mut last) = (Self::default(), pending.last_target(state));
-        let known: HashMap<_, _> = state.targets.iter().map(|t| ((t.source.clone(), pending.visible(t)), t)).collect();
+        let feeds = pending.feeds();
+        let with_route = || state.targets.iter().filter(|t| !feeds.contains_key(&t.target));
+        let known: HashMap<_, _> = with_route().map(|t| ((t.source.clone(), pending.visible(t)), t)).collect();
         for TableSpec { schema: table, .. } in tables {
             let source = (table.database.clone(), table.table.clone());
             let stored = |sink: &TableKey| known.get(&(source.clone(), sink.clone())).copied();
@@ -85,7 +87,11 @@ impl Routing {
             }
         }
         let routed: HashSet<TargetNo> = all.targets.iter().map(|t| t.target).collect();
-        all.released = state.targets.iter().filter(|t| !routed.contains(&t.target)).cloned().collect();
+        let continues = |t: &&StoredTarget| {
+            past != StartMode::Dropped && feeds.get(&t.target).is_some_and(|of| routed.contains(of))
+        };
+        all.targets.extend(state.targets.iter().filter(continues).cloned());
+        all.released = with_route().filter(|t| !routed.contains(&t.target)).cloned().collect();
         let sources: HashSet<&TableKey> = all.targets.iter().map(|t| &t.source).collect();
         for target in all.released.iter().filter(|t| sources.contains(&t.source)) {
             let former = (pending.visible(target), target.mode);

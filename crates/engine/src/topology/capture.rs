@@ -111,6 +111,9 @@ impl Topology {
             return Ok(());
         }
         let source = self.source_mut(name)?;
+        if source.is_captured() {
+            return self.reviewed(name, found);
+        }
         source.renewal = renewal;
         match found {
             Described::Table(description) => {

@@ -6,11 +6,12 @@ use millstream_binlog::TableSchema;
 
 use super::event::{Cause, Context, Outcome, TableAction, TargetPlan};
 use super::failure::visible_up_to;
+use super::feed::Feeding;
 use super::names::{dated_name, rebuild_name};
 use super::state::{CaptureState, Destination, DestinationState};
 use super::{Topology, impossible};
-use crate::checkpoint::Leftover;
 use crate::checkpoint::{Altering, Rebuild, Step, StoredTable, TableNotes, TableUpdate};
+use crate::checkpoint::{Leftover, Overlap};
 use crate::config::Reread;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
@@ -63,26 +64,34 @@ impl Topology {
         self.begin_rebuild(destination, TargetOffset::default(), false, "sink.on_existing = replace");
     }
 
-    /// Starts a rebuild for a target of a captured table.
+    /// Starts a rebuild for a target of a captured table. A feed continues, and `feeding` allows a new one.
     pub(super) fn rebuild(
         &mut self,
         no: TargetNo,
         (requested, statement): (bool, &str),
+        feeding: Option<Feeding>,
         context: &Context<'_>,
     ) -> Result<Vec<Leftover>, RunError> {
         let (source, mut destination) = (self.source(self.source_of(no)?)?, self.destination(no)?.clone());
         let (whole, keeps_rows) = (source.is_scanned(), source.notes.keeps_rows);
         let is_open = destination.state == DestinationState::Open;
-        let (since, leftovers) = (visible_up_to(no, &destination, context), self.abandon(no)?);
+        let (since, leftovers) =
+            (visible_up_to(no, &destination, context), self.abandon(no, destination.feed().is_some())?);
         if destination.shard.is_some() {
             // Before the `Started` event, only changed settings cause a rebuild, so the shard has missed no deletes.
             destination.refill_shard((whole, context.sequence), (self.started, !is_open), (requested, statement));
         } else {
             let earlier = destination.rebuild.take();
             let requested = requested || earlier.as_ref().is_some_and(|earlier| earlier.requested);
+            let feed = match (&earlier, feeding.filter(|_| is_open)) {
+                (Some(earlier), _) => earlier.feed,
+                (None, Some(feeding)) => self.begin_feed(no, feeding, context)?,
+                (None, None) => None,
+            };
             let rebuild = self.begin_rebuild(&mut destination, since, requested, statement);
             // The new table of a target with kept rows gets every delete, also for keys that are not read yet.
-            rebuild.has_gap = !(is_open && earlier.is_none() && keeps_rows);
+            rebuild.has_gap = feed.is_none() && !(is_open && earlier.is_none() && keeps_rows);
+            (rebuild.feed, rebuild.fed_from) = (feed, feed.map(|_| context.sequence));
             rebuild.last_own = earlier.and_then(|earlier| earlier.last_own);
         }
         *self.destination_mut(no)? = destination;
@@ -95,6 +104,7 @@ impl Topology {
             return Err(impossible(format_args!("{name} has a new schema, and is not captured")));
         };
         (*known, *was) = (schema, whole.unwrap_or(*was));
+        self.source_mut(&name)?.review = None;
         Ok(())
     }
 
@@ -113,10 +123,14 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         let name = QualifiedName::of(&table.schema);
+        let (of_feeds, mut plans): (Vec<_>, Vec<_>) = plans.into_iter().partition(|(no, _)| self.is_feed(*no));
         // First quarantine the targets that cannot apply the statement. If that stops the run, the new schema is not
         // stored yet, and the next run reads the statement again.
         for (no, why) in plans.iter().filter_map(|(no, plan)| Some((*no, plan.as_ref().err()?))) {
             self.wait_for_resync(no, (statement, why), context)?;
+        }
+        for (feed, plan) in of_feeds {
+            plans.extend(self.plan_feed(feed, plan, context)?.map(|plan| (feed, Ok(plan))));
         }
         let source = self.source_mut(&name)?;
         notes.frozen_columns = core::mem::take(&mut source.notes.frozen_columns);
@@ -146,7 +160,8 @@ impl Topology {
                 )));
             }
             if plan.steps.first() == Some(&Step::Create) {
-                leftovers.extend(self.rebuild(*no, (plan.gains_key, statement), context)?);
+                let feeding = plan.fits.then(|| Feeding { at: plan.state.ahead.clone(), is_exact: false });
+                leftovers.extend(self.rebuild(*no, (plan.gains_key, statement), feeding, context)?);
                 if plan.gains_key {
                     self.destination_mut(*no)?.mode = TableMode::Upsert;
                 }
@@ -179,8 +194,10 @@ impl Topology {
         if destination.state != DestinationState::Open || !destination.has_last_step() || destination.interrupted {
             return Err(impossible(format_args!("{} is filled, and is neither rebuilt nor swept", destination.name)));
         }
-        destination.state = DestinationState::Draining;
-        self.actions.push(TableAction::Advance(no));
+        for no in destination.feed().into_iter().chain([no]) {
+            self.destination_mut(no)?.state = DestinationState::Draining;
+            self.actions.push(TableAction::Advance(no));
+        }
         Ok(())
     }
 
@@ -194,6 +211,9 @@ impl Topology {
         if destination.sweep.is_some() {
             return self.begin_sweep(no);
         }
+        let was_fed = self.end_feed(no, context)?;
+        let destination = self.destination_mut(no)?;
+        destination.rebuild.iter_mut().for_each(|rebuild| rebuild.has_gap &= !was_fed);
         let statement = "the end of its rebuild".to_owned();
         let swap = Altering { steps: vec![Step::Replace], statement, keep_as: Some(old), ..Altering::default() };
         destination.state = DestinationState::Altering(swap);
@@ -222,6 +242,10 @@ impl Topology {
             Outcome::Damaged(members) => {
                 self.damaged(members, context)?;
                 return if self.gate(no).takes_rows() { self.advance(no, false) } else { Ok(()) };
+            }
+            Outcome::Refused(why) | Outcome::Shared(why) if self.is_feed(no) => return self.freeze(no, &why, context),
+            Outcome::NeedsRewrite if self.is_feed(no) => {
+                return self.freeze(no, "Doris cannot alter it in place", context);
             }
             Outcome::Refused(why) | Outcome::Shared(why) if change.statement == Altering::LAYOUT => {
                 return self.keep_layout(no, &why);
@@ -279,6 +303,12 @@ impl Topology {
         let rebuild = destination.rebuild.take().unwrap_or_default();
         let (table, mode) = (destination.name.clone(), destination.mode);
         tracing::info!(%table, "rebuild done: the new table has replaced the old one");
+        if let (TableMode::Append, Some(dated), Some(from)) = (mode, &old, rebuild.fed_from) {
+            self.remove_overlap(
+                QualifiedName::new(&table.database, dated),
+                Overlap { history: table.table.to_string(), from },
+            );
+        }
         let is_behind = |d: &Destination| d.mode == mode && (d.is_changing() || d.is_quarantined());
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| is_behind(destination));
         let is_any_out = self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
@@ -332,7 +362,7 @@ impl Topology {
     /// Begins to rebuild a target whose loads are held.
     pub(super) fn rebuild_now(&mut self, no: TargetNo, statement: &str, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
-        let leftovers = self.rebuild(no, (false, statement), context)?;
+        let leftovers = self.rebuild(no, (false, statement), None, context)?;
         let state = TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() };
         let update = self.update(&name, [(no, Some(state.clone()))])?;
         self.commit(TableUpdate { leftovers, ..update });

@@ -44,6 +44,8 @@ impl Topology {
             let destination = self.destination(*no)?;
             let fault =
                 (self.source_of(*no)? != name).then_some("belongs to two tables").or_else(|| broken(destination));
+            let fault =
+                fault.or_else(|| (self.feeds.get(&destination.feed()?) != Some(no)).then_some("has lost its feed"));
             if let Some(fault) = fault {
                 return Err(impossible(format_args!("the target {} {fault}", destination.name)));
             }
@@ -56,7 +58,9 @@ impl Topology {
     pub(super) fn check(&self) {
         self.sources.keys().for_each(|name| self.check_table(name).unwrap());
         let count = self.sources.values().map(|source| source.targets.len()).sum::<usize>();
-        assert_eq!([self.targets.len(), self.destinations.len(), self.tables.len()], [count; 3]);
+        assert_eq!([self.targets.len(), self.destinations.len()], [count.saturating_add(self.feeds.len()); 2]);
+        assert_eq!((self.tables.len(), self.new_feeds.len()), (count, 0));
+        assert!(self.feeds.iter().all(|(feed, of)| self.destination(*of).unwrap().feed() == Some(*feed)));
         assert!(self.sources.keys().filter(|name| self.is_pending(name)).eq(&self.pending), "{self:#?}");
         assert!(self.targets.keys().filter(|no| self.destination(**no).unwrap().is_changing()).eq(&self.changing));
     }

@@ -2,6 +2,7 @@
 //! copy. They are compared with the source in the background, and rebuilt if they cannot be repaired.
 
 use super::event::{CheckResult, Context};
+use super::feed::Feeding;
 use super::state::SourceTable;
 use super::{MUST_ASK, Topology};
 use crate::checkpoint::TableUpdate;
@@ -73,7 +74,8 @@ impl Topology {
                 continue;
             }
             tracing::warn!(table = %self.destination(no)?.name, reason = why, "rebuilding the target after {CAUSE}");
-            leftovers.extend(self.rebuild(no, (false, CAUSE), context)?);
+            let feeding = Feeding { at: (context.committed)(no).ahead, is_exact: false };
+            leftovers.extend(self.rebuild(no, (false, CAUSE), Some(feeding), context)?);
             rebuilt.push((no, TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() }));
         }
         self.source_mut(name)?.notes.unchecked = None;

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use millstream_binlog::{Position, TableSchema};
 
-use crate::checkpoint::Leftover;
 use crate::checkpoint::Sweep;
 use crate::checkpoint::resume::ResumePoint;
 use crate::checkpoint::{DetachedTable, Request, Rewind, Step, StoredTable, TableNotes, TableWrite};
+use crate::checkpoint::{Leftover, Overlap};
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::reason::StopReason;
@@ -161,6 +161,8 @@ pub(crate) struct TargetPlan {
     pub(crate) reread: bool,
     /// Whether the rebuild turns a history into an upsert target.
     pub(crate) gains_key: bool,
+    /// With `reread`: whether the table in Doris can hold the new rows exactly as it is.
+    pub(crate) fits: bool,
     /// Set if stale rows must be removed after the target's new snapshot.
     pub(crate) sweep: Option<Sweep>,
     /// The target's position after the DDL statement.
@@ -356,6 +358,7 @@ pub(crate) enum TableEvent {
     LeftoverDropped(QualifiedName),
     /// The table of an abandoned rebuild was kept under this name.
     LeftoverKept(Leftover, String),
+    OverlapRemoved(QualifiedName),
 }
 
 #[derive(Clone, Debug)]
@@ -379,6 +382,10 @@ pub(crate) enum TableAction {
     /// Drop or rename the table of an abandoned rebuild. Answer with [`TableEvent::LeftoverDropped`] or
     /// [`TableEvent::LeftoverKept`].
     DropLeftover(Leftover),
+    /// Remove an overlap from this dated table, and answer with [`TableEvent::OverlapRemoved`].
+    RemoveOverlap(QualifiedName, Overlap),
+    /// The load checksums of this history are incomplete, so `verify` must count its present rows as kept.
+    ForgetChecksums(QualifiedName),
     /// Ask the source where its binlog ends, and answer with [`TableEvent::LogEnd`].
     FindLogEnd { ticket: u64 },
     /// Count a table that cannot be captured.

@@ -53,11 +53,16 @@ impl Topology {
     /// Whether these targets may be quarantined. If not, their failure stops the run. This is decided nowhere else.
     pub(crate) fn may_quarantine(&self, targets: &[TargetNo], cause: Cause) -> bool {
         let source = |no: &TargetNo| self.targets.get(no).map(|target| &target.source);
+        if !self.started && targets.iter().all(|no| self.is_feed(*no)) {
+            return true;
+        }
         // If one target of an atomic database were quarantined, queries would see partial transactions.
         let is_atomic = targets.iter().any(|no| self.destination(*no).is_ok_and(|d| d.is_atomic(&self.policy)));
         // Quarantine is allowed if a pending resync is about to recover all of these targets.
-        let is_recovered = |name: &QualifiedName| self.request(name).is_any();
-        if !(is_atomic && self.started) && targets.iter().all(|no| source(no).is_some_and(is_recovered)) {
+        let is_recovered = |name: &QualifiedName| {
+            self.request(name).rebuild || self.request(name).is_any() && !(is_atomic && self.started)
+        };
+        if targets.iter().all(|no| source(no).is_some_and(is_recovered)) {
             return true;
         }
         if self.policy.stops_for_one || is_atomic {
@@ -71,11 +76,14 @@ impl Topology {
         // failure recurs during the next startup, the target is quarantined.
         !self.started
             || matches!(cause, Cause::Decision | Cause::Rejection | Cause::SliceEnded(_))
-            || self.targets.keys().any(|no| is_spared(no) && self.gate(*no).takes_rows())
+            || self.targets.keys().any(|no| is_spared(no) && !self.is_feed(*no) && self.gate(*no).takes_rows())
             || self.pending.iter().any(|name| self.sources.get(name).is_some_and(|source| source.renewal.is_some()))
     }
 
     pub(super) fn failed(&mut self, no: TargetNo, failure: &Failure, context: &Context<'_>) -> Result<(), RunError> {
+        if self.retired.contains(&no) {
+            return Ok(());
+        }
         let name = self.source_of(no)?.clone();
         self.quarantine(no, failure, context)?;
         self.recover_if_unserved(&name, context)
@@ -87,8 +95,12 @@ impl Topology {
         failure: &Failure,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
-        let (name, destination) = (self.source_of(no)?.clone(), self.destination(no)?);
-        if destination.is_quarantined() {
+        if self.is_feed(no) {
+            return self.freeze(no, &failure.text, context);
+        }
+        let name = self.source_of(no)?.clone();
+        let is_of_new_table = matches!(failure.cause, Cause::Destination | Cause::Rejection);
+        if self.destination(no)?.is_quarantined() || is_of_new_table && self.keep_history(no, &failure.text)? {
             return Ok(());
         }
         if !self.may_quarantine(&[no], failure.cause) {
@@ -99,11 +111,13 @@ impl Topology {
             };
             return Err(failure.why.stopped(format!("{}{advice}", failure.text)));
         }
+        let is_copy = self.end_feed(no, context)?;
+        let destination = self.destination(no)?;
         let at = visible_up_to(no, destination, context);
         let why = Quarantine { at, reason: failure.why.marked(&failure.text), since: context.now };
         let target = Quarantined::new(name.to_string(), destination.name.to_string(), &why.at, why.reason.clone());
         self.note_stop(no, failure, context)?;
-        let leftovers = self.abandon(no)?;
+        let leftovers = self.abandon(no, is_copy)?;
         let destination = self.destination_mut(no)?;
         (destination.state, destination.interrupted, destination.sweep) =
             (DestinationState::Quarantined(why), false, None);
@@ -291,6 +305,10 @@ impl Topology {
         context: &Context<'_>,
         adjust: impl FnOnce(&mut DetachedTable),
     ) -> Result<(), RunError> {
+        let mut copies = Vec::new();
+        for no in self.source(name)?.targets.clone() {
+            copies.extend(self.end_feed(no, context)?.then_some(no));
+        }
         let source = self.source_mut(name)?;
         let CaptureState::Captured { schema, .. } = &source.state else {
             return Err(impossible(format_args!("{name} is released, and is not captured")));
@@ -313,7 +331,7 @@ impl Topology {
             } else {
                 is_recovered.then_some(Unfinished::Rebuild)
             };
-            leftovers.extend(self.abandon(no)?);
+            leftovers.extend(self.abandon(no, copies.contains(&no))?);
             self.remove_target(no)?;
             let (sink, mode) = (destination.name.pair(), destination.mode);
             renewal.add(DetachedTarget { no, sink, mode, at, quarantine, unfinished, last: None });

@@ -8,14 +8,15 @@ use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 
 impl Topology {
-    /// Cancels a target's rebuild or rewrite, if any, and returns their temporary tables.
-    pub(super) fn abandon(&mut self, no: TargetNo) -> Result<Vec<Leftover>, RunError> {
+    /// Cancels a target's rebuild or rewrite, if any, and returns their temporary tables. `is_copy` says that the old table
+    /// has or gets every change that the new one has.
+    pub(super) fn abandon(&mut self, no: TargetNo, is_copy: bool) -> Result<Vec<Leftover>, RunError> {
         let source = self.source_of(no)?.clone();
         let destination = self.destination_mut(no)?;
         let mut leftovers = Vec::from_iter(destination.rewritten_table().map(Leftover::expendable));
         let Some(rebuild) = destination.rebuild.take() else { return Ok(leftovers) };
         let visible = destination.name.clone();
-        let rescue = (!self.request(&source).truncate).then(|| Rescue {
+        let rescue = (!(is_copy && rebuild.is_mirror || self.request(&source).truncate)).then(|| Rescue {
             source: source.pair(),
             dated: dated_name(&visible.table, self.now, &mut self.rng),
             is_mirror: rebuild.is_mirror,

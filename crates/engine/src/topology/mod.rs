@@ -28,6 +28,8 @@
 //!
 //! A start can also [resume] a quarantined destination, which opens it at its earlier position.
 //!
+//! During a rebuild, a [feed] keeps the old table current.
+//!
 //! A refill with a [sweep] takes the path of a rebuild, and ends with the sweep instead of the swap.
 //!
 //! Snapshot progress stays in `Merge`, late loads in `Delivery`, and pacing in `Throttle`.
@@ -38,6 +40,7 @@ mod check;
 mod copy_check;
 mod event;
 mod failure;
+mod feed;
 mod kept;
 mod leftover;
 #[cfg(test)]
@@ -51,6 +54,7 @@ mod resync;
 mod retry;
 #[cfg(test)]
 mod retry_tests;
+mod review;
 mod rewrite;
 mod shard;
 mod start;
@@ -69,9 +73,9 @@ pub(crate) use event::{
 pub(crate) use names::dated_prefix;
 pub(crate) use report::QuarantinedTarget;
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
-use state::{DestinationId, Target};
+use state::{DestinationId, Review, Target};
 
-use crate::checkpoint::Leftover;
+use crate::checkpoint::{Leftover, Overlap};
 use crate::checkpoint::{Request, TableUpdate, TableWrite, TargetUpdate};
 use crate::config::Writers;
 use crate::config::{Config, NameCase, OnPoison, Sink, SnapshotMode, TableRules};
@@ -135,6 +139,12 @@ pub(crate) struct Topology {
     preexisting: BTreeSet<QualifiedName>,
     /// Tables of abandoned rebuilds that are still to be dropped.
     leftovers: BTreeSet<Leftover>,
+    overlaps: BTreeMap<QualifiedName, Overlap>,
+    /// The target that each [feed] belongs to. `new_feeds` are not stored yet.
+    feeds: BTreeMap<TargetNo, TargetNo>,
+    new_feeds: Vec<(TargetNo, TargetState)>,
+    /// Targets that have ended with a feed. Their failures may still be reported.
+    retired: BTreeSet<TargetNo>,
     /// The highest target number ever used. `last_ticket` is the ID of the latest `Describe` action.
     last_target: u32,
     last_ticket: u64,
@@ -183,9 +193,9 @@ impl Topology {
         self.actions.clear();
         (self.now, self.sequence) = (context.now, context.sequence);
         match event {
-            TableEvent::Unrouted { tables, targets } => self.unrouted(tables, targets)?,
+            TableEvent::Unrouted { tables, targets } => self.unrouted(tables, targets, context)?,
             TableEvent::Rewound(rewind) => self.rewound(*rewind)?,
-            TableEvent::Planned(planned) => self.planned(*planned)?,
+            TableEvent::Planned(planned) => self.planned(*planned, context)?,
             TableEvent::RenewalChanged(renewal) => self.renewal_changed(renewal),
             TableEvent::ResyncBegun(tables) => self.resync_begun(tables),
             TableEvent::Started { states, new } => self.started(states, &new, context)?,
@@ -229,11 +239,16 @@ impl Topology {
             TableEvent::Filled(target) => self.filled(target)?,
             TableEvent::Drained(target) => self.drained(target, context)?,
             TableEvent::StepEnded(target, outcome) => self.step_ended(target, outcome, context)?,
+            TableEvent::OverlapRemoved(dated) => {
+                self.overlaps.remove(&dated);
+                self.persist(TableWrite::Overlap(dated, None));
+            }
             TableEvent::LeftoverDropped(name) => self.leftover_dropped(name),
             TableEvent::LeftoverKept(leftover, name) => self.leftover_kept(leftover, name)?,
         }
         while !self.touched.is_empty() {
             for name in core::mem::take(&mut self.touched) {
+                self.review(&name);
                 self.reindex(&name);
                 self.check_table(&name)?;
             }
@@ -279,9 +294,10 @@ impl Topology {
 
     /// Whether the answer to this [`TableAction::Describe`] is still needed.
     pub(crate) fn awaits(&self, name: &QualifiedName, ticket: u64) -> bool {
-        self.sources
-            .get(name)
-            .is_some_and(|source| matches!(source.state, CaptureState::Describing { ticket: t } if t == ticket))
+        self.sources.get(name).is_some_and(|source| {
+            matches!(source.state, CaptureState::Describing { ticket: t } if t == ticket)
+                || matches!(source.review, Some(Review::Asked(t)) if t == ticket)
+        })
     }
 
     /// Whether a target's rows are loaded, held or dropped.
@@ -296,7 +312,7 @@ impl Topology {
 
     /// Whether a table waits to be added or resynced.
     pub(crate) fn has_pending(&self) -> bool {
-        !self.pending.is_empty() || !self.leftovers.is_empty() || !self.aliased.is_empty()
+        !self.pending.is_empty() || !self.leftovers.is_empty() || !self.overlaps.is_empty() || !self.aliased.is_empty()
     }
 
     /// Targets whose Doris tables are being altered, rebuilt or swept.
@@ -382,7 +398,8 @@ impl Topology {
         } else {
             self.pending.remove(name);
         }
-        for no in self.sources.get(name).into_iter().flat_map(|source| &source.targets) {
+        let writers = self.sources.get(name).into_iter().flat_map(|source| self.writers_of(source));
+        for no in &Vec::from_iter(writers.map(|(no, _)| no)) {
             if self.destination(*no).is_ok_and(Destination::is_changing) {
                 self.changing.insert(*no);
             } else {
@@ -411,11 +428,19 @@ impl Topology {
         Ok(TableUpdate { name: name.clone(), table: None, notes, request, targets, leftovers: Vec::new() })
     }
 
-    /// Makes an update durable, and then drops the tables of the rebuilds that it abandons.
+    /// Makes an update durable, with the feeds that it begins. Then drops the tables of the rebuilds that it abandons.
     fn commit(&mut self, mut update: TableUpdate) {
         self.note_emptied(&mut update);
+        let (name, feeds) = (update.name.clone(), core::mem::take(&mut self.new_feeds));
+        for (no, state) in &feeds {
+            let stored = self.destination(*no).map(|feed| feed.stored(*no, Some(state.clone())));
+            update
+                .targets
+                .extend(stored.map(|stored| TargetUpdate { last: Some(self.sequence.saturating_sub(1)), ..stored }));
+        }
         let leftovers = update.leftovers.clone();
         self.persist(TableWrite::Update(Box::new(update)));
         self.drop_leftovers(leftovers);
+        self.attach_targets(&name, feeds);
     }
 }

@@ -67,6 +67,7 @@ struct World {
     /// The action count at which the next crash happens. `actions` is the count so far.
     fuse: Option<usize>,
     actions: usize,
+    feeds_checked: usize,
     run: Run,
 }
 
@@ -77,6 +78,7 @@ struct Run {
     attached: BTreeMap<TargetNo, TargetState>,
     describing: Vec<(QualifiedName, u64)>,
     leftovers: Vec<QualifiedName>,
+    overlaps: Vec<QualifiedName>,
     log_ends: Vec<u64>,
 }
 
@@ -101,6 +103,7 @@ impl World {
             has_new_settings: false,
             fuse,
             actions: 0,
+            feeds_checked: 0,
             run,
         }
     }
@@ -161,7 +164,8 @@ impl World {
             }
             TableAction::DropLeftover(leftover) => self.run.leftovers.push(leftover.table),
             TableAction::FindLogEnd { ticket } => self.run.log_ends.push(ticket),
-            TableAction::CountRefusal => {}
+            TableAction::RemoveOverlap(dated, _) => self.run.overlaps.push(dated),
+            TableAction::CountRefusal | TableAction::ForgetChecksums(_) => {}
         }
         Ok(())
     }
@@ -198,7 +202,7 @@ impl World {
 
     fn served(&self, table: &str) -> Vec<(TargetNo, Destination)> {
         let topology = &self.run.topology;
-        let targets = topology.source(&name(table)).into_iter().flat_map(|source| topology.targets_of(source));
+        let targets = topology.source(&name(table)).into_iter().flat_map(|source| topology.writers_of(source));
         targets.filter(|(_, d)| !d.is_quarantined()).map(|(no, d)| (no, d.clone())).collect()
     }
 
@@ -240,6 +244,7 @@ impl World {
                         Ok(TargetPlan {
                             steps,
                             reread,
+                            fits: self.at.is_multiple_of(2),
 
                             state: if reread { TargetState::default() } else { self.run.attached[no].clone() },
                             ..TargetPlan::default()
@@ -255,6 +260,16 @@ impl World {
         }
         self.at += 1;
         Ok(())
+    }
+
+    /// Once the stream has caught up, an upsert table with an exact feed has every row of its source.
+    fn check_feeds(&mut self) {
+        for (table, rows) in self.source.iter().filter(|_| self.at == self.log.len()) {
+            if self.served(table).iter().any(|(_, it)| it.mode == TableMode::Upsert && it.exact_feed().is_some()) {
+                assert!(self.doris[*table].rows.is_superset(rows), "{table} is not current: {:?}", self.log);
+                self.feeds_checked += 1;
+            }
+        }
     }
 
     /// Simulates a target's snapshot. An interrupted full table scan copies only some of the rows.
@@ -290,8 +305,11 @@ impl World {
         let source = self.run.topology.source_of(no).unwrap().table.clone();
         let (visible, table) = (destination.name.table.to_string(), destination.loads_into());
         let Some(change) = destination.altering() else {
-            let is_filled = destination.has_last_step() && !self.run.attached[&no].done.is_empty();
+            let is_filled = destination.has_last_step()
+                && destination.feed().is_none_or(|feed| self.run.topology.may_read(feed))
+                && !self.run.attached[&no].done.is_empty();
             return match destination.state {
+                _ if self.run.topology.is_feed(no) => Ok(()),
                 DestinationState::Draining => self.apply(TableEvent::Drained(no)),
                 _ if is_filled => self.apply(TableEvent::Filled(no)),
                 _ => self.snapshot(no, is_wild),
@@ -331,7 +349,12 @@ impl World {
 
     fn describe(&mut self) -> Result<(), Crash> {
         let Some((table, ticket)) = self.run.describing.pop() else { return Ok(()) };
-        let renewal = self.store.renewal("d", &table.table).unwrap().map(Box::new);
+        let renewal = self
+            .store
+            .renewal("d", &table.table)
+            .unwrap()
+            .or_else(|| self.run.topology.as_detached(&table))
+            .map(Box::new);
         let notes = renewal.as_ref().map(|renewal| renewal.notes.clone()).unwrap_or_default();
         let found = if self.source.contains_key(&*table.table) {
             description(self::table(&table.table, &*table.table == "whole"), notes, self.log.len())
@@ -364,6 +387,8 @@ impl World {
             (5, _) if is_wild => {
                 let requests = [
                     Request::REFILL,
+                    Request::REBUILD,
+                    Request::REBUILD,
                     Request::SWEEP,
                     Request::SWEEP,
                     Request::TRUNCATE,
@@ -375,6 +400,9 @@ impl World {
             }
             (6, Some(no)) => self.apply(TableEvent::Blocked(no))?,
             (7, _) => {
+                if let Some(dated) = self.run.overlaps.pop() {
+                    self.apply(TableEvent::OverlapRemoved(dated))?;
+                }
                 if let Some(table) = self.run.leftovers.pop() {
                     self.doris.remove(&*table.table);
                     self.survive()?;
@@ -420,13 +448,14 @@ impl World {
     }
 
     /// Returns the number of actions.
-    fn play(mut self, turns: usize, crashes: bool) -> usize {
+    fn play(&mut self, turns: usize, crashes: bool) -> usize {
         self.or_restart(Self::start);
         for _ in 0..turns {
             if crashes && self.fuse.is_none() {
                 self.fuse = Some(self.actions + self.rng.usize(1..20));
             }
             self.or_restart(|world| world.turn(true));
+            self.check_feeds();
         }
         for table in self.stale.clone() {
             self.or_restart(|world| world.request(table, Request::SWEEP));
@@ -468,6 +497,11 @@ fn a_crash_after_any_one_action_ends_equal() {
 #[test]
 #[ignore = "in the full set: cargo full"]
 fn long_histories_with_many_crashes_end_equal() {
-    let actions: usize = seeds(200).map(|seed| World::new(seed, None).play(400, seed % 4 > 0)).sum();
-    assert!(actions > 10_000, "{actions}");
+    let (mut actions, mut feeds) = (0, 0);
+    for seed in seeds(200) {
+        let mut world = World::new(seed, None);
+        actions += world.play(400, seed % 4 > 0);
+        feeds += world.feeds_checked;
+    }
+    assert!(actions > 10_000 && feeds > 100, "{actions} {feeds}");
 }

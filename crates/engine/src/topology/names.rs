@@ -1,5 +1,6 @@
 //! Names of the tables that millstream creates in Doris for its own work.
 
+use crate::delivery::TargetNo;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Doris' limit for a table name.
@@ -40,6 +41,11 @@ pub(crate) fn dated_name(table: &str, now: u64, rng: &mut fastrand::Rng) -> Stri
 pub(crate) fn dated_prefix(table: &str) -> String {
     let name = dated_name(table, 0, &mut fastrand::Rng::with_seed(0));
     name.rsplit_once("19700101").map_or("", |(prefix, _)| prefix).to_owned()
+}
+
+/// The staging table of a target in the atomic database.
+pub(crate) fn staging_name(pipeline: u64, target: TargetNo) -> String {
+    format!("ms_stage_{pipeline:016x}_{:08x}", target.0)
 }
 
 #[cfg(test)]

@@ -198,10 +198,12 @@ impl Topology {
                 return Some(format!("its table in Doris is being changed for {:?}{hindrance}", change.statement));
             }
             let table = &destination.name.table;
-            destination
-                .rebuild
-                .as_ref()
-                .map(|_| format!("rebuilding: queries on {table} see the old table until the new one is filled"))
+            destination.rebuild.as_ref().map(|rebuild| {
+                let changes = if rebuild.feed.is_some() { "still gets" } else { "gets no" };
+                format!(
+                    "rebuilding: queries on {table} see the old table until the new one is filled; it {changes} changes"
+                )
+            })
         })
     }
 }

@@ -7,7 +7,7 @@ use super::event::TableAction;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{Context, Policy, Topology, impossible};
 use crate::checkpoint::Altering;
-use crate::checkpoint::Leftover;
+use crate::checkpoint::{Leftover, TableNotes};
 use crate::checkpoint::{PendingChanges, Rebuild, Request, Step, StoredState, StoredTarget, TableUpdate};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
@@ -33,8 +33,20 @@ impl Topology {
             source.notes = pending.notes(&name.database, &name.table);
             this.sources.insert(name, source);
         }
+        this.overlaps.clone_from(&pending.overlaps);
+        let feeds = pending.feeds();
         for target in &state.targets {
-            this.restore_target(target, pending);
+            let Some(of) = feeds.get(&target.target) else {
+                this.restore_target(target, pending);
+                continue;
+            };
+            let mut feed = Destination::new((&target.sink).into(), target.mode, &TableNotes::default());
+            feed.state = pending
+                .altering
+                .get(&target.target)
+                .cloned()
+                .map_or(DestinationState::Open, DestinationState::Altering);
+            this.add_feed((target.target, *of), (&target.source).into(), feed);
         }
         let waiting = || SourceTable::new(CaptureState::Describing { ticket: 0 });
         for refused in &pending.refusals {
@@ -132,8 +144,11 @@ impl Topology {
         }
         self.actions.retain(|action| !matches!(action, TableAction::DropLeftover(_)));
         self.actions.extend(self.leftovers.iter().cloned().map(TableAction::DropLeftover));
+        self.actions.extend(
+            self.overlaps.clone().into_iter().map(|(dated, overlap)| TableAction::RemoveOverlap(dated, overlap)),
+        );
         for name in self.sources.keys().cloned().collect::<Vec<_>>() {
-            let served = self.targets_of(self.source(&name)?).filter(|(_, destination)| !destination.is_quarantined());
+            let served = self.writers_of(self.source(&name)?).filter(|(_, destination)| !destination.is_quarantined());
             let targets = served.map(|(no, _)| Some((no, states.remove(&no)?))).collect::<Option<Vec<_>>>();
             self.attach_targets(
                 &name,
@@ -141,6 +156,7 @@ impl Topology {
             );
             if self.source(&name)?.is_captured() {
                 self.recover_if_unserved(&name, context)?;
+                self.review(&name);
             } else {
                 self.describe(&name);
             }

@@ -10,20 +10,22 @@
 //! | `truncate` | emptied | emptied |
 //! | none, but a [retry](super::retry) is due | untouched | that one is rebuilt |
 //!
-//! While any target of the table gets rows, the schema tracked from the binlog is used. Otherwise, and for `rebuild` and `truncate`,
-//! it is read from the catalog.
+//! While any target of the table gets rows, the schema tracked from the binlog is used. Otherwise, for `truncate`,
+//! and if a [review](super::review) finds a difference, it is read from the catalog.
 
 use millstream_binlog::Position;
 
 use super::Topology;
-use super::event::{Barrier, Context};
-use super::state::{CaptureState, Destination, SourceTable};
+use super::event::{Barrier, Cause, Context, Failure};
+use super::feed::Feeding;
+use super::state::{CaptureState, Destination, Review, SourceTable};
 use crate::checkpoint::Altering;
 use crate::checkpoint::{Request, Step, TableWrite, restarted};
 use crate::checkpoint::{Sweep, TableUpdate};
 use crate::config::Drops;
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
+use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
 impl Topology {
@@ -80,7 +82,18 @@ impl Topology {
     /// Discards the loads that Doris does not accept if a pending resync will replace the table's rows anyway.
     pub(super) fn blocked(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
-        if self.request(&name).starts_over() && !self.destination(no)?.is_atomic(&self.policy) {
+        // A history keeps its changes: its loads either succeed in the end, or quarantine it.
+        let has_history = self.targets_of(self.source(&name)?).any(|(_, it)| it.mode == TableMode::Append);
+        let (request, destination) = (self.request(&name), self.destination(no)?);
+        if destination.is_atomic(&self.policy) {
+            return Ok(());
+        }
+        if request.rebuild && !request.truncate && has_history {
+            if destination.mode == TableMode::Upsert && destination.shard.is_none() {
+                let text = "Doris does not accept its loads, and a resync will replace its rows".to_owned();
+                self.failed(no, &Failure { why: StopReason::LoadRefused, text, cause: Cause::Decision }, context)?;
+            }
+        } else if request.starts_over() {
             tracing::warn!(
                 table = %name,
                 "discarding the loads that Doris does not accept, because a resync will replace its rows"
@@ -118,7 +131,11 @@ impl Topology {
                 {
                     false
                 }
-                CaptureState::Captured { .. } => !self.targets_of(source).any(|(_, destination)| destination.is_held()),
+                CaptureState::Captured { .. } => match &source.review {
+                    Some(Review::Asked(_)) => false,
+                    Some(Review::Answered { fence: Some(fence), .. }) if here.is_none_or(|here| here < fence) => false,
+                    _ => !self.writers_of(source).any(|(_, destination)| destination.is_held()),
+                },
                 _ => false,
             }
         })
@@ -133,6 +150,9 @@ impl Topology {
         let name = name.clone();
         match &source.state {
             CaptureState::Described(description) => self.add(&name, description.clone(), barrier, context),
+            _ if matches!(source.review, Some(Review::Answered { agrees: true, .. })) => {
+                self.read_again(&name, &barrier, context)
+            }
             _ if self.request(&name).starts_over() => self.release_for_resync(&name, context),
             _ if self.differing.contains_key(&name) => self.rebuild_differing(&name, context),
             _ => self.read_again(&name, &barrier, context),
@@ -161,19 +181,24 @@ impl Topology {
                 if request.discard && before.is_discarded(mode) {
                     destination.alter(vec![Step::Reset], Altering::TRUNCATE);
                 } else if request.is_any() {
-                    self.rebuild(no, (true, "resync"), context)?;
+                    self.rebuild(no, (true, "resync"), None, context)?;
                 } else if retried.contains(&no) {
-                    self.rebuild(no, (false, "an automatic retry"), context)?;
+                    self.rebuild(no, (false, "an automatic retry"), None, context)?;
                 } else {
                     continue;
                 }
                 tracing::info!(%table, "target released from quarantine");
                 recovered.push((no, TargetState { ahead: sibling.clone(), ..TargetState::default() }));
+            } else if request.rebuild
+                || sweeps && mode == TableMode::Upsert && cannot_be_swept && !destination.interrupted
+            {
+                let state = restarted(mode, &(context.committed)(no), true);
+                let feeding = Feeding { at: state.ahead.clone(), is_exact: request.rebuild };
+                let statement = if request.rebuild { "resync" } else { "resync --sweep" };
+                leftovers.extend(self.rebuild(no, (true, statement), Some(feeding), context)?);
+                rescanned.push((no, state));
             } else if core::mem::take(&mut destination.interrupted) {
                 destination.alter(vec![Step::Clear], "an interrupted full table scan");
-                rescanned.push((no, restarted(mode, &(context.committed)(no), true)));
-            } else if sweeps && mode == TableMode::Upsert && cannot_be_swept {
-                leftovers.extend(self.rebuild(no, (true, "resync --sweep"), context)?);
                 rescanned.push((no, restarted(mode, &(context.committed)(no), true)));
             } else if request.refill && mode == TableMode::Upsert && !whole {
                 if sweeps {

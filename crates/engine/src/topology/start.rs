@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::event::{NewTarget, Origin, Planned};
+use super::event::{Context, NewTarget, Origin, Planned};
 use super::state::{CaptureState, Destination, SourceTable};
 use super::{Topology, impossible};
 use crate::checkpoint::Altering;
@@ -17,8 +17,13 @@ fn captured(table: &StoredTable) -> CaptureState {
 }
 
 impl Topology {
-    pub(super) fn unrouted(&mut self, tables: Vec<QualifiedName>, targets: Vec<TargetNo>) -> Result<(), RunError> {
-        self.discard(tables.clone(), targets)?;
+    pub(super) fn unrouted(
+        &mut self,
+        tables: Vec<QualifiedName>,
+        targets: Vec<TargetNo>,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        self.discard(tables.clone(), targets, context)?;
         for name in &tables {
             self.requests.remove(name);
             self.forget(name);
@@ -27,7 +32,12 @@ impl Topology {
     }
 
     /// Removes `targets` from the topology, and both `targets` and `tables` from the stored state.
-    fn discard(&mut self, tables: Vec<QualifiedName>, targets: Vec<TargetNo>) -> Result<(), RunError> {
+    fn discard(
+        &mut self,
+        tables: Vec<QualifiedName>,
+        targets: Vec<TargetNo>,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
         let mut leftovers = Vec::new();
         for no in &targets {
             let name = self.source_of(*no)?.clone();
@@ -35,7 +45,8 @@ impl Topology {
             source.targets.retain(|other| other != no);
             source.notes.retries.retain(|retry| retry.target != *no);
             source.notes.stops.retain(|stop| stop.target != *no);
-            leftovers.extend(self.abandon(*no)?);
+            let is_copy = self.end_feed(*no, context)?;
+            leftovers.extend(self.abandon(*no, is_copy)?);
             self.remove_target(*no)?;
             self.outdated.remove(no);
         }
@@ -57,7 +68,7 @@ impl Topology {
         Ok(())
     }
 
-    pub(super) fn planned(&mut self, planned: Planned) -> Result<(), RunError> {
+    pub(super) fn planned(&mut self, planned: Planned, context: &Context<'_>) -> Result<(), RunError> {
         let Planned { table, is_new, is_reset, mut notes, targets } = planned;
         let name = QualifiedName::of(&table.schema);
         if self.started {
@@ -68,7 +79,7 @@ impl Topology {
             notes.keyless_since = Some(self.now);
         }
         if let Some(known) = known.filter(|_| is_reset) {
-            self.discard(vec![name.clone()], known)?;
+            self.discard(vec![name.clone()], known, context)?;
         }
         self.sources.entry(name.clone()).or_insert_with(|| SourceTable::new(captured(&table)));
         let source = self.source_mut(&name)?;

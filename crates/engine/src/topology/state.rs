@@ -24,11 +24,23 @@ pub(crate) struct SourceTable {
     pub(crate) renewal: Option<Box<DetachedTable>>,
     /// Why the last attempt to capture the table failed. It stays set while the schema is read again.
     pub(crate) refusal: Option<String>,
+    pub(super) review: Option<Review>,
+}
+
+/// The [comparison with the catalog](super::review) that precedes `resync --rebuild`. A restart repeats it.
+#[derive(Clone, Debug)]
+pub(super) enum Review {
+    Asked(u64),
+    /// The result holds once the stream has passed `fence` without a statement on the table.
+    Answered {
+        fence: Option<Position>,
+        agrees: bool,
+    },
 }
 
 impl SourceTable {
     pub(super) fn new(state: CaptureState) -> Self {
-        Self { state, targets: Vec::new(), notes: TableNotes::default(), renewal: None, refusal: None }
+        Self { state, targets: Vec::new(), notes: TableNotes::default(), renewal: None, refusal: None, review: None }
     }
 
     /// The table's stored metadata, whether it is captured or detached.

@@ -70,7 +70,7 @@ impl Topology {
             return Ok(plan);
         }
         let state = TargetState { ahead: plan.state.ahead, ..TargetState::default() };
-        Ok(TargetPlan { steps: vec![Step::Create], reread: true, sweep: None, state, ..TargetPlan::default() })
+        Ok(TargetPlan { steps: vec![Step::Create], reread: true, sweep: None, state, ..plan })
     }
 
     /// Starts the sweep, once the refill is committed.

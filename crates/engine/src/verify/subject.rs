@@ -27,6 +27,7 @@ const QUARANTINED: &str = "it is quarantined; run `millstream status` for the re
 
 pub(super) fn is_being_read(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
     !dispatcher.merge().is_live(target.group)
+        || dispatcher.topology().is_feed(target.no)
         || dispatcher.topology().destination(target.no).is_ok_and(Destination::has_last_step)
 }
 

@@ -136,7 +136,9 @@ impl Driver<'_> {
             };
             *count = count.saturating_add(1);
         }
-        let is_rebuilt = topology.targets_of(source).any(|(_, destination)| destination.rebuild.is_some());
+        let is_rebuilt = topology
+            .targets_of(source)
+            .any(|(_, destination)| destination.rebuild.is_some() || topology.has_overlap(&destination.name));
         let is_swept = topology.targets_of(source).any(|(_, destination)| destination.sweep.is_some());
         let targets = || groups().flat_map(|group| &group.targets).filter_map(|index| self.dispatcher.target(*index));
         let is_visible = targets().all(|target| self.sink.shows_snapshot(target, self.dispatcher.delivery()));
@@ -161,7 +163,10 @@ impl Driver<'_> {
         TableStatus {
             table: name.to_string(),
             state,
-            targets: targets().map(|t| format!("{} ({})", t.name(), t.mode)).collect(),
+            targets: targets()
+                .filter(|t| !topology.is_feed(t.no))
+                .map(|t| format!("{} ({})", t.name(), t.mode))
+                .collect(),
             ranges,
             snapshot_rows: Some(counts.unwrap_or_default().snapshot_rows),
             reason,

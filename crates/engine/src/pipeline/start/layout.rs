@@ -131,7 +131,8 @@ impl Layout {
             );
         }
         let numbers: BTreeSet<TargetNo> = state.targets.iter().map(|target| target.target).collect();
-        let captured = plan.routing.targets.iter().map(|t| {
+        let feeds = pending.feeds();
+        let captured = plan.routing.targets.iter().filter(|t| !feeds.contains_key(&t.target)).map(|t| {
             let is_stored = numbers.contains(&t.target) || plan.routing.remoded.contains(&t.target);
             (is_stored, QualifiedName::from(&t.source), QualifiedName::from(&pending.visible(t)), t.mode)
         });

@@ -7,6 +7,7 @@ use crate::checkpoint::{DetachedTable, Quarantine, Sweep, TableNotes, first_numb
 use crate::config::{Config, NameCase};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
+use crate::key::KeyRange;
 use crate::pipeline::clock::unix_seconds;
 use crate::planner::TableSpec;
 use crate::planner::exposure::newly_hidden;
@@ -39,8 +40,14 @@ pub(super) fn apply(
         note(&mut notes, &changed);
         let plans =
             changed.into_iter().filter_map(|target| Some((target.no, place(target, era, recovered)?))).collect();
+        let name = QualifiedName::of(&table.schema);
         let (table, notes, statement) = (Box::new(table.stored()), Box::new(notes), CAUSE.to_owned());
         executor.apply(TableEvent::Changed { proof, table, notes, statement, plans })?;
+        // A feed has no snapshot to take, and a new one starts at the position of its target.
+        for (no, destination) in executor.topology().targets_of(executor.topology().source(&name)?) {
+            let (Some(feed), Some(state)) = (destination.feed(), recovered.get(&no).cloned()) else { continue };
+            recovered.entry(feed).or_insert(state).done = vec![KeyRange::default()];
+        }
     }
     Ok(())
 }
@@ -70,7 +77,7 @@ fn place(
     recovered: &mut BTreeMap<TargetNo, TargetState>,
 ) -> Option<Result<TargetPlan, String>> {
     let (plan, sweep) = match target.plan? {
-        Ok(plan) => (Plan { steps: plan.steps, read: plan.read, done: "" }, plan.sweep),
+        Ok(plan) => (Plan { steps: plan.steps, read: plan.read, done: "", fits: target.fits }, plan.sweep),
         Err(why) => return Some(Err(why)),
     };
     let state = recovered.get_mut(&target.no).filter(|_| !plan.is_idle())?;
@@ -82,6 +89,7 @@ fn place(
         steps: plan.steps,
         sweep,
         gains_key: false,
+        fits: plan.fits,
     }))
 }
 

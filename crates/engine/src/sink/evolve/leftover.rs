@@ -1,4 +1,4 @@
-//! Drops the table of an abandoned rebuild, or gives it a dated name if it has rows that exist nowhere else.
+//! Cleans up after rebuilds, in the background: disposes of abandoned tables, and of changes that two histories have.
 
 use std::time::Duration;
 
@@ -7,14 +7,16 @@ use millstream_doris_sink::table::APPEND_SEQ;
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisClient, Label, Mode, SinkError};
 
-use crate::checkpoint::{Leftover, Rescue};
+use crate::checkpoint::{Leftover, Overlap, Rescue};
 use crate::error::chain;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::DELETED_AT;
 
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Returns the table's name if it is kept. `unseen` lists the loads of its database that may not be visible yet.
+/// Drops a table, unless it has rows that exist nowhere else. Returns its name if it is kept.
+///
+/// `unseen` lists the loads of its database that may not be visible yet.
 #[allow(clippy::disallowed_methods, reason = "the table has no row that exists nowhere else")]
 pub(crate) async fn dispose(
     client: &DorisClient,
@@ -71,4 +73,19 @@ async fn keep(
         return Ok(false);
     }
     client.replace_table(database, &rescue.dated, table).await.map(|()| true)
+}
+
+/// Deletes from a dated table the changes that the new history has too.
+pub(crate) async fn remove_overlap(client: &DorisClient, dated: &QualifiedName, overlap: &Overlap) {
+    let mut from = overlap.from;
+    loop {
+        match client.delete_shared_changes((&dated.database, &dated.table), &overlap.history, from).await {
+            Ok(Some(next)) => from = next,
+            Ok(None) => return,
+            Err(e) if e.is_retryable() => tokio::time::sleep(PAUSE).await,
+            Err(e) => {
+                return tracing::warn!(table = %dated, from_ms_seq = from, reason = chain(&e), "this table keeps changes that the new history has too");
+            }
+        }
+    }
 }

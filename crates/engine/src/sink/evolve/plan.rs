@@ -58,11 +58,13 @@ pub(crate) struct Plan {
     pub(crate) read: Read,
     /// The text that follows the target's name in the log and in `status`.
     pub(crate) done: &'static str,
+    /// Whether the table in Doris can hold the new rows exactly as it is.
+    pub(crate) fits: bool,
 }
 
 impl Plan {
     pub(crate) fn rebuild() -> Self {
-        Self { steps: vec![Step::Create], read: Read::Rebuild, done: TableNotes::REBUILDING }
+        Self { steps: vec![Step::Create], read: Read::Rebuild, done: TableNotes::REBUILDING, fits: false }
     }
 
     /// Whether there is nothing to do.
@@ -109,15 +111,26 @@ impl Change<'_> {
         if self.evolution.copied && upsert && target.shapes.is_some() && read != Read::Rebuild {
             notes.request_check();
         }
+        let keeps_keys = !self.evolution.reordered
+            && self.evolution.rows != Rows::Other
+            && (read != Read::Rebuild
+                || self.whole
+                || self.evolution.rows == Rows::Dropped
+                || self.evolution.rows == Rows::Exchanged);
+        let fits =
+            target.shapes.is_some() && columns.steps.is_empty() && !columns.needs_rebuild && (keeps_keys || !upsert);
         match read {
             Read::Rebuild if merged.is_some() => {
                 Ok(Plan { done: "gets the rows of this shard again", ..Plan::rebuild() })
             }
-            Read::Rebuild => Ok(Plan::rebuild()),
-            _ if merged.is_some() && self.evolution.rows == Rows::Emptied && upsert => {
-                Ok(Plan { done: "loses the rows of this shard at this binlog position", steps: columns.steps, read })
-            }
-            _ => Ok(Plan { done: self.words(upsert, read, &columns, notes), steps: columns.steps, read }),
+            Read::Rebuild => Ok(Plan { fits, ..Plan::rebuild() }),
+            _ if merged.is_some() && self.evolution.rows == Rows::Emptied && upsert => Ok(Plan {
+                done: "loses the rows of this shard at this binlog position",
+                steps: columns.steps,
+                read,
+                fits,
+            }),
+            _ => Ok(Plan { done: self.words(upsert, read, &columns, notes), steps: columns.steps, read, fits }),
         }
     }
 

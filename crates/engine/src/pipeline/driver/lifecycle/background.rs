@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::Lifecycle;
 use crate::checkpoint::DetachedTable;
-use crate::checkpoint::Leftover;
+use crate::checkpoint::{Leftover, Overlap};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::key::Collations;
@@ -20,7 +20,7 @@ use crate::pipeline::memory_tables;
 use crate::planner::siblings::{Siblings, merged_targets};
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
-use crate::sink::evolve::leftover::dispose;
+use crate::sink::evolve::leftover::{dispose, remove_overlap};
 use crate::sink::evolve::queue::Steps;
 use crate::sink::evolve::run::StepResult;
 use crate::status::delay::Retrying;
@@ -130,6 +130,15 @@ impl Background {
         });
     }
 
+    pub(super) fn remove_overlap(&mut self, client: Option<Arc<DorisClient>>, dated: QualifiedName, overlap: Overlap) {
+        self.others.spawn(async move {
+            if let Some(client) = client {
+                remove_overlap(&client, &dated, &overlap).await;
+            }
+            Finished::Event(Box::new(TableEvent::OverlapRemoved(dated)))
+        });
+    }
+
     pub(super) fn find_log_end(&mut self, preparer: Arc<TablePreparer>, ticket: u64) {
         self.others.spawn(async move {
             loop {
@@ -168,8 +177,13 @@ impl Lifecycle<'_> {
                 self.apply(TableEvent::Described { table, ticket, renewal: None, found: Described::NoTable })?;
                 continue;
             }
-            let (preparer, renewal) =
-                (Arc::clone(self.preparer), self.store.renewal(&table.database, &table.table)?.map(Box::new));
+            let (preparer, renewal) = (
+                Arc::clone(self.preparer),
+                self.store
+                    .renewal(&table.database, &table.table)?
+                    .or_else(|| self.dispatcher.topology().as_detached(&table))
+                    .map(Box::new),
+            );
             let (request, ancestry) = (self.dispatcher.topology().request(&table), self.dispatcher.ancestry(&table));
             let siblings = self.siblings(&table);
             self.background.describing.spawn(async move {

@@ -112,6 +112,14 @@ impl Lifecycle<'_> {
             TableAction::DropLeftover(table) => {
                 self.background.drop_leftover(self.preparer.client.clone(), table, self.sink)
             }
+            TableAction::RemoveOverlap(dated, overlap) => {
+                self.background.remove_overlap(self.preparer.client.clone(), dated, overlap)
+            }
+            TableAction::ForgetChecksums(history) => {
+                let loaded = self.dispatcher.outputs().sequence().upcoming().1.saturating_sub(1);
+                crate::verify::kept::note(&self.preparer.config, &history.to_string(), Some(loaded))?;
+                self.verifier.forget(&[], &[history].into());
+            }
             TableAction::FindLogEnd { ticket } => self.background.find_log_end(Arc::clone(self.preparer), ticket),
             TableAction::CountRefusal => self.dispatcher.count(|report| &mut report.tables_refused),
         }
@@ -221,7 +229,9 @@ impl Lifecycle<'_> {
             state,
             self.sink.errors(),
         )?;
-        if let Some(counter) = &target.writer.values().zero_dates {
+        if let Some(counter) = &target.writer.values().zero_dates
+            && !self.dispatcher.topology().is_feed(no)
+        {
             self.totals.zero_dates.watch(QualifiedName::of(&table.schema).to_string(), no, counter);
         }
         Ok(target)

@@ -142,6 +142,7 @@ impl Lifecycle<'_> {
             let place = |plan: Plan| TargetPlan {
                 state: plan.state(target.mode, now),
                 reread: plan.read != Read::No,
+                fits: plan.fits,
                 gains_key: target.mode == TableMode::Append && plan.read == Read::Rebuild,
                 steps: plan.steps,
                 sweep: None,
@@ -315,6 +316,7 @@ impl Lifecycle<'_> {
             if notes.expects_key(change.marker.time / 1_000_000) && change.policy.reread != Reread::Ask {
                 return Ok(Plan {
                     done: "is rebuilt as an upsert target, and its history gets a dated name",
+                    fits: plan.fits,
                     ..Plan::rebuild()
                 });
             }
@@ -352,8 +354,10 @@ impl Lifecycle<'_> {
 
     /// Summarizes the plans for a statement in one line.
     fn summary(&self, plans: &[(TargetNo, Result<Plan, String>)], statement: &str) -> String {
-        let targets =
-            plans.iter().filter_map(|(no, plan)| Some((self.dispatcher.numbered(*no)?, plan.as_ref().ok()?.done)));
+        let targets = plans
+            .iter()
+            .filter(|(no, _)| !self.dispatcher.topology().is_feed(*no))
+            .filter_map(|(no, plan)| Some((self.dispatcher.numbered(*no)?, plan.as_ref().ok()?.done)));
         let done: Vec<String> = targets.map(|(target, done)| format!("{} {done}", target.name())).collect();
         let done = if done.is_empty() { "not applied to any target".to_owned() } else { done.join(", and ") };
         format!("schema change {statement:?}: {done}")

@@ -80,6 +80,24 @@ impl Lifecycle<'_> {
         })
     }
 
+    /// Whether the loads of a target and of its feed end at the same position. If not, has the next epoch flush both.
+    fn align(&mut self, no: TargetNo, feed: TargetNo) -> Result<bool, RunError> {
+        let (new, old) = (self.target(no)?, self.target(feed)?);
+        let [here, there] = [new, old].map(|it| it.last.ahead.as_ref().unwrap_or_else(|| self.dispatcher.closed_at()));
+        if !self.dispatcher.topology().may_read(feed) {
+            return Ok(false);
+        }
+        if here == there {
+            return Ok(new.loads == 0 && old.loads == 0);
+        }
+        for index in [self.index_of(no)?, self.index_of(feed)?] {
+            if let Some(target) = self.dispatcher.outputs_mut().target_mut(index) {
+                (target.filled, target.dirty) = (true, true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Starts the final step of rebuilds (the table swap) and refills (the sweep) whose snapshot is complete.
     pub(crate) fn finish_rebuilds(&mut self, settled: Option<AllCommitted>) -> Result<(), RunError> {
         let rebuilt = self.dispatcher.topology().changing().filter(|(_, destination)| destination.has_last_step());
@@ -87,12 +105,20 @@ impl Lifecycle<'_> {
             let Some(target) = self.dispatcher.numbered(no) else { continue };
             let is_filled =
                 target.last.done == [KeyRange::default()] && self.dispatcher.merge().ahead(target.group).is_none();
-            if is_filled && self.dispatcher.topology().may_read(no) {
+            let feed = self.dispatcher.topology().destination(no)?.feed();
+            if is_filled
+                && self.dispatcher.topology().may_read(no)
+                && feed.map_or(Ok(true), |feed| self.align(no, feed))?
+            {
                 self.apply(TableEvent::Filled(no))?;
             }
             let is_draining =
                 self.dispatcher.topology().destination(no).is_ok_and(|d| d.state == DestinationState::Draining);
-            if is_draining && self.rests(no, settled) {
+            let has_ended = |feed| {
+                self.rests(feed, settled)
+                    && self.target(feed).is_ok_and(|it| self.sink.shows_commits(it, Instant::now()))
+            };
+            if is_draining && self.rests(no, settled) && feed.is_none_or(has_ended) {
                 self.apply(TableEvent::Drained(no))?;
             }
         }

@@ -56,8 +56,12 @@ impl Work {
         let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None)
             .after(self.change.carried);
         let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", permit.spared().unwrap_or(-1));
+        let fed_from = self.destination.rebuild.as_ref().and_then(|rebuild| rebuild.fed_from);
         let (rows, changed) = match permit.rows() {
-            StaleRows::Mark { column, value } => (rows, Some((column, Copied::OrElse(value)))),
+            // The new table has all later changes. Copies of those would tie with them, and mark rows that still exist.
+            StaleRows::Mark { column, value } => {
+                (rows.up_to(fed_from.map(|first| first.saturating_sub(1))), Some((column, Copied::OrElse(value))))
+            }
             StaleRows::Delete => (rows.up_to(permit.spared()), None),
             _ => (rows.matching(&is_kept), None),
         };
