@@ -23,14 +23,16 @@ pub(super) struct Verdict {
     pub(super) interventions: Vec<String>,
 }
 
+/// What combinations must have in common to share a pipeline.
+pub(super) fn pipeline_of(it: &Combination) -> impl Ord + use<> {
+    (it.condition, it.event.group(), PIPELINE_FEATURES.map(|feature| it.kind.has(feature)))
+}
+
 /// Groups the combinations into batches, each of which can share one pipeline.
 pub(super) fn batches(combinations: &[Combination]) -> Vec<Vec<Combination>> {
     let mut groups: BTreeMap<_, Vec<Combination>> = BTreeMap::new();
     for it in combinations {
-        groups
-            .entry((it.condition, it.event.group(), PIPELINE_FEATURES.map(|feature| it.kind.has(feature))))
-            .or_default()
-            .push(*it);
+        groups.entry(pipeline_of(it)).or_default().push(*it);
     }
     let even = |group: &Vec<Combination>| group.len().div_ceil(group.len().div_ceil(CELLS_PER_PIPELINE));
     groups.values().flat_map(|group| group.chunks(even(group)).map(<[_]>::to_vec)).collect()

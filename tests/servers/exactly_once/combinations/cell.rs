@@ -1,5 +1,6 @@
 //! A `Cell` is one test case: a condition, an event and a kind of target, with its own tables and settings.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::condition::Condition;
@@ -24,7 +25,9 @@ impl Combination {
         for condition in Condition::ALL {
             for event in events::all() {
                 // The throttle would also pause the snapshot of the bystander table, which the test requires to be live.
-                if matches!(condition, Condition::Throttled) && event.name.starts_with("resync_all") {
+                if matches!(condition, Condition::Throttled)
+                    && (event.name.starts_with("resync_all") || event.name == "lose_state")
+                {
                     continue;
                 }
                 let kinds = kinds.iter().filter(|kind| condition.fits(**kind) && (event.fits)(**kind));
@@ -96,6 +99,8 @@ pub(super) struct Cell {
     pub(super) failure: Option<String>,
     /// Why a person had to act after the event.
     pub(super) interventions: Vec<String>,
+    /// The rows that only Doris has had so far.
+    pub(super) kept: BTreeSet<String>,
 }
 
 impl Cell {
@@ -119,7 +124,15 @@ impl Cell {
             maps_types: false,
             buckets: None,
         };
-        let mut cell = Self { combination, prefix, tables, settings, failure: None, interventions: Vec::new() };
+        let mut cell = Self {
+            combination,
+            prefix,
+            tables,
+            settings,
+            failure: None,
+            interventions: Vec::new(),
+            kept: BTreeSet::new(),
+        };
         (combination.event.prepare)(&mut cell);
         cell
     }
@@ -130,6 +143,10 @@ impl Cell {
 
     pub(super) const fn is_append(&self) -> bool {
         self.settings.kind.is_append()
+    }
+
+    pub(super) const fn is_scanned_shard(&self) -> bool {
+        self.has(Feature::Shard) && (self.has(Feature::Keyless) || self.has(Feature::MyIsam))
     }
 
     pub(super) fn subject(&mut self) -> &mut Table {

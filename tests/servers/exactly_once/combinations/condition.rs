@@ -18,6 +18,10 @@ pub(super) enum Condition {
     Snapshot,
     /// The table was quarantined, the command that `status` advises was run, and the resulting snapshot is paused.
     Rebuilding,
+    /// The healthy table has got `resync --rebuild`, whose snapshot is paused. The event is a second one.
+    Resynced,
+    /// Like `Resynced`, but the rebuild is for a wider key, which freezes the old table.
+    Widened,
     /// The table is quarantined because of a bad value, and an operator later runs `resync`.
     Quarantined,
     Stopped,
@@ -35,7 +39,9 @@ pub(super) enum Condition {
 }
 
 impl Condition {
-    pub(super) const ALL: [Self; 10] = [
+    pub(super) const ALL: [Self; 12] = [
+        Self::Resynced,
+        Self::Widened,
         Self::Live,
         Self::Snapshot,
         Self::Rebuilding,
@@ -51,8 +57,13 @@ impl Condition {
     pub(super) fn fits(self, kind: Kind) -> bool {
         match self {
             Self::Snapshot | Self::Throttled | Self::AutoRebuild => !kind.has(Feature::Never),
-            Self::Rebuilding | Self::Quarantined | Self::Corrected => !kind.has(Feature::BadValue),
-            Self::Live | Self::Stopped | Self::Purged | Self::Rejected => true,
+            Self::Rebuilding | Self::Quarantined | Self::Corrected => {
+                !kind.has(Feature::BadValue) && !kind.has(Feature::Init)
+            }
+            // The automatic retry would end the quarantine at an unknown time.
+            Self::Rejected => !kind.has(Feature::Init),
+            Self::Widened => !kind.is_append() && !kind.has(Feature::Shard),
+            Self::Live | Self::Stopped | Self::Purged | Self::Resynced => true,
         }
     }
 
@@ -69,11 +80,24 @@ impl Condition {
         }
         run.write(Step::AfterStart);
         run.settle(if matches!(self, Self::Snapshot | Self::Throttled) { Goal::Reading } else { Goal::Equal })?;
+        run.note_kept_rows();
         match self {
             Self::Live | Self::Snapshot | Self::Throttled => Ok(()),
             Self::Stopped | Self::Purged | Self::AutoRebuild => run.pipeline.stop(),
             Self::Quarantined | Self::Corrected => quarantine(run),
             Self::Rejected => reject_loads(run),
+            Self::Resynced | Self::Widened => {
+                run.pipeline.command("pause snapshots")?;
+                let tables = Vec::from_iter(run.cells.iter().map(|cell| cell.tables[0].to_string()));
+                if self == Self::Resynced {
+                    run.pipeline.command(&format!("resync --rebuild {}", tables.join(" ")))?;
+                } else {
+                    run.sql(&String::from_iter(
+                        tables.iter().map(|table| format!("ALTER TABLE {table} MODIFY id INT UNSIGNED NOT NULL;")),
+                    ));
+                }
+                run.settle(Goal::Reading)
+            }
             Self::Rebuilding => {
                 quarantine(run)?;
                 run.pipeline.command("pause snapshots")?;
@@ -91,7 +115,7 @@ impl Condition {
                 run.sql(&format!("DELETE FROM {ASIDE}.throttle"));
                 Ok(())
             }
-            Self::Snapshot | Self::Rebuilding => {
+            Self::Snapshot | Self::Rebuilding | Self::Resynced | Self::Widened => {
                 run.settle(Goal::CaughtUp)?;
                 run.pipeline.command("resume").map(drop)
             }

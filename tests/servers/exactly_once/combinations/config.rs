@@ -21,6 +21,7 @@ pub(super) struct Shared {
     pub(super) rebuilds_if_purged: bool,
     pub(super) has_throttle: bool,
     pub(super) has_freshness: bool,
+    pub(super) is_from_init: bool,
 }
 
 pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> String {
@@ -29,10 +30,14 @@ pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> Stri
     let source = lines(&[(shared.rebuilds_if_purged, "on_purged = \"rebuild\"")]);
     let snapshot = lines(&[
         (shared.has_bulk_loads, "chunk_rows = 2"),
+        (shared.is_from_init, "max_threads_running = 32"),
         (shared.has_throttle, &format!("throttle_query = \"SELECT COUNT(*) FROM {ASIDE}.throttle\"")),
     ]);
     let sink = lines(&[
         (shared.has_bulk_loads, "flush.bytes = \"64KiB\"\nflush.bulk_bytes = \"64KiB\""),
+        (shared.is_from_init, "keyless = \"append\""),
+        // Without retries, a quarantine lasts until the test runs the advised command, however slow the machine is.
+        (!shared.is_from_init, "on_invalid_date = \"fail\"\nretry_quarantined = \"0s\"\nretry_max_delay = \"1s\""),
         (shared.nulls_bad_values, "on_bad_value = \"null\""),
         (shared.has_freshness, &format!("freshness_database = \"{DORIS_DATABASE}\"")),
     ]);
@@ -41,7 +46,7 @@ pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> Stri
     let tables: String = captured().map(|cell| format!(", \"{DATABASE}.{}*\"", cell.prefix)).collect();
     let sections: String = captured().map(sections).collect();
     let mode = if *takes_snapshots { "initial" } else { "never" };
-    // Without retries, a quarantine lasts until the test runs the advised command, however slow the machine is.
+
     format!(
         r#"name = "combinations"
 threads = 1
@@ -60,10 +65,7 @@ sql = "{sql_addr}"
 user = "{user}"
 password_file = {sink_file:?}
 time_zone = "{time_zone}"
-on_invalid_date = "fail"
-retry_quarantined = "0s"
 loads_per_minute = 0
-retry_max_delay = "1s"
 flush.interval = "100ms"
 {sink}[state]
 dir = "state"

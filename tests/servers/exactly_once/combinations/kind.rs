@@ -3,8 +3,8 @@
 use std::fmt;
 
 use Feature::{
-    BadValue, Bulk, Cascade, Filter, History, KeepDeleted, Keyless, Mask, Minimal, MyIsam, Never, Partitioned, Shard,
-    TakenOver,
+    BadValue, Bulk, Cascade, Filter, History, Init, KeepDeleted, Keyless, Mask, Minimal, MyIsam, Never, Partitioned,
+    Shard, TakenOver,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,12 +29,14 @@ pub(super) enum Feature {
     Minimal,
     /// Some rows have a date that Doris cannot store, and `sink.on_bad_value = "null"`.
     BadValue,
+    /// The settings that `init` writes, with the defaults that it leaves.
+    Init,
 }
 
 /// The features that need pipeline-wide settings.
-pub(super) const PIPELINE_FEATURES: [Feature; 4] = [Never, Bulk, Minimal, BadValue];
+pub(super) const PIPELINE_FEATURES: [Feature; 5] = [Init, Never, Bulk, Minimal, BadValue];
 
-const FEATURES: [(Feature, &str); 14] = [
+const FEATURES: [(Feature, &str); 15] = [
     (History, "history"),
     (Filter, "filter"),
     (Mask, "mask"),
@@ -49,10 +51,12 @@ const FEATURES: [(Feature, &str); 14] = [
     (Bulk, "bulk"),
     (Minimal, "minimal"),
     (BadValue, "bad_value"),
+    (Init, "init"),
 ];
 
 /// The pairs that the manual or the server rules out.
-const INVALID: [(Feature, Feature); 20] = [
+const INVALID: [(Feature, Feature); 21] = [
+    (Init, Never),
     // A table without a key always has an append target, so this pair would only repeat `Keyless`.
     (History, Keyless),
     // These need an upsert target.
@@ -63,7 +67,7 @@ const INVALID: [(Feature, Feature); 20] = [
     // `keep_deleted` cannot be combined with a full table scan.
     (MyIsam, KeepDeleted),
     (MyIsam, Cascade),
-    // `on_existing = "replace"` needs a snapshot and a target that is not merged.
+    // Another tool's table is not a merged one, and replacing it needs a snapshot.
     (TakenOver, Shard),
     (TakenOver, Never),
     // Bulk loads need a snapshot in chunks, and full row images.
@@ -86,6 +90,10 @@ const INVALID: [(Feature, Feature); 20] = [
 pub(super) struct Kind(u16);
 
 impl Kind {
+    pub(super) fn features(self) -> impl Iterator<Item = &'static str> {
+        FEATURES.into_iter().filter(move |(feature, _)| self.has(*feature)).map(|(_, name)| name)
+    }
+
     pub(super) const PLAIN: Self = Self(0);
 
     pub(super) fn all() -> Vec<Self> {
@@ -113,7 +121,7 @@ impl Kind {
 
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = Vec::from_iter(FEATURES.iter().filter(|(feature, _)| self.has(*feature)).map(|(_, name)| *name));
+        let names = Vec::from_iter(self.features());
         if names.is_empty() { f.write_str("plain") } else { f.write_str(&names.join("+")) }
     }
 }

@@ -13,11 +13,11 @@
 //! - other tables keep running;
 //! - `check` predicts whether each start succeeds, and which tables it reads or stops ([`prediction`]).
 //!
-//! Each test in [`slices`] runs a fixed subset. The long test runs every cell.
+//! Each test in [`slices`] runs a fixed subset. The long test runs a [`pairwise`] choice.
 //!
 //! | Variable | Effect |
 //! |---|---|
-//! | `COMBINATIONS` | limits the long test to the cells that match these [patterns](lists), separated by spaces |
+//! | `COMBINATIONS` | makes the long test run all cells that match these [patterns](lists), separated by spaces; after the word `pairwise`, only the chosen ones |
 //! | `COMBINATIONS_WORKERS` | how many pipelines run at a time, each with its own server |
 //! | `COMBINATIONS_PATIENCE` | seconds without progress until a cell fails |
 
@@ -32,6 +32,7 @@ mod kind;
 mod large;
 mod lists;
 mod oracle;
+mod pairwise;
 mod planted;
 mod prediction;
 mod recovery;
@@ -73,7 +74,11 @@ fn start_server() -> Option<Server> {
 
 /// The batches of the cells that match `patterns` and are, or are not, known failures. Each has its timeout.
 fn plan(patterns: &str, is_known: bool) -> Vec<(Vec<Combination>, Duration)> {
-    let all = Vec::from_iter(Combination::all().into_iter().map(|it| (it.to_string(), it)));
+    let (all, patterns) = match patterns.strip_prefix("pairwise") {
+        Some(rest) => (pairwise::choose(Combination::all()), if rest.is_empty() { "*" } else { rest }),
+        None => (Combination::all(), patterns),
+    };
+    let all = Vec::from_iter(all.into_iter().map(|it| (it.to_string(), it)));
     let known = lists::known_failures();
     let selected = all.iter().filter(|(name, _)| {
         patterns.split_whitespace().any(|pattern| lists::matches(pattern, name))
@@ -87,7 +92,7 @@ fn plan(patterns: &str, is_known: bool) -> Vec<(Vec<Combination>, Duration)> {
 
 #[test(long)]
 fn every_cell_is_equal_or_named_and_recovers() {
-    let patterns = std::env::var("COMBINATIONS").unwrap_or_else(|_| "*".to_owned());
+    let patterns = std::env::var("COMBINATIONS").unwrap_or_else(|_| "pairwise".to_owned());
     run_batches(&[plan(&patterns, false), plan(&patterns, true)].concat());
 }
 

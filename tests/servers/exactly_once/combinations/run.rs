@@ -57,7 +57,8 @@ impl<'s> Run<'s> {
             takes_snapshots: !kind.has(Feature::Never),
             time_zone: "+00:00",
             has_bulk_loads: kind.has(Feature::Bulk),
-            nulls_bad_values: kind.has(Feature::BadValue),
+            nulls_bad_values: kind.has(Feature::BadValue) || kind.has(Feature::Init),
+            is_from_init: kind.has(Feature::Init),
             rebuilds_if_purged: condition == Condition::AutoRebuild,
             has_throttle: false,
             has_freshness: matches!(event.action, Action::Wait),
@@ -122,7 +123,10 @@ impl<'s> Run<'s> {
         if self.pipeline.is_running() {
             self.settle(Goal::CaughtUp)?;
         }
-        let kept = Vec::from_iter(self.cells.iter().map(|cell| kept::rows(self.rig.sim(), cell)));
+        self.note_kept_rows();
+        if condition == Condition::Resynced {
+            self.settle(Goal::Current)?;
+        }
         self.prediction = None;
         self.events()?;
         self.write(Step::AfterEvent);
@@ -147,14 +151,22 @@ impl<'s> Run<'s> {
         self.write(Step::AfterRestart);
         self.settle(Goal::Equal)?;
         self.compare_prediction(|_| true)?;
-        for (cell, before) in self.cells.iter_mut().zip(kept) {
-            if let Some(loss) = kept::loss(self.rig.sim(), cell, &before) {
+        for cell in &mut self.cells {
+            if let Some(loss) =
+                kept::loss(self.rig.sim(), cell, &cell.kept).or_else(|| kept::miscounted(self.rig.sim(), cell))
+            {
                 cell.fail(loss);
             }
         }
         self.pipeline.stop()?;
         self.check_load_kinds()?;
         self.search_secrets()
+    }
+
+    pub(super) fn note_kept_rows(&mut self) {
+        for cell in &mut self.cells {
+            cell.kept.extend(kept::rows(self.rig.sim(), cell));
+        }
     }
 
     fn events(&mut self) -> Result<(), Stop> {
@@ -192,7 +204,14 @@ impl<'s> Run<'s> {
             Some(Restart::Resync(command)) => {
                 self.pipeline.stop()?;
                 self.pipeline.command(command)?;
-                self.skip_changes();
+                if command.contains("--truncate") {
+                    self.skip_changes();
+                }
+            }
+            Some(Restart::StateLost) => {
+                self.pipeline.stop()?;
+                self.server.end_dumps();
+                std::fs::remove_dir_all(self.pipeline.outputs().0.join("state")).unwrap();
             }
             None => {}
         }
@@ -258,7 +277,7 @@ impl<'s> Run<'s> {
 
     /// Runs `check`, even if a process is running, and then starts or restarts the pipeline.
     pub(super) fn start(&mut self) -> Result<(), Stop> {
-        self.start_with("")
+        self.start_with(if self.pipeline.outputs().0.join("state").exists() { "" } else { FIRST_START })
     }
 
     fn start_with(&mut self, options: &str) -> Result<(), Stop> {
@@ -270,7 +289,10 @@ impl<'s> Run<'s> {
             let rejection = (!check.exit.success()).then(|| error_in(&check.stderr) + &check.stdout);
             self.pipeline.stop()?;
             // A running rebuild can complete a step after `check` has read the state, and so outdate the prediction.
-            if self.cells[0].combination.condition == Condition::Rebuilding {
+            if matches!(
+                self.cells[0].combination.condition,
+                Condition::Rebuilding | Condition::Resynced | Condition::Widened
+            ) {
                 check = self.pipeline.attempt(&command)?;
             }
             self.prediction = serde_json::from_str(&check.stdout).ok();

@@ -28,6 +28,8 @@ pub(super) enum Goal {
     /// The first table of each test case waits for its snapshot. The commands that `status` advises are run to reach
     /// this state.
     Reading,
+    /// Each target equals its source, although it is being rebuilt.
+    Current,
     /// Each target equals its source, or `status` reports a problem with it.
     EqualOrNamed,
     /// Each target equals its source, after each advised command has been run once.
@@ -134,7 +136,14 @@ impl Run<'_> {
         if goal == Goal::Reading {
             return unless(matches!(state, "snapshot" | "resync") || state == "live" && cell.has(Feature::Never));
         }
-        if let Some(busy) = busy_table(cell, status) {
+        // A rebuild empties a scanned shard, delays the repair of cascades, and needs whole rows for a shard's unread keys.
+        let is_behind = cell.is_scanned_shard()
+            || cell.has(Feature::Cascade)
+            || cell.has(Feature::Shard) && cell.has(Feature::Minimal);
+        if goal == Goal::Current && is_behind {
+            return None;
+        }
+        if let Some(busy) = busy_table(cell, status).filter(|_| goal != Goal::Current) {
             return Some(busy);
         }
         let reason = table_in(status, &cell.tables[0].to_string())["reason"].as_str().unwrap_or_default();

@@ -63,3 +63,15 @@ fn throttled() {
 fn autorebuild() {
     run("autorebuild/add_column,retype,truncate,swap/minimal,shard+minimal,mask+minimal");
 }
+
+#[test]
+fn second_event() {
+    run(
+        "resynced/add_column,widen_key,truncate,drop_partition,resync_rebuild/init,history+init,keep_deleted+init,keyless+init,shard+init",
+    );
+}
+
+#[test]
+fn lost_state() {
+    run("resynced/lose_state/keep_deleted,history,mask,history+shard,keep_deleted+shard,keyless+shard,taken_over");
+}

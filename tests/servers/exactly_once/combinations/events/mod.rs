@@ -42,6 +42,8 @@ pub(super) enum Action {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Restart {
     Killed,
+    /// The state directory is deleted, and the next start follows the advice for that.
+    StateLost,
     /// A restart after this `resync` command.
     Resync(&'static str),
     TimeZone(&'static str),

@@ -1,5 +1,6 @@
 //! What an operator does to Doris or to the process.
 
+use super::super::kind::Feature::Never;
 use super::{Action, Event, Restart};
 
 pub(super) const EVENTS: &[Event] = &[
@@ -11,6 +12,7 @@ pub(super) const EVENTS: &[Event] = &[
     Event::new("resync_truncate", Action::Resync("--truncate")),
     Event::new("resync_all_rebuild", Action::Restart(Restart::Resync("resync --all --rebuild"))),
     Event::new("resync_all_truncate", Action::Restart(Restart::Resync("resync --all --truncate"))),
+    Event::new("lose_state", Action::Restart(Restart::StateLost)).only(|kind| !kind.has(Never)),
     Event::new("kill", Action::Restart(Restart::Killed)),
     Event::new("rotate_passwords", Action::RotatePasswords),
     Event::new("wait", Action::Wait),

@@ -1,9 +1,9 @@
 //! Statements that remove rows without row events, or give a name to another table.
 
 use super::super::cell::Cell;
-use super::super::kind::Feature::{Cascade, MyIsam, Never, Shard};
+use super::super::kind::Feature::{Cascade, MyIsam, Shard};
 use super::super::kind::Kind;
-use super::super::table::Step::{AfterEvent, BeforeEvent};
+use super::super::table::Step::BeforeEvent;
 use super::super::table::{ASIDE, DATABASE, Table};
 use super::{Event, follow_drops, in_history, source};
 
@@ -55,15 +55,7 @@ fn drop_table(cell: &mut Cell) -> String {
     format!("DROP TABLE {};\n", cell.subject())
 }
 
-/// Allows missing rows in a new table if snapshots are disabled: only changes after millstream adds it are replicated.
-fn is_new(cell: &mut Cell) {
-    if cell.has(Never) {
-        cell.subject().leeway.may_lack(AfterEvent);
-    }
-}
-
 fn is_replaced(cell: &mut Cell) -> &Table {
-    is_new(cell);
     in_history(cell, |leeway| leeway.may_keep(BeforeEvent));
     cell.subject()
 }
@@ -87,7 +79,7 @@ fn rename(cell: &mut Cell) -> String {
         old.leeway.may_keep(BeforeEvent);
     }
     cell.subject().name += "2";
-    is_new(cell);
+
     let statement = format!("RENAME TABLE {old} TO {};\n", cell.subject());
     cell.tables.push(old);
     statement
