@@ -26,6 +26,15 @@ fn rebuilds_only_if_configured(flavor: Flavor) {
     rig.go_live();
     rig.until("the configured retention", || retention(&rig) == Some(864_000));
     rig.kill();
+    if !flavor.is_mariadb() {
+        let (gtids, before) = ("11111111-1111-1111-1111-111111111111:1-5", rig.source.clone());
+        server.sql(&format!("SET GLOBAL gtid_purged = '+{gtids}'"));
+        rig.source += "\non_purged = \"rebuild\"";
+        rig.expect("run", 3, "millstream accept");
+        rig.expect(&format!("accept {gtids}"), 0, "");
+        rig.run_well();
+        rig.source = before;
+    }
     let rotated = Instant::now();
     rig.source_sql("DELETE FROM a WHERE id = 1; ALTER TABLE b ADD w INT DEFAULT 7; FLUSH BINARY LOGS");
     purge_older_files(&server);
@@ -33,6 +42,11 @@ fn rebuilds_only_if_configured(flavor: Flavor) {
 
     rig.source += "\non_purged = \"rebuild\"";
     rig.expect("check", 0, "");
+    if flavor.is_mariadb() {
+        // Two names of one server stand for two hosts.
+        let port = format!(":{}", server.port());
+        rig.source_url = rig.source_url.replace(&port, &format!("{port},localhost{port}"));
+    }
     rig.launch();
     rig.write(&["a", "b"]);
     rig.expect("wait --timeout 100s up_$db.*", 0, "");
@@ -83,4 +97,28 @@ fn purge_during_a_replay_stops_no_other_table() {
     rig.assert_exact_after_wait(&["b"]);
     assert_needs_resync(&rig, "a", "no longer has those binlogs");
     rig.assert_exact_after_wait(&["a"]);
+}
+
+#[test]
+fn purge_behind_a_late_target_stops_only_that_one() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.run_well();
+    rig.tail = "[[table]]\nmatch = '*.a'\ninterval = '30m'".to_owned();
+    rig.go_live();
+    rig.write(&["a", "b"]);
+    rig.catch_up(&["b"]);
+    rig.write(&["a"]);
+    rig.source_sql("FLUSH BINARY LOGS");
+    rig.write(&["b"]);
+    rig.catch_up(&["b"]);
+    rig.write(&["b"]);
+    rig.catch_up(&["b"]);
+    rig.kill();
+    purge_older_files(rig.server.leased());
+    rig.launch();
+    rig.advice("a", "no longer has those binlogs");
+    rig.write(&["b"]);
+    rig.catch_up(&["b"]);
+    assert!(rig.differences("b").is_empty() && !rig.engine_log().contains("rebuild done"));
 }

@@ -84,6 +84,7 @@ fn a_possibly_protected_column_is_withheld_after_a_binlog_gap() {
              ALTER TABLE members RENAME COLUMN phone TO tel;
              ALTER TABLE users RENAME COLUMN phone TO tel, ADD phone VARCHAR(20), RENAME COLUMN ssn TO tax, ADD ssn INT",
         );
+        rig.purge_binlogs();
         rig.succeeds(&["resync", "--all", how]);
         rig.run_well();
         assert_eq!((select(&rig, "id, note", "members"), leaks(&rig)), ("1 a".to_owned(), Vec::new()), "{how}");

@@ -80,6 +80,17 @@ impl SourceServer {
 }
 
 impl Rig {
+    /// Removes the binlogs that a stopped pipeline has not read.
+    pub fn purge_binlogs(&self) {
+        self.server.sql("FLUSH BINARY LOGS");
+        // A server keeps a file that a dump reads or that crash recovery needs.
+        crate::wait::until("the purge", || {
+            let files = self.server.sql("SHOW BINARY LOGS");
+            self.server.sql(&format!("PURGE BINARY LOGS TO '{}'", files[files.len() - 1][0]));
+            files.len() == 1
+        });
+    }
+
     /// Runs statements in the source database.
     #[track_caller]
     pub fn source_sql(&self, statements: &str) -> Vec<Vec<String>> {

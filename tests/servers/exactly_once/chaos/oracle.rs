@@ -186,10 +186,14 @@ fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>)
     );
 
     let mut state: BTreeMap<u64, Row> = BTreeMap::new();
+    let (overlaps, mut met, mut read) =
+        (target.shard.is_some() && table.was_resynced, BTreeSet::new(), BTreeSet::new());
     for row in history.into_iter().filter(|row| number(row, "gen") == table.generation) {
         let (uid, ver, op) = (number(&row, "uid"), number(&row, "ver"), row["_ms_op"].as_str());
         let before = state.remove(&uid).map(|before| number(&before, "ver"));
+        let (is_first, is_first_read) = (met.insert(uid), op == "r" && read.insert(uid));
         let follows = match op {
+            _ if overlaps && (is_first || is_first_read && before == Some(ver)) => true,
             "r" | "c" => before.is_none() || table.may_repeat_rows,
             "u" => before.is_some_and(|before| before + 1 == ver),
             _ => before == Some(ver),

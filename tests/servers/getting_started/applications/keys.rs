@@ -18,6 +18,7 @@ fn keyless_tables_get_append_targets() {
         rig.appends = false;
         expect(&rig, &["check"], 2, &["app_append.bag has no primary key", "sink.keyless"]);
         rig.sink = "keyless = \"append\"".to_owned();
+        rig.tail = "[[table]]\nmatch = '*.bag'\nreread = 'ask'".to_owned();
         expect(&rig, &["check"], 0, &["get append targets", "up_app_append.bag (Append", "up_app_append.t (Upsert"]);
         rig.ends_equal(&["t"]);
         rig.source_sql(
@@ -25,8 +26,8 @@ fn keyless_tables_get_append_targets() {
              ALTER TABLE bag ADD PRIMARY KEY (id); INSERT INTO bag VALUES (3, 3); ALTER TABLE t DROP PRIMARY KEY",
         );
         rig.run();
-        // An append target keeps its mode when its table gains a key. An upsert target waits until its table has a key
-        // again.
+        // With `reread = "ask"`, an append target keeps its mode when its table gains a key. An upsert target waits until
+        // its table has a key again.
         rig.source_sql(
             "INSERT INTO t VALUES (3, 3, 3); ALTER TABLE t ADD PRIMARY KEY (id); INSERT INTO bag VALUES (4, 4)",
         );

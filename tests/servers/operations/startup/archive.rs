@@ -56,6 +56,7 @@ fn a_delete_in_a_skipped_binlog_is_marked() {
     let Some(rig) = upserts(&["t", "t_0"], &format!("{KEEP_DELETED}\n{merged}")) else { return };
     rig.run_well();
     rig.source_sql("DELETE FROM t WHERE id = 1; DELETE FROM t_0 WHERE id = 1");
+    rig.purge_binlogs();
     rig.succeeds(&["resync", "--all", "--rebuild"]);
     rig.run_well();
     for table in ["t", "merged"] {
@@ -96,7 +97,24 @@ fn a_renamed_shard_keeps_the_rows_of_a_dropped_partition() {
 }
 
 #[test]
-fn a_dropped_partition_survives_a_quarantine_a_wider_key_and_a_truncate() {
+fn after_a_quarantine_the_rows_of_a_dropped_partition_are_in_a_dated_table() {
+    let Some(rig) = upserts(&["t", "t_0", "u"], MERGED) else { return };
+    let both = |statements: &str| ["t", "t_0"].map(|table| rig.source_sql(&statements.replace("{}", table)));
+    both(&format!("ALTER TABLE {{}} {PARTITIONS}"));
+    rig.run_well();
+    both("SET binlog_format = STATEMENT; UPDATE {} SET id = 3 WHERE id = 2; ALTER TABLE {} DROP PARTITION a");
+    assert_eq!(rig.run().exit.code, 1);
+    for table in ["t", "t_0"] {
+        assert_eq!(rig.follow_advice(table), [format!("resync {}.{table}", rig.database)]);
+    }
+    rig.run_well();
+    for table in ["t", "merged"] {
+        assert_eq!([ids(&rig, table, "id > 0"), ids(&rig, &rig.old_tables(&rig.up, table)[0], "id > 0")], ["3", "1 2"]);
+    }
+}
+
+#[test]
+fn a_dropped_partition_survives_a_wider_key_and_a_truncate() {
     let Some(rig) = upserts(&["t", "t_0", "u"], MERGED) else { return };
     let both = |statements: &str| {
         for table in ["t", "t_0"] {
@@ -105,11 +123,7 @@ fn a_dropped_partition_survives_a_quarantine_a_wider_key_and_a_truncate() {
     };
     both(&format!("ALTER TABLE {{}} {PARTITIONS}"));
     rig.run_well();
-    both("SET binlog_format = STATEMENT; UPDATE {} SET v = 0; ALTER TABLE {} DROP PARTITION a");
-    assert_eq!(rig.run().exit.code, 1);
-    for table in ["t", "t_0"] {
-        assert_eq!(rig.follow_advice(table), [format!("resync {}.{table}", rig.database)]);
-    }
+    both("ALTER TABLE {} DROP PARTITION a");
     rig.run_well();
     both(
         "INSERT INTO {} (id) VALUES (3); ALTER TABLE {} MODIFY id BIGINT, MODIFY v DECIMAL(20,2); DELETE FROM {} WHERE id = 3",

@@ -50,6 +50,7 @@ fn a_skipped_drop_is_followed_but_a_revoked_privilege_removes_nothing() {
          GRANT SELECT ON t_0 TO {user}; GRANT SELECT ON other TO {user}; DROP TABLE t_0"
     ));
     rig.source_url = format!("mysql://{user}@{}", rig.source_url.rsplit_once('@').unwrap().1);
+    rig.purge_binlogs();
     rig.succeeds(&["resync", "--all", "--rebuild"]);
     rig.run_well();
     assert_eq!(shards(&rig), "t_1 t_1");

@@ -13,6 +13,8 @@ fn the_run_after_a_rebuild_of_all_tables_leaves_its_mark() {
         rig.table(&rig.up, tables.iter().find(|name| name.starts_with("ms_mark_")).unwrap()).unwrap().0
     };
     rig.run_well();
+    rig.source_sql("DELETE FROM t WHERE id = 1");
+    rig.purge_binlogs();
     rig.succeeds(&["resync", "--all", "--rebuild"]);
     rig.ends_equal(&["t"]);
     let status: serde_json::Value = serde_json::from_str(&rig.command(&["status", "--json"]).stdout).unwrap();

@@ -1,0 +1,125 @@
+//! Recoveries lose no row and lift no mask, whatever happened before them.
+
+use millstream_tests::rig::Rig;
+
+use super::two_tables::{REJECTED, Recovery as _, on_mariadb};
+
+/// Row 1 is in partition `p`.
+const PARTITIONS: &str =
+    "PARTITION BY RANGE (id) (PARTITION p VALUES LESS THAN (2), PARTITION q VALUES LESS THAN MAXVALUE)";
+
+fn upserts(settings: &str) -> Option<Rig> {
+    let mut rig = on_mariadb()?;
+    (rig.appends, rig.tail) = (false, settings.to_owned());
+    Some(rig)
+}
+
+fn dated(rig: &Rig, table: &str, columns: &str) -> Vec<String> {
+    rig.old_tables(&rig.up, table)
+        .iter()
+        .flat_map(|old| rig.query(&format!("SELECT {columns} FROM up_$db.{old}")))
+        .collect()
+}
+
+#[test]
+fn a_second_statement_during_a_rebuild_neither_loses_nor_revives_rows() {
+    let Some(rig) = upserts("[[table]]\nmatch = '*.a'\nkeep_deleted = 'true'") else { return };
+    rig.source_sql(&format!("ALTER TABLE b {PARTITIONS}"));
+    rig.go_live();
+    rig.expect("pause snapshots", 0, "");
+    rig.source_sql("ALTER TABLE b MODIFY id BIGINT; DELETE FROM b WHERE id = 2; ALTER TABLE b DROP PARTITION p");
+    rig.source_sql("ALTER TABLE a MODIFY id BIGINT; INSERT INTO a (id) VALUES (7); DELETE FROM a WHERE id = 7");
+    rig.source_sql("ALTER TABLE a MODIFY id BIGINT UNSIGNED");
+    rig.until("the abandoned table", || dated(&rig, "a", "id") == ["7"]);
+    rig.expect("resume", 0, "");
+    rig.catch_up(&[]);
+    assert_eq!(rig.row_count(&rig.up, "b"), 0);
+    assert_eq!(dated(&rig, "b", "id"), ["1", "2"]);
+    rig.expect("status", 0, "a_until_");
+}
+
+#[test]
+fn a_lost_state_keeps_partitions_columns_and_masks() {
+    let Some(rig) = upserts("[[table]]\nmatch = '*.*'\ncolumns.v = 'mask(v, 1, 1)'") else { return };
+    rig.create_tables(&["c"]);
+    rig.source_sql(&format!("ALTER TABLE a {PARTITIONS}; UPDATE a SET v = 'secret'; UPDATE c SET v = 'secret'"));
+    rig.run_well();
+    rig.source_sql("ALTER TABLE a DROP PARTITION p; ALTER TABLE a DROP n, RENAME COLUMN v TO w");
+    rig.run_well();
+    std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
+    rig.source_sql("ALTER TABLE c RENAME COLUMN v TO unseen");
+    rig.expect("run --until current --on-existing replace", 0, "");
+    assert_eq!(rig.query("SELECT * FROM up_$db.a"), ["2 s****t"]);
+    assert!(rig.row_count(&rig.up, "c") == 2 && !rig.query("SELECT * FROM up_$db.c").concat().contains("secret"));
+    assert_eq!(dated(&rig, "a", "id, n"), ["1 0", "2 0"]);
+    assert!(!rig.status_text().contains("clear text"));
+}
+
+#[test]
+fn a_new_mask_names_former_targets_and_recorded_keys() {
+    let Some(mut rig) = upserts("") else { return };
+    rig.source_sql("CREATE TABLE c (tel VARCHAR(9) PRIMARY KEY, d DATE, id INT NOT NULL UNIQUE); SET sql_mode = ''; INSERT INTO c VALUES ('secret', '2026-00-01', 1)");
+    rig.sink = "on_bad_value = 'null'\nhash_key = '0123456789abcdef0123456789abcdef'".to_owned();
+    rig.routes = "[[route]]\nmatch = '*.c'\nto = 'up_$db.former'\n".to_owned();
+    rig.run_well();
+    rig.routes.clear();
+    rig.source_sql("UPDATE c SET d = NULL; ALTER TABLE c RENAME COLUMN tel TO phone");
+    rig.run_well();
+    rig.tail = "[[table]]\nmatch = '*.c'\nkey = ['id']\ncolumns.phone = 'hash(phone)'".to_owned();
+    rig.run_well();
+    rig.expect("status", 0, ".former has column phone");
+    rig.expect("status", 0, ".ms_errors has column phone");
+}
+
+#[test]
+fn without_snapshots_a_created_table_gets_its_rows_and_a_selected_one_does_not() {
+    let Some(mut rig) = upserts("") else { return };
+    rig.snapshot = "mode = 'never'".to_owned();
+    rig.tables.push("!$db.b".to_owned());
+    rig.run_well();
+    rig.tables.pop();
+    rig.create_tables(&["while_stopped"]);
+    rig.go_live();
+    rig.create_tables(&["while_running"]);
+    rig.catch_up(&[]);
+    assert_eq!(["a", "b", "while_stopped", "while_running"].map(|table| rig.row_count(&rig.up, table)), [0, 0, 2, 2]);
+}
+
+#[test]
+fn a_target_that_the_source_has_emptied_resumes() {
+    let Some(rig) = upserts("") else { return };
+    rig.go_live();
+    for statement in ["DELETE FROM a", "TRUNCATE a"] {
+        rig.source_sql(statement);
+        rig.catch_up(&[]);
+        rig.fault("$db.a", REJECTED);
+        rig.write(&["a"]);
+        rig.quarantined("a", 1);
+        rig.clear_faults();
+        rig.retry();
+        rig.catch_up(&[]);
+        assert!(rig.differences("a").is_empty() && !rig.engine_log().contains("rebuild done"));
+    }
+}
+
+#[test]
+fn a_key_turns_a_history_into_a_mirror_only_on_its_first_day() {
+    let Some(mut rig) = upserts("") else { return };
+    rig.sink = "keyless = 'append'".to_owned();
+    rig.source_sql(
+        &rig.expand(
+            "GRANT LOCK TABLES ON $db.* TO repl; ALTER TABLE a DROP PRIMARY KEY; ALTER TABLE b DROP PRIMARY KEY",
+        ),
+    );
+    rig.run_well();
+    rig.source_sql(
+        "ALTER TABLE a ADD PRIMARY KEY (id); ALTER TABLE a MODIFY id INT AUTO_INCREMENT; DELETE FROM a WHERE id = 1",
+    );
+    rig.source_sql("SET timestamp = UNIX_TIMESTAMP() + 90000; ALTER TABLE b ADD PRIMARY KEY (id)");
+    rig.ends_equal(&["a"]);
+    assert!(rig.columns("a") == "id n v" && dated(&rig, "a", "_ms_op, id").contains(&"r 1".to_owned()));
+    assert!(rig.columns("b").contains("_ms_op"));
+    rig.follow(rig.table_status("b")["reason"].as_str().unwrap(), "resync");
+    rig.ends_equal(&["b"]);
+    assert!(rig.columns("b") == "id n v" && !rig.status_text().contains("stays a history"));
+}

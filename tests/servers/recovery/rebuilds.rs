@@ -1,0 +1,98 @@
+//! The old table stays current during a rebuild, and a history loses no change.
+
+use millstream_tests::rig::Rig;
+
+use super::two_tables::{REJECTED, Recovery as _, on_mariadb};
+
+fn rebuild(rig: &Rig) {
+    rig.expect("resync --rebuild $db.a", 0, "");
+    rig.until("the rebuild", || {
+        rig.table_status("a")["reason"].as_str().is_some_and(|it| it.contains("still gets changes"))
+    });
+}
+
+fn finish(rig: &Rig) {
+    rig.until("the swap", || rig.table_status("a")["state"] == "live");
+    rig.catch_up(&[]);
+}
+
+#[test]
+fn each_change_is_in_one_history_and_the_new_one_replays_exactly() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.source_sql("INSERT INTO a (id, n) SELECT seq, 0 FROM seq_3_to_900");
+    rig.routes = "[[route]]\nmatch = '*.a'\nto = 'up_$db.marked'\nkeep_deleted = 'true'\n".to_owned();
+    rig.run_well();
+    rig.snapshot = "rows_per_second = 5\nchunk_rows = 5\nworkers = 1".to_owned();
+    rig.go_live();
+    rebuild(&rig);
+    let has_rows = |table: &String| table.starts_with("ms_new_") && rig.row_count(&rig.log, table) > 0;
+    rig.until("a first chunk", || rig.sim().tables(&rig.log).iter().any(has_rows));
+    rig.source_sql("UPDATE a SET n = 1");
+    rig.assert_exact_after_wait(&["a"]);
+    assert_eq!(rig.table_status("a")["targets"].as_array().unwrap().len(), 3);
+
+    rig.source_sql("ALTER TABLE a ADD w INT; UPDATE a SET n = 2");
+    rig.launch();
+    rig.assert_exact_after_wait(&["a"]);
+    assert!(rig.old_tables(&rig.log, "a").is_empty());
+    rig.expect("set rows_per_second=0", 0, "");
+    finish(&rig);
+
+    rig.assert_tables_exact(&["a"]);
+    let updates = |table: &str| rig.query(&format!("SELECT id, n FROM log_$db.{table} WHERE _ms_op = 'u'"));
+    let (old, new) = (updates(&rig.old_tables(&rig.log, "a")[0]), updates("a"));
+    assert!(!old.is_empty() && !new.is_empty() && new.iter().all(|change| !old.contains(change)));
+    assert_eq!(old.len() + new.len(), 1800);
+    assert_eq!(rig.query("SELECT COUNT(*) FROM up_$db.marked WHERE _ms_deleted_at IS NULL"), ["900"]);
+    rig.expect("verify", 0, "");
+}
+
+#[test]
+fn an_old_table_freezes_if_it_cannot_hold_the_rows_and_a_failed_history_continues() {
+    let Some(rig) = on_mariadb() else { return };
+    rig.go_live();
+    rig.expect("pause snapshots", 0, "");
+    rebuild(&rig);
+    rig.source_sql("ALTER TABLE a MODIFY id BIGINT");
+    rig.write(&["a"]);
+    rig.expect("wait --timeout 100s log_$db.a", 0, "");
+    rig.assert_blocked("up_$db.a", "snapshot");
+    assert_eq!(rig.row_count(&rig.up, "a"), 2);
+
+    rig.fault("log_$db.ms_new_", REJECTED);
+    rig.expect("resume", 0, "");
+    rig.logs("continues its history");
+    finish(&rig);
+    rig.launch();
+    rig.write(&["a"]);
+    rig.assert_exact_after_wait(&["a"]);
+    assert_eq!(rig.row_count(&rig.log, "a"), 10);
+    rig.expect("verify", 0, "");
+}
+
+#[test]
+fn after_a_new_mask_the_old_table_gets_only_masked_values() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.run_well();
+    rig.tail = "[[table]]\nmatch = '*.a'\ncolumns.v = 'mask(v, 1, 1)'".to_owned();
+    rig.snapshot = "throttle_query = 'SELECT COUNT(*) FROM $db.b'".to_owned();
+    rig.source_sql("INSERT INTO a VALUES (3, 0, 'secret')");
+    rig.launch();
+    rig.until("the row", || rig.row_count(&rig.up, "a") == 3);
+    assert_eq!(rig.query("SELECT v FROM up_$db.a WHERE id = 3"), ["s****t"]);
+    rig.assert_blocked("$db.a", "snapshot");
+    rig.source_sql("DELETE FROM b");
+    finish(&rig);
+}
+
+#[test]
+fn rebuilding_everything_reads_the_rest_of_the_binlog_also_in_an_atomic_database() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.tail = "[[database]]\nname = 'log_$db'\natomic = true".to_owned();
+    rig.run_well();
+    rig.source_sql("UPDATE a SET n = 7 WHERE id = 1; DELETE FROM a WHERE id = 1");
+    rig.expect("resync --all --rebuild", 0, "");
+    rig.ends_equal(&["a", "b"]);
+    assert_eq!([rig.history(&rig.old_tables(&rig.log, "a")[0]), rig.history("a")], ["r1 r2 u1 d1", "r2"]);
+}
