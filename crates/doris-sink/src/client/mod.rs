@@ -21,6 +21,7 @@ mod load;
 mod marks;
 mod names;
 mod options;
+mod overlap;
 mod pool;
 mod probe;
 mod replace;

@@ -18,6 +18,8 @@ pub(crate) enum MetadataKey {
     Worker,
     /// The tables that `exclude` rules named at the last start. Such a rule stays valid if its table disappears.
     ProtectedTables,
+    /// With `snapshot.mode = "never"`: the last start's `source.tables`, and the tables that get no snapshot.
+    Selection,
     /// The [fingerprint](crate::offset::history) of the source's binlog at the last checkpoint, used to detect a reset
     /// or replaced binlog.
     History,
@@ -48,8 +50,12 @@ pub(crate) enum MetadataKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RebuildWhen {
-    /// Unconditionally (`resync --all --rebuild`).
+    /// Unconditionally, because the stream was found to be unable to continue.
     Always,
+    /// `resync --all --rebuild`: only if the stream cannot continue. Otherwise each table gets a request of its own.
+    Requested,
+    /// Those requests are stored: only if the stream stops before they are carried out.
+    Blocked,
     /// `resync --all --sweep`: only if the binlogs that a sweep needs were purged.
     Purged,
 }
@@ -58,7 +64,12 @@ impl MetadataKey {
     /// Whether losing the value is harmless, because it only informs users or avoids repeated work.
     const fn is_expendable(self) -> bool {
         match self {
-            Self::LastStop | Self::SnapshotRows | Self::CheckedTargets | Self::Worker | Self::ProtectedTables => true,
+            Self::LastStop
+            | Self::SnapshotRows
+            | Self::CheckedTargets
+            | Self::Worker
+            | Self::Selection
+            | Self::ProtectedTables => true,
             Self::History
             | Self::Accepted
             | Self::LeastEra
@@ -87,6 +98,7 @@ impl MetadataKey {
             Self::LeastEra => "remark/least_era",
             Self::ClaimDatabases => "remark/claim_databases",
             Self::Worker => "remark/worker",
+            Self::Selection => "remark/selection",
             Self::ProtectedTables => "remark/protected_tables",
             Self::LastStop => "remark/last_stop",
             Self::CheckedTargets => "remark/checked_targets",

@@ -206,7 +206,8 @@ struct Findings {
 }
 
 fn stored_targets(state: &StoredState, pending: &PendingChanges) -> BTreeMap<(QualifiedName, QualifiedName), Stored> {
-    let captured = state.targets.iter().map(|target| {
+    let feeds = pending.feeds();
+    let captured = state.targets.iter().filter(|target| !feeds.contains_key(&target.target)).map(|target| {
         let (source, visible) = (QualifiedName::from(&target.source), pending.beside.get(&target.target));
         let stored = match target.quarantine {
             _ if pending.requests.contains_key(&source) => Stored::Other,

@@ -100,7 +100,9 @@ impl CommitState {
         let mut uploads = dispatcher.outputs_mut().take_uploads();
         for upload in uploads.drain(..) {
             let Some(target) = dispatcher.target(upload.target) else { continue };
-            verifier.sealed(target, &upload);
+            if !dispatcher.topology().is_feed(target.no) {
+                verifier.sealed(target, &upload);
+            }
             if target.shared_lane.is_some() {
                 let limit = dispatcher.outputs().load_limit(upload.target);
                 sharing.add(upload, &target.columns, limit)?;

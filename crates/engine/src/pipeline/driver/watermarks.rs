@@ -163,9 +163,16 @@ impl WatermarkTracker {
             before.clear();
         }
         for (name, source) in topology.sources() {
-            let captured = topology
-                .targets_of(source)
-                .map(|(no, to)| (Some(no), to.name.clone(), view.hold(no, (name, source), to)));
+            let captured = topology.targets_of(source).map(|(no, to)| {
+                // During a rebuild, readers see what its feed loads. Without an exact one, the watermark stands still.
+                let no = to.exact_feed().unwrap_or(no);
+                let hold = view.hold(no, (name, source), topology.destination(no).unwrap_or(to));
+                (
+                    Some(no),
+                    to.name.clone(),
+                    hold.map(|hold| Hold { is_incomplete: hold.is_incomplete && !topology.is_feed(no), ..hold }),
+                )
+            });
             let routes = (!source.is_captured())
                 .then(|| view.preparer.config.routes.targets(&name.database, &name.table, view.preparer.case));
             let is_incomplete = source.renewal.is_none() || topology.request(name).truncate;

@@ -73,6 +73,7 @@ pub(crate) async fn build<'r>(
     let collations = Collations::read(control, tables.iter().map(|t| &*t.schema)).await.map_err(unavailable)?;
     let resumed = targets.iter().filter(|t| !topology.request(&QualifiedName::from(&t.source)).refill);
     check_bounds(control, &tables, &Vec::from_iter(resumed.cloned()), &recovered, &collations).await?;
+    let older = super::selection::without_snapshot((config, facts.case), &appeared, store)?;
     let scope = Scope::new(config, facts.case, store.follows_cascades()?);
     let names = tables.iter().map(|t| QualifiedName::of(&t.schema)).chain(appeared.iter().map(QualifiedName::from));
     let cascades =
@@ -148,7 +149,7 @@ pub(crate) async fn build<'r>(
         goal,
         stop,
     });
-    let mut events = vec![TableEvent::Started { states: recovered, new }];
+    let mut events = vec![TableEvent::Preexisting(older), TableEvent::Started { states: recovered, new }];
     events.extend(appeared.iter().map(|table| TableEvent::Appeared(table.into())));
     driver.begin(events).await?;
     Ok(driver)

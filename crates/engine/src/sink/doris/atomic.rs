@@ -18,6 +18,7 @@ use crate::failpoint::{Hooks, Point, Subject};
 use crate::reason::StopReason;
 use crate::sink::doris::takeover::Owned;
 use crate::sink::doris::txn::{ALL_TARGETS, fact_of, unanswered};
+use crate::topology::names::staging_name;
 
 /// The attempts before the run restarts from its last checkpoint. They take a few minutes.
 const TRIES: u32 = 60;
@@ -27,11 +28,6 @@ pub(crate) struct Staging {
     table: TargetTable,
     buckets: Option<u32>,
     made: OnceCell<()>,
-}
-
-/// The name of a target's staging table.
-fn staging_name(pipeline: u64, target: TargetNo) -> String {
-    format!("ms_stage_{pipeline:016x}_{:08x}", target.0)
 }
 
 impl Staging {

@@ -35,7 +35,7 @@ pub(crate) use owned::Owned;
 pub(crate) use unknown_rows::{Found, Search, nothing_is_lost};
 
 use crate::checkpoint::{Claims, DynStore, MAX_ERA, Mark, Standing, StoredState, StoredTarget, era_of, first_number};
-use crate::error::{RESYNC_HINT, RunError};
+use crate::error::{REPLACE_HINT, RunError};
 use crate::reason::StopReason;
 use crate::sink::doris::txn::{Labels, sweep, unanswered, wait_published};
 
@@ -87,7 +87,7 @@ fn retired_in(mark: &Mark) -> Option<u32> {
 pub(crate) fn retired() -> RunError {
     StopReason::Retired.stopped(format!(
         "this pipeline was retired, by `millstream retire` or by a new pipeline with the same name, and other pipelines \
-         may own its targets now. To start over, remove its state, or {RESYNC_HINT}"
+         may own its targets now. To start over, {REPLACE_HINT}"
     ))
 }
 
