@@ -23,6 +23,7 @@ mod marks;
 mod names;
 mod optional;
 mod options;
+mod overlap;
 mod pool;
 mod probe;
 mod replace;

@@ -8,6 +8,8 @@ use millstream_doris_sink::types::DorisType;
 use serde::{Deserialize, Serialize};
 
 use super::metadata::MetadataKey;
+use crate::checkpoint::Leftover;
+use crate::checkpoint::Overlap;
 use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::renewal::{DetachedTable, Request};
 use crate::checkpoint::{
@@ -29,6 +31,7 @@ pub(super) const LAYOUT_REQUEST: &str = "layout_request/";
 pub(super) const RENEWAL: &str = "renewal/";
 pub(super) const RECOVER: &str = "recover/";
 pub(super) const LEFTOVER: &str = "leftover/";
+pub(super) const OVERLAP: &str = "overlap/";
 pub(super) const NOTES: &str = "notes/";
 pub(super) const MIGRATIONS: &str = "copies";
 pub(super) const BEFORE: &str = "before/";
@@ -177,6 +180,27 @@ pub(crate) struct Rebuild {
     pub(crate) since: Option<TargetOffset>,
     /// Whether a user requested the rebuild, in which case it needs no further confirmation.
     pub(crate) requested: bool,
+    /// Whether the new table has kept no partition or column that the source has dropped.
+    pub(crate) is_mirror: bool,
+    /// Whether a delete may have reached neither table. The age of an old row then does not show that it is kept.
+    pub(crate) has_gap: bool,
+    /// If the old table was not claimed for a time: the last sequence number that this pipeline loaded into it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) last_own: Option<i64>,
+    /// The target that loads the old table meanwhile.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) feed: Option<Feed>,
+    /// If the old table has been fed: the first sequence number that both tables may have.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) fed_from: Option<i64>,
+}
+
+/// A stored target that has no route. It keeps the old table of a [`Rebuild`] current.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Feed {
+    pub(crate) target: TargetNo,
+    /// False if the old table has rows that only the rebuild corrects.
+    pub(crate) is_exact: bool,
 }
 
 /// The removal of the rows that a refill has not written again. It is stored when the refill begins.
@@ -191,12 +215,15 @@ pub(crate) struct Sweep {
     /// the stale rows as deleted.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) missed_deletes: bool,
+    /// Whether the target has missed changes before the refill. The age of a row then does not show that it is kept.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) has_gap: bool,
 }
 
 impl Sweep {
     /// Creates the sweep for a refill whose sequence numbers start at `next`.
     pub(crate) const fn before(next: i64, reshaped: bool) -> Self {
-        Self { up_to: next.saturating_sub(1), reshaped, missed_deletes: false }
+        Self { up_to: next.saturating_sub(1), reshaped, missed_deletes: false, has_gap: false }
     }
 }
 
@@ -217,7 +244,9 @@ pub(crate) struct PendingChanges {
     pub(crate) requests: BTreeMap<QualifiedName, Request>,
     pub(crate) refusals: Vec<NotFollowed>,
     /// Tables of abandoned rebuilds that are still to be dropped.
-    pub(crate) leftovers: BTreeSet<QualifiedName>,
+    pub(crate) leftovers: BTreeSet<Leftover>,
+    /// The overlaps that are still to be removed, by dated table.
+    pub(crate) overlaps: BTreeMap<QualifiedName, Overlap>,
 }
 
 impl PendingChanges {
@@ -228,6 +257,11 @@ impl PendingChanges {
     /// The Doris table that users query. During a rebuild, this is the old table.
     pub(crate) fn visible(&self, target: &StoredTarget) -> (String, String) {
         (target.sink.0.clone(), self.beside.get(&target.target).unwrap_or(&target.sink.1).clone())
+    }
+
+    /// For each [`Feed`], the target whose rebuild it belongs to.
+    pub(crate) fn feeds(&self) -> BTreeMap<TargetNo, TargetNo> {
+        self.rebuilds.iter().filter_map(|(no, rebuild)| Some((rebuild.feed?.target, *no))).collect()
     }
 
     /// A target's shard name, if it is in a merged table.
@@ -399,8 +433,11 @@ impl<B: Backend + ?Sized> Store<B> {
                 found.requests.entry(table).or_default().layout = true;
             } else if let Some(table) = name(&key, RECOVER) {
                 found.requests.entry(table).or_default().join(Request::recover(decode(&key, &text)?));
+            } else if let Some(table) = name(&key, OVERLAP) {
+                found.overlaps.insert(table, decode(&key, &text)?);
             } else if let Some(table) = name(&key, LEFTOVER) {
-                found.leftovers.insert(table);
+                let rescue = if text == "true" { None } else { decode(&key, &text)? };
+                found.leftovers.insert(Leftover { table, rescue });
             } else if key == MetadataKey::Lineage.key() {
                 found.lineage = decode(&key, &text)?;
             } else if key == MetadataKey::Rebuild.key() {

@@ -13,6 +13,7 @@ use crate::schema::hidden::is_among;
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::{Migrations, belongs_to};
 use crate::schema::shape::ColumnHistory;
+use crate::text::advice::argument;
 
 /// A position in one server's binlog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +66,12 @@ pub(crate) struct TableNotes {
     pub(crate) keeps_deleted: bool,
     /// Whether append targets lack rows that `EXCHANGE PARTITION` added.
     pub(crate) history_lacks_rows: bool,
+    /// When the first targets were created, in Unix seconds, if the table had no key then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) keyless_since: Option<u64>,
+    /// Whether a target is a history only because the table once had no key.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) has_late_key: bool,
     /// Set if append targets hold the history of an earlier table with this name, which a restarted full scan must
     /// preserve. The values are the current table's first sequence numbers for snapshot rows and for changes.
     pub(crate) history_end: Option<(i64, i64)>,
@@ -82,6 +89,9 @@ pub(crate) struct TableNotes {
     /// The old Doris tables that were kept after rebuilds, as (database, table).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) old_tables: Vec<(String, String)>,
+    /// The Doris tables of earlier routes, each with its mode.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) former_targets: BTreeSet<((String, String), TableMode)>,
     /// Whether Doris rejected a rebuild, so that a target can be recovered only by truncating it.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) rebuild_refused: bool,
@@ -94,6 +104,9 @@ pub(crate) struct TableNotes {
     pub(crate) retries: Vec<Retry>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) stops: Vec<Stop>,
+    /// The upsert targets that the pipeline has emptied, each with the next sequence number at that time.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) emptied_at: Vec<(TargetNo, i64)>,
     /// Set while the upsert targets must be compared with the source. The value is the ID of the comparison request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unchecked: Option<u64>,
@@ -106,6 +119,9 @@ pub(crate) struct TableNotes {
     /// Pre-existing Doris tables that are waiting to be replaced, as (database, table). Nothing is loaded into them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) replaces: Vec<(String, String)>,
+    /// Merged tables that had rows of this shard before the pipeline, until a sweep has moved those to a dated table.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) taken_over: BTreeSet<(String, String)>,
 }
 
 /// A shard's column `name` is loaded into the column `stored` of the merged table `sink`.
@@ -195,6 +211,7 @@ impl TableNotes {
     pub(crate) fn emptied(&mut self) {
         self.gaps.clear();
         self.replaces.clear();
+        self.taken_over.clear();
         self.outdated.clear();
         self.unmasked.clear();
         self.history_end = None;
@@ -205,6 +222,13 @@ impl TableNotes {
     /// Records that upsert targets keep rows that are missing from the source, with sequence numbers up to `up_to`.
     pub(crate) fn keep_rows(&mut self, up_to: i64) {
         (self.last_kept, self.keeps_rows) = (self.last_kept.max(Some(up_to)), true);
+    }
+
+    /// Whether a key that arrives at `time` turns the histories that `sink.keyless` chose into upsert targets. Dumps add
+    /// keys after the rows, and nobody relies on so young a history.
+    pub(crate) fn expects_key(&self, time: u64) -> bool {
+        const DAY: u64 = 86_400;
+        self.shards.is_empty() && self.keyless_since.is_some_and(|since| time.saturating_sub(since) < DAY)
     }
 
     pub(crate) fn kept_up_to(&self) -> Option<i64> {
@@ -311,7 +335,9 @@ impl TableNotes {
                 "its targets keep rows that are not in the source (dropped partitions, sink.on_existing)".to_owned()
             }),
             self.history_lacks_rows.then(|| "its append targets lack rows that EXCHANGE PARTITION added".to_owned()),
-            listed("its append targets lack the changes of binlog gaps, which ended at", &self.gaps),
+            self.has_late_key.then(|| format!("it has a key now, but its target stays a history: `millstream resync -c FILE --rebuild {}` makes it an \
+                     upsert target, and keeps the history under a dated name", argument(name))),
+listed("its append targets lack the changes of binlog gaps, which ended at", &self.gaps),
             listed(
                 "its merged table keeps the earlier name of",
                 &Vec::from_iter(self.aliases.iter().map(|alias| alias.name.clone())),

@@ -6,13 +6,17 @@ use std::sync::Arc;
 use millstream_binlog::{Position, TableSchema};
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::DorisClient;
+use millstream_doris_sink::merged::SHARD;
 use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
 
 use crate::checkpoint::Request;
+use crate::pipeline::clock::unix_seconds;
+use crate::planner::prefers_upsert;
 use crate::planner::protection;
 use crate::planner::siblings::Siblings;
 use crate::schema::lineage::Ancestry;
+use crate::sink::shards::has_live_rows;
 use crate::source::ScanError;
 use crate::source::lookahead::altered_after_rows;
 
@@ -117,6 +121,7 @@ impl TablePreparer {
         let is_history = |sink: &TableKey| {
             !empties
                 && renewal
+                    .filter(|renewal| !renewal.notes.expects_key(unix_seconds()))
                     .and_then(|renewal| renewal.detached(&sink.into()))
                     .is_some_and(|t| t.mode == TableMode::Append)
         };
@@ -128,6 +133,10 @@ impl TablePreparer {
             return Err(PrepareError::Refused(why.to_owned()));
         }
         let mut notes = renewal.map(DetachedTable::next_notes).unwrap_or_default();
+        notes.has_late_key = routes.iter().any(|(sink, mode)| {
+            *mode == TableMode::Append
+                && prefers_upsert((&self.config, self.case), &table.schema, (&sink.database, &sink.table))
+        });
         let (before, has_gap) = renewal.map_or((&[][..], false), |renewal| (&*renewal.columns, renewal.has_gap));
         protection::reload((&self.config, self.case), (before, &table.schema), (ancestry, has_gap), &mut notes);
         // Learn from the other shards which columns must be masked or excluded. Metadata left by a dropped or renamed
@@ -154,6 +163,14 @@ impl TablePreparer {
             };
             let is_plausible = |name: &str| renewal.is_some_and(|renewal| renewal.owns(route)) || siblings.have(name);
             table.adopt_key_names((sink, *mode), &found, is_plausible, &mut notes);
+            if self.config.table_rules.capture().replaces
+                && renewal.is_none_or(|renewal| !renewal.owns(route))
+                && found.columns.iter().any(|column| column.name == SHARD)
+                && let Some(shard) = table.shard(sink)
+                && has_live_rows(client, sink, shard).await.map_err(crate::sink::unanswered)?
+            {
+                notes.taken_over.insert(route.pair());
+            }
         }
         table.check_shapes()?;
         let version =
@@ -314,7 +331,7 @@ impl TablePreparer {
             return Err(PrepareError::Refused(problem));
         }
         let found = all_notes.remove(&source).unwrap_or_default();
-        if found.replaces != notes.replaces {
+        if found.replaces != notes.replaces || found.taken_over != notes.taken_over {
             return Err(PrepareError::Later(
                 "its table in Doris has just been created or loaded by someone else".to_owned(),
             ));

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::mode::StartMode;
 use super::shard_name::name_shard;
+use super::spec::prefers_upsert;
 use super::spec::{TableKey, TableSpec, targets_of};
 use crate::checkpoint::{PendingChanges, StoredState, StoredTarget};
 use crate::config::{Config, NameCase};
@@ -15,7 +16,7 @@ use crate::schema::ident::QualifiedName;
 /// The targets that the configured routes produce at startup.
 #[derive(Debug, Default)]
 pub(crate) struct Routing {
-    /// Every target of every table. Stored ones keep their numbers.
+    /// Every target of every table, and the feeds of their rebuilds. Stored ones keep their numbers.
     pub(crate) targets: Vec<StoredTarget>,
     /// New targets that replace a target with a different mode.
     pub(crate) remoded: BTreeSet<TargetNo>,
@@ -39,7 +40,9 @@ impl Routing {
         past: StartMode,
     ) -> Result<Self, RunError> {
         let (mut all, mut last) = (Self::default(), pending.last_target(state));
-        let known: HashMap<_, _> = state.targets.iter().map(|t| ((t.source.clone(), pending.visible(t)), t)).collect();
+        let feeds = pending.feeds();
+        let with_route = || state.targets.iter().filter(|t| !feeds.contains_key(&t.target));
+        let known: HashMap<_, _> = with_route().map(|t| ((t.source.clone(), pending.visible(t)), t)).collect();
         for TableSpec { schema: table, .. } in tables {
             let source = (table.database.clone(), table.table.clone());
             let stored = |sink: &TableKey| known.get(&(source.clone(), sink.clone())).copied();
@@ -47,7 +50,14 @@ impl Routing {
                 |sink: &_| past != StartMode::Dropped && stored(sink).is_some_and(|t| t.mode == TableMode::Append);
             let request = pending.requests.get(&QualifiedName::from(&source));
             let empties = past == StartMode::Dropped || request.is_some_and(|request| request.starts_over());
-            for (sink, mode) in targets_of(config, table, case, is_history) {
+            let targets = targets_of(config, table, case, is_history);
+            let has_late_key = targets.iter().any(|(sink, mode)| {
+                *mode == TableMode::Append && prefers_upsert((config, case), table, (&sink.0, &sink.1))
+            });
+            if has_late_key || pending.notes.contains_key(&source) {
+                pending.notes.entry(source.clone()).or_default().has_late_key = has_late_key;
+            }
+            for (sink, mode) in targets {
                 let (stored, mut notes) = (stored(&sink), pending.notes(&source.0, &source.1));
                 let shards = notes.shards.clone();
                 name_shard((config, case), (&source, &sink), (stored.is_some(), empties), &mut notes)
@@ -77,7 +87,16 @@ impl Routing {
             }
         }
         let routed: HashSet<TargetNo> = all.targets.iter().map(|t| t.target).collect();
-        all.released = state.targets.iter().filter(|t| !routed.contains(&t.target)).cloned().collect();
+        let continues = |t: &&StoredTarget| {
+            past != StartMode::Dropped && feeds.get(&t.target).is_some_and(|of| routed.contains(of))
+        };
+        all.targets.extend(state.targets.iter().filter(continues).cloned());
+        all.released = with_route().filter(|t| !routed.contains(&t.target)).cloned().collect();
+        let sources: HashSet<&TableKey> = all.targets.iter().map(|t| &t.source).collect();
+        for target in all.released.iter().filter(|t| sources.contains(&t.source)) {
+            let former = (pending.visible(target), target.mode);
+            pending.notes.entry(target.source.clone()).or_default().former_targets.insert(former);
+        }
         Ok(all)
     }
 

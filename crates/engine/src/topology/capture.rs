@@ -111,6 +111,9 @@ impl Topology {
             return Ok(());
         }
         let source = self.source_mut(name)?;
+        if source.is_captured() {
+            return self.reviewed(name, found);
+        }
         source.renewal = renewal;
         match found {
             Described::Table(description) => {
@@ -161,8 +164,9 @@ impl Topology {
     ) -> Result<(), RunError> {
         let (renewal, request) = (self.source(name)?.renewal.as_deref(), self.request(name));
         let must_ask = (context.policy)(name).reread == Reread::Ask;
-        if let Some(reason) =
-            self.conflict(&description).or_else(|| Self::needs_decision(renewal?, &description, request, must_ask))
+        if let Some(reason) = self
+            .conflict(&description)
+            .or_else(|| Self::needs_decision(renewal?, &description, request, (must_ask, context.now)))
         {
             return self.refuse(name, reason);
         }
@@ -241,6 +245,9 @@ impl Topology {
             notes.recovered(&table.column_names(), keeps);
             notes.supersede(excluded);
         }
+        if renewal.is_none() && table.schema.key.is_empty() {
+            notes.keyless_since = Some(context.now);
+        }
         let (mut lasts, mut kept_modes) = (Vec::new(), Vec::new());
         for (route, mode) in routes {
             let old = renewal.as_deref().filter(|renewal| renewal.owns(&route));
@@ -254,13 +261,15 @@ impl Topology {
                     Resumption::Rebuild { requested } if destination.shard.is_some() => {
                         destination.refill_shard(
                             (table.whole, barrier.sequence.1),
-                            true,
+                            // The heir of a renamed shard has no columns yet, and holds only kept rows.
+                            (true, !renewal.columns.is_empty()),
                             (requested, &renewal.statement),
                         );
                         lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
                     }
                     Resumption::Rebuild { requested } => {
-                        self.begin_rebuild(&mut destination, since, requested, &renewal.statement);
+                        let rebuild = self.begin_rebuild(&mut destination, since, requested, &renewal.statement);
+                        rebuild.last_own = detached.filter(|_| renewal.gone).and_then(|target| target.last);
                     }
                     Resumption::Continue => {
                         // Rows of a full table scan have lower sequence numbers than all changes, so a truncate marker
@@ -293,6 +302,9 @@ impl Topology {
                 destination.rebuild.is_none() && !destination.is_reset() && !destination.is_quarantined();
             if is_loaded_as_it_is && notes.replaces.contains(&destination.name.pair()) {
                 self.begin_replacement(&mut destination);
+            } else if old.is_none() && notes.taken_over.contains(&destination.name.pair()) {
+                destination.take_shard_over((table.whole, barrier.sequence.1));
+                lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
             }
             self.add_target(name, no, destination);
         }
@@ -307,11 +319,12 @@ impl Topology {
             tracing::warn!(table = %name, from, "unless it has inherit = false, the table inherits masks, exclusions and filters");
         }
         self.source_mut(name)?.notes = notes;
+        let is_preexisting = self.preexisting.remove(name) && renewal.is_none();
         let source = self.source(name)?;
         // A replacement table always gets a snapshot, whatever the snapshot mode.
         let is_filled = |d: &Destination| d.is_replaced() || d.is_reset();
-        let is_resynced = renewal.is_some() && request.refill;
-        let live = barrier.skips_snapshot && !is_resynced && !self.targets_of(source).any(|(_, d)| is_filled(d));
+
+        let live = barrier.skips_snapshot && is_preexisting && !self.targets_of(source).any(|(_, d)| is_filled(d));
         let state = TargetState { done: Vec::from_iter(live.then(KeyRange::default)), ..TargetState::default() };
         let mut update = self.update(name, source.targets.iter().map(|no| (*no, Some(state.clone()))))?;
         for target in &mut update.targets {

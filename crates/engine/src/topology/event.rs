@@ -9,6 +9,7 @@ use millstream_binlog::{Position, TableSchema};
 use crate::checkpoint::Sweep;
 use crate::checkpoint::resume::ResumePoint;
 use crate::checkpoint::{DetachedTable, Request, Rewind, Step, StoredTable, TableNotes, TableWrite};
+use crate::checkpoint::{Leftover, Overlap};
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::reason::StopReason;
@@ -50,7 +51,7 @@ pub(crate) struct Barrier {
     pub(crate) offset: TargetOffset,
     /// Whether tables may be added here. False while a prepared XA transaction prevents it.
     pub(crate) may_add: bool,
-    /// Whether new targets get no snapshot (`snapshot.mode = "never"`).
+    /// Whether preexisting tables get no snapshot (`snapshot.mode = "never"`).
     pub(crate) skips_snapshot: bool,
     /// The next sequence number for full table scan rows, and the next one for changes. The number just below the
     /// latter is unused.
@@ -152,12 +153,16 @@ pub(crate) struct Failure {
 }
 
 /// How a target applies a schema change.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct TargetPlan {
     pub(crate) steps: Vec<Step>,
     /// Whether the target needs a new snapshot. The snapshot is loaded into a new Doris table if `steps` begins with
     /// [`Step::Create`].
     pub(crate) reread: bool,
+    /// Whether the rebuild turns a history into an upsert target.
+    pub(crate) gains_key: bool,
+    /// With `reread`: whether the table in Doris can hold the new rows exactly as it is.
+    pub(crate) fits: bool,
     /// Set if stale rows must be removed after the target's new snapshot.
     pub(crate) sweep: Option<Sweep>,
     /// The target's position after the DDL statement.
@@ -244,6 +249,10 @@ pub(crate) enum TableEvent {
     },
     /// A table that matches the configuration was created, or was seen in a statement or row event.
     Appeared(QualifiedName),
+    /// At startup: these new tables are older than their selection, so `snapshot.mode = "never"` applies to them.
+    Preexisting(BTreeSet<QualifiedName>),
+    /// The binlog shows that a table is not one of those.
+    CreatedInSource(QualifiedName),
     /// A statement dropped or renamed a table.
     Vanished(QualifiedName),
     DatabaseDropped(String),
@@ -329,7 +338,8 @@ pub(crate) enum TableEvent {
     Resumed(TargetNo, Box<TargetState>),
     /// A quarantined target's resume point is unusable, for this reason.
     CannotResume(TargetNo, String),
-    /// Foreign key cascades are being repaired, and this target misses the repair because it is quarantined.
+    /// A quarantined target must be compared with the source when it resumes: it misses a repair of foreign key
+    /// cascades, or it is empty.
     CascadesMissed(TargetNo),
     /// Doris does not accept a target's loads. This blocks adding and resyncing tables, which requires all loads to be
     /// committed.
@@ -346,6 +356,9 @@ pub(crate) enum TableEvent {
     Drained(TargetNo),
     StepEnded(TargetNo, Outcome),
     LeftoverDropped(QualifiedName),
+    /// The table of an abandoned rebuild was kept under this name.
+    LeftoverKept(Leftover, String),
+    OverlapRemoved(QualifiedName),
 }
 
 #[derive(Clone, Debug)]
@@ -366,8 +379,13 @@ pub(crate) enum TableAction {
     /// The state or name of a target's Doris table has changed: update whether its rows are loaded, held or dropped,
     /// and run its next step, if any.
     Advance(TargetNo),
-    /// Drop the table of an abandoned rebuild, and answer with [`TableEvent::LeftoverDropped`].
-    DropLeftover(QualifiedName),
+    /// Drop or rename the table of an abandoned rebuild. Answer with [`TableEvent::LeftoverDropped`] or
+    /// [`TableEvent::LeftoverKept`].
+    DropLeftover(Leftover),
+    /// Remove an overlap from this dated table, and answer with [`TableEvent::OverlapRemoved`].
+    RemoveOverlap(QualifiedName, Overlap),
+    /// The load checksums of this history are incomplete, so `verify` must count its present rows as kept.
+    ForgetChecksums(QualifiedName),
     /// Ask the source where its binlog ends, and answer with [`TableEvent::LogEnd`].
     FindLogEnd { ticket: u64 },
     /// Count a table that cannot be captured.

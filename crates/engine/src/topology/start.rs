@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::event::{NewTarget, Origin, Planned};
+use super::event::{Context, NewTarget, Origin, Planned};
 use super::state::{CaptureState, Destination, SourceTable};
 use super::{Topology, impossible};
 use crate::checkpoint::Altering;
@@ -17,8 +17,13 @@ fn captured(table: &StoredTable) -> CaptureState {
 }
 
 impl Topology {
-    pub(super) fn unrouted(&mut self, tables: Vec<QualifiedName>, targets: Vec<TargetNo>) -> Result<(), RunError> {
-        self.discard(tables.clone(), targets)?;
+    pub(super) fn unrouted(
+        &mut self,
+        tables: Vec<QualifiedName>,
+        targets: Vec<TargetNo>,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        self.discard(tables.clone(), targets, context)?;
         for name in &tables {
             self.requests.remove(name);
             self.forget(name);
@@ -27,7 +32,12 @@ impl Topology {
     }
 
     /// Removes `targets` from the topology, and both `targets` and `tables` from the stored state.
-    fn discard(&mut self, tables: Vec<QualifiedName>, targets: Vec<TargetNo>) -> Result<(), RunError> {
+    fn discard(
+        &mut self,
+        tables: Vec<QualifiedName>,
+        targets: Vec<TargetNo>,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
         let mut leftovers = Vec::new();
         for no in &targets {
             let name = self.source_of(*no)?.clone();
@@ -35,7 +45,9 @@ impl Topology {
             source.targets.retain(|other| other != no);
             source.notes.retries.retain(|retry| retry.target != *no);
             source.notes.stops.retain(|stop| stop.target != *no);
-            leftovers.extend(self.remove_target(*no)?.abandon_rebuild());
+            let is_copy = self.end_feed(*no, context)?;
+            leftovers.extend(self.abandon(*no, is_copy)?);
+            self.remove_target(*no)?;
             self.outdated.remove(no);
         }
         self.persist(TableWrite::Forgotten { tables, targets, leftovers: leftovers.clone() });
@@ -56,15 +68,18 @@ impl Topology {
         Ok(())
     }
 
-    pub(super) fn planned(&mut self, planned: Planned) -> Result<(), RunError> {
+    pub(super) fn planned(&mut self, planned: Planned, context: &Context<'_>) -> Result<(), RunError> {
         let Planned { table, is_new, is_reset, mut notes, targets } = planned;
         let name = QualifiedName::of(&table.schema);
         if self.started {
             return Err(impossible(format_args!("{name} is planned after the start")));
         }
         let known = self.sources.get(&name).filter(|source| source.is_captured()).map(|source| source.targets.clone());
+        if known.is_none() && table.schema.key.is_empty() {
+            notes.keyless_since = Some(self.now);
+        }
         if let Some(known) = known.filter(|_| is_reset) {
-            self.discard(vec![name.clone()], known)?;
+            self.discard(vec![name.clone()], known, context)?;
         }
         self.sources.entry(name.clone()).or_insert_with(|| SourceTable::new(captured(&table)));
         let source = self.source_mut(&name)?;
@@ -119,6 +134,10 @@ impl Topology {
                 self.begin_rebuild(&mut destination, TargetOffset::default(), true, "a change of its mode");
             }
             Origin::New if notes.replaces.contains(&target.name.pair()) => self.begin_replacement(&mut destination),
+            Origin::New if notes.taken_over.contains(&target.name.pair()) => {
+                let whole = self.source(name)?.is_scanned();
+                destination.take_shard_over((whole, self.sequence));
+            }
             Origin::New => {}
         }
         self.add_target(name, target.no, destination);

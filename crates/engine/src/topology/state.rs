@@ -24,11 +24,23 @@ pub(crate) struct SourceTable {
     pub(crate) renewal: Option<Box<DetachedTable>>,
     /// Why the last attempt to capture the table failed. It stays set while the schema is read again.
     pub(crate) refusal: Option<String>,
+    pub(super) review: Option<Review>,
+}
+
+/// The [comparison with the catalog](super::review) that precedes `resync --rebuild`. A restart repeats it.
+#[derive(Clone, Debug)]
+pub(super) enum Review {
+    Asked(u64),
+    /// The result holds once the stream has passed `fence` without a statement on the table.
+    Answered {
+        fence: Option<Position>,
+        agrees: bool,
+    },
 }
 
 impl SourceTable {
     pub(super) fn new(state: CaptureState) -> Self {
-        Self { state, targets: Vec::new(), notes: TableNotes::default(), renewal: None, refusal: None }
+        Self { state, targets: Vec::new(), notes: TableNotes::default(), renewal: None, refusal: None, review: None }
     }
 
     /// The table's stored metadata, whether it is captured or detached.
@@ -39,6 +51,11 @@ impl SourceTable {
     /// The Doris tables that another pipeline must release before this table can be captured.
     pub(crate) fn awaited(&self) -> &[(QualifiedName, TableMode)] {
         if let CaptureState::Refused { awaited } = &self.state { awaited } else { &[] }
+    }
+
+    /// Whether the table is read by a full table scan.
+    pub(super) const fn is_scanned(&self) -> bool {
+        matches!(self.state, CaptureState::Captured { whole: true, .. })
     }
 
     pub(crate) const fn is_captured(&self) -> bool {
@@ -183,12 +200,6 @@ impl Destination {
 
     pub(super) fn is_atomic(&self, policy: &Policy) -> bool {
         policy.atomic.as_deref() == Some(&*self.name.database)
-    }
-
-    /// Cancels any rebuild or rewrite, and returns their temporary tables, which must be dropped.
-    pub(super) fn abandon_rebuild(&mut self) -> Vec<QualifiedName> {
-        let rebuilt = self.rebuild.take().map(|rebuild| QualifiedName::new(&self.name.database, &rebuild.table));
-        rebuilt.into_iter().chain(self.rewritten_table()).collect()
     }
 
     pub(super) fn stored(&self, no: TargetNo, state: Option<TargetState>) -> TargetUpdate {

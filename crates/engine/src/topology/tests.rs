@@ -142,10 +142,7 @@ impl Bench {
     }
 
     fn changed(steps: Vec<Step>) -> TableEvent {
-        let plans = vec![(
-            UPSERT,
-            Ok(TargetPlan { reread: steps == [Step::Create], steps, sweep: None, state: TargetState::default() }),
-        )];
+        let plans = vec![(UPSERT, Ok(TargetPlan { reread: steps == [Step::Create], steps, ..TargetPlan::default() }))];
         let (table, notes) = (Box::new(table("t", false)), Box::default());
         TableEvent::Changed { proof: proof(), table, notes, statement: "ALTER".into(), plans }
     }
@@ -282,7 +279,7 @@ fn a_table_that_is_swapped_a_thousand_times_leaves_nothing_behind() {
         for event in [TableEvent::Appeared(copy.clone()), TableEvent::Vanished(copy), Bench::replaced(false)] {
             for action in bench.apply(event) {
                 if let TableAction::DropLeftover(table) = action {
-                    bench.apply(TableEvent::LeftoverDropped(table));
+                    bench.apply(TableEvent::LeftoverDropped(table.table));
                 }
             }
         }

@@ -10,12 +10,14 @@ use super::layout::Layout;
 use super::offset::Offset;
 use super::survey::Survey;
 use super::{missing, reshape};
+use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::first_number;
 use crate::checkpoint::{DynStore, MetadataKey, StoredTarget};
 use crate::config::{self, Config, SnapshotMode};
 use crate::delivery::{TargetNo, TargetOffset};
 use crate::error::RunError;
+
 use crate::planner::exposure;
 use crate::planner::{StartMode, name};
 use crate::reason::StopReason;
@@ -56,7 +58,9 @@ pub(crate) async fn persist(
     if past != StartMode::Dropped {
         store_source(offset, era, store)?;
     }
-    store.clear_metadata(MetadataKey::Rebuild)?;
+    if store.metadata(MetadataKey::Rebuild)? != Some(RebuildWhen::Blocked) {
+        store.clear_metadata(MetadataKey::Rebuild)?;
+    }
     store.clear_metadata(MetadataKey::RebuildIsAutomatic)?;
     if store.begins_to_follow(era)? && past == StartMode::Kept {
         tracing::info!(
@@ -144,8 +148,7 @@ fn store_tables(
     unfit.iter().try_for_each(|(no, reason)| executor.fail(*no, StopReason::TargetChanged, reason))?;
     if let Some(former) = former {
         let (changed, up_to) = (reshaped.iter().flat_map(|(_, targets)| targets), first_number(*era).saturating_sub(1));
-        let mut exposures =
-            exposure::all(([former, config], plan.case), (&plan.routing.targets, pending), changed, up_to);
+        let mut exposures = exposure::all([former, config], (plan, pending), changed, up_to);
         if !exposures.is_empty() && matches!(config.sink, config::Sink::Doris(_)) {
             exposures.extend(store.metadata::<Vec<Exposure>>(MetadataKey::Exposures)?.unwrap_or_default());
             store.set_metadata(MetadataKey::Exposures, &exposures)?;

@@ -4,6 +4,7 @@
 mod background;
 mod claims;
 mod comments;
+mod protection;
 mod statements;
 mod steps;
 
@@ -17,6 +18,7 @@ pub(super) use background::Background;
 use super::chunks::ChunkScheduler;
 use super::deliver::CommitState;
 use super::report::Reporter;
+use crate::checkpoint::MetadataKey;
 use crate::checkpoint::{DynStore, TableNotes, TableWrite};
 use crate::config::SnapshotMode;
 use crate::delivery::{TableMode, TargetNo, TargetState};
@@ -107,7 +109,17 @@ impl Lifecycle<'_> {
             TableAction::Detach(no) => self.detach(no)?,
             TableAction::Reconfigure { targets, reread } => self.reconfigure(targets, reread)?,
             TableAction::Advance(no) => self.advance(no)?,
-            TableAction::DropLeftover(table) => self.background.drop_leftover(self.preparer.client.clone(), table),
+            TableAction::DropLeftover(table) => {
+                self.background.drop_leftover(self.preparer.client.clone(), table, self.sink)
+            }
+            TableAction::RemoveOverlap(dated, overlap) => {
+                self.background.remove_overlap(self.preparer.client.clone(), dated, overlap)
+            }
+            TableAction::ForgetChecksums(history) => {
+                let loaded = self.dispatcher.outputs().sequence().upcoming().1.saturating_sub(1);
+                crate::verify::kept::note(&self.preparer.config, &history.to_string(), Some(loaded))?;
+                self.verifier.forget(&[], &[history].into());
+            }
             TableAction::FindLogEnd { ticket } => self.background.find_log_end(Arc::clone(self.preparer), ticket),
             TableAction::CountRefusal => self.dispatcher.count(|report| &mut report.tables_refused),
         }
@@ -165,6 +177,10 @@ impl Lifecycle<'_> {
                 self.apply(TableEvent::Created { table, result })?;
             }
         }
+        // `resync --all --rebuild` may skip the binlog only until its rebuilds have begun.
+        if !self.dispatcher.topology().awaits_rebuilds() {
+            self.store.clear_metadata(MetadataKey::Rebuild)?;
+        }
         Ok(())
     }
 
@@ -213,7 +229,9 @@ impl Lifecycle<'_> {
             state,
             self.sink.errors(),
         )?;
-        if let Some(counter) = &target.writer.values().zero_dates {
+        if let Some(counter) = &target.writer.values().zero_dates
+            && !self.dispatcher.topology().is_feed(no)
+        {
             self.totals.zero_dates.watch(QualifiedName::of(&table.schema).to_string(), no, counter);
         }
         Ok(target)
@@ -229,6 +247,8 @@ impl Lifecycle<'_> {
 
     fn attach(&mut self, name: &QualifiedName, targets: Vec<(TargetNo, TargetState)>) -> Result<(), RunError> {
         let (table, notes) = self.stored(name)?;
+        self.copy_masks(&table.schema, &notes);
+        self.search_taken_over(&table.schema, &notes)?;
         let mut outputs = Vec::new();
         for (no, state) in targets {
             let mut target = self.output(no, &table, state)?;

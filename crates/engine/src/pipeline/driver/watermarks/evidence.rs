@@ -78,6 +78,7 @@ impl Driver<'_> {
             .filter(|_| cascades.has_suspects() && target.mode == TableMode::Upsert);
         let failures = [
             self.commits.refused.get(&no),
+            progress.feed.and_then(|feed| self.commits.refused.get(&feed).or_else(|| unpublished.get(&feed))),
             self.background.steps.hindrance(no),
             unpublished.get(&target.lane()),
             table.and_then(|table| self.verifier.failing_rounds(&cascades.name(&table.schema))),

@@ -108,7 +108,11 @@ impl Driver<'_> {
         }
         for (name, source) in topology.sources() {
             let captured = topology.targets_of(source).map(|(no, to)| {
-                (Some(no), to.name.clone(), tracker.checks.hold(no).or_else(|| view.hold(no, (name, source), to)))
+                (
+                    Some(no),
+                    to.name.clone(),
+                    tracker.checks.hold(to.feed().unwrap_or(no)).or_else(|| view.hold(no, (name, source), to)),
+                )
             });
             let routes = (!source.is_captured())
                 .then(|| preparer.config.routes.targets(&name.database, &name.table, preparer.case));
@@ -122,7 +126,8 @@ impl Driver<'_> {
             let planned = routes.iter().flatten().map(|to| (None, QualifiedName::new(&to.database, &to.table), hold));
             for (no, table, hold) in captured.chain(planned) {
                 let key = (table, name.clone());
-                let mut progress = Progress { no, hold, ..before.remove(&key).unwrap_or_default() };
+                let feed = no.and_then(|no| topology.destination(no).ok()?.feed());
+                let mut progress = Progress { no, feed, hold, ..before.remove(&key).unwrap_or_default() };
                 progress.advance(view, &tracker.marks, Instant::now());
                 tracker.targets.insert(key, progress);
             }

@@ -67,6 +67,8 @@ pub(super) struct Hold {
 pub(super) struct Progress {
     /// `None` while the source table is not captured.
     pub(super) no: Option<TargetNo>,
+    /// During a rebuild, the target that keeps the visible table current.
+    pub(super) feed: Option<TargetNo>,
     pub(super) hold: Option<Hold>,
     /// Up to where the visible table has the binlog's changes. This decides its health.
     pub(super) current: Stages,
@@ -99,7 +101,9 @@ impl View<'_> {
         // These changes do not come from the binlog. They delay only the rows that wait for them.
         let is_maintenance = |change: &Altering| change.statement == Altering::LAYOUT || change.steps == [Step::Sweep];
         let is_rebuilt = destination.rebuild.is_some();
-        let is_frozen = is_rebuilt || destination.altering().is_some_and(|change| !is_maintenance(change));
+        let feed = destination.feed().and_then(|feed| dispatcher.topology().destination(feed).ok());
+        let visible = if is_rebuilt { feed } else { Some(destination) };
+        let is_frozen = visible.is_none_or(|it| it.altering().is_some_and(|change| !is_maintenance(change)));
         let (request, is_read) = (dispatcher.topology().request(name), !dispatcher.merge().is_live(target.group));
         let (why, is_incomplete, activity) = if is_read || !self.sink.shows_snapshot(target, dispatcher.delivery()) {
             let has_rows = is_rebuilt || dispatcher.merge().keeps_emitting(target.group);
@@ -124,9 +128,9 @@ impl View<'_> {
 }
 
 impl Progress {
-    /// The target, if its visible table receives changes.
+    /// The target that loads the visible table, if that receives changes.
     pub(super) fn fed<'d>(&self, dispatcher: &'d Dispatcher) -> Option<&'d OpenLoad> {
-        dispatcher.numbered(self.no?).filter(|_| self.hold.is_none_or(|hold| !hold.is_frozen))
+        dispatcher.numbered(self.feed.or(self.no)?).filter(|_| self.hold.is_none_or(|hold| !hold.is_frozen))
     }
 
     pub(super) fn activity(&self) -> Activity {
