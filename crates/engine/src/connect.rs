@@ -23,6 +23,11 @@ pub(crate) fn is_permanent(e: &Error) -> bool {
     e.is_auth() || e.is_access_denied() || e.is_tls() || e.is_position_lost()
 }
 
+/// Whether the server or the account allows no more connections.
+pub(crate) fn is_connection_limit(e: &Error) -> bool {
+    e.server_error().is_some_and(|e| matches!(e.code, 1040 | 1203 | 1226))
+}
+
 /// Whether a snapshot query has failed permanently. This includes SQLSTATE class 42, which means that the statement is
 /// invalid, for example because of a wrong `where` setting.
 pub(crate) fn rejects_query(e: &Error) -> bool {

@@ -104,6 +104,23 @@ fn status_and_wait_stay_within_an_hourly_login_quota_on_mariadb_10_11() {
 }
 
 #[test]
+fn table_readers_leave_a_connection_for_the_probe_on_mariadb_10_11() {
+    let Some(mut rig) = on_mariadb(&["a", "large"]) else { return };
+    rig.source_sql("INSERT INTO large (id) SELECT seq FROM seq_3_to_10000");
+    rig.source_sql("CREATE USER few IDENTIFIED BY 'pw' WITH MAX_USER_CONNECTIONS 3");
+    rig.source_sql("GRANT SELECT, REPLICATION SLAVE, BINLOG MONITOR ON *.* TO few");
+    rig.source_url = format!("mysql://few:pw@127.0.0.1:{}", rig.server.port());
+    rig.snapshot = "chunk_rows = 5\nrows_per_second = 20\nmax_threads_running = 32".to_owned();
+    rig.launch();
+    for _ in 0..3 {
+        let copied = rig.row_count(&rig.up, "large");
+        rig.until("more rows", || rig.row_count(&rig.up, "large") > copied);
+        rig.source_sql("UPDATE a SET v = v + 1");
+        rig.catch_up(&["a"]);
+    }
+}
+
+#[test]
 fn unlogged_transactions_need_action_until_they_are_accepted() {
     const DUMP: &str = "11111111-1111-1111-1111-111111111111:1-5";
     let Some(rig) = server::lease_of(server::mysql()).and_then(|server| pipeline(server, &["t"])) else { return };

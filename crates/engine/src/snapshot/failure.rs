@@ -38,7 +38,7 @@ impl Failure {
 
     /// Whether the server or the account allows no more connections.
     pub(crate) fn is_connection_limit(&self) -> bool {
-        matches!(self, Self::Wire(e) if e.server_error().is_some_and(|e| matches!(e.code, 1040 | 1203 | 1226)))
+        matches!(self, Self::Wire(e) if crate::connect::is_connection_limit(e))
     }
 
     /// Whether the same job may succeed later on the same server.

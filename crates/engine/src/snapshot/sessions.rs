@@ -108,6 +108,14 @@ impl Sessions {
         Ok(connection)
     }
 
+    /// Takes the next unused connection, for a task that has hit the source's connection limit.
+    pub(crate) async fn take_open(&self) -> Option<Connection> {
+        self.pool.state().limit_reached = Some(Instant::now());
+        let (_, mut connection) = timeout(SCARCE, self.pool.next_idle()).await.ok()??;
+        connection.set_large_packets(None);
+        Some(connection)
+    }
+
     /// Returns a connection that has no open transaction, no unread result and its original settings.
     pub(crate) fn put(&self, connection: Connection) {
         let mut state = self.pool.state();

@@ -227,6 +227,8 @@ impl Delay {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::snapshot::dialect::ChunkReadMode;
+    use crate::snapshot::sessions::Sessions;
 
     #[tokio::test(start_paused = true)]
     async fn a_source_that_cannot_be_asked_is_reported_at_once_and_as_one_warning() {
@@ -236,7 +238,8 @@ mod tests {
             tracing_subscriber::fmt().with_writer(std::fs::File::create(&log).unwrap()).finish(),
         );
         let hosts = vec![ConnectOptions::unix(dir.path().join("absent.sock"))];
-        let connection = StatusConnection::new(hosts[0].clone(), String::new());
+        let readers = Sessions::new(hosts[0].clone(), String::new(), ChunkReadMode::ExecutedSet);
+        let connection = StatusConnection::new(hosts[0].clone(), String::new(), readers);
         let watched = Watched { hosts, current: 0, patience: Duration::ZERO };
         let _monitor =
             Monitor::start(watched, connection, &Upstream::default(), Board::named("p", true, dir.path().to_owned()));

@@ -8,10 +8,11 @@ use millstream_wire::{ConnectOptions, Connection};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
-use crate::connect::{connect, way_on};
+use crate::connect::{connect, is_connection_limit, way_on};
 use crate::error::chain;
 use crate::snapshot::ReadError;
 use crate::snapshot::reader::server_identity;
+use crate::snapshot::sessions::Sessions;
 
 /// The time limit for a login, and for a few simple queries.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(4);
@@ -96,6 +97,8 @@ pub(crate) struct StatusConnection {
     pub(crate) options: ConnectOptions,
     /// The identity of the server that the stream reads.
     pub(crate) server: String,
+    /// The table readers' pool, which gives up a connection if the source allows no more.
+    readers: Sessions,
     slot: Mutex<Slot>,
 }
 
@@ -117,8 +120,8 @@ impl Lease<'_> {
 }
 
 impl StatusConnection {
-    pub(crate) fn new(options: ConnectOptions, server: String) -> Arc<Self> {
-        Arc::new(Self { options, server, slot: Mutex::default() })
+    pub(crate) fn new(options: ConnectOptions, server: String, readers: Sessions) -> Arc<Self> {
+        Arc::new(Self { options, server, readers, slot: Mutex::default() })
     }
 
     async fn identify(&self, connection: &mut Connection) -> Result<(), Failure> {
@@ -127,7 +130,10 @@ impl StatusConnection {
     }
 
     async fn log_in(&self, limits: &mut Limits) -> Result<Connection, Failure> {
-        let mut connection = Box::pin(connect(&self.options)).await?;
+        let mut connection = match Box::pin(connect(&self.options)).await {
+            Err(e) if is_connection_limit(&e) => self.readers.take_open().await.ok_or(e)?,
+            result => result?,
+        };
         self.identify(&mut connection).await?;
         *limits = Limits::read(&mut connection).await?;
         Ok(connection)

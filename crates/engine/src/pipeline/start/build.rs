@@ -117,7 +117,7 @@ pub(crate) async fn build<'r>(
     let large = LargePackets::over(chunk_bytes(limits.chunks, 1));
     let reads = (fencing, config.snapshot.backfill);
     let sessions = Sessions::new(connect.clone(), server_uuid.clone(), fencing.dialect);
-    let status_connection = StatusConnection::new(connect.clone(), server_uuid.clone());
+    let status_connection = StatusConnection::new(connect.clone(), server_uuid.clone(), sessions.clone());
     let mut driver = Driver::new(Parts {
         monitor: Monitor::start(carried.hosts.watched(), status_connection, &upstream, session.board.clone()),
         workers: Workers::start(session.workers, sessions.clone(), large, reads, hooks, rules),
