@@ -1,5 +1,7 @@
 //! The old table stays current during a rebuild, and a history loses no change.
 
+use std::time::Instant;
+
 use millstream_tests::rig::Rig;
 
 use super::two_tables::{REJECTED, Recovery as _, on_mariadb};
@@ -9,6 +11,18 @@ fn rebuild(rig: &Rig) {
     rig.until("the rebuild", || {
         rig.table_status("a")["reason"].as_str().is_some_and(|it| it.contains("still gets changes"))
     });
+}
+
+/// Waits until `status` proves that the old tables are current, and compares them.
+#[track_caller]
+fn assert_current(rig: &Rig) {
+    let written = Instant::now();
+    rig.until("a later watermark", || {
+        rig.expect("wait --timeout 500ms $db.a", 1, "");
+        let elapsed = written.elapsed().as_secs_f64();
+        rig.table_status("a")["age_seconds"].as_f64().is_some_and(|age| age < elapsed)
+    });
+    rig.assert_tables_exact(&["a"]);
 }
 
 fn finish(rig: &Rig) {
@@ -28,12 +42,12 @@ fn each_change_is_in_one_history_and_the_new_one_replays_exactly() {
     let has_rows = |table: &String| table.starts_with("ms_new_") && rig.row_count(&rig.log, table) > 0;
     rig.until("a first chunk", || rig.sim().tables(&rig.log).iter().any(has_rows));
     rig.source_sql("UPDATE a SET n = 1");
-    rig.assert_exact_after_wait(&["a"]);
+    assert_current(&rig);
     assert_eq!(rig.table_status("a")["targets"].as_array().unwrap().len(), 3);
 
     rig.source_sql("ALTER TABLE a ADD w INT; UPDATE a SET n = 2");
     rig.launch();
-    rig.assert_exact_after_wait(&["a"]);
+    assert_current(&rig);
     assert!(rig.old_tables(&rig.log, "a").is_empty());
     rig.expect("set rows_per_second=0", 0, "");
     finish(&rig);
@@ -55,7 +69,7 @@ fn an_old_table_freezes_if_it_cannot_hold_the_rows_and_a_failed_history_continue
     rebuild(&rig);
     rig.source_sql("ALTER TABLE a MODIFY id BIGINT");
     rig.write(&["a"]);
-    rig.expect("wait --timeout 100s log_$db.a", 0, "");
+    rig.until("the changes in the old history", || rig.row_count(&rig.log, "a") == 6);
     rig.assert_blocked("up_$db.a", "snapshot");
     assert_eq!(rig.row_count(&rig.up, "a"), 2);
 

@@ -15,6 +15,7 @@ use super::run::Run;
 use super::supervisor::error_in;
 use super::table::DATABASE;
 use crate::exactly_once::chaos::advice::Advice;
+use crate::support::health::promised;
 
 /// The state to wait for. Every goal also requires that a new change of the bystander table has reached Doris.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,19 +47,24 @@ struct Settling {
     /// The expected rows of each target of a test case. The source does not change meanwhile.
     expected: BTreeMap<usize, Vec<Vec<Row>>>,
     followed: BTreeSet<String>,
+    /// A time after the last write, and one before the latest `status`.
+    written: Instant,
+    asked: Instant,
 }
 
 impl Run<'_> {
     /// A test case fails if it has not reached the goal and nothing has changed for `patience`.
     pub(super) fn settle(&mut self, goal: Goal) -> Result<(), Stop> {
         self.pipeline.note(format!("waiting for {goal:?}"));
+        let written = Instant::now();
         self.wait_for_bystander()?;
         if matches!(goal, Goal::Started | Goal::CaughtUp) {
             return Ok(());
         }
         let healthy = self.cells.iter().enumerate().filter(|(_, cell)| cell.failure.is_none());
         let pending = healthy.map(|(number, _)| (number, String::new())).collect();
-        let mut settling = Settling { goal, pending, expected: BTreeMap::new(), followed: BTreeSet::new() };
+        let mut settling =
+            Settling { goal, pending, expected: BTreeMap::new(), followed: BTreeSet::new(), written, asked: written };
         let (mut changed, mut result) = (Instant::now(), Ok(Value::Null));
         let is_over = wait::within(self.patience * 10, || {
             // Read the clock before polling, so that one last poll begins after the deadline.
@@ -106,6 +112,7 @@ impl Run<'_> {
     /// Looks at each pending test case once, and returns the status.
     fn advance(&mut self, settling: &mut Settling) -> Result<Value, Stop> {
         self.pipeline.supervise()?;
+        settling.asked = Instant::now();
         let status = self.pipeline.status()?;
         if !status["tables"].is_array() {
             return Ok(status);
@@ -159,7 +166,13 @@ impl Run<'_> {
         let affects_all = event.is_in_doris() || matches!(event.name, "rename_key" | "rename_inputs");
         let is_named = |table: String| named.iter().any(|it| it.table == table || affects_all);
         let mut unnamed = targets.iter().zip(expected).filter(|(target, _)| !is_named(target.table.to_string()));
-        unnamed.find_map(|(target, rows)| oracle::difference(self.rig.sim(), cell, target, rows))
+        let difference = unnamed.find_map(|(target, rows)| oracle::difference(self.rig.sim(), cell, target, rows))?;
+        let is_promised = |table: String| promised(status, &table, settling.asked) > Some(settling.written);
+        if cell.tables.iter().all(|table| is_promised(table.to_string())) {
+            self.cells[number].fail(format!("`status` calls it current, but {difference}"));
+            return None;
+        }
+        Some(difference)
     }
 
     /// Runs the advised commands that have not been run yet. Those with the same options become one command.
