@@ -6,7 +6,7 @@ use millstream_wire::ResultSet;
 
 use super::DorisClient;
 use super::catalog::name;
-use super::fresh::{Rows, SCAN_TIMEOUT};
+use super::fresh::Rows;
 use super::sql::literal;
 use crate::error::SinkError;
 
@@ -61,14 +61,7 @@ impl DorisClient {
         let shared = (0..page.len()).filter(|row| others.contains(&identity(&page, *row))).filter_map(number);
         let shared = Vec::from_iter(shared.map(|number| number.to_string())).join(", ");
         if !shared.is_empty() {
-            let mut session = self.sql.session(&what, SCAN_TIMEOUT).await?;
-            // Only some Doris versions need this setting, and a lost connection also fails the next statement.
-            session.execute("SET delete_without_partition = true").await.ok();
-            self.fence_holds().await?;
-            if let Err(error) = session.execute(&format!("DELETE FROM {old} WHERE `_ms_seq` IN ({shared})")).await {
-                return Err(self.statement_failed(what, error));
-            }
-            session.close().await;
+            self.delete_rows(&what, database, &format!("{old} WHERE `_ms_seq` IN ({shared})")).await?;
         }
         Ok(number(PAGE - 1).and_then(|last| last.checked_add(1)))
     }
