@@ -15,6 +15,7 @@ use crate::error::chain;
 use crate::merge::{ChunkId, Covered, GroupId, KeyRange};
 use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::full_scan::FullScans;
+use crate::pipeline::driver::report::read_failed;
 use crate::reason::StopReason;
 use crate::snapshot::pool::{Failure, Job, Outcome, TableReader};
 use crate::snapshot::rate_limit::Reads;
@@ -182,7 +183,7 @@ impl Driver<'_> {
             }
             Outcome::Failed { chunk, id, error } => {
                 let table = id.or_else(|| self.chunks.tables.get(&chunk?).copied());
-                self.report_read_failure(table, &error.to_string(), now);
+                read_failed(&self.dispatcher, &self.session.board, table, &error.to_string());
                 if let Some(id) = id {
                     // The split failed, so a single reader reads the range chunk by chunk.
                     self.chunks.cutting.remove(&id);

@@ -11,6 +11,7 @@ use crate::control::retry::Retry;
 use crate::control::{Asked, left_out, uncaptured};
 use crate::error::RunError;
 use crate::merge::RangeState;
+use crate::pipeline::driver::watermarks::Tracking;
 use crate::pipeline::driver::{Driver, chunk_bytes};
 use crate::schema::ident::QualifiedName;
 use crate::topology::{SourceTable, TableEvent};
@@ -34,7 +35,7 @@ impl Driver<'_> {
             }
             Asked::Accept(gtids, reply) => {
                 reply.send(crate::control::recovery::accept(self.store, &gtids)).ok();
-                return self.read_accepted();
+                return self.watermarks.read_accepted(self.store);
             }
             Asked::Retry(retry, reply) => {
                 let mut answer = retry.store(self.store, self.dispatcher.topology(), self.preparer.case, "now");
@@ -51,7 +52,7 @@ impl Driver<'_> {
             }
             Asked::Wait(wait, reply) => {
                 self.check_monitor()?;
-                reply.send(self.answer_wait(&wait)).ok();
+                reply.send(Tracking::of(self).answer_wait(&wait)).ok();
                 return Ok(());
             }
             Asked::State(reply) => {
@@ -59,6 +60,7 @@ impl Driver<'_> {
                 return Ok(());
             }
             Asked::Refresh(done) => {
+                Tracking::of(self).update_watermarks(Instant::now());
                 self.report_tables(Instant::now())?;
                 done.send(()).ok();
                 return Ok(());

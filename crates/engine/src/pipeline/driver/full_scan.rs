@@ -14,6 +14,7 @@ use crate::connect::way_on;
 use crate::error::RunError;
 use crate::merge::{GroupId, KeyRange};
 use crate::pipeline::driver::Driver;
+use crate::pipeline::driver::report::read_failed;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::spill::lost;
@@ -162,7 +163,7 @@ impl Driver<'_> {
             }
             FullScanEvent::Failed(failure) => {
                 let Reading { name, hw, .. } = state.reading.remove(at);
-                self.report_read_failure(Some(id), &failure.to_string(), now);
+                read_failed(&self.dispatcher, &self.session.board, Some(id), &failure.to_string());
                 return self.whole_failed((id, &name), hw.is_some(), failure, now);
             }
         }

@@ -37,7 +37,7 @@ use crate::metrics::Report;
 use crate::mutants::Rules;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::driver::replay::Replay;
-use crate::pipeline::driver::watermarks::WatermarkTracker;
+use crate::pipeline::driver::watermarks::{Tracking, WatermarkTracker};
 use crate::pipeline::session::RunContext;
 use crate::reason::StopReason;
 use crate::sink::Sink;
@@ -269,7 +269,7 @@ impl<'r> Driver<'r> {
         self.session.without_bulk.iter().for_each(|lane| self.dispatcher.outputs_mut().bulk.exclude(*lane));
         self.session.began_to_run(&self.monitor.connection);
         let result = self.turn().await;
-        self.withdraw_watermarks_if_retired(&result).await;
+        Tracking::of(&mut self).withdraw_watermarks_if_retired(&result).await;
         self.monitor.connection.close().await;
         self.cascades.warn(true);
         self.warn_of_pending_cascades();
@@ -290,7 +290,12 @@ impl Driver<'_> {
     /// Runs the main loop until the stop condition is met, a stop is requested, or an error occurs.
     async fn turn(&mut self) -> Result<(), RunError> {
         self.store.clear_metadata(MetadataKey::LastStop)?;
-        self.start_watermarks()?;
+        // Most runs with an end position finish before the first regular probe, and need none.
+        if matches!(self.goal, StopCondition::None) || self.sink.freshness().is_some() {
+            self.monitor.request(None);
+        }
+        self.watermarks.read_accepted(self.store)?;
+        Tracking::of(self).update_watermarks(Instant::now());
         self.report_tables(Instant::now())?;
         self.session.board.enter(Phase::Running, None);
         Replay::start(self)?;
@@ -319,7 +324,7 @@ impl Driver<'_> {
                 self.report_snapshots(now, true)?;
                 Replay::restart(self)?;
                 if self.stop_seen.is_none() {
-                    Box::pin(self.publish_last_watermarks()).await;
+                    Box::pin(Tracking::of(self).publish_last_watermarks()).await;
                 }
                 return self.stopped.take().map_or(Ok(()), |(error, _)| Err(error));
             }
@@ -526,7 +531,12 @@ impl Driver<'_> {
         self.handle_stuck_loads(now)?;
         self.advance_changes(now)?;
         Replay::tick(self, now)?;
-        self.tick_watermarks(now)?;
+        let is_ending = self.ending;
+        for (no, damage) in Tracking::of(self).tick(now, is_ending) {
+            if self.dispatcher.numbered(no).is_some() {
+                self.fail(no, StopReason::TargetChanged, damage)?;
+            }
+        }
         self.check_precommit_age(now)?;
         if now >= self.commits.leftovers_at {
             self.commits.leftovers_at = now.checked_add(Duration::from_secs(600)).unwrap_or(now);

@@ -160,6 +160,13 @@ impl Reporter {
     }
 }
 
+/// Records a failed read of a table. `status` reports it if it recurs without progress.
+pub(super) fn read_failed(dispatcher: &Dispatcher, board: &Board, group: Option<GroupId>, error: &str) {
+    if let Some((_, table, _)) = group.and_then(|group| dispatcher.group(group)) {
+        board.proofs(|proofs| proofs.reads.failed(QualifiedName::of(&table.schema), error, Instant::now()));
+    }
+}
+
 impl Driver<'_> {
     /// Records that the stream has delivered data.
     pub(super) fn heard(&mut self) {
@@ -309,18 +316,10 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Records a failed read of a table. `status` reports it if it recurs without progress.
-    pub(super) fn report_read_failure(&self, group: Option<GroupId>, error: &str, now: Instant) {
-        if let Some((_, table, _)) = group.and_then(|group| self.dispatcher.group(group)) {
-            self.session.board.proofs(|proofs| proofs.reads.failed(QualifiedName::of(&table.schema), error, now));
-        }
-    }
-
     /// Updates all shared status data, including the per-table status.
     pub(super) fn report_tables(&mut self, now: Instant) -> Result<(), RunError> {
         self.pulse(now);
         self.report_snapshots(now, true)?;
-        self.update_watermarks(now);
         let (reporter, board) = (&self.reporter, &self.session.board);
         let mut tables = Tables::from(self.status());
         tables.note_shards(self.dispatcher.topology());

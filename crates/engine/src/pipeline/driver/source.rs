@@ -101,21 +101,11 @@ impl Driver<'_> {
         }
     }
 
-    pub(super) fn check_monitor(&mut self) -> Result<(), RunError> {
-        while let Some(finding) = self.monitor.take() {
-            let result = self.on_finding(finding);
-            // A run that is ending needs no other host.
-            if !self.ending {
-                result?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Takes a probe, or restarts the pipeline if the current source host should no longer be used. Startup then checks
+    /// Takes new probes, or restarts the pipeline if the current source host should no longer be used. Startup then checks
     /// the host that it connects to.
-    fn on_finding(&mut self, finding: Finding) -> Result<(), RunError> {
-        match finding {
+    pub(super) fn check_monitor(&mut self) -> Result<(), RunError> {
+        let Some(finding) = self.monitor.take() else { return Ok(()) };
+        let result = match finding {
             Finding::Moved(server) => Err(RunError::away(format!(
                 "the source's address now leads to a different server ({server} instead of {})",
                 self.plan.server_uuid
@@ -135,7 +125,7 @@ impl Driver<'_> {
                         self.session.primary_seen = Some(probe.began);
                     }
                     self.watermarks.marks.add(probe);
-                    return Ok(());
+                    return self.check_monitor();
                 };
                 tracing::error!(
                     "the source's replication settings have changed, so changes of the last seconds may be missing. \
@@ -143,7 +133,9 @@ impl Driver<'_> {
                 );
                 Err(RunError::away(problem))
             }
-        }
+        };
+        // A run that is ending needs no other host.
+        if self.ending { Ok(()) } else { result }
     }
 
     /// Warns if `gtid_purged` contains transactions that the connected stream never received. They would make the next

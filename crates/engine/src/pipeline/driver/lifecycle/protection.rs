@@ -2,10 +2,13 @@
 
 use millstream_binlog::TableSchema;
 
-use super::Lifecycle;
-use crate::checkpoint::TableNotes;
+use super::claims::ClaimKeeper;
 use crate::checkpoint::exposure::Exposure;
+use crate::checkpoint::{DynStore, TableNotes};
+use crate::dispatch::Dispatcher;
 use crate::error::RunError;
+use crate::pipeline::add_table::TablePreparer;
+use crate::pipeline::clear_text::ClearTextSearch;
 use crate::planner::name;
 use crate::schema::ident::QualifiedName;
 
@@ -13,32 +16,32 @@ fn columns(schema: &TableSchema) -> Vec<String> {
     schema.columns.iter().map(|column| column.name.clone()).collect()
 }
 
-impl Lifecycle<'_> {
-    pub(super) fn copy_masks(&mut self, schema: &TableSchema, notes: &TableNotes) {
-        if self.preparer.claims.is_some() && self.preparer.config.protects_any() {
-            let settings = (&self.preparer.config, self.preparer.case);
-            self.background.claims.masks.add(settings, &QualifiedName::of(schema), columns(schema), notes);
-        }
+pub(super) fn copy_masks(claims: &mut ClaimKeeper, preparer: &TablePreparer, schema: &TableSchema, notes: &TableNotes) {
+    if preparer.claims.is_some() && preparer.config.protects_any() {
+        let settings = (&preparer.config, preparer.case);
+        claims.masks.add(settings, &QualifiedName::of(schema), columns(schema), notes);
     }
+}
 
-    /// Has the tables that are taken over searched for clear text, unless an earlier pipeline has masked them.
-    pub(super) fn search_taken_over(&mut self, schema: &TableSchema, notes: &TableNotes) -> Result<(), RunError> {
-        let (source, topology) = (QualifiedName::of(schema), self.dispatcher.topology());
-        if notes.replaces.is_empty() && notes.taken_over.is_empty()
-            || !self.dispatcher.ancestry(&source).before_gap.is_empty()
-        {
-            return Ok(());
-        }
-        let hidden = self.preparer.config.protection(name(schema), &notes.shaped.origins, self.preparer.case).hidden();
-        let up_to = crate::checkpoint::first_number(self.era).saturating_sub(1);
-        for (_, target) in topology.targets_of(topology.source(&source)?) {
-            let sink = target.name.pair();
-            for column in hidden.iter().filter(|_| notes.replaces.contains(&sink) || notes.taken_over.contains(&sink)) {
-                let exposure =
-                    Exposure::new((source.pair(), notes), (sink.clone(), target.mode), column.clone(), up_to);
-                self.background.clear_text.add(exposure, self.store)?;
-            }
-        }
-        Ok(())
+/// Has the tables that are taken over searched for clear text, unless an earlier pipeline has masked them.
+pub(super) fn search_taken_over(
+    search: &mut ClearTextSearch,
+    (dispatcher, preparer): (&Dispatcher, &TablePreparer),
+    (store, era): (&mut DynStore<'_>, u32),
+    (schema, notes): (&TableSchema, &TableNotes),
+) -> Result<(), RunError> {
+    let (source, topology) = (QualifiedName::of(schema), dispatcher.topology());
+    if notes.replaces.is_empty() && notes.taken_over.is_empty() || !dispatcher.ancestry(&source).before_gap.is_empty() {
+        return Ok(());
     }
+    let hidden = preparer.config.protection(name(schema), &notes.shaped.origins, preparer.case).hidden();
+    let up_to = crate::checkpoint::first_number(era).saturating_sub(1);
+    for (_, target) in topology.targets_of(topology.source(&source)?) {
+        let sink = target.name.pair();
+        for column in hidden.iter().filter(|_| notes.replaces.contains(&sink) || notes.taken_over.contains(&sink)) {
+            let exposure = Exposure::new((source.pair(), notes), (sink.clone(), target.mode), column.clone(), up_to);
+            search.add(exposure, store)?;
+        }
+    }
+    Ok(())
 }

@@ -338,7 +338,7 @@ impl Lifecycle<'_> {
     ) {
         self.dispatcher.report_mut().followed();
         tracing::info!(table = %name, "{}", notes.last.as_deref().unwrap_or_default());
-        self.copy_masks(&evolution.schema, notes);
+        super::protection::copy_masks(&mut self.background.claims, self.preparer, &evolution.schema, notes);
         let Some(index) = self.dispatcher.served(name) else { return };
         for group in self.groups_of(index) {
             self.chunks.abandon_all(group).into_iter().for_each(|chunk| self.dispatcher.abandon_chunk(chunk));

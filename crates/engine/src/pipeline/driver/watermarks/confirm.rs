@@ -1,4 +1,4 @@
-//! Runs the check that makes a visible watermark a proven one, and quarantines the targets that were damaged in Doris.
+//! Runs the check that makes a visible watermark a proven one, and finds the targets that were damaged in Doris.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,12 +9,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::progress::{Hold, Progress};
-use super::{INTERVAL, REFRESH, is_due};
+use super::{INTERVAL, REFRESH, Tracking, is_due};
 use crate::delivery::TargetNo;
-use crate::error::{RunError, chain};
-use crate::pipeline::driver::Driver;
+use crate::error::chain;
 use crate::pipeline::driver::schema_check::{damage, watched};
-use crate::reason::StopReason;
 use crate::sink::TableRole;
 use crate::sink::doris::target_check::{self, Checked};
 use crate::status::Time;
@@ -58,7 +56,7 @@ fn has_caught_up(progress: &Progress) -> bool {
     progress.unconfirmed.is_none() && progress.current.visible.as_ref().is_some_and(|mark| is_newer(mark.probe.began))
 }
 
-impl Driver<'_> {
+impl Tracking<'_> {
     pub(super) fn check_if_due(&mut self, now: Instant) {
         let checks = &mut self.watermarks.checks;
         if is_due(Some(*checks.regular.get_or_insert(now)), INTERVAL, now) {
@@ -164,18 +162,13 @@ impl Driver<'_> {
         changed.values().for_each(|changed| sink.expect(changed));
     }
 
-    /// Quarantines the damaged targets once the stream has passed a later probe. Until then, the binlog may still show
-    /// that the source table was dropped too.
-    pub(super) fn quarantine_damaged(&mut self) -> Result<(), RunError> {
-        let (tracker, ending) = (&mut self.watermarks, self.ending);
-        let read = tracker.marks.newest(self.dispatcher.merge().judged(), None).map(|mark| mark.probe.began);
-        tracker.checks.damaged.retain(|no, _| !self.reporter.detached.contains(no));
-        let due = Vec::from_iter(tracker.checks.damaged.extract_if(.., |_, (found, _)| ending || read > Some(*found)));
-        for (no, (_, text)) in due {
-            if self.dispatcher.numbered(no).is_some() {
-                self.fail(no, StopReason::TargetChanged, text)?;
-            }
-        }
-        Ok(())
+    /// Takes the damaged targets once the stream has passed a later probe. Until then, the binlog may still show that
+    /// the source table was dropped too.
+    pub(super) fn take_damaged(&mut self, is_ending: bool) -> Vec<(TargetNo, String)> {
+        let (damaged, marks) = (&mut self.watermarks.checks.damaged, &self.watermarks.marks);
+        let read = || marks.newest(self.dispatcher.merge().judged(), None).map(|mark| mark.probe.began);
+        damaged.retain(|no, _| !self.reporter.detached.contains(no));
+        let due = damaged.extract_if(.., |_, (found, _)| is_ending || read() > Some(*found));
+        due.map(|(no, (_, text))| (no, text)).collect()
     }
 }

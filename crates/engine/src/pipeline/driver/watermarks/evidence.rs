@@ -6,16 +6,15 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::progress::Progress;
-use super::{INTERVAL, NOT_CHECKED, NOT_READ, NOT_VISIBLE, is_due};
+use super::{INTERVAL, NOT_CHECKED, NOT_READ, NOT_VISIBLE, Tracking, is_due};
 use crate::delivery::{TableMode, TargetNo};
-use crate::pipeline::driver::Driver;
 use crate::schema::ident::QualifiedName;
 use crate::sink::open_load::OpenLoad;
 use crate::status::Time;
 use crate::status::delay::Retrying;
 use crate::status::verdict::{Activity, Evidence, ReadsWait};
 
-impl Driver<'_> {
+impl Tracking<'_> {
     pub(super) fn report_evidence(&self, now: Instant) {
         let unpublished = BTreeMap::from_iter(self.sink.unpublished().into_iter().filter_map(|(lane, ms)| {
             let reason = "Doris has committed a load, but has not made it visible; check that its BEs are alive";
@@ -28,7 +27,7 @@ impl Driver<'_> {
             Some(now.checked_sub(Duration::try_from_secs_f64(Time::now().since(time)).ok()?)?.min(read))
         });
         let all = Vec::from_iter(self.watermarks.targets.iter().map(|(name, progress)| {
-            let (target, activity) = (progress.fed(&self.dispatcher), progress.activity());
+            let (target, activity) = (progress.fed(self.dispatcher), progress.activity());
             let interval = target.map_or(Duration::ZERO, |target| self.planned_interval(target));
             let [visible, proven] =
                 [&progress.current.visible, &progress.current.proven].map(|mark| Some(mark.as_ref()?.probe.began));

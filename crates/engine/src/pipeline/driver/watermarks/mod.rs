@@ -15,14 +15,24 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::checkpoint::MetadataKey;
+use crate::checkpoint::{DynStore, MetadataKey};
+use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
-use crate::pipeline::driver::{Driver, StopCondition};
+use crate::pipeline::add_table::TablePreparer;
+use crate::pipeline::driver::Driver;
+use crate::pipeline::driver::deliver::CommitState;
+use crate::pipeline::driver::lifecycle::Background;
+use crate::pipeline::driver::report::Reporter;
+use crate::pipeline::session::RunContext;
 use crate::schema::ident::QualifiedName;
+use crate::sink::Sink;
+use crate::source::monitor::Monitor;
+use crate::source::throttle::ReadThrottle;
 use crate::status::verdict::{Activity, TargetName};
 use crate::status::watermark::Watermarks;
 use crate::topology::CaptureState;
+use crate::verify::Verifier;
 use progress::{Hold, Progress, Stages, View};
 
 /// The shortest and the longest interval between updates of all targets. It grows with their number.
@@ -58,35 +68,61 @@ impl WatermarkTracker {
         }
     }
 
+    /// Reads which unlogged transactions the user has accepted.
+    pub(super) fn read_accepted(&mut self, store: &DynStore<'_>) -> Result<(), RunError> {
+        let accepted: Vec<String> = store.metadata(MetadataKey::Accepted)?.unwrap_or_default();
+        accepted.iter().filter_map(|text| text.parse().ok()).for_each(|set| self.marks.accept(&set));
+        Ok(())
+    }
+
     /// Why the last write of `ms_freshness` failed.
     pub(super) fn problem(&self) -> Option<String> {
         self.publisher.problem.clone()
     }
 }
 
-impl Driver<'_> {
-    pub(super) fn start_watermarks(&mut self) -> Result<(), RunError> {
-        // Most runs with an end position finish before the first regular probe, and need none.
-        if matches!(self.goal, StopCondition::None) || self.sink.freshness().is_some() {
-            self.monitor.request(None);
+/// The tracker with the parts of the main loop that it observes. It cannot change a table, the stream or the state.
+pub(super) struct Tracking<'d> {
+    watermarks: &'d mut WatermarkTracker,
+    sink: &'d mut Sink,
+    reporter: &'d mut Reporter,
+    dispatcher: &'d Dispatcher,
+    preparer: &'d TablePreparer,
+    session: &'d RunContext,
+    monitor: &'d Monitor,
+    commits: &'d CommitState,
+    background: &'d Background,
+    verifier: &'d Verifier,
+    throttle: &'d ReadThrottle,
+}
+
+impl<'d> Tracking<'d> {
+    pub(super) fn of(driver: &'d mut Driver<'_>) -> Self {
+        let Driver { watermarks, sink, reporter, dispatcher, preparer, session, monitor, .. } = driver;
+        let (commits, background) = (&driver.commits, &driver.background);
+        let (verifier, throttle) = (&driver.verifier, &driver.throttle);
+        Self {
+            watermarks,
+            sink,
+            reporter,
+            dispatcher,
+            preparer,
+            session,
+            monitor,
+            commits,
+            background,
+            verifier,
+            throttle,
         }
-        self.read_accepted()
     }
 
-    /// Reads which unlogged transactions the user has accepted.
-    pub(super) fn read_accepted(&mut self) -> Result<(), RunError> {
-        let accepted: Vec<String> = self.store.metadata(MetadataKey::Accepted)?.unwrap_or_default();
-        accepted.iter().filter_map(|text| text.parse().ok()).for_each(|set| self.watermarks.marks.accept(&set));
-        Ok(())
-    }
-
-    pub(super) fn tick_watermarks(&mut self, now: Instant) -> Result<(), RunError> {
+    /// Does what is due. Returns the targets to quarantine, each with the damage that was found in Doris.
+    pub(super) fn tick(&mut self, now: Instant, is_ending: bool) -> Vec<(TargetNo, String)> {
         let interval = Duration::from_millis(self.watermarks.targets.len() as u64).clamp(REFRESH.0, REFRESH.1);
         if self.collect_check() || is_due(self.watermarks.refreshed, interval, now) {
-            self.quarantine_damaged()?;
             self.update_watermarks(now);
         }
-        Ok(())
+        self.take_damaged(is_ending)
     }
 
     /// Brings all watermarks up to date, passes them on, and starts the check of the Doris tables if it is due.

@@ -6,9 +6,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{INTERVAL, is_due};
+use super::{INTERVAL, Tracking, is_due};
 use crate::error::RunError;
-use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
 use crate::sink::doris::freshness::ALL_TABLES;
 
@@ -40,7 +39,7 @@ impl Publisher {
     }
 }
 
-impl Driver<'_> {
+impl Tracking<'_> {
     /// Starts a write, if one is due. Call it right after the watermarks were refreshed.
     pub(super) fn publish_if_due(&mut self, now: Instant) {
         let (Some(table), tracker) = (self.sink.freshness(), &mut self.watermarks) else { return };

@@ -9,11 +9,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::progress::Progress;
-use super::{NOT_CHECKED, NOT_READ, NOT_VISIBLE, is_due};
+use super::{NOT_CHECKED, NOT_READ, NOT_VISIBLE, Tracking, is_due};
 use crate::config::Until;
 use crate::config::selection::{Selected, select};
 use crate::control::wait::{Goal, Wait, WaitReply};
-use crate::pipeline::driver::Driver;
 use crate::schema::ident::QualifiedName;
 use crate::source::position_check::{self, Membership};
 use crate::status::Time;
@@ -42,7 +41,7 @@ fn blocked(why: String) -> WaitReply {
     WaitReply { blockers: vec![why], ..WaitReply::default() }
 }
 
-impl Driver<'_> {
+impl Tracking<'_> {
     pub(in crate::pipeline::driver) fn answer_wait(&mut self, wait: &Wait) -> WaitReply {
         self.update_watermarks(Instant::now());
         self.goal_of(wait).and_then(|goal| self.compare_with(&goal, wait)).unwrap_or_else(|reply| reply)
