@@ -11,6 +11,7 @@ use crate::delivery::SourceOffset;
 use crate::merge::{RangeSet, RangeState};
 use crate::metrics::Quarantined;
 use crate::schema::ident::QualifiedName;
+use crate::status::gaps::Gap;
 use crate::status::{Table, Tables};
 use crate::topology::{CaptureState, Policy, Topology};
 
@@ -114,7 +115,7 @@ pub(crate) fn stored_tables(store: &DynStore<'_>, state: &StoredState) -> Result
     let (status, topology) = status_and_topology(store, state)?;
     let mut tables = Tables::from(status);
     tables.note_shards(&topology);
-    tables.note_gaps(&topology, store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default());
+    tables.gaps = Gap::with_histories(&topology, store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default());
     tables.note_clear_text(&store.metadata::<Vec<_>>(MetadataKey::Exposures)?.unwrap_or_default());
     topology.quarantined().into_iter().for_each(|target| tables.quarantine(target));
     Ok(tables)

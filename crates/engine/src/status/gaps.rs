@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::overview::Tables;
 use super::time::Time;
 use crate::delivery::TableMode;
 use crate::error::accept_hint;
@@ -44,12 +43,9 @@ impl Gap {
             at: Some(Time::now()),
         }
     }
-}
 
-impl Tables {
-    /// Lists the gaps of histories, and `others`.
-    pub(crate) fn note_gaps(&mut self, topology: &Topology, others: Vec<Gap>) {
-        self.gaps = others;
+    /// Adds the gaps of histories to `gaps`.
+    pub(crate) fn with_histories(topology: &Topology, mut gaps: Vec<Self>) -> Vec<Self> {
         for (name, source) in topology.sources() {
             let (notes, mut targets) = (&source.notes, topology.targets_of(source));
             let lacks = match notes.gaps.last() {
@@ -58,7 +54,7 @@ impl Tables {
                 None => continue,
             };
             if targets.any(|(_, it)| it.mode == TableMode::Append && !it.is_quarantined() && it.rebuild.is_none()) {
-                self.gaps.push(Gap {
+                gaps.push(Self {
                     reason: format!("the history of {name} lacks {lacks}"),
                     way_out: format!(
                         "`millstream resync -c FILE --rebuild {}` starts a complete history, and keeps this one under a \
@@ -71,11 +67,6 @@ impl Tables {
                 });
             }
         }
-    }
-
-    /// Removes the gaps after which every table was verified.
-    pub(super) fn close_verified_gaps(&mut self) {
-        let is_verified = |at: Time| self.tables.iter().all(|t| t.verified.and_then(|it| it.proved_since) >= Some(at));
-        self.gaps.retain(|gap| !gap.at.is_some_and(is_verified));
+        gaps
     }
 }

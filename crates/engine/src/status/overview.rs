@@ -236,7 +236,8 @@ impl Tables {
                 table.verified = Some(verified.into());
             }
         }
-        self.close_verified_gaps();
+        let is_verified = |at: Time| self.tables.iter().all(|t| t.verified.and_then(|it| it.proved_since) >= Some(at));
+        self.gaps.retain(|gap| !gap.at.is_some_and(is_verified));
     }
 
     pub(crate) fn note_clear_text(&mut self, exposures: &[Exposure]) {

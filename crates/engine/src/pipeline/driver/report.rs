@@ -17,6 +17,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
 use crate::sink::doris::error_log::ErrorLog;
 use crate::status::TargetOwners;
+use crate::status::gaps::Gap;
 use crate::status::table_totals::{TableCounts, TableTotals};
 use crate::status::{Board, Freshness, Paused, Pulse, Reached, Side, Tables, Time};
 
@@ -330,7 +331,7 @@ impl Driver<'_> {
         }
         let mut gaps: Vec<_> = self.store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default();
         gaps.extend(self.watermarks.marks.gap());
-        tables.note_gaps(self.dispatcher.topology(), gaps);
+        tables.gaps = Gap::with_histories(self.dispatcher.topology(), gaps);
         for (index, captured) in self.dispatcher.tables() {
             let Some(table) = tables.find(&self.dispatcher.table_name(index)) else { continue };
             let counts = reporter.counts(&self.dispatcher, index, &self.session.totals);
