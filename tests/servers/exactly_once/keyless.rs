@@ -430,7 +430,7 @@ fn new_keyless_table_is_added_and_unsupported_settings_are_rejected() {
     let mut other = self::rig(server, "keyless_new", &["bag", "late"]);
     other.cluster = rig.cluster;
     other.sink = "on_existing = \"keep\"".to_owned();
-    refused(&other, &["keyless_new.bag has no usable key", "on_existing = \"truncate\""]);
+    refused(&other, &["keyless_new.bag has no usable key", "on_existing = \"replace\""]);
     // Any upsert target requires a unique key.
     other.top = String::new();
     refused(&other, &["keyless_new.bag has no primary key", "mode = \"append\""]);

@@ -79,8 +79,8 @@ fn each_existing_table_gets_the_documented_decision() {
             ("rows", ["has rows", "truncate", if whole { "has rows" } else { "keep" }, "replace"]),
             ("other type", ["differs", "differs", "differs", "replace"]),
             ("other type, rows", ["differs", "differs", "differs", "replace"]),
-            ("other column", ["differs"; 4]),
-            ("other column, rows", ["differs"; 4]),
+            ("other column", ["differs", "differs", "differs", "replace"]),
+            ("other column, rows", ["differs", "differs", "differs", "replace"]),
         ] {
             let decided = SETTINGS.map(|setting| {
                 let config = &config(&format!("on_existing = '{setting}'"));
