@@ -77,6 +77,7 @@ fn denied_logins_are_reported_while_the_open_connections_prove_the_data_on_maria
     rig.go_live();
     rig.source_sql("ALTER USER rotated IDENTIFIED BY 'new'; UPDATE t SET v = 0");
     rig.catch_up(&[]);
+    await_status(&rig, 0, "new logins to the source fail");
     assert_says(&rig.expect("status --exit-code", 0, "new logins to the source fail"), &["denied"]);
 
     let idle = "SELECT id FROM information_schema.processlist WHERE user = 'rotated' AND command != 'Binlog Dump'";
