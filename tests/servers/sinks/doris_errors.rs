@@ -109,10 +109,10 @@ fn quarantine_is_retried_automatically_only_for_upsert_targets() {
     }
     server.sql("INSERT INTO de_retry.a VALUES (2, 2), (3, 3); DELETE FROM de_retry.a WHERE id = 1");
     let mut engine = rig.spawn();
-    engine.wait_for_log("both quarantines", PATIENCE, |log| {
-        log.contains("begins_at") && status(&rig).matches("cannot resume").count() == 2
-    });
-    assert_eq!(status(&rig).matches("rebuilds this target automatically").count(), 1, "{}", status(&rig));
+    // `findings` repeats the advice.
+    let count = |text: &str| rig.status()["tables"].to_string().matches(text).count();
+    engine.wait_for_log("both quarantines", PATIENCE, |log| log.contains("begins_at") && count("cannot resume") == 2);
+    assert_eq!(count("rebuilds this target automatically"), 1, "{}", status(&rig));
     engine.kill9().unwrap();
 
     rig.sink = "retry_quarantined = \"1s\"\n[schema]\nreread = \"ask\"".to_owned();
