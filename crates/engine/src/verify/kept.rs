@@ -17,7 +17,7 @@ pub(crate) fn note(config: &Config, name: &str, greatest: Option<i64>) -> Result
 }
 
 /// Saves the highest sequence number that a kept row of the target can have.
-fn write(config: &Config, name: &str, greatest: Option<i64>) -> Result<(), RunError> {
+pub(crate) fn write(config: &Config, name: &str, greatest: Option<i64>) -> Result<(), RunError> {
     let line = format!("{}\n", serde_json::json!([name, greatest]));
     files::append(&config.state_dir, files::KEPT, &line).map_err(|e| StopReason::StateDirectory.stopped(e.to_string()))
 }

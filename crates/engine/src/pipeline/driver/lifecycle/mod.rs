@@ -117,7 +117,7 @@ impl Lifecycle<'_> {
             }
             TableAction::ForgetChecksums(history) => {
                 let loaded = self.dispatcher.outputs().sequence().upcoming().1.saturating_sub(1);
-                crate::verify::kept::note(&self.preparer.config, &history.to_string(), Some(loaded))?;
+                crate::verify::kept::write(&self.preparer.config, &history.to_string(), Some(loaded))?;
                 self.verifier.forget(&[], &[history].into());
             }
             TableAction::FindLogEnd { ticket } => self.background.find_log_end(Arc::clone(self.preparer), ticket),
