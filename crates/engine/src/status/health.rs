@@ -17,7 +17,7 @@ const NAMED: usize = 10;
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Health {
     Healthy,
-    /// Some data is not proven to be current. That may end by itself.
+    /// Some data is not proven to be current. This may be temporary.
     NotReplicating,
     /// Some data stays missing, wrong or exposed until the user acts.
     NeedsAction,
