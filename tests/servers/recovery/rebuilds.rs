@@ -34,7 +34,8 @@ fn finish(rig: &Rig) {
 fn each_change_is_in_one_history_and_the_new_one_replays_exactly() {
     let Some(mut rig) = on_mariadb() else { return };
     rig.source_sql("INSERT INTO a (id, n) SELECT seq, 0 FROM seq_3_to_900");
-    rig.routes = "[[route]]\nmatch = '*.a'\nto = 'up_$db.marked'\nkeep_deleted = 'true'\n".to_owned();
+    // A target with `keep_deleted` is read separately, and the reads follow the order of the routes.
+    rig.tail = "[[route]]\nmatch = '*.a'\nto = 'up_$db.marked'\nkeep_deleted = 'true'\n".to_owned();
     rig.run_well();
     rig.snapshot = "rows_per_second = 5\nchunk_rows = 5\nworkers = 1".to_owned();
     rig.go_live();
