@@ -172,13 +172,12 @@ impl<'a> Removal<'a> {
         // The shard may have been dropped rather than renamed. Its rows would then never be loaded again.
         let may_be_dropped = matches!(self.fate, Fate::Unknown(_)) && !is_dropped && (has_marks || !self.empties);
         let kept_up_to = if may_be_dropped { Some(i64::MAX) } else { self.kept_up_to };
-        let mut archive =
-            Archive { has_marks, mark: has_marks.then_some(&self.mark), kept_up_to, ..Archive::default() };
+        let mut archive = Archive { has_marks, mark: has_marks.then_some(&self.mark), kept_up_to, ..Archive::MIRROR };
         // Another table may reuse the old name, and overwrite the rows that `keep_deleted` has marked as deleted.
         if has_marks && matches!(self.fate, Fate::Renamed(_)) {
             let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", kept_up_to.unwrap_or(-1));
             rescue(client, (rows.matching(&is_kept), &found.columns), heir.as_deref()).await?;
-            archive = Archive::default();
+            archive = Archive::MIRROR;
         } else if grant(reason, archive).is_none_or(|permit| permit.spared().is_some()) {
             let is_live = format!("{DELETED_AT} IS NULL");
             let kept = if has_marks { rows.matching(&is_live) } else { rows }.up_to(archive.kept_up_to.take());

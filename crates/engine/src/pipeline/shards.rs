@@ -44,7 +44,7 @@ pub(super) fn failed(e: SinkError) -> RunError {
 
 /// The permit to delete existing rows under `on_existing = "truncate"`.
 pub(super) fn permit_to_truncate() -> Result<Permit<'static>, RunError> {
-    let archive = Archive { kept_up_to: Some(i64::MAX), ..Archive::default() };
+    let archive = Archive { kept_up_to: Some(i64::MAX), ..Archive::MIRROR };
     grant(Reason::Requested, archive).ok_or_else(|| impossible("existing rows may not be removed on request"))
 }
 

@@ -21,7 +21,7 @@ pub(crate) enum Reason {
 }
 
 /// Describes the rows of a target that exist only in Doris.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Archive<'a> {
     /// Whether the target is an append target, whose change history cannot be read from the source again.
     pub(crate) is_history: bool,
@@ -38,6 +38,19 @@ pub(crate) struct Archive<'a> {
     pub(crate) has_gap: bool,
     /// Whether the state does not show where the rows came from. Any of them may exist only in Doris.
     pub(crate) is_foreign: bool,
+}
+
+impl Archive<'_> {
+    /// Rows that only mirror the source, or that were copied elsewhere. It is no `Default`, because it needs proof.
+    pub(crate) const MIRROR: Self = Self {
+        is_history: false,
+        has_marks: false,
+        mark: None,
+        kept_up_to: None,
+        is_outdated: false,
+        has_gap: false,
+        is_foreign: false,
+    };
 }
 
 /// Allows a bulk removal, and says what becomes of the rows.
@@ -90,7 +103,7 @@ mod tests {
 
     #[test]
     fn only_a_request_removes_what_the_source_cannot_supply() {
-        let plain = Archive::default();
+        let plain = Archive::MIRROR;
         let (marked, kept) =
             (Archive { has_marks: true, mark: Some("now"), ..plain }, Archive { kept_up_to: Some(7), ..plain });
         for (archive, expected) in [

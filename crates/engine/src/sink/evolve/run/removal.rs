@@ -48,7 +48,7 @@ impl Work {
         let rows = self.rows().up_to(self.destination.sweep.filter(|_| *step == Step::Sweep).map(|sweep| sweep.up_to));
         let mut archive = match step {
             // These rows come from an interrupted full table scan, so none needs to be preserved.
-            Step::Clear => Archive::default(),
+            Step::Clear => Archive::MIRROR,
             _ => self.archive(&self.columns_of(&self.plan.table).await?),
         };
         let former = if matches!(step, Step::Sweep | Step::Reset) { self.former_shard().await? } else { None };
@@ -59,7 +59,7 @@ impl Work {
                 .up_to(archive.kept_up_to.filter(|_| !archive.is_history && !archive.has_marks && !archive.is_foreign));
             match (&self.change.keep_as, self.change.carried) {
                 (None, _) if self.client.has_any(rows).await? => return Ok(Outcome::NeedsDatedTable),
-                (None, _) | (_, Some(COPIED)) => archive = Archive::default(),
+                (None, _) | (_, Some(COPIED)) => archive = Archive::MIRROR,
                 (Some(dated), copied) => {
                     return Ok(Outcome::Carried(
                         set_aside(&self.client, rows.after(copied), dated).await?.unwrap_or(COPIED),

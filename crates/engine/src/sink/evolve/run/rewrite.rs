@@ -75,7 +75,7 @@ impl Work {
                 return Ok(if attempt < ATTEMPTS { Outcome::NeedsRewrite } else { Outcome::Refused(why.to_owned()) });
             }
         }
-        let old = match (&self.change.keep_as, grant(Reason::ReadAgain, Archive::default()).and_then(Permit::full)) {
+        let old = match (&self.change.keep_as, grant(Reason::ReadAgain, Archive::MIRROR).and_then(Permit::full)) {
             (Some(dated), _) => OldTable::KeptAs(dated),
             (None, Some(permit)) => OldTable::Dropped(permit),
             (None, None) => return Ok(Outcome::denied()),

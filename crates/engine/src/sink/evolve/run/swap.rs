@@ -71,7 +71,7 @@ impl Work {
     /// Replaces the old table with the new one. Returns `None` on completion, or else the progress or obstacle.
     async fn swap(&self, new: &ExistingTable) -> Result<Option<Outcome>, SinkError> {
         let (client, database, visible) = (&self.client, &*self.plan.database, &*self.destination.name.table);
-        let (mut archive, mut has_own_values) = (Archive::default(), false);
+        let (mut archive, mut has_own_values) = (Archive::MIRROR, false);
         if let Some(old) = client.describe_table(database, visible).await? {
             let extra = ExtraColumns::of(&old.columns, &self.plan, &self.notes);
             // A user may have added a column while the new table was filled.
@@ -92,7 +92,7 @@ impl Work {
             {
                 match self.carry(&old, permit).await {
                     Ok(Some(progress)) => return Ok(Some(progress)),
-                    Ok(None) => archive = Archive::default(),
+                    Ok(None) => archive = Archive::MIRROR,
                     Err(e) if e.is_retryable() => return Err(e),
                     Err(e) => tracing::warn!(reason = chain(&e), "cannot copy the kept rows into the rebuilt table"),
                 }
