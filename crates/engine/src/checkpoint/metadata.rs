@@ -30,6 +30,8 @@ pub(crate) enum MetadataKey {
     /// The minimum era for the next start. It is set if an existing Doris table that is to become a target contains
     /// higher sequence numbers than the current era's.
     LeastEra,
+    /// The Doris tables that were created for source tables which are not captured yet.
+    UnusedTables,
     /// The Doris databases in which the pipeline may have entries in `ms_claims`.
     ClaimDatabases,
     /// Which tables were renamed or copied from which others ([`Lineage`](crate::schema::lineage::Lineage)).
@@ -79,6 +81,7 @@ impl MetadataKey {
             Self::History
             | Self::Accepted
             | Self::LeastEra
+            | Self::UnusedTables
             | Self::ClaimDatabases
             | Self::Rebuild
             | Self::Resume
@@ -103,6 +106,7 @@ impl MetadataKey {
             Self::Accepted => "remark/accepted",
             Self::AcceptedGaps => "remark/accepted_gaps",
             Self::Rebuild => "remark/rebuild",
+            Self::UnusedTables => "remark/unused_tables",
             Self::LeastEra => "remark/least_era",
             Self::ClaimDatabases => "remark/claim_databases",
             Self::Worker => "remark/worker",

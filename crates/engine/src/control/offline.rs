@@ -13,7 +13,7 @@ use crate::metrics::Quarantined;
 use crate::schema::ident::QualifiedName;
 use crate::status::gaps::Gap;
 use crate::status::{Table, Tables};
-use crate::topology::{CaptureState, Policy, Topology};
+use crate::topology::{Policy, Topology};
 
 /// Returns the status of a pipeline, using only its stored state.
 #[must_use]
@@ -157,10 +157,12 @@ impl From<Status> for Tables {
 /// The status of the tables that match the configuration but are not captured.
 pub(crate) fn uncaptured(topology: &Topology) -> impl Iterator<Item = TableStatus> {
     topology.sources().filter(|(_, source)| !source.is_captured()).map(|(name, source)| {
-        let (state, reason) = match source.state {
-            CaptureState::Refused { .. } => (TableState::Refused, source.refusal.clone()),
-            _ if topology.request(name).is_any() => (TableState::Requested, None),
-            _ => (TableState::Adding, None),
+        let (state, reason) = if source.is_refused() {
+            (TableState::Refused, source.refusal.clone())
+        } else if topology.request(name).is_any() {
+            (TableState::Requested, None)
+        } else {
+            (TableState::Adding, None)
         };
         TableStatus { table: name.to_string(), state, targets: Vec::new(), ranges: [0; 3], snapshot_rows: None, reason }
     })

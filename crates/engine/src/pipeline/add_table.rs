@@ -1,11 +1,12 @@
 //! Prepares a table that matches the configuration but is not captured yet: reads its schema and creates its targets.
 
-use std::collections::BTreeMap;
+use core::error::Error as _;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use millstream_binlog::{Position, TableSchema};
 use millstream_doris_sink::SinkError;
-use millstream_doris_sink::client::DorisClient;
+use millstream_doris_sink::client::{DorisClient, Right};
 use millstream_doris_sink::merged::SHARD;
 use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
@@ -26,6 +27,8 @@ use crate::delivery::TableMode;
 use crate::error::{RunError, RunErrorKind};
 use crate::key::Collations;
 use crate::pipeline::prepare::{NewRoute, prepare_targets};
+use crate::pipeline::shards::failed;
+use crate::pipeline::unused::UnusedTables;
 use crate::planner::{Decision, TableKey, TableSpec, Target, follow_configuration, name_shard, targets_of};
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
@@ -39,8 +42,8 @@ use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
 use crate::topology::Description;
 
-/// Why a table could not be prepared for capture.
-#[derive(Debug)]
+/// Why a table could not be prepared for capture. It has no conversion to [`RunError`], because it affects one table.
+#[derive(Clone, Debug)]
 pub(crate) enum PrepareError {
     /// The catalog does not list the table. Unless the binlog has a DROP for it before this position, the source user
     /// lacks the privilege to see it.
@@ -51,27 +54,35 @@ pub(crate) enum PrepareError {
     Skipped,
     /// The table cannot be captured, for the given reason.
     Refused(String),
+    /// A server has rejected a request. The table is refused, and tried again at growing intervals.
+    Denied(String),
     /// A temporary failure: the source or the sink is unreachable, or the table is being altered.
     Later(String),
 }
 
 impl From<RunError> for PrepareError {
     fn from(e: RunError) -> Self {
-        if e.kind() == RunErrorKind::Away { Self::Later(e.to_string()) } else { Self::Refused(e.to_string()) }
+        if e.kind() == RunErrorKind::Away {
+            Self::Later(e.to_string())
+        } else if e.source().is_some() {
+            Self::Denied(e.to_string())
+        } else {
+            Self::Refused(e.to_string())
+        }
     }
 }
 
 impl From<millstream_wire::Error> for PrepareError {
     fn from(e: millstream_wire::Error) -> Self {
         let is_transient = e.is_retryable() || e.is_transport() || e.is_connect();
-        if is_transient { Self::Later(e.to_string()) } else { Self::Refused(e.to_string()) }
+        if is_transient { Self::Later(e.to_string()) } else { Self::Denied(e.to_string()) }
     }
 }
 
 impl From<ReadError> for PrepareError {
     fn from(e: ReadError) -> Self {
         let is_transient = e.is_retryable() || e.connection().is_some_and(millstream_wire::Error::is_transport);
-        if is_transient { Self::Later(e.to_string()) } else { Self::Refused(e.to_string()) }
+        if is_transient { Self::Later(e.to_string()) } else { Self::Denied(e.to_string()) }
     }
 }
 
@@ -311,20 +322,33 @@ impl TablePreparer {
         Err(PrepareError::Later(format!("the source is now a different server ({uuid})")))
     }
 
-    /// Creates or checks the new Doris tables of a table that is being added, and applies `sink.on_existing`. This is
-    /// the last step, because the source table may change until then. Returns the lowest era whose sequence numbers
-    /// exceed those of the existing rows, and whether existing rows are kept.
+    /// Creates or checks the new Doris tables of a table that is being added, and applies `sink.on_existing`. Returns
+    /// the lowest era whose sequence numbers exceed those of the existing rows, and whether existing rows are kept.
     pub(crate) async fn make_targets(
         &self,
-        Description { table, notes, .. }: Description,
+        Description { table, notes, .. }: &Description,
         destinations: Vec<(QualifiedName, TableMode)>,
+        annotations: Option<Arc<Annotations>>,
+        unused: &mut UnusedTables,
     ) -> Result<(u32, bool), PrepareError> {
         let source = QualifiedName::of(&table.schema).pair();
-        let spec = &TableSpec::new(&self.config, self.case, table, &notes)?;
+        let spec = &TableSpec::new(&self.config, self.case, table.clone(), notes)?;
         let routes = destinations.into_iter().map(|(sink, mode)| NewRoute { spec, sink: sink.pair(), mode });
         let targets = Vec::from_iter(routes.filter(|route| !notes.replaces.contains(&route.sink)));
         let Some(client) = self.client.as_deref().filter(|_| !targets.is_empty()) else { return Ok((0, false)) };
-        let annotations = self.annotations(&[(&source.0, &source.1)], true).await?;
+        let annotations = match annotations {
+            Some(known) => known,
+            None => Arc::new(self.annotations(&[(&source.0, &source.1)], true).await?),
+        };
+        let pipeline = self.claims.as_ref().map_or(0, |ledger| ledger.claimant.pipeline);
+        for NewRoute { sink: (database, table), mode, .. } in &targets {
+            if spec.shard((database, table)).is_none() {
+                let mapping = spec.mapping((database, table))?;
+                let plan = spec.plan(&mapping, (database, table), *mode)?;
+                let layout = spec.layout(&self.config, (&mapping, &plan), &annotations);
+                unused.update((client, pipeline), &plan, layout).await.map_err(failed)?;
+            }
+        }
         let mut all_notes = BTreeMap::from([(source.clone(), notes.clone())]);
         let (floor, unfit) = prepare_targets((&self.config, client), (&targets, &annotations), &mut all_notes).await?;
         if let Some((_, problem)) = unfit.into_iter().next() {
@@ -340,6 +364,32 @@ impl TablePreparer {
             return Err(PrepareError::Later("the key of its table in Doris has changed".to_owned()));
         }
         Ok((floor, found.keeps_rows))
+    }
+
+    /// Says which privileges the Doris user lacks in these databases, if Doris shows that it lacks any.
+    pub(crate) async fn missing_privileges(&self, databases: BTreeSet<String>) -> Option<String> {
+        let (client, mut grants) = (self.client.as_ref()?, Vec::new());
+        for database in databases {
+            let needed = [Right::Select, Right::Load, Right::Create, Right::Alter];
+            grants.extend(client.missing_grant(&database, &needed).await.ok()?);
+        }
+        (!grants.is_empty()).then(|| format!("the Doris user (sink.user) lacks privileges. Run: {}", grants.join("; ")))
+    }
+
+    /// Replaces the advice to grant one privilege in Doris with all that the table needs.
+    pub(crate) async fn with_advice<T>(
+        &self,
+        table: &QualifiedName,
+        result: Result<T, PrepareError>,
+    ) -> Result<T, PrepareError> {
+        match result {
+            Err(PrepareError::Denied(reason)) if reason.contains("_PRIV") => {
+                let targets = self.config.routes.targets(&table.database, &table.table, self.case);
+                let databases = targets.into_iter().map(|target| target.database).collect();
+                Err(PrepareError::Denied(self.missing_privileges(databases).await.unwrap_or(reason)))
+            }
+            other => other,
+        }
     }
 
     async fn look(
@@ -366,7 +416,8 @@ impl TablePreparer {
                     Some(wire) if wire.is_retryable() || wire.is_transport() || exact::is_locked(wire) => {
                         PrepareError::Later(wire.to_string())
                     }
-                    _ => PrepareError::Refused(e.to_string()),
+                    Some(_) => PrepareError::Denied(e.to_string()),
+                    None => PrepareError::Refused(e.to_string()),
                 });
             }
         };

@@ -22,6 +22,7 @@ mod shared;
 pub(crate) mod signals;
 mod start;
 pub(crate) mod targets;
+mod unused;
 
 use core::error::Error as _;
 use std::io::IsTerminal as _;

@@ -69,11 +69,13 @@ pub(super) async fn prepare(
             None => create(client, merged, new.len()).await?,
         };
         let mode = if found.table.sequence_type.is_some() { Mode::Upsert } else { Mode::Append };
-        // The query fails for a table without sequence numbers. Such a table is incompatible with every shard anyway.
-        let has_rows = match client.max_sequence(database, table, mode).await {
-            Err(e) if e.is_retryable() => return Err(failed(e)),
-            greatest => greatest.is_ok_and(|greatest| greatest.is_some()),
-        };
+        // This scan of the whole table can save one for each shard. It fails for a table without sequence numbers, which
+        // is incompatible with every shard anyway.
+        let has_rows = new.len() == 1
+            || match client.max_sequence(database, table, mode).await {
+                Err(e) if e.is_retryable() => return Err(failed(e)),
+                greatest => greatest.is_ok_and(|greatest| greatest.is_some()),
+            };
         for (shard, misfit) in new.into_iter().zip(misfits) {
             let misfit = if misfit.is_some() { misfit } else { grow(client, &shard.plan, &mut found).await? };
             match misfit {

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use millstream_binlog::Position;
 
+use super::Topology;
 use super::event::{Barrier, Context, Described, Description, NotCreated, TableAction};
 use super::resumption::Resumption;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
-use super::{Topology, impossible};
 use crate::checkpoint::Altering;
 use crate::checkpoint::Marker;
 use crate::checkpoint::{DetachedTable, NotFollowed, Step, TableUpdate, TableWrite};
@@ -27,7 +27,16 @@ impl Topology {
         }
         if !self.sources.get(&name).is_some_and(SourceTable::is_captured) {
             self.describe(&name);
+            self.sources.entry(name).and_modify(|source| source.is_retried = false);
         }
+    }
+
+    pub(super) fn retry_refused(&mut self, name: &QualifiedName) -> Result<(), RunError> {
+        if self.sources.get(name).is_some_and(|source| matches!(source.state, CaptureState::Refused { .. })) {
+            self.describe(name);
+            self.source_mut(name)?.is_retried = true;
+        }
+        Ok(())
     }
 
     /// Requests the schema of a table without targets from the source's catalog. This supersedes any earlier request or
@@ -85,14 +94,17 @@ impl Topology {
     }
 
     fn refuse(&mut self, name: &QualifiedName, reason: String) -> Result<(), RunError> {
+        let source = self.source_mut(name)?;
+        source.state = CaptureState::REFUSED;
+        if core::mem::take(&mut source.is_retried) && source.refusal.as_ref() == Some(&reason) {
+            return Ok(());
+        }
         tracing::warn!(
             table = %name,
             reason,
             "table stopped: it matches source.tables but cannot be captured, so its rows are skipped. It is retried \
              after a DDL statement changes it, and at the next start"
         );
-        let source = self.source_mut(name)?;
-        source.state = CaptureState::REFUSED;
         if source.refusal.replace(reason.clone()) != Some(reason) {
             self.persist_refusals();
         }
@@ -154,15 +166,39 @@ impl Topology {
         Ok(())
     }
 
-    /// Starts to add a table, once the stream has passed the position at which its schema was read.
-    pub(super) fn add(
-        &mut self,
-        name: &QualifiedName,
-        description: Box<Description>,
-        barrier: Barrier,
-        context: &Context<'_>,
-    ) -> Result<(), RunError> {
-        let (renewal, request) = (self.source(name)?.renewal.as_deref(), self.request(name));
+    /// The tables whose schema is valid at `here`, and whose Doris tables can be prepared.
+    pub(crate) fn creatable<'t>(
+        &'t self,
+        here: Option<&'t Position>,
+    ) -> impl Iterator<Item = (&'t QualifiedName, &'t Description)> {
+        self.pending.iter().filter_map(move |name| {
+            let SourceTable { state: CaptureState::Described(found), renewal, .. } = self.sources.get(name)? else {
+                return None;
+            };
+            // A new shard may match the merged table's schema only after the other shards' schema changes have finished.
+            let waits = |(table, _): &_| renewal.is_none() && self.is_any_shard_held(table);
+            (*here? >= found.fence && !found.routes.iter().any(waits)).then_some((name, &**found))
+        })
+    }
+
+    /// The tables whose Doris tables are being prepared, or are prepared.
+    pub(crate) fn joining(&self) -> impl Iterator<Item = &Description> {
+        self.pending.iter().filter_map(|name| match &self.sources.get(name)?.state {
+            CaptureState::Creating(description) | CaptureState::Prepared { description, .. } => Some(&**description),
+            _ => None,
+        })
+    }
+
+    pub(crate) fn is_creating(&self, name: &QualifiedName) -> bool {
+        self.sources.get(name).is_some_and(|source| matches!(source.state, CaptureState::Creating(_)))
+    }
+
+    pub(super) fn create(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
+        let Some(SourceTable { state: CaptureState::Described(description), renewal, .. }) = self.sources.get(name)
+        else {
+            return Ok(());
+        };
+        let (description, renewal, request) = (description.clone(), renewal.as_deref(), self.request(name));
         let must_ask = (context.policy)(name).reread == Reread::Ask;
         if let Some(reason) = self
             .conflict(&description)
@@ -172,9 +208,8 @@ impl Topology {
         }
         let is_new = |(route, _): &&(QualifiedName, TableMode)| renewal.is_none_or(|renewal| !renewal.owns(route));
         let destinations = description.routes.iter().filter(is_new).cloned().collect();
-        let create = TableAction::Create { description: description.clone(), destinations };
-        self.source_mut(name)?.state = CaptureState::Creating { description, barrier: Box::new(barrier) };
-        self.actions.push(create);
+        self.source_mut(name)?.state = CaptureState::Creating(description.clone());
+        self.actions.push(TableAction::Create { description, destinations });
         Ok(())
     }
 
@@ -192,22 +227,14 @@ impl Topology {
         })
     }
 
-    pub(super) fn created(
-        &mut self,
-        name: &QualifiedName,
-        result: Result<bool, NotCreated>,
-        context: &Context<'_>,
-    ) -> Result<(), RunError> {
-        let state = core::mem::replace(&mut self.source_mut(name)?.state, CaptureState::REFUSED);
-        let CaptureState::Creating { mut description, barrier } = state else {
-            return Err(impossible(format_args!("targets of {name} were created, and it is not being added")));
+    pub(super) fn created(&mut self, name: &QualifiedName, result: Result<bool, NotCreated>) -> Result<(), RunError> {
+        let Some(SourceTable { state: CaptureState::Creating(description), .. }) = self.sources.get(name) else {
+            return Ok(());
         };
         match result {
             Ok(keeps_rows) => {
-                if keeps_rows {
-                    description.notes.keep_rows(barrier.sequence.1.saturating_sub(1));
-                }
-                self.attach(name, *description, &barrier, context)
+                self.source_mut(name)?.state = CaptureState::Prepared { description: description.clone(), keeps_rows };
+                Ok(())
             }
             Err(NotCreated::Refused(reason)) => self.refuse(name, reason),
             Err(NotCreated::Owned(reason, awaited)) => {
@@ -215,7 +242,7 @@ impl Topology {
                 self.source_mut(name)?.state = CaptureState::Refused { awaited };
                 Ok(())
             }
-            Err(NotCreated::Later(_)) => {
+            Err(NotCreated::Later) => {
                 self.describe(name);
                 Ok(())
             }
@@ -224,7 +251,7 @@ impl Topology {
 
     /// Captures a table. One state write stores the table, its targets, and the steps to run on Doris tables that it
     /// used before.
-    fn attach(
+    pub(super) fn attach(
         &mut self,
         name: &QualifiedName,
         description: Description,
@@ -238,6 +265,7 @@ impl Topology {
         notes.since = self.is_altering().then(|| barrier.offset.passed.clone());
         let source = self.source_mut(name)?;
         let (renewal, was_refused) = (source.renewal.take(), source.refusal.take().is_some());
+        source.is_retried = false;
         source.state = CaptureState::Captured { schema: Arc::new(table.schema.clone()), whole: table.whole };
         if let Some(renewal) = &renewal {
             let keeps = (context.policy)(name).drops == Drops::Keep;

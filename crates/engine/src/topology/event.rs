@@ -122,7 +122,7 @@ pub(crate) enum Described {
 #[derive(Clone, Debug)]
 pub(crate) enum NotCreated {
     /// The cause is temporary.
-    Later(String),
+    Later,
     Refused(String),
     /// Another pipeline has claimed these Doris tables.
     Owned(String, Vec<(QualifiedName, TableMode)>),
@@ -271,8 +271,12 @@ pub(crate) enum TableEvent {
     /// The stream has reached this position.
     Passed(Position),
     Barrier(Barrier),
+    /// The Doris tables of a [creatable](super::Topology::creatable) table can be prepared now.
+    Create(QualifiedName),
+    /// The time has come to try a refused table again.
+    RetryRefused(QualifiedName),
     /// The answer to [`TableAction::Create`]: whether the Doris tables keep pre-existing rows, or why they cannot be
-    /// used.
+    /// used. It is ignored if the source table has changed meanwhile.
     Created {
         table: QualifiedName,
         result: Result<bool, NotCreated>,
@@ -367,7 +371,8 @@ pub(crate) enum TableAction {
     Persist(TableWrite),
     /// Read the catalog, and answer with [`TableEvent::Described`].
     Describe { table: QualifiedName, ticket: u64 },
-    /// Create or check these new Doris tables, and answer with [`TableEvent::Created`] before any other event.
+    /// Create or check these new Doris tables, and answer with [`TableEvent::Created`] before the next
+    /// [`TableEvent::Create`] for the table.
     Create { description: Box<Description>, destinations: Vec<(QualifiedName, TableMode)> },
     /// Send a table's rows to these targets from now on.
     Attach { table: QualifiedName, targets: Vec<(TargetNo, TargetState)> },

@@ -7,13 +7,13 @@
 //! A source table:
 //!
 //! ```text
-//!             Appeared          Described          Barrier          Created
-//! (unknown) ----------> Describing ------> Described ------> Creating ------> Captured
-//!     ^                  ^  |    \                                               |
-//!     | Vanished         |  |     `--> Invisible --> Refused                     |
-//!     `------------------|--'                           |  Appeared, resync      |
-//!                        `------------------------------'<-----------------------'
-//!                                   replaced, rows do not fit, resync --truncate, resync of its last target
+//!           Appeared       Described       Create        Created       Barrier
+//! (unknown) ------> Describing --> Described --> Creating --> Prepared --> Captured
+//!     ^              ^  |    \                                                |
+//!     | Vanished     |  |     `--> Invisible --> Refused                      |
+//!     `--------------|--'                           |  Appeared, resync       |
+//!                    `------------------------------'<------------------------'
+//!                               replaced, rows do not fit, resync --truncate, resync of its last target
 //! ```
 //!
 //! A destination, which exists while its source is captured:
@@ -210,8 +210,10 @@ impl Topology {
             TableEvent::PartitionDropped(name) => self.partition_dropped(&name, context)?,
             TableEvent::Inherits(renewal, tables) => self.inherits(renewal, tables)?,
             TableEvent::Passed(here) => self.passed(&here)?,
-            TableEvent::Barrier(barrier) => self.barrier(barrier, context)?,
-            TableEvent::Created { table, result } => self.created(&table, result, context)?,
+            TableEvent::Barrier(barrier) => self.barrier(&barrier, context)?,
+            TableEvent::Create(table) => self.create(&table, context)?,
+            TableEvent::RetryRefused(table) => self.retry_refused(&table)?,
+            TableEvent::Created { table, result } => self.created(&table, result)?,
             TableEvent::Changed { table, notes, statement, plans, .. } => {
                 self.changed(*table, *notes, &statement, plans, context)?;
             }
@@ -298,6 +300,11 @@ impl Topology {
             matches!(source.state, CaptureState::Describing { ticket: t } if t == ticket)
                 || matches!(source.review, Some(Review::Asked(t)) if t == ticket)
         })
+    }
+
+    /// Whether a target writes to this Doris table, or to this shard of it.
+    pub(crate) fn is_written(&self, table: &QualifiedName, shard: Option<&str>) -> bool {
+        self.tables.clash(&table.to_string(), shard).is_some()
     }
 
     /// Whether a target's rows are loaded, held or dropped.

@@ -411,6 +411,8 @@ impl World {
             }
             (8..12, _) => self.describe()?,
             (12..16, _) => {
+                let ready = self.run.topology.creatable(Some(&position(self.at))).next().map(|(name, _)| name.clone());
+                ready.map_or(Ok(()), |name| self.apply(TableEvent::Create(name)))?;
                 let TableEvent::Barrier(barrier) = barrier(self.at) else { unreachable!() };
                 self.apply(TableEvent::Barrier(Barrier { sequence: (0, self.sequence + 1), ..barrier }))?;
             }

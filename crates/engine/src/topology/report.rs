@@ -3,7 +3,7 @@
 
 use super::Topology;
 use super::names::utc;
-use super::state::{CaptureState, SourceTable};
+use super::state::SourceTable;
 use crate::checkpoint::{Altering, Step};
 use crate::delivery::{TargetNo, TargetOffset};
 use crate::metrics::Quarantined;
@@ -57,9 +57,7 @@ impl Topology {
                     (Some(as_of), self.resumable(no).is_some()),
                 );
             }
-            if let (CaptureState::Refused { .. }, Some(reason), Some(renewal)) =
-                (&source.state, &source.refusal, &source.renewal)
-            {
+            if let (true, Some(reason), Some(renewal)) = (source.is_refused(), &source.refusal, &source.renewal) {
                 let flag = if reason.contains("--rebuild ") { "--rebuild " } else { "" };
                 let way_out = format!(
                     "Fix the reported cause. Then run `millstream resync -c FILE {flag}{}` to retry the table.",

@@ -43,7 +43,8 @@ impl Topology {
             if request.truncate {
                 source.notes.history_end = None;
             }
-            let is_refused = matches!(source.state, CaptureState::Refused { .. });
+            let is_refused = source.is_refused();
+            source.is_retried = false;
             self.requests.entry(name.clone()).or_default().join(request);
             if is_refused {
                 self.describe(&name);
@@ -117,15 +118,7 @@ impl Topology {
         self.pending.iter().filter_map(|name| self.sources.get_key_value(name)).find(|(name, source)| {
             let request = self.request(name);
             match &source.state {
-                CaptureState::Described(description) => {
-                    // A new shard may match the merged table's schema only after the other shards' schema changes have
-                    // finished.
-                    let waits = || {
-                        source.renewal.is_none()
-                            && description.routes.iter().any(|(table, _)| self.is_any_shard_held(table))
-                    };
-                    may_add && here.is_some_and(|here| *here >= description.fence) && !waits()
-                }
+                CaptureState::Prepared { .. } => may_add,
                 CaptureState::Captured { .. }
                     if request.sweep && !request.truncate && !self.sweep_fence.is_passed(here) =>
                 {
@@ -143,19 +136,25 @@ impl Topology {
 
     /// Adds or resyncs one table that is ready. The caller repeats the event while
     /// [`wants_barrier`](Self::wants_barrier) is true.
-    pub(super) fn barrier(&mut self, barrier: Barrier, context: &Context<'_>) -> Result<(), RunError> {
+    pub(super) fn barrier(&mut self, barrier: &Barrier, context: &Context<'_>) -> Result<(), RunError> {
         let Some((name, source)) = self.next_ready(barrier.here.as_ref(), barrier.may_add) else {
-            return self.rename_key(&barrier, context);
+            return self.rename_key(barrier, context);
         };
         let name = name.clone();
         match &source.state {
-            CaptureState::Described(description) => self.add(&name, description.clone(), barrier, context),
+            CaptureState::Prepared { description, keeps_rows } => {
+                let mut description = (**description).clone();
+                if *keeps_rows {
+                    description.notes.keep_rows(barrier.sequence.1.saturating_sub(1));
+                }
+                self.attach(&name, description, barrier, context)
+            }
             _ if matches!(source.review, Some(Review::Answered { agrees: true, .. })) => {
-                self.read_again(&name, &barrier, context)
+                self.read_again(&name, barrier, context)
             }
             _ if self.request(&name).starts_over() => self.release_for_resync(&name, context),
             _ if self.differing.contains_key(&name) => self.rebuild_differing(&name, context),
-            _ => self.read_again(&name, &barrier, context),
+            _ => self.read_again(&name, barrier, context),
         }
     }
 

@@ -82,6 +82,7 @@ fn failures_that_need_manual_action_are_not_retried() {
     ] {
         let mut bench = Bench::in_state("creating");
         bench.apply(TableEvent::Created { table: t(), result: Ok(keeps_rows) });
+        bench.apply(barrier(10));
         bench.fail(no, cause);
         assert!(!is_retried(&bench), "{no:?} {cause:?}");
     }

@@ -24,6 +24,8 @@ pub(crate) struct SourceTable {
     pub(crate) renewal: Option<Box<DetachedTable>>,
     /// Why the last attempt to capture the table failed. It stays set while the schema is read again.
     pub(crate) refusal: Option<String>,
+    /// Whether this attempt only tests if the cause of `refusal` has gone. The table counts as refused meanwhile.
+    pub(super) is_retried: bool,
     pub(super) review: Option<Review>,
 }
 
@@ -40,7 +42,15 @@ pub(super) enum Review {
 
 impl SourceTable {
     pub(super) fn new(state: CaptureState) -> Self {
-        Self { state, targets: Vec::new(), notes: TableNotes::default(), renewal: None, refusal: None, review: None }
+        Self {
+            state,
+            targets: Vec::new(),
+            notes: TableNotes::default(),
+            renewal: None,
+            refusal: None,
+            is_retried: false,
+            review: None,
+        }
     }
 
     /// The table's stored metadata, whether it is captured or detached.
@@ -58,6 +68,10 @@ impl SourceTable {
         matches!(self.state, CaptureState::Captured { whole: true, .. })
     }
 
+    pub(crate) const fn is_refused(&self) -> bool {
+        self.is_retried || matches!(self.state, CaptureState::Refused { .. })
+    }
+
     pub(crate) const fn is_captured(&self) -> bool {
         matches!(self.state, CaptureState::Captured { .. })
     }
@@ -70,14 +84,16 @@ pub(crate) enum CaptureState {
     /// The schema is being read from the catalog. `ticket` identifies the request, so that outdated answers are
     /// ignored.
     Describing { ticket: u64 },
-    /// The schema is known. The table is added at the first `Barrier` after the position at which the schema was read,
-    /// unless a statement changes the table first.
+    /// The schema is known. It is valid once the stream has passed the position at which it was read. Until the table is
+    /// captured, any statement on it leads back to `Describing`.
     Described(Box<Description>),
     /// The table is not in the catalog. If the binlog does not drop it by `until`, the source user lacks the privilege
     /// to see it.
     Invisible { until: Position },
-    /// The new Doris tables are being created while the stream is paused.
-    Creating { description: Box<Description>, barrier: Box<super::Barrier> },
+    /// The new Doris tables are being claimed and created.
+    Creating(Box<Description>),
+    /// The table is added at the next `Barrier`. `keeps_rows` says that its Doris tables keep pre-existing rows.
+    Prepared { description: Box<Description>, keeps_rows: bool },
     /// The table cannot be captured. It is retried after a DDL statement on it, a resync request or a restart, and when
     /// another pipeline releases the `awaited` Doris tables.
     Refused { awaited: Vec<(QualifiedName, TableMode)> },

@@ -137,8 +137,9 @@ impl Bench {
     pub(super) fn capture(&mut self, name: &str) {
         self.apply(TableEvent::Appeared(QualifiedName::new("d", name)));
         self.apply(self.found(name));
-        self.apply(barrier(self.at));
+        self.apply(TableEvent::Create(QualifiedName::new("d", name)));
         self.apply(TableEvent::Created { table: QualifiedName::new("d", name), result: Ok(false) });
+        self.apply(barrier(self.at));
     }
 
     fn changed(steps: Vec<Step>) -> TableEvent {
@@ -168,8 +169,10 @@ impl Bench {
             "invisible" => from("describing", &|bench| bench.answer("t", Described::Missing(position(5)))),
             "refused" => from("describing", &|bench| bench.answer("t", Described::Refused("no key".into()))),
             "described" => from("describing", &|bench| bench.found("t")),
-            "creating" => from("described", &|_| barrier(10)),
-            "open" => from("creating", &|_| TableEvent::Created { table: t(), result: Ok(false) }),
+            "creating" => from("described", &|_| TableEvent::Create(t())),
+            "open" => from("prepared", &|_| barrier(10)),
+            "retried" => from("refused", &|_| TableEvent::RetryRefused(t())),
+            "prepared" => from("creating", &|_| TableEvent::Created { table: t(), result: Ok(false) }),
             "interrupted" => from("open", &|_| TableEvent::ScanInterrupted(UPSERT)),
             "requested" => from("open", &|_| TableEvent::ResyncRequested(vec![(t(), Request::TRUNCATE)])),
             "altering" => from("open", &|_| Self::changed(vec![Step::Empty])),
@@ -194,8 +197,18 @@ impl Bench {
 
 #[test]
 fn every_event_in_every_state_keeps_the_invariants_or_is_an_internal_error() {
-    const UNCAPTURED: [&str; 8] =
-        ["unknown", "describing", "invisible", "refused", "described", "creating", "released", "gone"];
+    const UNCAPTURED: [&str; 10] = [
+        "unknown",
+        "describing",
+        "invisible",
+        "refused",
+        "described",
+        "creating",
+        "prepared",
+        "retried",
+        "released",
+        "gone",
+    ];
     const OPEN: [&str; 8] =
         ["sweep requested", "refilling", "refilled", "open", "interrupted", "requested", "rebuilding", "draining"];
     const ALTERED: [&str; 4] = ["sweeping", "altering", "creating a rebuild", "swapping"];
@@ -218,15 +231,17 @@ fn every_event_in_every_state_keeps_the_invariants_or_is_an_internal_error() {
             (bench.answer("t", Described::NoTable), &all),
             (TableEvent::Passed(position(9)), &all),
             (barrier(10), &all),
-            (TableEvent::Created { table: t(), result: Ok(true) }, &["creating"]),
-            (TableEvent::Created { table: t(), result: Err(NotCreated::Later("busy".into())) }, &["creating"]),
-            (TableEvent::Created { table: t(), result: Err(NotCreated::Refused("has rows".into())) }, &["creating"]),
+            (TableEvent::Create(t()), &all),
+            (TableEvent::RetryRefused(t()), &all),
+            (TableEvent::Created { table: t(), result: Ok(true) }, &all),
+            (TableEvent::Created { table: t(), result: Err(NotCreated::Later) }, &all),
+            (TableEvent::Created { table: t(), result: Err(NotCreated::Refused("has rows".into())) }, &all),
             (
                 TableEvent::Created {
                     table: t(),
                     result: Err(NotCreated::Owned("owned".into(), vec![(t(), TableMode::Upsert)])),
                 },
-                &["creating"],
+                &all,
             ),
             (Bench::changed(vec![Step::Empty]), &OPEN),
             (Bench::changed(vec![Step::Create]), &served),
@@ -322,6 +337,7 @@ fn the_last_target_stops_the_run_unless_it_needs_a_decision() {
 fn the_advice_rebuilds_a_target_with_kept_rows_and_spares_the_history() {
     let mut bench = Bench::in_state("creating");
     bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
+    bench.apply(barrier(10));
     bench.apply(TableEvent::Failed(UPSERT, failure(Cause::Destination)));
     assert!(bench.topology.quarantined()[0].way_out.contains("-c FILE d.t`"));
     for (discard, steps) in [(false, Some(vec![Step::Create])), (true, Some(vec![Step::Reset]))] {
@@ -337,6 +353,7 @@ fn the_advice_rebuilds_a_target_with_kept_rows_and_spares_the_history() {
 fn a_replaced_table_with_kept_rows_is_rebuilt_and_keeps_their_limit() {
     let mut bench = Bench::in_state("creating");
     bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
+    bench.apply(barrier(10));
     bench.apply(Bench::replaced(false));
     bench.capture("t");
     assert!(bench.topology.destination(UPSERT).unwrap().rebuild.is_some());
@@ -347,6 +364,7 @@ fn a_replaced_table_with_kept_rows_is_rebuilt_and_keeps_their_limit() {
 fn discarding_kept_rows_rebuilds_a_quarantined_history_instead_of_emptying_it() {
     let mut bench = Bench::in_state("creating");
     bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
+    bench.apply(barrier(10));
     for no in [UPSERT, HISTORY] {
         bench.apply(TableEvent::Failed(no, failure(Cause::Destination)));
     }

@@ -76,7 +76,7 @@ pub(crate) fn list<'n>(
             all.push(report(name.to_string(), destination.name.to_string(), destination.mode, refusal));
         }
         if !source.is_captured() {
-            let reason = if matches!(source.state, CaptureState::Refused { .. }) { NOT_FOLLOWED } else { BEING_READ };
+            let reason = if source.is_refused() { NOT_FOLLOWED } else { BEING_READ };
             all.push(report(name.to_string(), name.to_string(), TableMode::Upsert, Some(reason)));
         }
     }

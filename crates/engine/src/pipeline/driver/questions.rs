@@ -39,7 +39,7 @@ impl Driver<'_> {
     pub(crate) fn answered(&mut self, answer: Result<Facts, PrepareError>) -> Result<(), RunError> {
         match answer {
             Ok(facts) => self.dispatcher.learn(facts),
-            Err(PrepareError::Later(reason) | PrepareError::Refused(reason)) => {
+            Err(PrepareError::Later(reason) | PrepareError::Refused(reason) | PrepareError::Denied(reason)) => {
                 return Err(RunError::away(format!("cannot query the source for the effect of a statement: {reason}"))
                     .source_lost());
             }

@@ -252,12 +252,18 @@ impl Tables {
             resume_point: &|_| None,
             policy: &|_| SchemaPolicy::default(),
         };
-        self.0.apply(event.convert(store, sequence)?, &context)?.into_iter().map(Action::of).collect()
+        let here = if let Event::Barrier { here, .. } = &event { here.as_ref() } else { None };
+        let creation = self.0.creatable(here).next().map(|(name, _)| TableEvent::Create(name.clone()));
+        self.0
+            .apply(creation.map_or_else(|| event.convert(store, sequence), Ok)?, &context)?
+            .into_iter()
+            .map(Action::of)
+            .collect()
     }
 
-    /// Calls `Topology::wants_barrier`.
+    /// Calls `Topology::wants_barrier`. The model also creates its tables at a barrier.
     pub fn wants_barrier(&self, here: Option<&Position>) -> bool {
-        self.0.wants_barrier(here, true)
+        self.0.wants_barrier(here, true) || self.0.creatable(here).next().is_some()
     }
 
     /// Calls `Topology::is_busy`.

@@ -23,7 +23,7 @@ pub(crate) mod takeover;
 pub(crate) mod target_check;
 pub(crate) mod txn;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millstream_doris_sink::client::{DorisClient, NameSum};
@@ -420,16 +420,15 @@ impl DorisSink {
         }
     }
 
-    /// Writes the marker table in databases that receive their first target. No epoch may be in flight.
-    pub(crate) async fn mark(
-        &mut self,
-        store: &mut DynStore<'_>,
-        era: u32,
-        databases: &BTreeSet<String>,
-    ) -> Result<(), RunError> {
-        self.marks.continue_in_era(store, era, databases).await?;
+    pub(crate) const fn marks(&self) -> &Marks {
+        &self.marks
+    }
+
+    /// See [`Marks::join`].
+    pub(crate) fn add_marks(&mut self, written: Marks) -> bool {
+        let is_current = self.marks.join(written);
         self.owned = Arc::new(self.marks.owned());
-        Ok(())
+        is_current
     }
 
     /// The last load of each target that may not be visible yet, with its database.

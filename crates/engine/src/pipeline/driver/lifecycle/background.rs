@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Lifecycle;
+use super::creations::{Creations, Progress};
 use crate::checkpoint::DetachedTable;
 use crate::checkpoint::{Leftover, Overlap};
 use crate::delivery::TargetNo;
@@ -25,12 +26,14 @@ use crate::sink::evolve::queue::Steps;
 use crate::sink::evolve::run::StepResult;
 use crate::status::delay::Retrying;
 use crate::topology::CaptureState;
-use crate::topology::{Described, Description, SourceTable, TableEvent};
+use crate::topology::{Described, Description, NotCreated, SourceTable, TableEvent};
 
 /// The minimum pause before a failed background task is retried.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause between attempts to add a table. Each attempt pauses the stream.
+/// The longest pause between attempts to add a table.
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
+/// The first and the longest pause before a table that a server has denied is tried again.
+const DENIED_PAUSES: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(300));
 /// The maximum number of tables whose schemas are read concurrently.
 const CONCURRENT_DESCRIPTIONS: usize = 2;
 
@@ -39,6 +42,7 @@ pub(crate) enum Finished {
     SourceRestarted,
     Described(Box<Answer>),
     Step(TargetNo, StepResult),
+    Creation(Box<Progress>),
     Event(Box<TableEvent>),
 }
 
@@ -57,6 +61,9 @@ pub(crate) struct Background {
     postponed: BTreeMap<QualifiedName, Instant>,
     /// The tables that could not be added to the pipeline, each with its last error.
     pub(crate) not_added: BTreeMap<QualifiedName, Retrying>,
+    /// The tables that a server has denied: since when, and the time of the next attempt.
+    denied: BTreeMap<QualifiedName, (Instant, Option<Instant>)>,
+    pub(super) creations: Creations,
     describing: JoinSet<Finished>,
     /// Tasks that end with an event for the topology.
     others: JoinSet<Finished>,
@@ -73,7 +80,7 @@ pub(crate) struct Background {
     pub(super) will_empty: bool,
 }
 
-async fn next_of(tasks: &mut JoinSet<Finished>) -> Finished {
+async fn next_of<T: 'static>(tasks: &mut JoinSet<T>) -> T {
     match tasks.join_next().await {
         Some(Ok(finished)) => finished,
         // These tasks are never cancelled, and a panic aborts a release build.
@@ -82,9 +89,9 @@ async fn next_of(tasks: &mut JoinSet<Finished>) -> Finished {
 }
 
 impl Background {
-    /// Whether the task that watches MEMORY tables is running. It can finish even while no table change is pending.
+    /// Whether a task is running that can finish even while no table change is pending.
     pub(crate) fn is_watching(&self) -> bool {
-        !self.watching.is_empty()
+        !self.watching.is_empty() || self.creations.is_busy()
     }
 
     /// Waits for the next task to finish. Never completes if nothing runs. Cancel-safe.
@@ -93,6 +100,7 @@ impl Background {
             biased;
             (target, result) = self.steps.next() => Finished::Step(target, result),
             finished = next_of(&mut self.describing) => finished,
+            progress = next_of(&mut self.creations.tasks) => Finished::Creation(Box::new(progress)),
             finished = next_of(&mut self.watching) => finished,
             finished = next_of(&mut self.others) => finished,
         }
@@ -104,7 +112,27 @@ impl Background {
         self.is_due = true;
     }
 
-    pub(super) fn postpone(&mut self, table: &QualifiedName, reason: &str) {
+    /// Decides when a table that could not be prepared is tried again. No such error affects the run.
+    pub(super) fn not_created(&mut self, table: &QualifiedName, error: PrepareError) -> NotCreated {
+        match error {
+            PrepareError::Refused(reason) => return NotCreated::Refused(reason),
+            PrepareError::Denied(reason) => {
+                self.deny(table);
+                return NotCreated::Refused(reason);
+            }
+            PrepareError::Later(reason) => self.postpone(table, &reason),
+            PrepareError::Gone(_) | PrepareError::NoTable | PrepareError::Skipped => {}
+        }
+        NotCreated::Later
+    }
+
+    fn deny(&mut self, table: &QualifiedName) {
+        let now = Instant::now();
+        let (since, due) = self.denied.entry(table.clone()).or_insert((now, None));
+        *due = now.checked_add(now.saturating_duration_since(*since).clamp(DENIED_PAUSES.0, DENIED_PAUSES.1));
+    }
+
+    fn postpone(&mut self, table: &QualifiedName, reason: &str) {
         if self.not_added.get(table).is_none_or(|earlier| earlier.reason != reason) {
             tracing::warn!(%table, reason, "new table cannot be added yet; retrying");
         }
@@ -154,6 +182,14 @@ impl Background {
 
 impl Lifecycle<'_> {
     pub(super) fn begin_descriptions(&mut self, now: Instant) -> Result<(), RunError> {
+        let (denied, topology) = (&mut self.background.denied, self.dispatcher.topology());
+        denied.retain(|table, _| topology.source(table).is_ok_and(|source| !source.is_captured()));
+        let refused = denied.iter_mut().filter(|(table, _)| topology.source(table).is_ok_and(SourceTable::is_refused));
+        for table in Vec::from_iter(
+            refused.filter_map(|(table, (_, due))| due.take_if(|due| *due <= now).map(|_| table.clone())),
+        ) {
+            self.apply(TableEvent::RetryRefused(table))?;
+        }
         let is_waiting =
             |source: &SourceTable| !source.is_captured() && !matches!(source.state, CaptureState::Refused { .. });
         self.background.not_added.retain(|table, _| self.dispatcher.topology().source(table).is_ok_and(is_waiting));
@@ -188,6 +224,7 @@ impl Lifecycle<'_> {
             let siblings = self.siblings(&table);
             self.background.describing.spawn(async move {
                 let found = preparer.describe(&table, renewal.as_deref(), request, (&siblings, &ancestry)).await;
+                let found = preparer.with_advice(&table, found).await;
                 Finished::Described(Box::new(Answer { table, ticket, renewal, found }))
             });
         }
@@ -215,6 +252,7 @@ impl Lifecycle<'_> {
             }
             Finished::Described(answer) => self.described(*answer),
             Finished::Step(no, result) => self.step_ended(no, result),
+            Finished::Creation(progress) => self.creation_advanced(*progress),
             Finished::Event(event) => self.apply(*event),
         }
     }
@@ -225,7 +263,14 @@ impl Lifecycle<'_> {
                 self.learn(collations);
                 Described::Table(Box::new(description))
             }
-            Err(PrepareError::Gone(end)) => Described::Missing(end),
+            Err(PrepareError::Gone(end)) => {
+                self.background.deny(&table);
+                Described::Missing(end)
+            }
+            Err(PrepareError::Denied(reason)) => {
+                self.background.deny(&table);
+                Described::Refused(reason)
+            }
             Err(PrepareError::NoTable) => Described::NoTable,
             Err(PrepareError::Skipped) => {
                 if self.dispatcher.topology().awaits(&table, ticket) {

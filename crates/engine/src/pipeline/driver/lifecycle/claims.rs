@@ -1,5 +1,5 @@
-//! Manages claims while the pipeline runs: claims the targets of new tables, releases claims that are no longer needed,
-//! and keeps schema change steps from removing another pipeline's data. The background work never delays other tables.
+//! Manages claims while the pipeline runs: releases claims that are no longer needed, and keeps
+//! schema change steps from removing another pipeline's data. The background work never delays other tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,21 +9,20 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Lifecycle;
-use crate::checkpoint::{MetadataKey, Step};
+use crate::checkpoint::Step;
 use crate::config::{Config, TableMode};
-use crate::error::{RunError, RunErrorKind};
+use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
-use crate::pipeline::claims::{remember, routes};
+use crate::pipeline::claims::routes;
 use crate::pipeline::masks::MaskCopier;
 use crate::pipeline::prune::Pruner;
-use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
 use crate::sink::doris::claims::{History, Ledger, TableOwners, Wanted, obstacles};
 use crate::sink::evolve::run::Work;
 use crate::sink::open_load::OpenLoad;
 use crate::sink::schedule::{Turns, millis};
-use crate::topology::{Description, NotCreated, Outcome, TableEvent};
+use crate::topology::{Outcome, TableEvent};
 
 /// The interval between reads of `ms_claims`. It starts at `FIRST_INTERVAL` if other pipelines may be starting at the
 /// same time.
@@ -53,6 +52,11 @@ impl ClaimKeeper {
         self.is_tidy = false;
     }
 
+    /// Reads the claims more often, because a table has begun to wait for one.
+    pub(super) fn refresh_soon(&mut self) {
+        self.schedule = Some((Instant::now(), FIRST_INTERVAL));
+    }
+
     /// Whether a first attempt to release claims is due or running.
     pub(crate) fn is_busy(&self) -> bool {
         !self.is_tidy || !self.releasing.is_empty() || self.masks.is_busy()
@@ -60,7 +64,7 @@ impl ClaimKeeper {
 }
 
 /// Returns the claims that a new source table needs for its targets, and that this pipeline does not hold yet.
-fn unclaimed(
+pub(super) fn unclaimed(
     config: &Config,
     ledger: &Ledger,
     (source, routes): (&QualifiedName, &[(QualifiedName, TableMode)]),
@@ -142,48 +146,6 @@ Outcome::Shared(format!(
 }
 
 impl Lifecycle<'_> {
-    /// Claims the targets of a table that is being added. Returns why that is not possible, if so.
-    pub(super) async fn claim(&mut self, description: &Description) -> Result<Option<NotCreated>, RunError> {
-        let Some(ledger) = self.preparer.claims.clone() else { return Ok(None) };
-        let source = QualifiedName::of(&description.table.schema);
-        let wanted = unclaimed(&self.preparer.config, &ledger, (&source, &description.routes));
-        if wanted.is_empty() {
-            return Ok(None);
-        }
-        self.background.claims.touch();
-        remember(self.store, &wanted)?;
-        let acquired = match Box::pin(ledger.acquire(&wanted)).await {
-            Ok(acquired) => acquired,
-            Err(e) if e.kind() == RunErrorKind::Stopped => return Err(e),
-            Err(e) if e.kind() == RunErrorKind::Away => return Ok(Some(NotCreated::Later(e.to_string()))),
-            Err(e) => return Ok(Some(NotCreated::Refused(e.to_string()))),
-        };
-        if acquired.least_era > self.era {
-            return Err(self.restart_in(acquired.least_era, "a new target had another owner"));
-        }
-        if let Sink::Doris(sink) = &mut *self.sink {
-            // `millstream retire` stops a pipeline through its marker tables (`ms_mark_*`), so each database with a
-            // claim needs one.
-            let won = wanted.iter().filter(|wanted| ledger.has_won(wanted));
-            sink.mark(self.store, self.era, &won.map(|wanted| wanted.sink.database.to_string()).collect()).await?;
-        }
-        let Some((wanted, obstacle)) = acquired.refused.last() else { return Ok(None) };
-        let text = format!("{}. The table is added automatically once that is fixed", wanted.explain(obstacle));
-        self.background.claims.schedule = Some((Instant::now(), FIRST_INTERVAL));
-        let is_owned =
-            |(route, _): &&(QualifiedName, TableMode)| acquired.refused.iter().any(|(it, _)| it.sink == *route);
-        let owned = description.routes.iter().filter(is_owned).cloned().collect();
-        Ok(Some(NotCreated::Owned(StopReason::Claimed.marked(&text), owned)))
-    }
-
-    /// Stores `era` as the minimum for the next startup, and returns the error that restarts the pipeline.
-    pub(super) fn restart_in(&mut self, era: u32, why: &str) -> RunError {
-        match self.store.set_metadata(MetadataKey::LeastEra, &era) {
-            Ok(()) => RunError::away(format!("{why}; a restart is needed to continue with higher sequence numbers")),
-            Err(e) => e.into(),
-        }
-    }
-
     /// Runs at every tick: handles the results of the background tasks, and refreshes or releases claims when that is
     /// due.
     pub(crate) fn keep_claims(&mut self, now: Instant) -> Result<(), RunError> {
@@ -261,7 +223,7 @@ impl Lifecycle<'_> {
     fn release_claims(&mut self, ledger: &Arc<Ledger>) -> Result<(), RunError> {
         let (keeper, topology) = (&mut self.background.claims, self.dispatcher.topology());
         keeper.releasing.try_join_next();
-        if keeper.is_tidy || topology.is_busy() || !keeper.releasing.is_empty() {
+        if keeper.is_tidy || topology.is_busy() || self.background.creations.is_busy() || !keeper.releasing.is_empty() {
             return Ok(());
         }
         keeper.is_tidy = true;

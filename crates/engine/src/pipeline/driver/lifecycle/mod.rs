@@ -4,6 +4,7 @@
 mod background;
 mod claims;
 mod comments;
+mod creations;
 mod protection;
 mod statements;
 mod steps;
@@ -28,9 +29,10 @@ use crate::failpoint::Hooks;
 use crate::key::Collations;
 use crate::merge::GroupId;
 use crate::mutants::Rules;
-use crate::pipeline::add_table::{PrepareError, TablePreparer};
+use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::clock::unix_seconds;
 use crate::pipeline::targets::output;
+use crate::pipeline::unused::UnusedTables;
 use crate::planner::TableSpec;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -40,7 +42,7 @@ use crate::sink::throttle::Throttles;
 use crate::snapshot::weights::WeightFetcher;
 use crate::status::Board;
 use crate::status::table_totals::TableTotals;
-use crate::topology::{AllCommitted, Barrier, Description, NotCreated, TableAction, TableEvent, impossible};
+use crate::topology::{AllCommitted, Barrier, TableAction, TableEvent, impossible};
 use crate::verify::Verifier;
 
 /// Target state that survives a restart of the pipeline within this process.
@@ -104,7 +106,13 @@ impl Lifecycle<'_> {
         match action {
             TableAction::Persist(write) => self.store.write_table(self.era, &write)?,
             TableAction::Describe { table, ticket } => self.background.describe(table, ticket, Instant::now()),
-            TableAction::Create { .. } => return Err(impossible("targets are to be created outside of a barrier")),
+            TableAction::Create { description, destinations } => {
+                let table = QualifiedName::of(&description.table.schema);
+                self.background
+                    .creations
+                    .running
+                    .insert(table, creations::Creation { description: description.into(), destinations });
+            }
             TableAction::Attach { table, targets } => self.attach(&table, targets)?,
             TableAction::Detach(no) => self.detach(no)?,
             TableAction::Reconfigure { targets, reread } => self.reconfigure(targets, reread)?,
@@ -161,56 +169,14 @@ impl Lifecycle<'_> {
                 sequence: self.dispatcher.outputs().sequence().upcoming(),
                 always_swept: Arc::clone(&always_swept),
             };
-            let actions = self
-                .dispatcher
-                .transition(TableEvent::Barrier(barrier), unix_seconds(), &|no| self.reporter.as_of(no))?;
-            for action in actions {
-                let TableAction::Create { description, destinations } = action else {
-                    self.perform(action)?;
-                    continue;
-                };
-                let table = QualifiedName::of(&description.table.schema);
-                let result = self.create(*description, destinations).await?;
-                if let Err(NotCreated::Later(reason)) = &result {
-                    self.background.postpone(&table, reason);
-                }
-                self.apply(TableEvent::Created { table, result })?;
-            }
+            self.apply(TableEvent::Barrier(barrier))?;
         }
+        UnusedTables::forget_targets(self.store, self.dispatcher.topology())?;
         // `resync --all --rebuild` may skip the binlog only until its rebuilds have begun.
         if !self.dispatcher.topology().awaits_rebuilds() {
             self.store.clear_metadata(MetadataKey::Rebuild)?;
         }
         Ok(())
-    }
-
-    /// Claims and prepares a table's new targets in Doris. Returns whether they keep existing rows.
-    async fn create(
-        &mut self,
-        description: Description,
-        destinations: Vec<(QualifiedName, TableMode)>,
-    ) -> Result<Result<bool, NotCreated>, RunError> {
-        if let Some(why) = self.claim(&description).await? {
-            return Ok(Err(why));
-        }
-        for (table, _) in &destinations {
-            let Some(client) = &self.preparer.client else { break };
-            let members = self.members(table);
-            match members.damaged(client, table).await {
-                Ok(members) => self.apply_one(TableEvent::Damaged(members))?,
-                Err(e) => return Ok(Err(NotCreated::Later(e.to_string()))),
-            }
-        }
-        let table = QualifiedName::of(&description.table.schema);
-        Ok(match self.preparer.make_targets(description, destinations).await {
-            Ok((floor, _)) if floor > self.era => {
-                return Err(self.restart_in(floor, &format!("a target of {table} already has rows")));
-            }
-            Ok((_, keeps_rows)) => Ok(keeps_rows),
-            Err(PrepareError::Refused(reason)) => Err(NotCreated::Refused(reason)),
-            Err(PrepareError::Later(reason)) => Err(NotCreated::Later(reason)),
-            Err(other) => return Err(impossible(format_args!("the targets of {table} are {other:?}"))),
-        })
     }
 
     /// Reads a captured table's stored definition.

@@ -135,6 +135,7 @@ impl Lifecycle<'_> {
         let now = Instant::now();
         self.background.is_due = false;
         self.begin_descriptions(now)?;
+        self.begin_creations()?;
         // Update the marker tables (`ms_mark_*`) before a table is emptied. Wait until no epoch is in flight, because
         // its commit expects them to be unchanged.
         if self.background.will_empty && self.dispatcher.delivery().is_idle() {
@@ -148,7 +149,9 @@ impl Lifecycle<'_> {
             let is_quiet = |(other, shard): (TargetNo, &Destination)| {
                 shard.is_quarantined() || self.rests(other, settled) && !self.background.steps.is_running(other)
             };
-            topology.exclusive_shard(name).is_none_or(|owner| owner == no && topology.members(name).all(is_quiet))
+            topology.exclusive_shard(name).is_none_or(|owner| {
+                owner == no && !self.background.creations.changes(name) && topology.members(name).all(is_quiet)
+            })
         };
         let due = self.background.steps.due(now, |no| self.rests(no, settled) && !waits(no) && has_turn(no));
         self.background.is_due |= self.background.will_empty;

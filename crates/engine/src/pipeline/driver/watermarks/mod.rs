@@ -31,7 +31,6 @@ use crate::source::monitor::Monitor;
 use crate::source::throttle::ReadThrottle;
 use crate::status::verdict::{Activity, TargetName};
 use crate::status::watermark::Watermarks;
-use crate::topology::CaptureState;
 use crate::verify::Verifier;
 use progress::{Hold, Progress, Stages, View};
 
@@ -152,12 +151,11 @@ impl<'d> Tracking<'d> {
             });
             let routes = (!source.is_captured())
                 .then(|| preparer.config.routes.targets(&name.database, &name.table, preparer.case));
-            let is_refused = matches!(source.state, CaptureState::Refused { .. });
             let hold = Some(Hold {
                 why: "its source table is not replicated at present",
                 is_incomplete: source.renewal.is_none() || topology.request(name).truncate,
                 is_frozen: true,
-                activity: if is_refused { Activity::Stopped } else { Activity::Streaming },
+                activity: if source.is_refused() { Activity::Stopped } else { Activity::Streaming },
             });
             let planned = routes.iter().flatten().map(|to| (None, QualifiedName::new(&to.database, &to.table), hold));
             for (no, table, hold) in captured.chain(planned) {

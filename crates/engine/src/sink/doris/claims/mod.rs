@@ -174,6 +174,10 @@ impl Ledger {
         self.book().won.contains_key(&wanted.slot())
     }
 
+    pub(crate) fn has_claims_in(&self, database: &str) -> bool {
+        self.book().won.keys().any(|(of, ..)| of == database)
+    }
+
     /// How many shards of a merged table the pipeline has.
     pub(crate) fn shards(&self, table: &QualifiedName) -> usize {
         self.book().won.values().filter(|wanted| wanted.sink == *table).count()

@@ -217,7 +217,7 @@ impl Marks {
         }
         let mut era = self.free(claims.next_era(self.seen.values().flatten(), greatest));
         self.claim(store, era, behind)?;
-        self.leave(store, databases).await?;
+        self.leave(&store.claims()?, databases).await?;
         *hold = (*hold).max(Hold::Marked);
         if *hold == Hold::Known {
             return Ok((era, Found::default()));
@@ -239,7 +239,7 @@ impl Marks {
             // new rows get higher sequence numbers.
             era = self.free(used.saturating_add(1));
             self.claim(store, era, behind)?;
-            self.leave(store, databases).await?;
+            self.leave(&store.claims()?, databases).await?;
         }
         if behind {
             tracing::debug!(era, "starting from an old copy of the state");
@@ -275,20 +275,53 @@ impl Marks {
         era: u32,
         databases: &BTreeSet<String>,
     ) -> Result<&BTreeSet<String>, RunError> {
+        self.read_new(&store.claims()?, databases).await?;
+        if self.own.is_none_or(|own| own.era != era) {
+            self.claim(store, era, false)?;
+        }
+        self.leave(&store.claims()?, databases).await?;
+        Ok(&self.refused)
+    }
+
+    /// A database that had no target at startup may still have a marker table from an earlier run.
+    async fn read_new(&mut self, claims: &Claims, databases: &BTreeSet<String>) -> Result<(), RunError> {
         for database in databases {
-            // A database that had no target at startup may still have a marker table from an earlier run.
             if !self.seen.contains_key(database)
                 && let Some(mark) = self.read(database).await?
-                && store.claims()?.standing(&mark) == Standing::Behind
+                && claims.standing(&mark) == Standing::Behind
             {
                 return Err(superseded(database, Some(&mark)));
             }
         }
-        if self.own.is_none_or(|own| own.era != era) {
-            self.claim(store, era, false)?;
-        }
-        self.leave(store, databases).await?;
-        Ok(&self.refused)
+        Ok(())
+    }
+
+    /// Returns those of `databases` that lack this process' mark, and a copy with which a task can
+    /// [add](Self::add_databases) them. Nothing else may write their marker tables until it is [joined](Self::join).
+    pub(crate) fn unmarked(&self, databases: &BTreeSet<String>) -> (Self, BTreeSet<String>) {
+        let unmarked = BTreeSet::from_iter(databases.difference(&self.owned().databases).cloned());
+        let mut seen = self.seen.clone();
+        seen.retain(|database, _| unmarked.contains(database));
+        let (client, table) = (Arc::clone(&self.client), self.table.clone());
+        (Self { client, table, seen, refused: BTreeSet::new(), beside: BTreeSet::new(), own: self.own }, unmarked)
+    }
+
+    pub(crate) async fn add_databases(
+        &mut self,
+        claims: &Claims,
+        databases: &BTreeSet<String>,
+    ) -> Result<(), RunError> {
+        self.read_new(claims, databases).await?;
+        self.leave(claims, databases).await
+    }
+
+    /// Takes over what a copy has written. Returns `false` if the mark was [renewed](Self::renew) in the meantime.
+    pub(crate) fn join(&mut self, copy: Self) -> bool {
+        let is_current = copy.seen.is_empty() || copy.own == self.own;
+        self.refused.retain(|database| !copy.seen.contains_key(database));
+        self.refused.extend(copy.refused);
+        self.seen.extend(copy.seen);
+        is_current
     }
 
     /// Writes a new ownership mark to the marker tables. Call it after the intent to empty a target is durable and
@@ -297,16 +330,15 @@ impl Marks {
         let Some(own) = self.own else { return Ok(()) };
         let marked = self.owned().databases;
         self.claim(store, own.era, false)?;
-        self.leave(store, &marked).await
+        self.leave(&store.claims()?, &marked).await
     }
 
     /// Writes this process' ownership mark to each database's marker table, unless it is already there.
-    async fn leave(&mut self, store: &DynStore<'_>, databases: &BTreeSet<String>) -> Result<(), RunError> {
+    async fn leave(&mut self, claims: &Claims, databases: &BTreeSet<String>) -> Result<(), RunError> {
         let Some(mark) = self.own else { return Ok(()) };
-        let claims = store.claims()?;
         for database in databases {
             if self.seen.get(database) != Some(&Some(mark)) {
-                if self.put(&claims, database, mark).await? {
+                if self.put(claims, database, mark).await? {
                     self.refused.remove(database);
                 } else {
                     self.refused.insert(database.clone());

@@ -1,0 +1,274 @@
+//! Prepares the Doris tables of new source tables in tasks, while the stream continues.
+//!
+//! Tables that are ready together are claimed together, in one task for their databases. Each then gets its own task, so
+//! that its errors and waits affect no other table.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_doris_sink::client::Right;
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::Lifecycle;
+use super::claims::unclaimed;
+use crate::checkpoint::{Claims, DynStore, MetadataKey};
+use crate::config::Writers;
+use crate::delivery::{TableMode, TargetNo};
+use crate::error::RunError;
+use crate::pipeline::add_table::{PrepareError, TablePreparer};
+use crate::pipeline::claims::remember;
+use crate::pipeline::unused::UnusedTables;
+use crate::reason::StopReason;
+use crate::schema::annotations::Annotations;
+use crate::schema::ident::QualifiedName;
+use crate::sink::doris::claims::{Acquired, Wanted};
+use crate::sink::doris::takeover::Marks;
+use crate::sink::shards::Members;
+use crate::sink::{Sink, unanswered};
+use crate::topology::{Description, NotCreated, TableEvent};
+
+const CONCURRENT_TABLES: usize = 8;
+/// How long a batch waits for the comments and sizes of its tables. After that, each table reads its own.
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The content of a `TableAction::Create`.
+#[derive(Clone)]
+pub(super) struct Creation {
+    pub(super) description: Arc<Description>,
+    pub(super) destinations: Vec<(QualifiedName, TableMode)>,
+}
+
+pub(crate) enum Progress {
+    Claimed(Vec<QualifiedName>, BTreeSet<String>, Result<Claimed, RunError>),
+    Prepared(QualifiedName, UnusedTables, Result<Prepared, PrepareError>),
+}
+
+#[derive(Default)]
+pub(crate) struct Claimed {
+    acquired: Acquired,
+    /// The marker tables of the databases that had none.
+    marks: Option<Marks>,
+    annotations: Option<Arc<Annotations>>,
+}
+
+pub(crate) enum Prepared {
+    Ready {
+        least_era: u32,
+        keeps_rows: bool,
+    },
+    /// These shards must be quarantined first, because changing their merged table would hide what they have lost.
+    Damaged(Vec<(TargetNo, String)>),
+}
+
+pub(crate) struct Creations {
+    /// The tables that have a task. It is never cancelled, because its statements could still reach Doris.
+    pub(super) running: BTreeMap<QualifiedName, Creation>,
+    /// The databases in which a batch is being claimed.
+    claiming: BTreeSet<String>,
+    pub(super) tasks: JoinSet<Progress>,
+    slots: Arc<Semaphore>,
+}
+
+impl Default for Creations {
+    fn default() -> Self {
+        let (running, claiming, tasks) = Default::default();
+        Self { running, claiming, tasks, slots: Arc::new(Semaphore::new(CONCURRENT_TABLES)) }
+    }
+}
+
+impl Creations {
+    pub(super) fn changes(&self, table: &QualifiedName) -> bool {
+        self.running.values().flat_map(|it| &it.destinations).any(|(to, _)| to == table)
+    }
+
+    pub(crate) fn is_busy(&self) -> bool {
+        !self.running.is_empty()
+    }
+}
+
+/// Reserves a table's targets. Returns `false` if another table has one of them.
+fn reserve(reserved: &mut Writers<()>, Description { routes, notes, .. }: &Description) -> bool {
+    let targets = || routes.iter().map(|(to, _)| (to.to_string(), notes.shard((&to.database, &to.table))));
+    let is_free = targets().all(|(table, shard)| reserved.clash(&table, shard).is_none());
+    targets().for_each(|(table, shard)| reserved.add(&table, shard, ()));
+    is_free
+}
+
+fn databases(description: &Description) -> BTreeSet<String> {
+    description.routes.iter().map(|(table, _)| table.database.to_string()).collect()
+}
+
+/// Stores `era` as the minimum for the next startup, and returns the error that restarts the pipeline.
+fn restart_in(store: &mut DynStore<'_>, era: u32, why: &str) -> RunError {
+    match store.set_metadata(MetadataKey::LeastEra, &era) {
+        Ok(()) => RunError::away(format!("{why}; a restart is needed to continue with higher sequence numbers")),
+        Err(e) => e.into(),
+    }
+}
+
+async fn claim(
+    preparer: &TablePreparer,
+    wanted: &[Wanted],
+    (mut marks, mut unmarked, eras): (Marks, BTreeSet<String>, Claims),
+) -> Result<Claimed, RunError> {
+    let (Some(ledger), Some(client)) = (&preparer.claims, &preparer.client) else { return Ok(Claimed::default()) };
+    for database in &unmarked {
+        if client.missing_grant(database, &[Right::Select, Right::Load]).await.map_err(unanswered)?.is_some()
+            && let Some(advice) = preparer.missing_privileges(unmarked.clone()).await
+        {
+            return Err(StopReason::DorisRefuses.refused(advice));
+        }
+    }
+    let acquired = Box::pin(ledger.acquire(wanted)).await?;
+    // `millstream retire` stops a pipeline through its marker tables, so each database with a claim needs one.
+    unmarked.retain(|database| ledger.has_claims_in(database));
+    marks.add_databases(&eras, &unmarked).await?;
+    let sources = BTreeSet::from_iter(wanted.iter().map(|it| (&*it.source.database, &*it.source.table)));
+    let mut annotations = None;
+    if sources.len() > 1
+        && let Ok(Ok(all)) = timeout(SOURCE_TIMEOUT, preparer.annotations(&Vec::from_iter(sources), true)).await
+    {
+        annotations = Some(Arc::new(all));
+    }
+    Ok(Claimed { acquired, marks: Some(marks), annotations })
+}
+
+async fn prepare(
+    preparer: &TablePreparer,
+    Creation { description, destinations }: Creation,
+    (members, annotations): (Vec<Members>, Option<Arc<Annotations>>),
+    unused: &mut UnusedTables,
+) -> Result<Prepared, PrepareError> {
+    for ((table, _), members) in destinations.iter().zip(members) {
+        let Some(client) = &preparer.client else { break };
+        let damaged = members.damaged(client, table).await.map_err(|e| PrepareError::Later(e.to_string()))?;
+        if !damaged.is_empty() {
+            return Ok(Prepared::Damaged(damaged));
+        }
+    }
+    let (least_era, keeps_rows) = preparer.make_targets(&description, destinations, annotations, unused).await?;
+    Ok(Prepared::Ready { least_era, keeps_rows })
+}
+
+impl Lifecycle<'_> {
+    /// Starts to claim the targets of the tables whose schema the stream has reached.
+    pub(super) fn begin_creations(&mut self) -> Result<(), RunError> {
+        let (topology, creations) = (self.dispatcher.topology(), &self.background.creations);
+        let mut ready = Vec::from_iter(topology.creatable(self.dispatcher.merge().position()));
+        if ready.is_empty() || self.dispatcher.is_replaying() || self.dispatcher.is_held() {
+            return Ok(());
+        }
+        let mut reserved = Writers::default();
+        for description in creations.running.values().map(|it| &*it.description).chain(topology.joining()) {
+            reserve(&mut reserved, description);
+        }
+        ready
+            .retain(|(name, description)| !creations.running.contains_key(name) && reserve(&mut reserved, description));
+        let mut batches: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        ready.into_iter().for_each(|(name, found)| batches.entry(databases(found)).or_default().push(name.clone()));
+        for (databases, mut tables) in batches {
+            if !databases.is_disjoint(&self.background.creations.claiming) {
+                continue;
+            }
+            tables.iter().try_for_each(|table| self.apply(TableEvent::Create(table.clone())))?;
+            let (creations, preparer) = (&mut self.background.creations, Arc::clone(self.preparer));
+            tables.retain(|table| creations.running.contains_key(table));
+            let (Some(ledger), Sink::Doris(sink), false) = (&preparer.claims, &*self.sink, tables.is_empty()) else {
+                self.claimed(tables, Ok(Claimed::default()))?;
+                continue;
+            };
+            let routes =
+                tables.iter().filter_map(|name| Some((name, &*creations.running.get(name)?.description.routes)));
+            let wanted = Vec::from_iter(routes.flat_map(|routes| unclaimed(&preparer.config, ledger, routes)));
+            remember(self.store, &wanted)?;
+            let (marks, unmarked) = sink.marks().unmarked(&databases);
+            let marks = (marks, unmarked, self.store.claims()?);
+            creations.claiming.extend(databases.iter().cloned());
+            creations
+                .tasks
+                .spawn(async move { Progress::Claimed(tables, databases, claim(&preparer, &wanted, marks).await) });
+        }
+        Ok(())
+    }
+
+    /// Starts the task of each table in a batch.
+    fn claimed(&mut self, tables: Vec<QualifiedName>, result: Result<Claimed, RunError>) -> Result<(), RunError> {
+        let (Claimed { acquired, marks, annotations }, mut failure) = match result {
+            Ok(claimed) => (claimed, None),
+            Err(e) if matches!(e.reason(), Some(StopReason::TakenOver | StopReason::Retired)) => return Err(e),
+            Err(e) if e.reason().is_some() => (Claimed::default(), Some(PrepareError::Denied(e.to_string()))),
+            Err(e) => (Claimed::default(), Some(e.into())),
+        };
+        if acquired.least_era > self.era {
+            return Err(restart_in(self.store, acquired.least_era, "a new target had another owner"));
+        }
+        if let (Sink::Doris(sink), Some(marks)) = (&mut *self.sink, marks)
+            && !sink.add_marks(marks)
+        {
+            failure = Some(PrepareError::Later("the marker table of its database must be written again".to_owned()));
+        }
+        let unused = UnusedTables::read(self.store)?;
+        for table in tables {
+            let Some(creation) = self.background.creations.running.get(&table).cloned() else { continue };
+            let refused = Vec::from_iter(acquired.refused.iter().filter(|(wanted, _)| wanted.source == table));
+            let why = if let Some(failure) = &failure {
+                self.background.not_created(&table, failure.clone())
+            } else if let Some((wanted, obstacle)) = refused.last() {
+                let text = format!("{}. The table is added automatically once that is fixed", wanted.explain(obstacle));
+                self.background.claims.refresh_soon();
+                let mut owned = creation.description.routes.clone();
+                owned.retain(|(route, _)| refused.iter().any(|(it, _)| it.sink == *route));
+                NotCreated::Owned(StopReason::Claimed.marked(&text), owned)
+            } else if !self.dispatcher.topology().is_creating(&table) {
+                NotCreated::Later
+            } else {
+                let members = creation.destinations.iter().map(|(to, _)| self.members(to)).collect();
+                let known = (members, annotations.clone().filter(|all| all.contains_key(&table)));
+                let (creations, mut unused) = (&mut self.background.creations, unused.of(&creation.destinations));
+                let (preparer, slots) = (Arc::clone(self.preparer), Arc::clone(&creations.slots));
+                creations.tasks.spawn(async move {
+                    let _slot = slots.acquire().await;
+                    let result = Box::pin(prepare(&preparer, creation, known, &mut unused)).await;
+                    let result = preparer.with_advice(&table, result).await;
+                    Progress::Prepared(table, unused, result)
+                });
+                continue;
+            };
+            self.background.creations.running.remove(&table);
+            self.apply(TableEvent::Created { table, result: Err(why) })?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn creation_advanced(&mut self, progress: Progress) -> Result<(), RunError> {
+        self.background.claims.touch();
+        let (table, unused, result) = match progress {
+            Progress::Claimed(tables, databases, result) => {
+                self.background.creations.claiming.retain(|database| !databases.contains(database));
+                return self.claimed(tables, result);
+            }
+            Progress::Prepared(table, unused, result) => (table, unused, result),
+        };
+        self.background.creations.running.remove(&table);
+        // After a refusal, the user may create the table.
+        if matches!(result, Ok(_) | Err(PrepareError::Later(_))) {
+            unused.add_to(self.store)?;
+        }
+        let result = match result {
+            Ok(Prepared::Ready { least_era, .. }) if least_era > self.era => {
+                return Err(restart_in(self.store, least_era, &format!("a target of {table} already has rows")));
+            }
+            Ok(Prepared::Ready { keeps_rows, .. }) => Ok(keeps_rows),
+            Ok(Prepared::Damaged(members)) => {
+                self.apply(TableEvent::Damaged(members))?;
+                self.store.flush()?;
+                Err(NotCreated::Later)
+            }
+            Err(error) => Err(self.background.not_created(&table, error)),
+        };
+        self.apply(TableEvent::Created { table, result })
+    }
+}
