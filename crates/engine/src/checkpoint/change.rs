@@ -32,6 +32,7 @@ pub(super) const RENEWAL: &str = "renewal/";
 pub(super) const RECOVER: &str = "recover/";
 pub(super) const LEFTOVER: &str = "leftover/";
 pub(super) const OVERLAP: &str = "overlap/";
+pub(super) const REMOVAL: &str = "removal/";
 pub(super) const NOTES: &str = "notes/";
 pub(super) const MIGRATIONS: &str = "copies";
 pub(super) const BEFORE: &str = "before/";
@@ -247,6 +248,7 @@ pub(crate) struct PendingChanges {
     pub(crate) leftovers: BTreeSet<Leftover>,
     /// The overlaps that are still to be removed, by dated table.
     pub(crate) overlaps: BTreeMap<QualifiedName, Overlap>,
+    pub(crate) removals: BTreeMap<u32, super::Removal>,
 }
 
 impl PendingChanges {
@@ -433,6 +435,8 @@ impl<B: Backend + ?Sized> Store<B> {
                 found.requests.entry(table).or_default().layout = true;
             } else if let Some(table) = name(&key, RECOVER) {
                 found.requests.entry(table).or_default().join(Request::recover(decode(&key, &text)?));
+            } else if let Some(id) = key.strip_prefix(REMOVAL).and_then(|id| id.parse().ok()) {
+                found.removals.insert(id, decode(&key, &text)?);
             } else if let Some(table) = name(&key, OVERLAP) {
                 found.overlaps.insert(table, decode(&key, &text)?);
             } else if let Some(table) = name(&key, LEFTOVER) {

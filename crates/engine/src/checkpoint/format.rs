@@ -14,6 +14,6 @@ pub(super) const WITH_SHAPES: u32 = 3;
 /// old statements again.
 pub(super) const REPLAYING: u32 = 4;
 
-/// The format used while a rebuild feeds its old table. It locks out earlier releases, which would take the feed for
-/// the target and cancel the rebuild. This is the newest format that this version reads.
-pub(super) const FEEDING: u32 = 5;
+/// The format used while a rebuild feeds its old table, or a removal is queued. It locks out earlier releases, which would
+/// take the feed for the target and forget the removal. This is the newest format that this version reads.
+pub(super) const WITH_HIDDEN_WORK: u32 = 5;

@@ -21,6 +21,7 @@ mod record;
 mod relocate;
 #[doc(hidden)]
 pub mod remote;
+mod removal;
 mod renewal;
 pub(crate) mod resume;
 mod resync;
@@ -42,6 +43,7 @@ pub use memory::MemoryBackend;
 pub(crate) use metadata::{MetadataKey, RebuildWhen};
 pub(crate) use notes::{Alias, LogPlace, Retry, RetryPhase, TableNotes};
 pub(crate) use relocate::Relocation;
+pub(crate) use removal::{Removal, RemovalCause};
 pub(crate) use renewal::{DetachedTable, DetachedTarget, Request, Unfinished};
 pub use resync::restarted;
 pub use schema::StoredTable;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::format::{FEEDING, FORMAT, REPLAYING, WITH_SHAPES};
+use super::format::{FORMAT, REPLAYING, WITH_HIDDEN_WORK, WITH_SHAPES};
 use super::resume::ReplayHead;
 use super::table_write::TableWrite;
 use crate::checkpoint::change::{BEFORE, MIGRATIONS, NOTES, named};
@@ -47,7 +47,7 @@ impl<B: Backend + ?Sized> Store<B> {
         writes: &[TableWrite],
     ) -> Result<(), StoreError> {
         let (mut batch, _) = self.relocation(to)?;
-        batch.extend([encode(MetadataKey::ReplayHead.key(), head)?, self.format_or_feeding(REPLAYING)?]);
+        batch.extend([encode(MetadataKey::ReplayHead.key(), head)?, self.format_or_newest(REPLAYING)?]);
         self.write_tables(era, writes, batch)
     }
 
@@ -68,14 +68,14 @@ impl<B: Backend + ?Sized> Store<B> {
         Ok(values)
     }
 
-    fn format_or_feeding(&self, format: u32) -> Result<(String, String), StoreError> {
-        encode(FORMAT, &self.decoded(FORMAT)?.filter(|stored| *stored == FEEDING).unwrap_or(format))
+    fn format_or_newest(&self, format: u32) -> Result<(String, String), StoreError> {
+        encode(FORMAT, &self.decoded(FORMAT)?.filter(|stored| *stored == WITH_HIDDEN_WORK).unwrap_or(format))
     }
 
     /// Ends a binlog replay. Call this once all targets have reached the position from which the stream was rewound.
     pub(crate) fn end_replay(&mut self, era: u32) -> Result<(), StoreError> {
         self.own(era)?;
-        self.apply(&[self.format_or_feeding(WITH_SHAPES)?], &[MetadataKey::ReplayHead.key().to_owned()])
+        self.apply(&[self.format_or_newest(WITH_SHAPES)?], &[MetadataKey::ReplayHead.key().to_owned()])
     }
 
     fn relocation(&self, to: &Relocation) -> Result<Write, StoreError> {

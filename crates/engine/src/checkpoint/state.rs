@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use millstream_binlog::Position;
 use serde::{Deserialize, Serialize};
 
-use crate::checkpoint::format::{CURRENT, FEEDING, FORMAT};
+use crate::checkpoint::format::{CURRENT, FORMAT, WITH_HIDDEN_WORK};
 use crate::checkpoint::schema::{self, StoredTable};
 use crate::checkpoint::{RECORD, StoreError, decode, encode};
 use crate::delivery::{EpochRecord, SourceOffset, TableMode, TargetNo, TargetOffset, TargetState};
@@ -240,8 +240,8 @@ pub(crate) fn read(values: &BTreeMap<String, String>) -> Result<StoredState, Sto
         values.get(key).ok_or_else(|| StoreError::Corrupt { key: key.to_owned(), reason: "it is missing".to_owned() })
     };
     let found: u32 = decode(FORMAT, need(FORMAT)?)?;
-    if !(CURRENT..=FEEDING).contains(&found) {
-        return Err(StoreError::Format { found, known: FEEDING });
+    if !(CURRENT..=WITH_HIDDEN_WORK).contains(&found) {
+        return Err(StoreError::Format { found, known: WITH_HIDDEN_WORK });
     }
     let pipeline: String = decode(PIPELINE, need(PIPELINE)?)?;
     let pipeline = u64::from_str_radix(&pipeline, 16)

@@ -6,16 +6,16 @@ use super::change::Step;
 use super::record::{SHARDS_LAST, shards_last};
 use crate::checkpoint::change::{
     ALTERING, Altering, BEFORE, BESIDE, LAYOUT_REQUEST, LEFTOVER, NOTES, OVERLAP, REBUILD, REBUILD_REQUEST, RECOVER,
-    RENEWAL, Rebuild, SWEEP, SWEEP_REQUEST, Sweep, keys_of, keys_of_table, named, numbered, written,
+    REMOVAL, RENEWAL, Rebuild, SWEEP, SWEEP_REQUEST, Sweep, keys_of, keys_of_table, named, numbered, written,
 };
-use crate::checkpoint::format::{FEEDING, FORMAT, REPLAYING, WITH_SHAPES};
+use crate::checkpoint::format::{FORMAT, REPLAYING, WITH_HIDDEN_WORK, WITH_SHAPES};
 use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::renewal::{DetachedTable, DetachedTarget, Request};
 use crate::checkpoint::{
     Backend, NOT_FOLLOWED, NotFollowed, Quarantine, ResyncRequest, Store, StoreError, StoredState, StoredTable,
     StoredTarget, encode, kept, state,
 };
-use crate::checkpoint::{Leftover, MetadataKey, Overlap};
+use crate::checkpoint::{Leftover, MetadataKey, Overlap, Removal};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::schema::ident::QualifiedName;
 
@@ -44,8 +44,10 @@ pub(crate) enum TableWrite {
         rebuild: Box<Rebuild>,
         feed: TargetNo,
     },
-    /// No rebuild has a feed any more.
-    FeedingEnded,
+    /// Stores or ends a removal.
+    Removal(u32, Option<Box<Removal>>),
+    /// No feed and no removal is left.
+    FormatLowered,
     /// Stores or removes the overlap of this dated table.
     Overlap(QualifiedName, Option<Overlap>),
     /// Removes these source tables, their requests and these targets from the state. The Doris tables are not dropped.
@@ -214,7 +216,11 @@ impl<B: Backend + ?Sized> Store<B> {
                 batch.set(numbered(REBUILD, *target), Some(rebuild))?;
                 batch.removed.extend(keys_of(*feed).into_iter().chain([state::target_key(*feed)]));
             }
-            TableWrite::FeedingEnded => {
+            TableWrite::Removal(id, removal) => {
+                batch.set(format!("{REMOVAL}{id}"), removal.as_ref())?;
+                batch.set(FORMAT.to_owned(), Some(&WITH_HIDDEN_WORK))?;
+            }
+            TableWrite::FormatLowered => {
                 let is_replaying = self.backend.value(MetadataKey::ReplayHead.key())?.is_some();
                 batch.set(FORMAT.to_owned(), Some(if is_replaying { &REPLAYING } else { &WITH_SHAPES }))?;
             }
@@ -266,7 +272,7 @@ impl<B: Backend + ?Sized> Store<B> {
             batch.set(numbered(REBUILD, target.no), target.rebuild.as_ref())?;
             batch.set(numbered(SWEEP, target.no), target.sweep.as_ref())?;
             if target.rebuild.as_ref().is_some_and(|rebuild| rebuild.feed.is_some()) {
-                batch.set(FORMAT.to_owned(), Some(&FEEDING))?;
+                batch.set(FORMAT.to_owned(), Some(&WITH_HIDDEN_WORK))?;
             }
         }
         Ok(())

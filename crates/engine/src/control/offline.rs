@@ -1,5 +1,6 @@
 //! Reads the status from the stored state and stores resync requests, for a pipeline that is not running.
 
+use std::collections::BTreeSet;
 use std::collections::HashMap;
 
 use crate::checkpoint::{Backend, DynStore, PendingChanges, ResyncRequest, Store, StoreError, StoredState, TableWrite};
@@ -13,6 +14,7 @@ use crate::metrics::Quarantined;
 use crate::schema::ident::QualifiedName;
 use crate::status::gaps::Gap;
 use crate::status::{Table, Tables};
+use crate::topology::BEING_REMOVED;
 use crate::topology::{Policy, Topology};
 
 /// Returns the status of a pipeline, using only its stored state.
@@ -156,7 +158,17 @@ impl From<Status> for Tables {
 
 /// The status of the tables that match the configuration but are not captured.
 pub(crate) fn uncaptured(topology: &Topology) -> impl Iterator<Item = TableStatus> {
-    topology.sources().filter(|(_, source)| !source.is_captured()).map(|(name, source)| {
+    let status = |name: &QualifiedName, state, reason| TableStatus {
+        table: name.to_string(),
+        state,
+        targets: Vec::new(),
+        ranges: [0; 3],
+        snapshot_rows: None,
+        reason,
+    };
+    let gone = BTreeSet::from_iter(topology.removals().map(|(_, removal)| QualifiedName::from(&removal.source)));
+    let gone = gone.into_iter().filter(|name| topology.find(name).is_none());
+    let waiting = topology.sources().filter(|(_, source)| !source.is_captured()).map(move |(name, source)| {
         let (state, reason) = if source.is_refused() {
             (TableState::Refused, source.refusal.clone())
         } else if topology.request(name).is_any() {
@@ -164,8 +176,9 @@ pub(crate) fn uncaptured(topology: &Topology) -> impl Iterator<Item = TableStatu
         } else {
             (TableState::Adding, None)
         };
-        TableStatus { table: name.to_string(), state, targets: Vec::new(), ranges: [0; 3], snapshot_rows: None, reason }
-    })
+        status(name, state, reason)
+    });
+    waiting.chain(gone.map(move |name| status(&name, TableState::Requested, Some(BEING_REMOVED.to_owned()))))
 }
 
 /// The status line of a quarantined target.

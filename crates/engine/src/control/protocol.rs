@@ -116,7 +116,7 @@ pub enum TableState {
     Snapshot,
     /// A snapshot over the existing rows of its targets is running.
     Resync,
-    /// A resync was requested and has not started yet.
+    /// A resync was requested and has not started yet, or the rows of a dropped table are still to be removed.
     Requested,
     /// The table is new and is being added to the pipeline.
     Adding,

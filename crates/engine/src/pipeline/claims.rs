@@ -24,12 +24,19 @@ use crate::topology::names::{dated_name, rebuild_prefix};
 /// be again; their entries have no target number.
 pub(super) fn routes(
     topology: &Topology,
-) -> impl Iterator<Item = (Option<TargetNo>, &QualifiedName, QualifiedName, TableMode)> {
-    topology.sources().flat_map(|(name, source)| {
-        let captured = topology.targets_of(source).map(move |(no, to)| (Some(no), name, to.name.clone(), to.mode));
+) -> impl Iterator<Item = (Option<TargetNo>, QualifiedName, QualifiedName, TableMode)> {
+    // A whole table is emptied only if its claims show no other writer.
+    let emptied = topology
+        .removals()
+        .map(|(_, it)| it)
+        .filter(|it| it.shard.is_none() && topology.find(&(&it.source).into()).is_none());
+    let emptied = emptied.map(|it| (None, (&it.source).into(), (&it.table).into(), TableMode::Upsert));
+    emptied.chain(topology.sources().flat_map(|(name, source)| {
+        let captured =
+            topology.targets_of(source).map(move |(no, to)| (Some(no), name.clone(), to.name.clone(), to.mode));
         let detached = source.renewal.iter().flat_map(|renewal| &renewal.detached);
-        captured.chain(detached.map(move |target| (None, name, QualifiedName::from(&target.sink), target.mode)))
-    })
+        captured.chain(detached.map(move |target| (None, name.clone(), QualifiedName::from(&target.sink), target.mode)))
+    }))
 }
 
 /// Saves the names of the databases in which claims are about to be written, so that a later start can find and release

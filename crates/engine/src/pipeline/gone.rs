@@ -1,29 +1,29 @@
 //! Removes from Doris the rows of a source table that was dropped or renamed. Used by the stream and at startup.
 //!
-//! The drop or rename is saved only after the rows are removed, so the next run repeats an interrupted removal.
+//! A [`Departure`] plans the removals, the topology stores them, and tasks [advance] them while the stream continues.
 
 use millstream_doris_sink::client::{Copied, RowSet};
 use millstream_doris_sink::merged::SHARD;
-use millstream_doris_sink::table::ExistingColumn;
 use millstream_doris_sink::table::SEQUENCE_COL;
+use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisClient, Label, Mode, SinkError};
 
-use crate::checkpoint::{DetachedTable, DynStore, TableNotes};
-use crate::config::{Config, Drops, NameCase};
+use crate::checkpoint::{DetachedTable, DynStore, Removal, RemovalCause, TableNotes};
+use crate::config::{Config, Drops, NameCase, Sink};
 use crate::delivery::TableMode;
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
+use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::clock::unix_seconds;
 use crate::pipeline::prepare::reset_freshness;
 use crate::planner::TableKey;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{DELETED_AT, deletion_mark};
-use crate::sink::doris::claims::{History, Ledger, obstacles};
+use crate::sink::doris::claims::{History, obstacles};
 use crate::sink::doris::copy::{ROWS_PER_COPY, columns, set_aside};
 use crate::sink::doris::empty::{empty, sweep};
 use crate::sink::removal::{Archive, Reason, grant};
 use crate::sink::shaper::now;
-use crate::sink::{unanswered, wait_published};
 use crate::topology::TableEvent;
 use crate::topology::names::dated_name;
 use crate::topology::{SourceTable, Topology};
@@ -38,187 +38,174 @@ pub(super) enum Fate<'n> {
     Unknown(&'n [TableKey]),
 }
 
-/// The plan for removing a dropped or renamed table's rows from its upsert targets.
-pub(super) struct Removal<'a> {
-    config: &'a Config,
-    source: &'a QualifiedName,
-    /// The affected Doris tables, each with the shard name (in a merged table) and the label of its last load.
-    targets: Vec<(QualifiedName, Option<String>, Option<Label>)>,
-    /// The deletion time that `keep_deleted` writes to the rows.
-    mark: String,
-    kept_up_to: Option<i64>,
-    case: NameCase,
-    fate: Fate<'a>,
-    /// The new name of a renamed shard. Rows that Doris retains after their removal from the source are moved to the
-    /// new shard name.
-    heir: Option<&'a QualifiedName>,
+/// What a dropped or renamed table leaves to be done.
+pub(super) struct Departure {
+    pub(super) removals: Vec<Removal>,
     /// Whether the rows are removed from all upsert targets. If not, they are removed only from merged tables that will
     /// load them again under the table's new name.
     pub(super) empties: bool,
 }
 
-impl<'a> Removal<'a> {
+impl Departure {
     pub(super) fn plan(
-        (config, case): (&'a Config, NameCase),
+        (config, case): (&Config, NameCase),
         topology: &Topology,
-        (source, fate): (&'a QualifiedName, Fate<'a>),
-        last_load: impl Fn(TargetNo) -> Option<Label>,
+        (source, fate): (&QualifiedName, Fate<'_>),
+        last_load: impl Fn(TargetNo, &QualifiedName) -> Option<Label>,
     ) -> Self {
         let notes = topology.source(source).ok().map(SourceTable::past);
-        let kept_up_to = notes.and_then(TableNotes::kept_up_to);
         let keeps_any = notes.is_some_and(|notes| {
             notes.keeps_rows || notes.keeps_deleted || notes.kept_columns.iter().any(|name| name == DELETED_AT)
         });
         let follows = config.table_rules.schema(&source.database, &source.table, case).drops == Drops::Follow;
         let empties = !matches!(fate, Fate::Renamed(_)) && follows;
-        let moves_within = |table: &QualifiedName| {
-            let is_shard = |new: &TableKey| {
-                config.routes.shard_of((&new.0, &new.1), (&table.database, &table.table), case).is_some()
-            };
-            match fate {
-                Fate::Dropped => false,
-                Fate::Renamed(new) => new.is_some_and(|new| is_shard(&new.pair())),
-                Fate::Unknown(new) => new.iter().any(is_shard),
-            }
+        let shard_of = |new: &TableKey, table: &QualifiedName| {
+            config.routes.shard_of((&new.0, &new.1), (&table.database, &table.table), case)
         };
-        let heir = if let Fate::Renamed(new) = fate { new } else { None };
+        let moves_within = |table: &QualifiedName| match fate {
+            Fate::Dropped => false,
+            Fate::Renamed(new) => new.is_some_and(|new| shard_of(&new.pair(), table).is_some()),
+            Fate::Unknown(new) => new.iter().any(|new| shard_of(new, table).is_some()),
+        };
+        let (cause, heir) = match fate {
+            Fate::Dropped => (RemovalCause::Dropped, None),
+            Fate::Renamed(new) => (RemovalCause::Renamed, new),
+            Fate::Unknown(new) => (RemovalCause::Unknown { has_new_tables: !new.is_empty() }, None),
+        };
         let heir = heir.filter(|new| keeps_any && !topology.source(new).is_ok_and(SourceTable::is_captured));
-        let targets = topology.upserts_of(source).into_iter();
-        let targets = targets.filter(|(_, table, shard)| empties || shard.is_some() && moves_within(table));
-        let targets = targets.map(|(no, table, shard)| (table, shard, last_load(no))).collect();
         let settings = config.expression_settings((&source.database, &source.table), case);
-        let mark = deletion_mark(&settings, now()).unwrap_or_default();
-        Self { config, source, targets, mark, kept_up_to, case, fate, heir, empties }
-    }
-
-    pub(super) const fn is_empty(&self) -> bool {
-        self.targets.is_empty()
-    }
-
-    fn heirs_shard(&self, table: &QualifiedName) -> Option<String> {
-        let heir = self.heir?;
-        self.config.routes.shard_of((&heir.database, &heir.table), (&table.database, &table.table), self.case)
+        let targets = topology.upserts_of(source).into_iter().filter(|_| matches!(config.sink, Sink::Doris(_)));
+        let targets = targets.filter(|(_, table, shard)| empties || shard.is_some() && moves_within(table));
+        let removals = targets.map(|(no, table, shard)| Removal {
+            source: source.pair(),
+            table: table.pair(),
+            shard,
+            last: last_load(no, &table).map(|label| label.to_string()),
+            mark: deletion_mark(&settings, now()).unwrap_or_default(),
+            kept_up_to: notes.and_then(TableNotes::kept_up_to),
+            cause,
+            empties,
+            heir: heir.and_then(|heir| Some((heir.pair(), shard_of(&heir.pair(), &table)?))),
+            dated: dated_name(&table.table, unix_seconds(), &mut fastrand::Rng::new()),
+            copied: None,
+        });
+        Self { removals: removals.collect(), empties }
     }
 
     /// Returns the event that assigns a renamed shard's retained rows, which exist only in Doris, to its new name.
-    /// Store the event before moving the rows.
+    /// Store the event before the removals.
     pub(super) fn inheritance(
         &mut self,
+        (config, case): (&Config, NameCase),
         store: &DynStore<'_>,
         statement: &str,
     ) -> Result<Option<TableEvent>, RunError> {
-        let Some(heir) = self.heir.filter(|_| !self.is_empty()) else { return Ok(None) };
-        let new = || DetachedTable::new(heir, Vec::new(), TableNotes::default(), statement);
-        let mut renewal = store.renewal(&heir.database, &heir.table)?.unwrap_or_else(new);
+        let Some(Removal { heir: Some((heir, _)), kept_up_to, .. }) = self.removals.first() else { return Ok(None) };
+        let new = || DetachedTable::new(&heir.into(), Vec::new(), TableNotes::default(), statement);
+        let mut renewal = store.renewal(&heir.0, &heir.1)?.unwrap_or_else(new);
         // Do not move the rows if an earlier shard had the new name: its rows or deletes could have higher sequence
         // numbers than the moved rows.
         if renewal.gone || !renewal.columns.is_empty() || renewal.statement != statement {
-            self.heir = None;
+            self.removals.iter_mut().for_each(|removal| removal.heir = None);
             return Ok(None);
         }
-        self.kept_up_to.into_iter().for_each(|up_to| renewal.notes.keep_rows(up_to));
-        renewal.notes.keeps_deleted = self.config.keeps_deleted((&heir.database, &heir.table), self.case);
-        let tables = Vec::from_iter(self.targets.iter().map(|(table, ..)| table.clone()));
-        for table in &tables {
-            if !renewal.owns(table) {
-                renewal.notes.shards.extend(self.heirs_shard(table).map(|name| (table.pair(), name)));
+        kept_up_to.iter().for_each(|up_to| renewal.notes.keep_rows(*up_to));
+        renewal.notes.keeps_deleted = config.keeps_deleted((&heir.0, &heir.1), case);
+        for Removal { table, heir, .. } in &self.removals {
+            if !renewal.owns(&table.into()) {
+                renewal.notes.shards.extend(heir.clone().map(|(_, shard)| (table.clone(), shard)));
             }
         }
+        let tables = self.removals.iter().map(|removal| (&removal.table).into()).collect();
         Ok(Some(TableEvent::Inherits(Box::new(renewal), tables)))
-    }
-
-    pub(super) async fn run(&self, client: Option<&DorisClient>, claims: Option<&Ledger>) -> Result<(), RunError> {
-        let (Some(client), Some(claims)) = (client, claims) else { return Ok(()) };
-        for (table, shard, last) in &self.targets {
-            let sharer = claims.sharer(&claims.claimant.slot(self.config, self.source, table)).await?;
-            if let Some(pipeline) = sharer.filter(|_| shard.is_none()) {
-                tracing::warn!(%table, pipeline, "the target of a dropped table keeps its rows, because another pipeline also writes to it");
-                continue;
-            }
-            wait_published(client, last.map(|label| (table.database.to_string(), label)).into_iter()).await?;
-            let wanted = Vec::from_iter(
-                self.heir
-                    .map(|heir| claims.claimant.wants(self.config, (heir, table, TableMode::Upsert), History::New)),
-            );
-            let is_free = obstacles(client, &wanted, |_| false).await.map_err(unanswered)?.is_empty();
-            // Reset the table's freshness unless the binlog shows a DROP. After a rename, the rows are missing until
-            // they are loaded again under the new name.
-            if self.fate != Fate::Dropped {
-                Box::pin(reset_freshness(self.config, &table.to_string())).await?;
-            }
-            let rows = RowSet::new((&table.database, &table.table), Mode::Upsert, shard.as_deref());
-            match self.remove(client, rows, self.heirs_shard(table).filter(|_| is_free)).await {
-                Ok(()) => tracing::info!(%table, shard, "removed the rows of a table that the source no longer has"),
-                Err(e) if e.is_retryable() => return Err(unanswered(e)),
-                Err(e) => {
-                    tracing::warn!(%table, shard, reason = chain(&e), "cannot remove the rows of a table that the source no longer has; they stay in Doris");
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Removes `rows` from one Doris table. `heir` is the shard name to which rows that exist only in Doris are copied
-    /// first.
-    async fn remove(&self, client: &DorisClient, rows: RowSet<'_>, heir: Option<String>) -> Result<(), SinkError> {
-        let RowSet { database, table, shard, .. } = rows;
-        let Some(found) = client.describe_table(database, table).await? else { return Ok(()) };
-        if heir.is_some() && heir.as_deref() == shard {
-            return Ok(());
-        }
-        let has_marks = found.columns.iter().any(|column| column.name == DELETED_AT);
-        let is_dropped = self.empties && !matches!(self.fate, Fate::Unknown([_, ..]) if shard.is_some());
-        let reason = if is_dropped { Reason::RemovedInSource } else { Reason::Reshaped };
-        // The shard may have been dropped rather than renamed. Its rows would then never be loaded again.
-        let may_be_dropped = matches!(self.fate, Fate::Unknown(_)) && !is_dropped && (has_marks || !self.empties);
-        let kept_up_to = if may_be_dropped { Some(i64::MAX) } else { self.kept_up_to };
-        let mut archive = Archive { has_marks, mark: has_marks.then_some(&self.mark), kept_up_to, ..Archive::MIRROR };
-        // Another table may reuse the old name, and overwrite the rows that `keep_deleted` has marked as deleted.
-        if has_marks && matches!(self.fate, Fate::Renamed(_)) {
-            let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", kept_up_to.unwrap_or(-1));
-            rescue(client, (rows.matching(&is_kept), &found.columns), heir.as_deref()).await?;
-            archive = Archive::MIRROR;
-        } else if grant(reason, archive).is_none_or(|permit| permit.spared().is_some()) {
-            let is_live = format!("{DELETED_AT} IS NULL");
-            let kept = if has_marks { rows.matching(&is_live) } else { rows }.up_to(archive.kept_up_to.take());
-            rescue(client, (kept, &found.columns), heir.as_deref()).await?;
-        }
-        let Some(permit) = grant(reason, archive) else { return Ok(()) };
-        if shard.is_none() {
-            match empty(client, database, table, permit).await {
-                // Fall back to DELETE, which needs only a majority of the replicas, because the stream is blocked
-                // meanwhile.
-                Err(e) if e.lacks_backends() => {}
-                result => return result,
-            }
-        }
-        sweep(client, rows, permit).await.map(drop)
     }
 }
 
-/// Copies rows that must be kept to the shard `heir` or, without one, to a backup table with the date in its name.
-async fn rescue(
-    client: &DorisClient,
-    (mut rows, all): (RowSet<'_>, &[ExistingColumn]),
-    heir: Option<&str>,
-) -> Result<(), SinkError> {
-    if !client.has_any(rows).await? {
-        return Ok(());
+/// Runs the next part of a removal, and returns what is left. Safe to repeat.
+pub(super) async fn advance(preparer: &TablePreparer, removal: Removal) -> Result<Option<Removal>, String> {
+    let TablePreparer { config, client: Some(client), claims: Some(claims), .. } = preparer else { return Ok(None) };
+    let (table, shard) = (&QualifiedName::from(&removal.table), removal.shard.as_deref());
+    let slot = claims.claimant.slot(config, &(&removal.source).into(), table);
+    if let Some(pipeline) = claims.sharer(&slot).await.map_err(|e| chain(&e))?.filter(|_| shard.is_none()) {
+        tracing::warn!(%table, pipeline, "the target of a dropped table keeps its rows, because another pipeline also writes to it");
+        return Ok(None);
     }
-    let dated = dated_name(rows.table, unix_seconds(), &mut fastrand::Rng::new());
-    while let Some(copied) = match heir {
-        Some(heir) => {
-            client
-                .copy_rows(rows, (rows.table, &columns(all, Some((SHARD, Copied::Text(heir))))), ROWS_PER_COPY)
-                .await?
+    if let Some(label) = removal.last.as_ref().and_then(|label| label.parse().ok())
+        && client.label_status(&table.database, label).await.map_err(|e| chain(&e))? == TxnStatus::Committed
+    {
+        return Err("the last rows are committed but not visible yet".to_owned());
+    }
+    if let Some((heir, _)) = &removal.heir {
+        let wanted = [claims.claimant.wants(config, (&heir.into(), table, TableMode::Upsert), History::New)];
+        if !obstacles(client, &wanted, |_| false).await.map_err(|e| chain(&e))?.is_empty() {
+            // Start again, so that the dated table gets all rows.
+            return Ok(Some(Removal { heir: None, copied: None, ..removal }));
         }
-        None => set_aside(client, rows, &dated).await?,
-    } {
-        rows = rows.after(Some(copied));
     }
-    if heir.is_none() {
-        let (table, shard) = (format!("{}.{dated}", rows.database), rows.shard);
+    // Reset the table's freshness unless the binlog shows a DROP. After a rename, the rows are missing until they are
+    // loaded again under the new name.
+    if removal.cause != RemovalCause::Dropped {
+        Box::pin(reset_freshness(config, &table.to_string())).await.map_err(|e| chain(&e))?;
+    }
+    if let copied @ Some(_) = remove(client, &removal).await.map_err(|e| chain(&e))? {
+        return Ok(Some(Removal { copied, ..removal }));
+    }
+    if removal.copied.is_some() && removal.heir.is_none() {
+        let table = format!("{}.{}", table.database, removal.dated);
         tracing::warn!(table, shard, "moved rows to this table, because the source may no longer have them");
     }
-    Ok(())
+    tracing::info!(%table, shard, "removed the rows of a table that the source no longer has");
+    Ok(None)
+}
+
+/// Copies the next part of the rows that only Doris has, and returns the progress. After the last part, removes the rows.
+async fn remove(client: &DorisClient, removal: &Removal) -> Result<Option<i64>, SinkError> {
+    let (Removal { table: (database, table), cause, empties, .. }, shard) = (removal, removal.shard.as_deref());
+    let rows = RowSet::new((database, table), Mode::Upsert, shard);
+    let Some(found) = client.describe_table(database, table).await? else { return Ok(None) };
+    let heir = removal.heir.as_ref().map(|(_, shard)| &**shard);
+    if heir.is_some() && heir == shard {
+        return Ok(None);
+    }
+    let has_marks = found.columns.iter().any(|column| column.name == DELETED_AT);
+    let is_dropped = *empties && !(*cause == RemovalCause::Unknown { has_new_tables: true } && shard.is_some());
+    let reason = if is_dropped { Reason::RemovedInSource } else { Reason::Reshaped };
+    // The shard may have been dropped rather than renamed. Its rows would then never be loaded again.
+    let may_be_dropped = matches!(cause, RemovalCause::Unknown { .. }) && !is_dropped && (has_marks || !empties);
+    let kept_up_to = if may_be_dropped { Some(i64::MAX) } else { removal.kept_up_to };
+    let mut archive = Archive { has_marks, mark: has_marks.then_some(&removal.mark), kept_up_to, ..Archive::MIRROR };
+    let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", kept_up_to.unwrap_or(-1));
+    let is_live = format!("{DELETED_AT} IS NULL");
+    // Another table may reuse the old name, and overwrite the rows that `keep_deleted` has marked as deleted.
+    let kept = if has_marks && *cause == RemovalCause::Renamed {
+        archive = Archive::MIRROR;
+        Some(rows.matching(&is_kept))
+    } else if grant(reason, archive).is_none_or(|permit| permit.spared().is_some()) {
+        Some(if has_marks { rows.matching(&is_live) } else { rows }.up_to(archive.kept_up_to.take()))
+    } else {
+        None
+    };
+    if let Some(kept) = kept.map(|kept| kept.after(removal.copied))
+        && client.has_any(kept).await?
+    {
+        let copied = match heir {
+            Some(heir) => {
+                let values = columns(&found.columns, Some((SHARD, Copied::Text(heir))));
+                client.copy_rows(kept, (table, &values), ROWS_PER_COPY).await?
+            }
+            None => set_aside(client, kept, &removal.dated).await?,
+        };
+        if copied.is_some() {
+            return Ok(copied);
+        }
+    }
+    let Some(permit) = grant(reason, archive) else { return Ok(None) };
+    if shard.is_none() {
+        match empty(client, database, table, permit).await {
+            // Fall back to DELETE, which needs only a majority of the replicas.
+            Err(e) if e.lacks_backends() => {}
+            result => return result.map(|()| None),
+        }
+    }
+    sweep(client, rows, permit).await.map(|_| None)
 }

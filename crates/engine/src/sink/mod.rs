@@ -35,7 +35,7 @@ pub(crate) use doris::finish::finish;
 pub(crate) use doris::flight::Stuck;
 pub(crate) use doris::load::Ahead;
 pub(crate) use doris::schema_check::{Changed, TableRole, Watched};
-pub(crate) use doris::txn::{Labels, fact, sweep, unanswered, wait_published};
+pub(crate) use doris::txn::{Labels, fact, sweep, unanswered};
 pub(crate) use doris::{CommitStrategy, DorisSink};
 pub(crate) use event::{Failed, SinkEvent};
 pub(crate) use jsonl::JsonlSink;

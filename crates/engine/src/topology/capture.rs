@@ -176,7 +176,8 @@ impl Topology {
                 return None;
             };
             // A new shard may match the merged table's schema only after the other shards' schema changes have finished.
-            let waits = |(table, _): &_| renewal.is_none() && self.is_any_shard_held(table);
+            let waits =
+                |(table, _): &_| renewal.is_none() && self.is_any_shard_held(table) || self.removal_in(table).is_some();
             (*here? >= found.fence && !found.routes.iter().any(waits)).then_some((name, &**found))
         })
     }

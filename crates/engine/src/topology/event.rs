@@ -9,7 +9,7 @@ use millstream_binlog::{Position, TableSchema};
 use crate::checkpoint::Sweep;
 use crate::checkpoint::resume::ResumePoint;
 use crate::checkpoint::{DetachedTable, Request, Rewind, Step, StoredTable, TableNotes, TableWrite};
-use crate::checkpoint::{Leftover, Overlap};
+use crate::checkpoint::{Leftover, Overlap, Removal};
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::reason::StopReason;
@@ -295,7 +295,7 @@ pub(crate) enum TableEvent {
         schema: Arc<TableSchema>,
         notes: Box<TableNotes>,
     },
-    /// A statement dropped or renamed a table (`gone`), or gave its name to another one. `emptied`: its upsert targets were emptied.
+    /// A statement dropped or renamed a table (`gone`), or gave its name to another one. `emptied`: its upsert targets are emptied.
     Replaced {
         #[allow(dead_code, reason = "it only has to exist")]
         proof: AllCommitted,
@@ -363,6 +363,10 @@ pub(crate) enum TableEvent {
     /// The table of an abandoned rebuild was kept under this name.
     LeftoverKept(Leftover, String),
     OverlapRemoved(QualifiedName),
+    /// A table that is about to be released leaves these rows.
+    RemovalsPlanned(Vec<Removal>),
+    /// The answer to [`TableAction::Remove`], with what is left to do.
+    RemovalAdvanced(u32, Option<Box<Removal>>),
 }
 
 #[derive(Clone, Debug)]
@@ -389,6 +393,8 @@ pub(crate) enum TableAction {
     DropLeftover(Leftover),
     /// Remove an overlap from this dated table, and answer with [`TableEvent::OverlapRemoved`].
     RemoveOverlap(QualifiedName, Overlap),
+    /// Run the next part of this removal when it is the first of its Doris table.
+    Remove(u32),
     /// The load checksums of this history are incomplete, so `verify` must count its present rows as kept.
     ForgetChecksums(QualifiedName),
     /// Ask the source where its binlog ends, and answer with [`TableEvent::LogEnd`].

@@ -148,9 +148,7 @@ impl Topology {
     fn retire(&mut self, feed: TargetNo, removed: TargetNo, destination: Option<&Destination>) {
         self.feeds.remove(&feed);
         self.retired.insert(removed);
-        if self.feeds.is_empty() {
-            self.persist(TableWrite::FeedingEnded);
-        }
+        self.lower_format();
         // Actions run in the state after the event, which no longer has this target.
         let mut was_attached = true;
         self.actions.retain_mut(|action| match action {

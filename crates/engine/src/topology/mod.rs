@@ -46,6 +46,7 @@ mod leftover;
 #[cfg(test)]
 mod model_tests;
 pub(crate) mod names;
+mod removal;
 mod report;
 mod restore;
 mod resume;
@@ -71,11 +72,12 @@ pub(crate) use event::{
     Outcome, Planned, TableAction, TableEvent, TargetPlan,
 };
 pub(crate) use names::{dated_prefix, is_copy_by_other};
+pub(crate) use removal::BEING_REMOVED;
 pub(crate) use report::QuarantinedTarget;
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
 use state::{DestinationId, Review, Target};
 
-use crate::checkpoint::{Leftover, Overlap};
+use crate::checkpoint::{Leftover, Overlap, Removal};
 use crate::checkpoint::{Request, TableUpdate, TableWrite, TargetUpdate};
 use crate::config::Writers;
 use crate::config::{Config, NameCase, OnPoison, Sink, SnapshotMode, TableRules};
@@ -140,6 +142,7 @@ pub(crate) struct Topology {
     /// Tables of abandoned rebuilds that are still to be dropped.
     leftovers: BTreeSet<Leftover>,
     overlaps: BTreeMap<QualifiedName, Overlap>,
+    removals: BTreeMap<u32, Removal>,
     /// The target that each [feed] belongs to. `new_feeds` are not stored yet.
     feeds: BTreeMap<TargetNo, TargetNo>,
     new_feeds: Vec<(TargetNo, TargetState)>,
@@ -245,6 +248,8 @@ impl Topology {
                 self.overlaps.remove(&dated);
                 self.persist(TableWrite::Overlap(dated, None));
             }
+            TableEvent::RemovalsPlanned(all) => all.into_iter().for_each(|removal| self.queue_removal(removal)),
+            TableEvent::RemovalAdvanced(id, rest) => self.removal_advanced(id, rest),
             TableEvent::LeftoverDropped(name) => self.leftover_dropped(name),
             TableEvent::LeftoverKept(leftover, name) => self.leftover_kept(leftover, name)?,
         }
@@ -329,7 +334,7 @@ impl Topology {
 
     /// Whether any table has something left to do, apart from its snapshot.
     pub(crate) fn is_busy(&self) -> bool {
-        self.has_pending() || !self.changing.is_empty()
+        self.has_pending() || !self.changing.is_empty() || !self.removals.is_empty()
     }
 
     /// Whether any target's loads are held for a pending or running statement in Doris.
@@ -339,7 +344,10 @@ impl Topology {
 
     /// Like `is_altering`, but only for the atomic database, whose tables wait for each other.
     pub(crate) fn is_altering_atomic(&self) -> bool {
-        self.policy.atomic.is_some() && self.changing().any(|(_, d)| d.is_held() && d.is_atomic(&self.policy))
+        self.policy.atomic.as_ref().is_some_and(|atomic| {
+            self.changing().any(|(_, d)| d.is_held() && d.is_atomic(&self.policy))
+                || self.removals.values().any(|removal| removal.table.0 == *atomic)
+        })
     }
 
     pub(crate) fn request(&self, name: &QualifiedName) -> Request {

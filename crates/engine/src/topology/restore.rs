@@ -34,6 +34,7 @@ impl Topology {
             this.sources.insert(name, source);
         }
         this.overlaps.clone_from(&pending.overlaps);
+        this.removals.clone_from(&pending.removals);
         let feeds = pending.feeds();
         for target in &state.targets {
             let Some(of) = feeds.get(&target.target) else {
@@ -120,6 +121,7 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         self.started = true;
+        self.resume_removals();
         // Recompute the indexes for merged tables with a pending key rename or rewrite, now that all of their shards
         // are restored.
         let renaming = self.aliased.iter().flat_map(|table| self.members(table)).map(|(no, _)| no);

@@ -65,7 +65,8 @@ pub(crate) async fn build<'r>(
     session: &'r mut RunContext,
     carried: &mut RetryState,
 ) -> Result<Driver<'r>, RunError> {
-    let Layout { era, marks, claims, survey: Survey { plan, pending, .. }, executor, recovered, .. } = layout;
+    let Layout { era, marks, claims, survey: Survey { plan, pending, .. }, executor, recovered, last_loads, .. } =
+        layout;
     let (StartPlan { tables, appeared, routing, .. }, topology) = (plan, executor.into_topology());
     let targets = Vec::from_iter(routing.targets.into_iter().filter(|t| recovered.contains_key(&t.target)));
     let Known { control, facts, state, config, .. } = &mut known;
@@ -131,6 +132,7 @@ pub(crate) async fn build<'r>(
         },
         preparer: Arc::new(TablePreparer { config, client, claims, connect, server_uuid, case, dialect }),
         inherited: Inherited {
+            last_loads,
             paces: core::mem::take(&mut carried.paces),
             partial_row_images,
             partial_updates: carried.partial_updates.clone(),

@@ -26,9 +26,10 @@ use crate::random::random_bits;
 use crate::schema::annotations;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::{Claimant, Ledger};
+use crate::sink::doris::last_loads::LastLoads;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
-use crate::sink::wait_published;
+use crate::sink::unanswered;
 use crate::topology::QuarantinedTarget;
 
 /// The tables and targets of a run, with their recovered positions.
@@ -44,6 +45,7 @@ pub(crate) struct Layout {
     pub(crate) recovered: BTreeMap<TargetNo, TargetState>,
     /// New shards that do not fit their merged table, each with the reason.
     pub(crate) unfit: Vec<(TargetNo, String)>,
+    pub(crate) last_loads: LastLoads,
 }
 
 /// Takes ownership of the pipeline, recovers its last epoch, and prepares the targets.
@@ -81,7 +83,17 @@ pub(crate) async fn lay_out(
     survey.stop_unfit(&mut executor)?;
     let stored = state.targets.iter().filter(|t| survey.continued.contains(&t.target));
     let recovered = stored.map(|t| (t.target, t.state.clone())).collect();
-    let mut layout = Layout { era, marks, claims: None, survey, executor, removal, recovered, unfit: Vec::new() };
+    let mut layout = Layout {
+        era,
+        marks,
+        claims: None,
+        survey,
+        executor,
+        removal,
+        recovered,
+        unfit: Vec::new(),
+        last_loads: LastLoads::default(),
+    };
     if let Some(client) = doris.clone() {
         let mut claims = Box::pin(layout.resume_claims(known, &client, store)).await?;
         Box::pin(layout.recover(known, (&client, options), store, &found)).await?;
@@ -137,7 +149,7 @@ impl Layout {
             (is_stored, QualifiedName::from(&t.source), QualifiedName::from(&pending.visible(t)), t.mode)
         });
         let detached = routes(self.executor.topology()).filter(|(no, ..)| no.is_none());
-        let all = captured.chain(detached.map(|(_, source, sink, mode)| (true, source.clone(), sink, mode))).collect();
+        let all = captured.chain(detached.map(|(_, source, sink, mode)| (true, source, sink, mode))).collect();
         let claimant = Claimant { pipeline: state.pipeline, server: facts.server_uuid.clone(), case: facts.case };
         StartClaims::resume((config, client, claimant), store, (*past, self.era), all).await
     }
@@ -174,15 +186,11 @@ impl Layout {
             nothing_is_lost(client, (&plan.routing.targets, pending), &config.state_dir).await?;
         }
         self.executor.recovered(&state.stream, &self.recovered);
-        // The rows of a shard or a dropped table may be removed only after its last load is visible. The removal knows
-        // only this run's loads, so wait for the earlier run's loads here.
-        let swept = state.targets.iter().filter(|t| pending.shard(t).is_some() || plan.missing.contains(&t.source));
-        let databases: BTreeMap<_, _> = swept.map(|t| (t.target, &t.sink.0)).collect();
-        let loads = state.record.iter().flat_map(|record| &record.loads);
-        let loads: BTreeSet<_> =
-            loads.filter_map(|load| Some((*databases.get(&load.id.target)?, &load.label))).collect();
-        let labels = loads.into_iter().filter_map(|(database, label)| Some((database.clone(), label.parse().ok()?)));
-        wait_published(client, labels.collect::<Vec<_>>().into_iter()).await
+        self.last_loads = LastLoads::read(store, state, pending)?;
+        if state.record.as_ref().is_some_and(|record| !record.committed) {
+            self.last_loads.skip_lost(client).await.map_err(unanswered)?;
+        }
+        Ok(())
     }
 
     /// Compares the stored targets with Doris, and claims and prepares the new ones. Returns the lowest era that this

@@ -5,25 +5,30 @@ use millstream_wire::Connection;
 use super::identify::Known;
 use super::layout::Layout;
 use crate::error::RunError;
-use crate::pipeline::gone::{Fate, Removal};
+use crate::pipeline::gone::{Departure, Fate};
 use crate::schema::ident::{QualifiedName, quoted};
 use crate::source::identity::unavailable;
+use crate::topology::TableEvent;
 
 const ER_BAD_DB_ERROR: u16 = 1049;
 const ER_NO_SUCH_TABLE: u16 = 1146;
 
-/// Treats a table that the catalog lacks as dropped or renamed. Returns whether its upsert targets were emptied.
-pub(super) async fn remove_rows(known: &mut Known, layout: &Layout, table: &QualifiedName) -> Result<bool, RunError> {
+/// Treats a table that the catalog lacks as dropped or renamed. Returns whether its upsert targets are to be emptied.
+pub(super) async fn remove_rows(
+    known: &mut Known,
+    layout: &mut Layout,
+    table: &QualifiedName,
+) -> Result<bool, RunError> {
     let (settings, topology) = ((&known.config, known.facts.case), layout.executor.topology());
     let mut new = layout.survey.plan.appeared.clone();
     new.retain(|name| !topology.is_idle(&name.into()));
-    // There is no last load to wait for: recovery has already waited for the loads of the last checkpoint.
-    let removal = Removal::plan(settings, topology, (table, Fate::Unknown(&new)), |_| None);
-    if removal.is_empty() || !is_absent(&mut known.control, table).await? {
+    let Departure { removals, empties } =
+        Departure::plan(settings, topology, (table, Fate::Unknown(&new)), |_, target| layout.last_loads.of(target));
+    if removals.is_empty() || !is_absent(&mut known.control, table).await? {
         return Ok(false);
     }
-    Box::pin(removal.run(known.doris.as_deref(), layout.claims.as_deref())).await?;
-    Ok(removal.empties)
+    layout.executor.apply(TableEvent::RemovalsPlanned(removals))?;
+    Ok(empties)
 }
 
 /// Whether a table really does not exist. The catalog also omits tables on which the user has no privilege, so this

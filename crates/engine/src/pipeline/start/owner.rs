@@ -39,9 +39,11 @@ pub(crate) async fn own(
         store.renew(pipeline)?;
         marks = Marks::find(client, pipeline, &all).await?;
     }
+    let routed: HashSet<TargetNo> = targets.iter().map(|t| t.target).collect();
     let search = Search {
-        targets: if past == StartMode::Kept { kept((state, pending), targets, tables) } else { Vec::new() },
+        targets: if past == StartMode::Kept { kept((state, pending), &routed, tables) } else { Vec::new() },
         pending,
+        continues: past == StartMode::Kept && state.targets.iter().all(|target| routed.contains(&target.target)),
         live_too: partial_row_images,
         early: doris.delivery == Delivery::AtLeastOnce,
         ahead: doris.delivery == Delivery::Label,
@@ -67,10 +69,9 @@ pub(super) fn databases(
 /// The targets whose rows must match the state. Excludes quarantined targets and those that are emptied before loading.
 fn kept<'t>(
     (state, pending): (&'t StoredState, &PendingChanges),
-    targets: &[StoredTarget],
+    routed: &HashSet<TargetNo>,
     tables: &[TableSpec],
 ) -> Vec<&'t StoredTarget> {
-    let routed: HashSet<TargetNo> = targets.iter().map(|t| t.target).collect();
     let whole: HashSet<(&str, &str)> = tables.iter().filter(|t| t.is_whole()).map(|t| name(&t.schema)).collect();
     let is_kept = |t: &&StoredTarget| {
         let source = (t.source.0.as_str(), t.source.1.as_str());

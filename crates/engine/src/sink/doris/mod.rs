@@ -11,6 +11,7 @@ pub(crate) mod error_log;
 pub(crate) mod finish;
 pub(crate) mod flight;
 pub(crate) mod freshness;
+pub(crate) mod last_loads;
 pub(crate) mod load;
 pub(crate) mod load_log;
 pub(crate) mod observed;
@@ -306,6 +307,14 @@ impl DorisSink {
             if id.epoch == target.filled_in {
                 self.publishing.hurry();
             }
+        }
+    }
+
+    /// Records the last load of an earlier run into a target's table, unless this run has sent a later one.
+    pub(crate) fn inherit(&mut self, target: &OpenLoad, label: Label, era: u32) {
+        if self.last_label(target.lane()).is_none_or(|last| last != label && last.era() < era) {
+            self.publishing.committed(target.lane(), &target.database, label);
+            self.last.insert(target.lane(), (target.database.clone(), label));
         }
     }
 

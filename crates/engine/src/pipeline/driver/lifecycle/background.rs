@@ -1,6 +1,6 @@
 //! The lifecycle's background tasks: catalog queries, schema change steps in Doris, and dropping leftover tables.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,12 +11,14 @@ use tokio::time::Instant;
 use super::Lifecycle;
 use super::creations::{Creations, Progress};
 use crate::checkpoint::DetachedTable;
-use crate::checkpoint::{Leftover, Overlap};
+use crate::checkpoint::DynStore;
+use crate::checkpoint::{Leftover, Overlap, Removal};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::key::Collations;
 use crate::pipeline::add_table::PrepareError;
 use crate::pipeline::add_table::TablePreparer;
+use crate::pipeline::gone;
 use crate::pipeline::memory_tables;
 use crate::planner::siblings::{Siblings, merged_targets};
 use crate::schema::ident::QualifiedName;
@@ -26,7 +28,7 @@ use crate::sink::evolve::queue::Steps;
 use crate::sink::evolve::run::StepResult;
 use crate::status::delay::Retrying;
 use crate::topology::CaptureState;
-use crate::topology::{Described, Description, NotCreated, SourceTable, TableEvent};
+use crate::topology::{Described, Description, NotCreated, Outcome, SourceTable, TableEvent, Topology};
 
 /// The minimum pause before a failed background task is retried.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -43,6 +45,7 @@ pub(crate) enum Finished {
     Described(Box<Answer>),
     Step(TargetNo, StepResult),
     Creation(Box<Progress>),
+    Removal(u32, Result<Option<Box<Removal>>, String>),
     Event(Box<TableEvent>),
 }
 
@@ -69,7 +72,8 @@ pub(crate) struct Background {
     others: JoinSet<Finished>,
     /// The task that watches MEMORY tables, if any may be captured.
     watching: JoinSet<Finished>,
-    pub(crate) steps: Steps,
+    pub(crate) steps: Steps<TargetNo, Outcome>,
+    pub(crate) removals: Steps<u32, Option<Removal>>,
     pub(crate) claims: super::claims::ClaimKeeper,
     pub(crate) comments: super::comments::CommentCopier,
     pub(crate) clear_text: crate::pipeline::clear_text::ClearTextSearch,
@@ -100,6 +104,7 @@ impl Background {
             biased;
             (target, result) = self.steps.next() => Finished::Step(target, result),
             finished = next_of(&mut self.describing) => finished,
+            (id, result) = self.removals.next() => Finished::Removal(id, result.map(|rest| rest.map(Box::new))),
             progress = next_of(&mut self.creations.tasks) => Finished::Creation(Box::new(progress)),
             finished = next_of(&mut self.watching) => finished,
             finished = next_of(&mut self.others) => finished,
@@ -165,6 +170,36 @@ impl Background {
             }
             Finished::Event(Box::new(TableEvent::OverlapRemoved(dated)))
         });
+    }
+
+    /// Starts the first removal of each Doris table, if it is due.
+    pub(super) fn begin_removals(&mut self, topology: &Topology, preparer: &Arc<TablePreparer>, store: &DynStore<'_>) {
+        let mut tables = BTreeSet::new();
+        let first = BTreeMap::from_iter(topology.removals().filter(|(_, removal)| tables.insert(&removal.table)));
+        for id in self.removals.due(Instant::now(), |id| first.contains_key(&id)) {
+            let Some(removal) = first.get(&id).copied().cloned() else { continue };
+            let (preparer, stored) = (Arc::clone(preparer), store.lease().map(|lease| lease.write_soon(false)));
+            let what = format!(
+                "cannot remove the rows of {} from {} yet",
+                QualifiedName::from(&removal.source),
+                QualifiedName::from(&removal.table)
+            );
+            self.removals.spawn(id, async move {
+                if let Some(stored) = stored {
+                    stored.await.map_err(|e| e.to_string())?;
+                }
+                gone::advance(&preparer, removal).await.map_err(|why| format!("{what}: {why}"))
+            });
+        }
+    }
+
+    /// Why the last attempt to add a table, or to remove rows from its Doris table, has failed.
+    pub(crate) fn hindrance(
+        &self,
+        topology: &Topology,
+        (target, source): (&QualifiedName, &QualifiedName),
+    ) -> Option<&Retrying> {
+        self.not_added.get(source).or_else(|| self.removals.hindrance(topology.removal_in(target)?))
     }
 
     pub(super) fn find_log_end(&mut self, preparer: Arc<TablePreparer>, ticket: u64) {
@@ -253,6 +288,16 @@ impl Lifecycle<'_> {
             Finished::Described(answer) => self.described(*answer),
             Finished::Step(no, result) => self.step_ended(no, result),
             Finished::Creation(progress) => self.creation_advanced(*progress),
+            Finished::Removal(id, Ok(rest)) => {
+                self.background.removals.remove(id);
+                self.apply(TableEvent::RemovalAdvanced(id, rest))
+            }
+            Finished::Removal(id, Err(reason)) => {
+                if self.background.removals.retry(id, &reason, Instant::now()) {
+                    tracing::warn!("{reason}; retrying");
+                }
+                Ok(())
+            }
             Finished::Event(event) => self.apply(*event),
         }
     }

@@ -227,7 +227,7 @@ impl Lifecycle<'_> {
             return Ok(());
         }
         keeper.is_tidy = true;
-        let slot = |(_, source, sink, _)| ledger.claimant.slot(&self.preparer.config, source, &sink);
+        let slot = |(_, source, sink, _)| ledger.claimant.slot(&self.preparer.config, &source, &sink);
         let needed: BTreeSet<_> = routes(topology).map(slot).collect();
         let writes = ledger.give_up(|slot| needed.contains(slot));
         if let (Sink::Doris(sink), false) = (&*self.sink, writes.is_empty()) {

@@ -37,18 +37,20 @@ use crate::planner::TableSpec;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
+use crate::sink::doris::last_loads::LastLoads;
 use crate::sink::open_load::OpenLoad;
 use crate::sink::throttle::Throttles;
 use crate::snapshot::weights::WeightFetcher;
 use crate::status::Board;
 use crate::status::table_totals::TableTotals;
-use crate::topology::{AllCommitted, Barrier, TableAction, TableEvent, impossible};
+use crate::topology::{AllCommitted, Barrier, TableAction, TableEvent, Topology, impossible};
 use crate::verify::Verifier;
 
 /// Target state that survives a restart of the pipeline within this process.
 #[derive(Default)]
 pub(crate) struct Inherited {
     pub(crate) paces: Throttles,
+    pub(crate) last_loads: LastLoads,
     /// Whether the source logs partial row images by default. `partial_updates` lists the targets that have received
     /// such images.
     pub(crate) partial_row_images: bool,
@@ -74,6 +76,11 @@ pub(super) struct Lifecycle<'d> {
     pub(super) inherited: &'d mut Inherited,
     pub(super) hooks: &'d Hooks,
     pub(super) rules: Rules,
+}
+
+/// `resync --all --rebuild` may skip the binlog only until each of its rebuilds has begun or was refused.
+fn end_rebuild_request(topology: &Topology, store: &mut DynStore<'_>) -> Result<(), RunError> {
+    if topology.awaits_rebuilds() { Ok(()) } else { Ok(store.clear_metadata(MetadataKey::Rebuild)?) }
 }
 
 impl Lifecycle<'_> {
@@ -123,13 +130,20 @@ impl Lifecycle<'_> {
             TableAction::RemoveOverlap(dated, overlap) => {
                 self.background.remove_overlap(self.preparer.client.clone(), dated, overlap)
             }
+            TableAction::Remove(id) => {
+                self.background.removals.add(id, Instant::now());
+                self.background.is_due = true;
+            }
             TableAction::ForgetChecksums(history) => {
                 let loaded = self.dispatcher.outputs().sequence().upcoming().1.saturating_sub(1);
                 crate::verify::kept::write(&self.preparer.config, &history.to_string(), Some(loaded))?;
                 self.verifier.forget(&[], &[history].into());
             }
             TableAction::FindLogEnd { ticket } => self.background.find_log_end(Arc::clone(self.preparer), ticket),
-            TableAction::CountRefusal => self.dispatcher.count(|report| &mut report.tables_refused),
+            TableAction::CountRefusal => {
+                self.dispatcher.count(|report| &mut report.tables_refused);
+                end_rebuild_request(self.dispatcher.topology(), self.store)?;
+            }
         }
         Ok(())
     }
@@ -172,11 +186,7 @@ impl Lifecycle<'_> {
             self.apply(TableEvent::Barrier(barrier))?;
         }
         UnusedTables::forget_targets(self.store, self.dispatcher.topology())?;
-        // `resync --all --rebuild` may skip the binlog only until its rebuilds have begun.
-        if !self.dispatcher.topology().awaits_rebuilds() {
-            self.store.clear_metadata(MetadataKey::Rebuild)?;
-        }
-        Ok(())
+        end_rebuild_request(self.dispatcher.topology(), self.store)
     }
 
     /// Reads a captured table's stored definition.
@@ -223,7 +233,7 @@ impl Lifecycle<'_> {
         let mut outputs = Vec::new();
         for (no, state) in targets {
             let mut target = self.output(no, &table, state)?;
-            let Inherited { paces, partial_row_images, partial_updates } = &mut *self.inherited;
+            let Inherited { paces, partial_row_images, partial_updates, .. } = &mut *self.inherited;
             let gets_parts = *partial_row_images || partial_updates.contains(&no);
             target.partial_updates = gets_parts && target.mode == TableMode::Upsert && target.staging.is_none();
             target.throttle = paces.remove(&no).unwrap_or(target.throttle);
@@ -243,6 +253,12 @@ impl Lifecycle<'_> {
             index
         };
         self.dispatcher.attach(index, outputs);
+        for target in self.dispatcher.of_table(index).into_iter().filter_map(|index| self.dispatcher.target(index)) {
+            let last = self.inherited.last_loads.of(&QualifiedName::new(&target.database, &target.table));
+            if let (Sink::Doris(sink), Some(label)) = (&mut *self.sink, last) {
+                sink.inherit(target, label, self.era);
+            }
+        }
         Ok(())
     }
 

@@ -19,7 +19,7 @@ use crate::error::RunError;
 use crate::merge::GroupId;
 use crate::mutants::Broken;
 use crate::pipeline::add_table::TablePreparer;
-use crate::pipeline::gone::{Fate, Removal};
+use crate::pipeline::gone::{Departure, Fate};
 use crate::pipeline::targets::encode_options;
 use crate::planner::TableSpec;
 use crate::planner::prefers_upsert;
@@ -56,7 +56,7 @@ impl Lifecycle<'_> {
             // The table's targets may have been quarantined or detached while the statement waited for earlier loads to
             // commit.
             match (&changed.follow, self.dispatcher.served(&changed.name)) {
-                (Follow::Replace | Follow::Drop, _) => self.replace(changed, proof).await?,
+                (Follow::Replace | Follow::Drop, _) => self.replace(changed, proof)?,
                 (_, None) => {}
                 (Follow::Evolve(evolution), Some(table)) => {
                     self.evolve((table, changed), evolution, (&behind, marker.clone()), proof).await?
@@ -80,21 +80,21 @@ impl Lifecycle<'_> {
     }
 
     /// Handles a table that was dropped, renamed, or replaced by another table.
-    async fn replace(&mut self, changed: &ChangedTable, proof: AllCommitted) -> Result<(), RunError> {
+    fn replace(&mut self, changed: &ChangedTable, proof: AllCommitted) -> Result<(), RunError> {
         let ChangedTable { name, gone, statement, follow, .. } = changed.clone();
         let preparer = self.preparer;
-        let (TablePreparer { config, case, client, claims, .. }, dispatcher) = (&**preparer, &*self.dispatcher);
+        let (TablePreparer { config, case, .. }, dispatcher) = (&**preparer, &*self.dispatcher);
         let renamed = changed.renamed.as_ref().filter(|new| dispatcher.wants(&new.database, &new.table));
         let fate = if gone && follow == Follow::Drop { Fate::Dropped } else { Fate::Renamed(renamed) };
-        let mut removal = Removal::plan((config, *case), dispatcher.topology(), (&name, fate), |no| {
-            self.sink.last_label(dispatcher.numbered(no).map_or_else(|| dispatcher.delivery().lane(no), OpenLoad::lane))
+        let mut departure = Departure::plan((config, *case), dispatcher.topology(), (&name, fate), |no, table| {
+            let lane = dispatcher.numbered(no).map_or_else(|| dispatcher.delivery().lane(no), OpenLoad::lane);
+            self.sink.last_label(lane).or_else(|| self.inherited.last_loads.of(table))
         });
-        if let Some(event) = removal.inheritance(self.store, &statement)? {
+        if let Some(event) = departure.inheritance((config, *case), self.store, &statement)? {
             self.apply(event)?;
-            self.store.flush()?;
         }
-        removal.run(client.as_deref(), claims.as_deref()).await?;
-        let emptied = removal.empties;
+        let emptied = departure.empties;
+        self.apply(TableEvent::RemovalsPlanned(departure.removals))?;
         let done = if !gone {
             "another table now has this name: upsert targets are rebuilt, and append targets continue with its rows"
         } else if emptied {

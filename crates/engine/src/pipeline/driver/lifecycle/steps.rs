@@ -136,6 +136,7 @@ impl Lifecycle<'_> {
         self.background.is_due = false;
         self.begin_descriptions(now)?;
         self.begin_creations()?;
+        self.background.begin_removals(self.dispatcher.topology(), self.preparer, self.store);
         // Update the marker tables (`ms_mark_*`) before a table is emptied. Wait until no epoch is in flight, because
         // its commit expects them to be unchanged.
         if self.background.will_empty && self.dispatcher.delivery().is_idle() {
@@ -150,7 +151,10 @@ impl Lifecycle<'_> {
                 shard.is_quarantined() || self.rests(other, settled) && !self.background.steps.is_running(other)
             };
             topology.exclusive_shard(name).is_none_or(|owner| {
-                owner == no && !self.background.creations.changes(name) && topology.members(name).all(is_quiet)
+                owner == no
+                    && !self.background.creations.changes(name)
+                    && topology.removal_in(name).is_none()
+                    && topology.members(name).all(is_quiet)
             })
         };
         let due = self.background.steps.due(now, |no| self.rests(no, settled) && !waits(no) && has_turn(no));

@@ -8,11 +8,10 @@ use tokio::time::Instant;
 use super::progress::Progress;
 use super::{INTERVAL, NOT_CHECKED, NOT_READ, NOT_VISIBLE, Tracking, is_due};
 use crate::delivery::{TableMode, TargetNo};
-use crate::schema::ident::QualifiedName;
 use crate::sink::open_load::OpenLoad;
 use crate::status::Time;
 use crate::status::delay::Retrying;
-use crate::status::verdict::{Activity, Evidence, ReadsWait};
+use crate::status::verdict::{Activity, Evidence, ReadsWait, TargetName};
 
 impl Tracking<'_> {
     pub(super) fn report_evidence(&self, now: Instant) {
@@ -36,7 +35,7 @@ impl Tracking<'_> {
                 proven,
                 checkpoint: checkpoint.filter(|_| interval >= INTERVAL),
                 interval,
-                cause: self.known_cause(&name.1, progress, &unpublished, now),
+                cause: self.known_cause(name, progress, &unpublished, now),
                 awaits: match progress.hold.filter(|hold| hold.is_frozen) {
                     Some(hold) => hold.why,
                     None if is_old(read) => NOT_READ,
@@ -63,12 +62,14 @@ impl Tracking<'_> {
 
     fn known_cause(
         &self,
-        source: &QualifiedName,
+        (table, source): &TargetName,
         progress: &Progress,
         unpublished: &BTreeMap<TargetNo, Retrying>,
         now: Instant,
     ) -> Option<Retrying> {
-        let Some(no) = progress.no else { return self.background.not_added.get(source).cloned() };
+        let Some(no) = progress.no else {
+            return self.background.hindrance(self.dispatcher.topology(), (table, source)).cloned();
+        };
         let (target, topology) = (self.dispatcher.numbered(no)?, self.dispatcher.topology());
         let cascades = self.dispatcher.cascades();
         let table = self

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::checkpoint::{DynStore, MetadataKey};
+use crate::checkpoint::{DynStore, MetadataKey, RemovalCause};
 use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
@@ -31,6 +31,7 @@ use crate::source::monitor::Monitor;
 use crate::source::throttle::ReadThrottle;
 use crate::status::verdict::{Activity, TargetName};
 use crate::status::watermark::Watermarks;
+use crate::topology::BEING_REMOVED;
 use crate::verify::Verifier;
 use progress::{Hold, Progress, Stages, View};
 
@@ -165,6 +166,12 @@ impl<'d> Tracking<'d> {
                 progress.advance(view, &tracker.marks, Instant::now());
                 tracker.targets.insert(key, progress);
             }
+        }
+        for (_, removal) in topology.removals() {
+            let is_incomplete = removal.cause != RemovalCause::Dropped;
+            let hold = Some(Hold { why: BEING_REMOVED, is_incomplete, is_frozen: true, activity: Activity::Streaming });
+            let key = ((&removal.table).into(), (&removal.source).into());
+            tracker.targets.insert(key, Progress { hold, ..Progress::default() });
         }
     }
 }

@@ -37,6 +37,7 @@ pub(crate) use unknown_rows::{Found, Search, nothing_is_lost};
 use crate::checkpoint::{Claims, DynStore, MAX_ERA, Mark, Standing, StoredState, StoredTarget, era_of, first_number};
 use crate::error::{REPLACE_HINT, RunError};
 use crate::reason::StopReason;
+use crate::sink::doris::last_loads::LastLoads;
 use crate::sink::doris::txn::{Labels, sweep, unanswered, wait_published};
 
 /// The name prefix of marker tables. The pipeline ID follows it.
@@ -228,7 +229,9 @@ impl Marks {
                 self.await_other_loads(&state, databases).await?;
             }
             let labels = Labels::stored(store, &state, &state.targets, era)?;
-            self.settle_others(&state, &labels, databases).await?;
+            let is_latest = search.continues && !behind && self.refused.is_empty();
+            let known = if is_latest { LastLoads::read(store, &state, search.pending)? } else { LastLoads::default() };
+            self.settle_others(&state, (&labels, &known), databases).await?;
         }
         let last = if self.refused.is_empty() { last } else { i64::MAX };
         let look = self.look(&store.reached()?, search, last, behind).await?;
@@ -414,18 +417,20 @@ impl Marks {
         Ok(())
     }
 
-    /// Aborts the open transactions of the pipeline's other runs, and waits until their committed ones are visible.
+    /// Aborts the open transactions of the pipeline's other runs, and waits until their committed ones are visible,
+    /// except those that are `known` to this state.
     async fn settle_others(
         &self,
         state: &StoredState,
-        labels: &Labels,
+        (labels, known): (&Labels, &LastLoads),
         databases: &BTreeSet<String>,
     ) -> Result<(), RunError> {
         let record = state.record.iter().filter(|record| !record.committed).flat_map(|record| &record.loads);
         let record: Vec<Label> = record.filter_map(|load| load.label.parse().ok()).collect();
         sweep(&self.client, labels, &record).await?;
         for database in databases {
-            let committed = self.listed(state, database, TxnStatus::Committed).await?;
+            let mut committed = self.listed(state, database, TxnStatus::Committed).await?;
+            committed.retain(|label| !known.covers(*label));
             wait_published(&self.client, committed.into_iter().map(|label| (database.clone(), label))).await?;
         }
         Ok(())

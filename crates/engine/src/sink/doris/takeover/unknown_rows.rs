@@ -20,6 +20,8 @@ pub(crate) struct Search<'t> {
     pub(crate) targets: Vec<&'t StoredTarget>,
     /// Provides the targets' shard names.
     pub(crate) pending: &'t PendingChanges,
+    /// Whether the run continues from the stored targets.
+    pub(crate) continues: bool,
     /// Also check upsert targets whose snapshot is complete.
     pub(crate) live_too: bool,
     /// Whether loads become visible before their checkpoint is written. If so, append targets may hold rows that no

@@ -1,0 +1,36 @@
+//! The stored intention to remove from Doris the rows of a source table that was dropped or renamed.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Removal {
+    pub(crate) source: (String, String),
+    /// The upsert target.
+    pub(crate) table: (String, String),
+    pub(crate) shard: Option<String>,
+    /// The label of the last load, which must be visible first.
+    pub(crate) last: Option<String>,
+    /// The deletion time that `keep_deleted` writes to the rows.
+    pub(crate) mark: String,
+    pub(crate) kept_up_to: Option<i64>,
+    pub(crate) cause: RemovalCause,
+    /// Whether `schema.drops` removes the rows. If not, they are loaded again under the table's new name.
+    pub(crate) empties: bool,
+    /// The new table name and shard name of a renamed shard. Rows that only Doris has are copied there.
+    pub(crate) heir: Option<((String, String), String)>,
+    /// The table that gets those rows otherwise.
+    pub(crate) dated: String,
+    /// The highest sequence number that is copied.
+    pub(crate) copied: Option<i64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RemovalCause {
+    Dropped,
+    Renamed,
+    /// The binlog does not show what happened. With `has_new_tables`, the table may have been renamed to one of them.
+    Unknown {
+        has_new_tables: bool,
+    },
+}

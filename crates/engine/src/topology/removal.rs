@@ -1,0 +1,68 @@
+//! The queue of removals: rows that dropped or renamed tables have left in Doris.
+//!
+//! | Rule | Without it |
+//! |---|---|
+//! | A removal is stored before its table is released | a crash leaves the rows for good |
+//! | A start cancels a removal whose rows have a writer | a crash between these writes, or a new route, loses rows |
+//! | The removals of one Doris table run in order | kept rows miss the second of two renames |
+//! | No table is added to that Doris table meanwhile | the removal deletes its rows |
+//! | The Doris table is not copied meanwhile | the copy brings the rows back |
+
+use super::{TableAction, Topology};
+use crate::checkpoint::{Removal, TableWrite};
+use crate::schema::ident::QualifiedName;
+
+pub(crate) const BEING_REMOVED: &str = "it was dropped or renamed, and its rows are still to be removed from Doris";
+
+impl Topology {
+    pub(crate) fn removals(&self) -> impl Iterator<Item = (u32, &Removal)> {
+        self.removals.iter().map(|(id, removal)| (*id, removal))
+    }
+
+    /// The first removal in the queue of a Doris table.
+    pub(crate) fn removal_in(&self, table: &QualifiedName) -> Option<u32> {
+        self.removals().find(|(_, it)| *it.table.0 == *table.database && *it.table.1 == *table.table).map(|(id, _)| id)
+    }
+
+    pub(super) fn queue_removal(&mut self, removal: Removal) {
+        // A restart can read the statement again.
+        let last = self.removals.values().rfind(|it| it.table == removal.table);
+        if last.is_some_and(|it| (&it.shard, it.cause, &it.heir) == (&removal.shard, removal.cause, &removal.heir)) {
+            return;
+        }
+        let id = self.removals.last_key_value().map_or(0, |(id, _)| id.saturating_add(1));
+        self.store_removal(id, removal);
+    }
+
+    fn store_removal(&mut self, id: u32, removal: Removal) {
+        self.persist(TableWrite::Removal(id, Some(Box::new(removal.clone()))));
+        self.removals.insert(id, removal);
+        self.actions.push(TableAction::Remove(id));
+    }
+
+    pub(super) fn removal_advanced(&mut self, id: u32, rest: Option<Box<Removal>>) {
+        if let Some(rest) = rest {
+            return self.store_removal(id, *rest);
+        }
+        self.removals.remove(&id);
+        self.persist(TableWrite::Removal(id, None));
+        self.lower_format();
+    }
+
+    pub(super) fn resume_removals(&mut self) {
+        for (id, removal) in self.removals.clone() {
+            if self.is_written(&(&removal.table).into(), removal.shard.as_deref()) {
+                self.removal_advanced(id, None);
+            } else {
+                self.actions.push(TableAction::Remove(id));
+            }
+        }
+    }
+
+    /// Lets earlier releases open the state again, if it has nothing left that they would misread.
+    pub(super) fn lower_format(&mut self) {
+        if self.feeds.is_empty() && self.removals.is_empty() {
+            self.persist(TableWrite::FormatLowered);
+        }
+    }
+}
