@@ -327,6 +327,11 @@ impl Topology {
         !self.pending.is_empty() || !self.leftovers.is_empty() || !self.overlaps.is_empty() || !self.aliased.is_empty()
     }
 
+    /// The tables that wait to be added or resynced.
+    pub(crate) fn pending(&self) -> impl Iterator<Item = &QualifiedName> {
+        self.pending.iter()
+    }
+
     /// Targets whose Doris tables are being altered, rebuilt or swept.
     pub(crate) fn changing(&self) -> impl Iterator<Item = (TargetNo, &Destination)> {
         self.changing.iter().filter_map(|no| Some((*no, self.destination(*no).ok()?)))

@@ -7,16 +7,13 @@ use std::time::Duration;
 use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
-use crate::connect::rejects_query;
-use crate::connect::way_on;
 use crate::dispatch::ReadChunk;
 use crate::error::RunError;
-use crate::error::chain;
 use crate::merge::{ChunkId, Covered, GroupId, KeyRange};
 use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::full_scan::FullScans;
+use crate::pipeline::driver::read_failures::{ReadFailures, explain};
 use crate::pipeline::driver::report::read_failed;
-use crate::reason::StopReason;
 use crate::snapshot::pool::{Failure, Job, Outcome, TableReader};
 use crate::snapshot::rate_limit::Reads;
 
@@ -56,6 +53,8 @@ pub(super) struct ChunkScheduler {
     pub(super) tables: BTreeMap<ChunkId, GroupId>,
     /// The expected size of a chunk in bytes, based on recent chunks.
     pub(super) size: usize,
+    pub(super) failures: ReadFailures,
+    /// All reads wait after a failure of the connection.
     pub(super) pause_until: Option<Instant>,
     pub(super) in_one_piece: FullScans,
     pub(super) backoff: Backoff,
@@ -79,6 +78,7 @@ impl ChunkScheduler {
             pending: BTreeMap::new(),
             tables: BTreeMap::new(),
             size: 0,
+            failures: ReadFailures::default(),
             pause_until: None,
             in_one_piece: FullScans::default(),
             fewer: None,
@@ -99,6 +99,7 @@ impl ChunkScheduler {
     pub(super) fn forget(&mut self, group: GroupId) {
         self.abandon_all(group);
         self.cutting.remove(&group);
+        self.failures.clear(group);
         self.whole.remove(&group);
         self.altered.remove(&group);
         self.rows.remove(&group);
@@ -152,6 +153,9 @@ impl Driver<'_> {
                 self.chunks.backoff.reset();
                 if let Some(table) = self.chunks.tables.get(&chunk) {
                     self.chunks.altered.remove(table);
+                    if !rows.is_empty() || covered == Covered::ToEnd {
+                        self.chunks.failures.clear(*table);
+                    }
                     if covered != Covered::ToEnd {
                         self.chunks.large.insert(*table);
                     }
@@ -196,7 +200,7 @@ impl Driver<'_> {
                     Some(table) if error.is_altered() => self.table_altered(table, &error, now)?,
                     // The stream has already processed the DDL statement.
                     None if error.is_altered() => {}
-                    _ => self.chunk_failed(error, now)?,
+                    _ => self.chunk_failed(table, &error, now),
                 }
             }
         }
@@ -263,48 +267,25 @@ impl Driver<'_> {
         self.workers.resize(self.session.workers);
     }
 
-    pub(crate) fn chunk_failed(&mut self, error: Failure, now: Instant) -> Result<(), RunError> {
-        if self.fewer_readers(&error, now) {
-            return Ok(());
+    /// Schedules another attempt. No failed read ends the run.
+    pub(crate) fn chunk_failed(&mut self, group: Option<GroupId>, error: &Failure, now: Instant) {
+        if self.fewer_readers(error, now) {
+            return;
         }
-        let text = match error {
-            Failure::Locked(_) | Failure::Busy | Failure::Stalled => error.to_string(),
-            Failure::OtherServer(uuid) => format!("the source is now a different server ({uuid})"),
-            Failure::Data(text) => {
-                return Err(StopReason::SnapshotRow.stopped(format!("cannot read a snapshot row: {text}")));
-            }
-            Failure::Read(e) if e.connection().is_none() => {
-                return Err(StopReason::SnapshotRow.stopped(format!("cannot read a snapshot row: {e}")).with_source(e));
-            }
-            Failure::Read(e) if !e.connection().is_some_and(rejects_query) => chain(&e),
-            Failure::Read(e) => {
-                let (cause, mut way) = e.connection().map_or_else(Default::default, |e| (format!(": {e}"), way_on(e)));
-                if self.workers.locks() {
-                    way.push_str(
-                        "; to read tables without locks, grant XA_RECOVER_ADMIN (and BACKUP_ADMIN if GTIDs are off)",
-                    );
-                }
-                return Err(StopReason::SourceRefuses
-                    .stopped(format!("the source rejected a snapshot query {e}{cause}{way}"))
-                    .with_source(e));
-            }
-            Failure::Wire(e) if e.is_auth() || e.is_access_denied() => {
-                return Err(StopReason::SourceRefuses
-                    .stopped(format!("the source rejected a snapshot query: {e}{}", way_on(&e)))
-                    .with_source(e));
-            }
-            Failure::Wire(e) if rejects_query(&e) => {
-                return Err(StopReason::SourceRefuses
-                    .stopped(format!("the source rejected a snapshot query: {e}"))
-                    .with_source(e));
-            }
-            Failure::Wire(e) => e.to_string(),
-            Failure::Hook(broken) => broken.to_string(),
-        };
-        let pause = self.chunks.backoff.next(&mut fastrand::Rng::new());
-        tracing::warn!(reason = text, "cannot read a snapshot chunk; retrying");
-        self.chunks.pause_until = now.checked_add(pause);
-        Ok(())
+        let (code, reason) = explain(error, self.workers.locks());
+        tracing::warn!(
+            table = group.map(|id| self.dispatcher.name_of(id)),
+            reason,
+            "cannot read a snapshot chunk; retrying"
+        );
+        read_failed(&self.dispatcher, &self.session.board, group, &reason);
+        let is_of_connection = matches!(error, Failure::Wire(_) | Failure::Busy | Failure::OtherServer(_));
+        if is_of_connection {
+            self.chunks.pause_until = now.checked_add(self.chunks.backoff.next(&mut fastrand::Rng::new()));
+        }
+        if let Some(group) = group.filter(|_| !is_of_connection || code.is_some()) {
+            self.chunks.failures.add(group, (code, reason), now);
+        }
     }
 
     /// Gives idle readers their next range.
@@ -349,6 +330,7 @@ impl Driver<'_> {
         let mut first: Option<(GroupId, Arc<TableReader>, KeyRange, bool)> = None;
         for (captured, id) in self.dispatcher.to_read(false) {
             if self.chunks.cutting.contains(&id)
+                || self.chunks.failures.delays(id, now, || self.chunks.tables.values().any(|read| *read == id))
                 || self.chunks.altered.get(&id).is_some_and(|(_, until, _)| now < *until)
                 || self.dispatcher.waits_for_bulk_loads(id, |no| self.commits.stuck.contains_key(&no))
                 || self.xa.unlogged.blocks_snapshot(id, &self.dispatcher)

@@ -14,6 +14,7 @@ use crate::connect::way_on;
 use crate::error::RunError;
 use crate::merge::{GroupId, KeyRange};
 use crate::pipeline::driver::Driver;
+use crate::pipeline::driver::read_failures::explain;
 use crate::pipeline::driver::report::read_failed;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -151,6 +152,7 @@ impl Driver<'_> {
                     );
                     reading.hw = Some(hw);
                     state.paused.remove(&id);
+                    self.chunks.failures.clear(id);
                 } else {
                     state.reading.remove(at);
                 }
@@ -164,7 +166,7 @@ impl Driver<'_> {
             FullScanEvent::Failed(failure) => {
                 let Reading { name, hw, .. } = state.reading.remove(at);
                 read_failed(&self.dispatcher, &self.session.board, Some(id), &failure.to_string());
-                return self.whole_failed((id, &name), hw.is_some(), failure, now);
+                return self.whole_failed((id, &name), hw.is_some(), &failure, now);
             }
         }
         Ok(())
@@ -174,10 +176,10 @@ impl Driver<'_> {
         &mut self,
         (id, name): (GroupId, &str),
         begun: bool,
-        failure: Failure,
+        failure: &Failure,
         now: Instant,
     ) -> Result<(), RunError> {
-        let denied = match &failure {
+        let denied = match failure {
             Failure::Read(e) => e.connection().filter(|e| e.is_access_denied()),
             _ => None,
         };
@@ -189,7 +191,7 @@ impl Driver<'_> {
             self.dispatcher.fail_table(table, StopReason::SourceRefuses, &text);
             return self.lifecycle().apply_found();
         }
-        if let (Failure::Data(problem), Some((table, ..))) = (&failure, self.dispatcher.group(id)) {
+        if let (Failure::Data(problem), Some((table, ..))) = (failure, self.dispatcher.group(id)) {
             self.dispatcher.fail_table(
                 table,
                 StopReason::TableRefused,
@@ -203,10 +205,17 @@ impl Driver<'_> {
             }
             let until = now.checked_add(PAUSES.0).unwrap_or(now);
             self.chunks.in_one_piece.paused.insert(id, (until, Backoff::new(PAUSES.0, PAUSES.1)));
-            return self.table_altered(id, &failure, now);
+            return self.table_altered(id, failure, now);
         }
         if !failure.is_transient() && !matches!(failure, Failure::OtherServer(_)) {
-            return self.chunk_failed(failure, now);
+            // Each attempt after the scan has begun would lock the table and empty its targets again.
+            if let ((Some(code), text), Some((table, ..)), true) =
+                (explain(failure, false), self.dispatcher.group(id), begun)
+            {
+                self.dispatcher.fail_table(table, code, &text);
+                return self.lifecycle().apply_found();
+            }
+            self.chunk_failed(Some(id), failure, now);
         }
         if begun {
             return self.lifecycle().interrupt_scans(&[id], &failure.to_string());

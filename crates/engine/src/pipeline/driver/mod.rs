@@ -9,8 +9,10 @@ mod control;
 mod deliver;
 mod full_scan;
 mod idle;
+mod incomplete;
 mod lifecycle;
 mod questions;
+mod read_failures;
 mod replay;
 mod report;
 mod schema_check;
@@ -85,6 +87,18 @@ pub(crate) enum StopCondition {
     Position(Position),
     /// Stop when every table is live.
     Live,
+}
+
+impl StopCondition {
+    /// Whether the stream has reached the run's end.
+    fn is_passed(&self, dispatcher: &Dispatcher) -> bool {
+        match self {
+            Self::None => false,
+            Self::Live => true,
+            Self::Reached(wanted) => dispatcher.merge().judged().is_superset(wanted),
+            Self::Position(at) => dispatcher.merge().position().is_some_and(|here| here >= at),
+        }
+    }
 }
 
 /// The main loop's memory, size and time limits.
@@ -589,6 +603,16 @@ impl Driver<'_> {
         if !self.ending {
             if self.goal_reached() && self.are_cascades_followed() && self.is_last_sweep_over() {
                 self.ending = true;
+            } else if self.goal.is_passed(&self.dispatcher)
+                && !Replay::is_pending(self)
+                && let Some(error) = incomplete::give_up(
+                    &self.dispatcher,
+                    (&self.chunks.failures, &self.background),
+                    &self.preparer,
+                    now,
+                )
+            {
+                (self.stopped, self.ending) = (Some((error, now)), true);
             } else if !pausing && !self.reporter.paused().is_any() && !self.dispatcher.is_replaying() {
                 self.ask_for_xa(now);
                 if self.dispatcher.is_live() || self.throttle.allows_read() {
@@ -618,11 +642,6 @@ impl Driver<'_> {
         if !self.dispatcher.is_live() || topology.is_busy() || topology.unchecked().next().is_some() {
             return false;
         }
-        match &self.goal {
-            StopCondition::None => false,
-            StopCondition::Live => true,
-            StopCondition::Reached(wanted) => self.dispatcher.merge().judged().is_superset(wanted),
-            StopCondition::Position(at) => self.dispatcher.merge().position().is_some_and(|here| here >= at),
-        }
+        self.goal.is_passed(&self.dispatcher)
     }
 }

@@ -1,0 +1,46 @@
+//! Ends a bounded run whose only remaining work keeps failing.
+
+use tokio::time::Instant;
+
+use super::lifecycle::Background;
+use super::read_failures::ReadFailures;
+use crate::dispatch::Dispatcher;
+use crate::error::RunError;
+use crate::pipeline::add_table::TablePreparer;
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+use crate::status::delay::Retrying;
+
+/// Returns the run's error if each unfinished table has failed for `connect_timeout`, or was rejected by the source.
+pub(super) fn give_up(
+    dispatcher: &Dispatcher,
+    (reads, background): (&ReadFailures, &Background),
+    TablePreparer { config, case, .. }: &TablePreparer,
+    now: Instant,
+) -> Option<RunError> {
+    let (topology, limit) = (dispatcher.topology(), config.operation().connect_timeout);
+    let overdue = |table: &dyn core::fmt::Display, Retrying { since, reason }: &Retrying| {
+        (now.saturating_duration_since(*since) >= limit).then(|| {
+            let limit = humantime::format_duration(limit);
+            StopReason::Unreachable
+                .stopped(format!("{table} is incomplete: {reason}; gave up after connect_timeout = \"{limit}\""))
+        })
+    };
+    let snapshots = dispatcher.merge().not_live().map(|group| {
+        let (failing, table) = (reads.of(group)?, dispatcher.name_of(group));
+        let rejected = failing.code.map(|code| code.stopped(format!("{table}: {}", failing.retrying.reason)));
+        rejected.or_else(|| overdue(&table, &failing.retrying))
+    });
+    let removals = topology.removals().map(|(_, removal)| {
+        let table = QualifiedName::from(&removal.table);
+        overdue(&table, background.removals.hindrance(topology.removal_in(&table)?)?)
+    });
+    let additions = topology.pending().map(|name| {
+        let targets = config.routes.targets(&name.database, &name.table, *case);
+        let mut targets = targets.iter().map(|to| QualifiedName::new(&to.database, &to.table));
+        overdue(name, targets.find_map(|target| background.hindrance(topology, (&target, name)))?)
+    });
+    let errors: Vec<RunError> = snapshots.chain(removals).chain(additions).collect::<Option<_>>()?;
+    let is_unread = |no| dispatcher.numbered(no).is_some_and(|target| !dispatcher.merge().is_live(target.group));
+    errors.into_iter().next().filter(|_| topology.changing().all(|(no, _)| is_unread(no)))
+}

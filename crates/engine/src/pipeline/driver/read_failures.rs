@@ -1,0 +1,70 @@
+//! Delays the snapshot reads of tables whose reads fail, so that the readers serve the other tables.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use millstream_doris_sink::retry::Backoff;
+use tokio::time::Instant;
+
+use crate::connect::{rejects_query, way_on};
+use crate::error::chain;
+use crate::merge::GroupId;
+use crate::reason::StopReason;
+use crate::snapshot::pool::Failure;
+use crate::status::delay::Retrying;
+
+const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
+
+pub(super) struct Failing {
+    pub(super) retrying: Retrying,
+    /// Set if a retry is unlikely to succeed before someone changes the source.
+    pub(super) code: Option<StopReason>,
+    until: Instant,
+    backoff: Backoff,
+}
+
+#[derive(Default)]
+pub(super) struct ReadFailures(BTreeMap<GroupId, Failing>);
+
+impl ReadFailures {
+    pub(super) fn add(&mut self, group: GroupId, (code, reason): (Option<StopReason>, String), now: Instant) {
+        let earlier = self.0.remove(&group);
+        let retrying = Retrying::after(earlier.as_ref().map(|it| &it.retrying), reason, now);
+        let mut backoff = earlier.map_or_else(|| Backoff::new(PAUSES.0, PAUSES.1), |it| it.backoff);
+        let until = now.checked_add(backoff.next(&mut fastrand::Rng::new())).unwrap_or(now);
+        self.0.insert(group, Failing { retrying, code, until, backoff });
+    }
+
+    pub(super) fn clear(&mut self, group: GroupId) {
+        self.0.remove(&group);
+    }
+
+    pub(super) fn of(&self, group: GroupId) -> Option<&Failing> {
+        self.0.get(&group)
+    }
+
+    /// Whether a group gets no reader now. A failing one gets one at a time, because each may wait for a lock.
+    pub(super) fn delays(&self, group: GroupId, now: Instant, is_read: impl FnOnce() -> bool) -> bool {
+        self.of(group).is_some_and(|failing| now < failing.until || is_read())
+    }
+}
+
+/// The [`Failing::code`] and the message for a failed read. `locks` says that the reads lock rows.
+pub(super) fn explain(error: &Failure, locks: bool) -> (Option<StopReason>, String) {
+    let unreadable = |why: String| (Some(StopReason::SnapshotRow), format!("cannot read a snapshot row: {why}"));
+    let rejected =
+        |why: String| (Some(StopReason::SourceRefuses), format!("the source rejected a snapshot query{why}"));
+    let grant = "; to read tables without locks, grant XA_RECOVER_ADMIN (and BACKUP_ADMIN if GTIDs are off)";
+    match error {
+        Failure::Data(text) => unreadable(text.clone()),
+        Failure::Read(e) => match e.connection() {
+            None => unreadable(chain(e)),
+            Some(cause) if rejects_query(cause) => {
+                rejected(format!(" {e}: {cause}{}{}", way_on(cause), if locks { grant } else { "" }))
+            }
+            Some(_) => (None, chain(e)),
+        },
+        Failure::Wire(e) if rejects_query(e) => rejected(format!(": {e}{}", way_on(e))),
+        other => (None, other.to_string()),
+    }
+}
