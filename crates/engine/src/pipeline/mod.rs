@@ -9,6 +9,7 @@ mod claims;
 mod clear_text;
 mod clock;
 mod driver;
+mod ending;
 mod gone;
 mod masks;
 mod memory_tables;
@@ -154,7 +155,7 @@ pub(crate) async fn check_and_run(
     let (signals, dir) = (Signals::listen()?, &config.state_dir);
     let (had_dir, had_file) = (dir.exists(), FileBackend::exists(dir));
     let mut store = Store::new(open_state(config).await?);
-    let mut session = RunContext::open(config).await?;
+    let mut session = RunContext::open(config);
     let limit = options.connect_limit(config);
     let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
     show_stored(&store, &session.board);
@@ -202,7 +203,10 @@ async fn watched(
     signals: Signals,
     terminal: bool,
 ) -> Result<Report, RunError> {
-    let mut session = RunContext::open(config).await?;
+    if !ending::has_run(store) {
+        config.fetch_passwords().await.map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
+    }
+    let mut session = RunContext::open(config);
     let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
     beside(
         config,
@@ -284,8 +288,13 @@ async fn attempts(
             ended = Box::pin(attempt) => ended,
             () = options.hooks.death() => return Err(StopReason::Fault.stopped("a hook ended the run")),
         };
+        let is_retried = |e: &RunError| {
+            e.reason().is_some_and(|reason| !ending::ends_pipeline(reason))
+                && options.connect_limit(config).is_none()
+                && ending::has_run(store)
+        };
         let error = match (ended, barrier.take()) {
-            (Err(e), barred) if e.kind() == RunErrorKind::Away => {
+            (Err(e), barred) if e.kind() == RunErrorKind::Away || is_retried(&e) => {
                 barrier = barred;
                 e
             }

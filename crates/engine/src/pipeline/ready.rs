@@ -1,4 +1,5 @@
-//! Runs the preflight checks. A failed check blocks the start; an unreachable server is retried.
+//! Runs the preflight checks. A failed check blocks the start; an unreachable server is retried. A pipeline that
+//! has run before also waits for its passwords, and for the settings and privileges of its servers.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use crate::checkpoint::DynStore;
 use crate::config::Config;
 use crate::error::RunError;
-use crate::preflight;
+use crate::preflight::{self, Refused};
 use crate::reason::StopReason;
 use crate::status::{Board, Side};
 
@@ -23,8 +24,17 @@ pub(super) async fn wait(
 ) -> Result<(), RunError> {
     let (began, mut backoff) = (Instant::now(), Backoff::new(Duration::from_millis(200), Duration::from_secs(5)));
     board.starting("checking the source, its tables and the sink");
+    let (has_run, mut pauses) =
+        (super::ending::has_run(store), Backoff::new(Duration::from_secs(1), Duration::from_secs(30)));
     loop {
-        let refused = match Box::pin(preflight::before_run(config, store)).await {
+        let checked = match config.fetch_passwords().await.map_err(|e| e.to_string()) {
+            Ok(()) => Box::pin(preflight::before_run(config, store)).await,
+            Err(why) if has_run => {
+                Err(Refused::by_outage(if why.starts_with("sink") { Side::Doris } else { Side::Source }, why))
+            }
+            Err(why) => return Err(StopReason::Preflight.refused(why)),
+        };
+        let refused = match checked {
             Ok(checked) => {
                 [Side::Source, Side::Doris].into_iter().for_each(|side| board.connected(side));
                 checked.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
@@ -32,7 +42,7 @@ pub(super) async fn wait(
             }
             Err(refused) => refused,
         };
-        let Some(away) = refused.away() else {
+        let Some(away) = refused.away().or_else(|| refused.of_servers().filter(|_| has_run && limit.is_none())) else {
             return Err(StopReason::Preflight.refused(refused.problems().join("; ")).with_source(refused));
         };
         let why = refused.problems().join("; ");
@@ -47,6 +57,8 @@ pub(super) async fn wait(
             }
         }
         let left = limit.map_or(Duration::MAX, |limit| limit.saturating_sub(began.elapsed()));
+        // A server that answers gets fewer logins.
+        let backoff = if refused.away().is_some() { &mut backoff } else { &mut pauses };
         tokio::select! {
             () = sleep(backoff.next(&mut fastrand::Rng::new()).min(left)) => {}
             _ = stop.changed() => return Err(StopReason::StoppedInside.stopped(format!("stopped while waiting: {why}"))),

@@ -13,8 +13,6 @@ use crate::config::Config;
 use crate::control::Control;
 use crate::delivery::TargetNo;
 use crate::delivery::TxnId;
-use crate::error::RunError;
-use crate::reason::StopReason;
 use crate::sink::doris::error_log;
 use crate::snapshot::rate_limit::RowRate;
 use crate::source::late_gtids::GtidSwitch;
@@ -54,10 +52,8 @@ pub(crate) struct RunContext {
 }
 
 impl RunContext {
-    /// Fetches the passwords, and starts the control socket and the status services. The caller must hold the lock on
-    /// the state.
-    pub(crate) async fn open(config: &Config) -> Result<Self, RunError> {
-        config.fetch_passwords().await.map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
+    /// Starts the control socket and the status services. The caller must hold the lock on the state.
+    pub(crate) fn open(config: &Config) -> Self {
         config.retry_denied_logins(false);
         let board = Board::new(config);
         let (control, wishes) = Control::open(&config.state_dir, board.clone());
@@ -68,7 +64,7 @@ impl RunContext {
             services.spawn(http::serve(address, control.observer().clone()));
         }
         let (rate, workers) = (RowRate::new(config.snapshot.rows_per_second, Duration::ZERO), config.snapshot.workers);
-        Ok(Self {
+        Self {
             control,
             rate,
             workers,
@@ -85,7 +81,7 @@ impl RunContext {
             primary_seen: None,
             _services: services,
             began: Instant::now(),
-        })
+        }
     }
 
     /// Records a successful start and the source host that it uses.

@@ -33,7 +33,7 @@ pub(super) async fn run(
     let seat = DirectoryLock::take(&config.state_dir).map_err(RunError::before_any_change)?;
     let (given, dir) = (config.clone(), seat.dir.clone());
     config.state_dir = dir;
-    let session = RunContext::open(config).await?;
+    let session = RunContext::open(config);
     session.board.starting("checking the state store");
     let member = Member::new(&given, head, seat, session.board.clone());
     let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));

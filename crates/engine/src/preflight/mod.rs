@@ -111,13 +111,24 @@ impl fmt::Display for Checked {
 pub struct Refused {
     problems: Vec<String>,
     away: Vec<(Side, String)>,
+    of_servers: Vec<(Side, String)>,
     /// The statements that create the targets, if the check got that far.
     pub(crate) ddl: Vec<String>,
 }
 
 impl Refused {
     pub(crate) fn by(problem: String) -> Self {
-        Self { problems: vec![problem], away: Vec::new(), ddl: Vec::new() }
+        Self { problems: vec![problem], away: Vec::new(), of_servers: Vec::new(), ddl: Vec::new() }
+    }
+
+    pub(crate) fn by_outage(side: Side, problem: String) -> Self {
+        Self { away: vec![(side, problem.clone())], ..Self::by(problem) }
+    }
+
+    /// Like [`Self::away`], but includes the problems that are fixed on a server rather than in the configuration.
+    pub(crate) fn of_servers(&self) -> Option<&[(Side, String)]> {
+        let is_of_server = |problem: &String| self.of_servers.iter().any(|(_, known)| problem.ends_with(known));
+        self.problems.iter().all(is_of_server).then_some(&self.of_servers)
     }
 
     /// The unreachable servers with their errors, if there are no other problems. A retry may then succeed.
@@ -157,6 +168,8 @@ struct Findings {
     problems: Vec<String>,
     /// The problems that are caused by a temporary server outage.
     away: Vec<(Side, String)>,
+    /// The problems that are fixed on a server: outages, settings and privileges.
+    of_servers: Vec<(Side, String)>,
     /// Whether the state is new, so that this is the pipeline's first start.
     fresh: bool,
     /// The pipeline's default if `sink.on_invalid_date` is not set: whether zero dates become NULL.
@@ -294,7 +307,22 @@ impl Findings {
     /// Records a server error. `passes` means that it may be temporary.
     fn failed(&mut self, side: Side, passes: bool, problem: String) {
         self.away.extend(passes.then(|| (side, problem.clone())));
+        self.of_servers.push((side, problem.clone()));
         self.problems.push(problem);
+    }
+
+    /// Records a failed login. A denied one is never repeated, because that could lock the account.
+    fn login_failed(&mut self, side: Side, passes: bool, problem: String) {
+        if passes { self.failed(side, true, problem) } else { self.problems.push(problem) }
+    }
+
+    /// Records a problem on a server that affects only some tables, and so prevents only a first start.
+    fn partial_problem(&mut self, problem: String) {
+        if self.known.is_some() {
+            self.warnings.push(format!("{problem} (the other tables continue)"))
+        } else {
+            self.problems.push(problem)
+        }
     }
 
     /// The renamed columns of a table that stay excluded because `exclude` lists their former names.
@@ -408,11 +436,11 @@ async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> 
         values::check(config, catalog, &mut found);
         predict::new_targets(config, catalog, &plans, &mut found);
     }
-    let Findings { lines, warnings, problems, away, ddl, running, predictions, .. } = found;
+    let Findings { lines, warnings, problems, away, of_servers, ddl, running, predictions, .. } = found;
     if problems.is_empty() {
         Ok(Checked { lines, warnings, ddl, is_running: running, predictions })
     } else {
-        Err(Refused { problems, away, ddl })
+        Err(Refused { problems, away, of_servers, ddl })
     }
 }
 
@@ -434,8 +462,8 @@ pub(crate) async fn another_server(
 ) -> Result<Result<(), Refused>, Error> {
     let mut found = Findings { has_run: true, ..Findings::default() };
     let _: Option<Catalog> = examine(config, address, connection, &mut found).await?;
-    let Findings { problems, away, ddl, .. } = found;
-    Ok(if problems.is_empty() { Ok(()) } else { Err(Refused { problems, away, ddl }) })
+    let Findings { problems, away, of_servers, ddl, .. } = found;
+    Ok(if problems.is_empty() { Ok(()) } else { Err(Refused { problems, away, of_servers, ddl }) })
 }
 
 /// Checks the first reachable host. A pipeline that has run before also skips unusable hosts.
@@ -486,7 +514,7 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
     // all hosts as temporary.
     let is_outage = |problem: &String| outages.contains(problem) || has_choice && !outages.is_empty();
     for problem in passed_over {
-        found.failed(Side::Source, is_outage(&problem), problem);
+        found.login_failed(Side::Source, is_outage(&problem), problem);
     }
     None
 }
@@ -507,7 +535,7 @@ async fn examine(
         found.failed(Side::Source, true, problem);
         return Ok(None);
     }
-    found.problems.extend(facts.problems(config.source.server_id));
+    facts.problems(config.source.server_id).into_iter().for_each(|problem| found.failed(Side::Source, false, problem));
     found.warnings.extend(facts.durability_warning());
     found.warnings.extend(facts.fragment_warning());
     found.warnings.extend(login::cache_warning(connection));
@@ -703,7 +731,7 @@ async fn replication_grants(
         Err(e) if e.is_access_denied() => {
             let renamed = version.is_at_least(Flavor::MariaDb, (10, 5, 2));
             let privilege = if renamed { "BINLOG MONITOR" } else { "REPLICATION CLIENT" };
-            found.problems.push(account.lacks(privilege, "*.*"));
+            found.failed(Side::Source, false, account.lacks(privilege, "*.*"));
             // The end of the binlog is unknown, so test the dump privilege from the start of the oldest file.
             end = logs.then(|| (String::new(), 4));
         }
@@ -722,7 +750,7 @@ async fn replication_grants(
     match tried {
         Ok(()) => Ok(()),
         Err(e) if e.is_access_denied() => {
-            found.problems.push(account.lacks("REPLICATION SLAVE", "*.*"));
+            found.failed(Side::Source, false, account.lacks("REPLICATION SLAVE", "*.*"));
             Ok(())
         }
         Err(e) => Err(e),

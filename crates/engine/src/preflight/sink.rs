@@ -113,7 +113,7 @@ async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Plann
     let (probe, cluster) = match probed.await {
         Ok(probed) => probed,
         Err(e) => {
-            found.failed(Side::Doris, e.is_retryable(), login::doris(doris, &e));
+            found.login_failed(Side::Doris, e.is_retryable(), login::doris(doris, &e));
             return false;
         }
     };
