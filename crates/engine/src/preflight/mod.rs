@@ -11,6 +11,7 @@ mod environment;
 mod files;
 mod full_scan;
 pub(crate) mod generated;
+mod images;
 mod keys;
 pub(crate) mod login;
 mod oldest_binlog;
@@ -42,7 +43,7 @@ use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, Connection, DumpStart, Error, Flavor};
 
 use crate::checkpoint::{DynStore, MemoryBackend, MetadataKey, PendingChanges, Store, StoredState, TableNotes};
-use crate::config::{Address, Config, Sink, SnapshotMode, TableMode, Target};
+use crate::config::{Address, Config, Sink, SnapshotMode, Target};
 use crate::connect::is_permanent;
 use crate::connect::prepare;
 use crate::delivery::SourceKind;
@@ -430,7 +431,7 @@ async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> 
         ));
     }
     if let Some(catalog) = &catalog {
-        images(config, catalog, &plans, &mut found);
+        images::check(config, catalog, &plans, &mut found);
         rules::describe(config, catalog, &mut found);
         shapes::check(config, catalog, &plans, &mut found);
         values::check(config, catalog, &mut found);
@@ -663,47 +664,6 @@ async fn choose_read_mode(connection: &mut Connection, facts: &Facts, found: &mu
         reads::avoid_locks(connection, found).await;
     }
     Some(dialect)
-}
-
-/// Reports the consequences of partial row images.
-fn images(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findings) {
-    // MariaDB's FULL_NODUP omits only those after-image values that are in the before image.
-    let image = match found.row_image.as_deref() {
-        None | Some("" | "FULL" | "FULL_NODUP") => return,
-        Some(image) => image.to_owned(),
-    };
-    let change = format!(
-        "{}, then reconnect the clients that write, because their sessions keep the old value",
-        found.full_images
-    );
-    let is_full_scan = |plan: &&Plan| catalog.tables.get(plan.table).is_some_and(|t| t.whole);
-    let whole = |plan: &&Plan| {
-        matches!(config.sink, Sink::Jsonl(_)) || plan.target.mode == TableMode::Append || is_full_scan(plan)
-    };
-    if config.skips_backfill() {
-        found.problems.push(format!(
-            "binlog_row_image = '{image}' on the source, but snapshot.backfill = \"skip\" requires full row images, \
-             because a change can be sent again after its row was deleted. To fix this: {change}"
-        ));
-        return;
-    }
-    let Some(table) = plans.iter().find(whole).and_then(|plan| catalog.tables.get(plan.table)) else {
-        found.warnings.push(format!(
-            "binlog_row_image = '{image}' on the source: updates are sent as partial updates, and snapshots use \
-             small loads. An update that changes a key stops the run with an error. To log full row images: \
-             {change}"
-        ));
-        return;
-    };
-    let (database, name) = (&table.schema.database, &table.schema.table);
-    let why = if table.whole {
-        format!("a full table scan ({database}.{name} has no usable key)")
-    } else {
-        format!("mode = \"append\" or JSON Lines output ({database}.{name})")
-    };
-    found.problems.push(format!(
-        "binlog_row_image = '{image}' on the source, but {why} requires full row images. To fix this: {change}"
-    ));
 }
 
 /// Tests the replication privileges by using them, which accounts for roles, wildcards and partial revokes.

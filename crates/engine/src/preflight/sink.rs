@@ -80,15 +80,28 @@ pub(crate) async fn doris(
         found.warnings.extend(client.warnings_about_additions(&databases).await);
     }
     let mut closed = BTreeSet::new();
-    for (database, tables) in databases {
+    for (database, mut tables) in databases {
+        // A new table needs more privileges than the others, but does not stop them.
+        let known = targets
+            .iter()
+            .filter(|t| t.target.database == database && found.is_known(&t.schema.database, &t.schema.table));
+        let known = BTreeSet::from_iter(known.map(|t| &*t.target.table));
+        tables.retain(|table| known.is_empty() || known.contains(table));
         match rights(&client, database, &tables, doris.is_atomic(database) || config.remote_state().is_some()).await {
             Ok(warning) => found.warnings.extend(warning),
             Err((passes, problem)) => {
-                found.failed(Side::Doris, passes, problem);
+                let sources = targets.iter().filter(|t| t.target.database == database);
+                if passes || !known.is_empty() {
+                    found.failed(Side::Doris, passes, problem);
+                } else {
+                    found.rejected.extend(sources.map(|t| (QualifiedName::of(t.schema), problem.clone())));
+                    found.partial_problem(problem);
+                }
                 closed.insert(database);
             }
         }
     }
+    freshness((config, &client), targets.iter().any(|t| t.target.is_merged()), found).await;
     let claimed = match catalog {
         Some(catalog) => super::claims::check(config, &client, (catalog, plans), found).await,
         None => BTreeSet::new(),
@@ -96,6 +109,7 @@ pub(crate) async fn doris(
 
     let open = targets.iter().filter(|planned| !closed.contains(&*planned.target.database));
     let open = open.filter(|planned| !claimed.contains(&QualifiedName::of(planned.schema)));
+    let open = open.filter(|planned| found.is_check || found.is_known(&planned.schema.database, &planned.schema.table));
     let (shards, others): (Vec<_>, Vec<_>) = open.partition(|planned| planned.target.is_merged());
     if let Err(e) = super::shards::check((config, doris, &client), &shards, found).await {
         return found.failed(
@@ -105,6 +119,24 @@ pub(crate) async fn doris(
         );
     }
     check_targets((config, &client), others, found).await;
+}
+
+/// Checks the privileges for `ms_freshness`. A shard is added only after its merged table's row there is reset.
+async fn freshness((config, client): (&Config, &DorisClient), has_shards: bool, found: &mut Findings) {
+    let Some(database) = &config.recovery().freshness_database else { return };
+    let exists = matches!(client.describe_table(database, "ms_freshness").await, Ok(Some(_)));
+    let needed = Vec::from_iter([Right::Select, Right::Load].into_iter().chain((!exists).then_some(Right::Create)));
+    match client.missing_grant(database, &needed).await {
+        Ok(None) => {}
+        Ok(Some(grant)) => {
+            let problem = format!(
+                "sink.freshness_database: the Doris user (sink.user) lacks privileges on database {database}, so \
+                 ms_freshness is not written, and no shard can be added and no target emptied. Run: {grant}"
+            );
+            if has_shards { found.partial_problem(problem) } else { found.warnings.push(problem) }
+        }
+        Err(e) => found.warnings.push(format!("cannot check the privileges on database {database}: {}", chain(&e))),
+    }
 }
 
 /// Checks the cluster's version, mode and BEs. Returns whether its tables can be checked.

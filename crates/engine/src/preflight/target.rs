@@ -2,7 +2,7 @@
 
 use millstream_doris_sink::client::Right;
 use millstream_doris_sink::flexible;
-use millstream_doris_sink::table::{FoundTable, Partitions};
+use millstream_doris_sink::table::{FoundTable, Partitions, Source};
 use millstream_doris_sink::{DorisClient, Mode, SinkError};
 
 use super::planned::Planned;
@@ -26,12 +26,12 @@ pub(super) async fn fate(
     let Planned { schema, spec, notes, mode, layout, .. } = planned;
     let sink @ (database, table) = planned.sink();
     if let Some(stored) = found.stored(schema, sink) {
-        return resumed(client, planned, stored, found).await;
+        return resumed((config, client), planned, stored, found).await;
     }
     let (target, observed) = (Target { config, spec, notes, sink, mode: *mode }, Observed::read(client, sink).await?);
     let decision = target.decide(layout, &observed);
     if let Some(there) = observed.table.as_ref().filter(|_| !matches!(decision, Ok(Decision::Replace { .. }))) {
-        warn_of_definition(client, planned, there, found).await?;
+        warn_of_definition((config, client), planned, there, found).await?;
     }
     let existing = match &decision {
         Ok(Decision::Replace { .. }) => Some("is read into a new table, which replaces the existing one"),
@@ -82,7 +82,7 @@ pub(super) async fn fate(
 /// Predicts the action for a target that is in the state. Its columns are not checked here: a run compares them with
 /// the stored schema, which may be older than the source's current one.
 async fn resumed(
-    client: &DorisClient,
+    (config, client): (&Config, &DorisClient),
     planned: &Planned<'_>,
     stored: Stored,
     found: &mut Findings,
@@ -90,7 +90,7 @@ async fn resumed(
     let (database, table) = planned.sink();
     let there = client.find_table(database, table).await?;
     if let Some(there) = &there {
-        warn_of_definition(client, planned, there, found).await?;
+        warn_of_definition((config, client), planned, there, found).await?;
     }
     Ok(match (stored, there) {
         (Stored::Quarantined, _) => "quarantined",
@@ -101,17 +101,32 @@ async fn resumed(
 }
 
 async fn warn_of_definition(
-    client: &DorisClient,
+    (config, client): (&Config, &DorisClient),
     planned @ Planned { target, layout, .. }: &Planned<'_>,
     there: &FoundTable,
     found: &mut Findings,
 ) -> Result<(), SinkError> {
     let (database, table) = planned.sink();
+    let required = target
+        .columns
+        .iter()
+        .filter(|planned| planned.nullable && matches!(planned.source, Source::Column(_)))
+        .skip_while(|planned| there.table.keys.contains(&planned.name));
+    let required = required.filter(|planned| {
+        there.table.columns.iter().any(|it| !it.nullable && it.name.eq_ignore_ascii_case(&planned.name))
+    });
+    let required = Vec::from_iter(required.map(|column| &*column.name)).join(", ");
+    if config.recovery().max_bad_values.is_some() && !required.is_empty() {
+        found.warnings.push(format!(
+            "{database}.{table} has NOT NULL columns in Doris ({required}), where sink.on_bad_value = \"null\" cannot \
+             apply. A bad value there quarantines the target. Make them nullable"
+        ));
+    }
     if there.clustered
         && target.mode == Mode::Upsert
         && found.row_image.as_deref().is_some_and(|i| !matches!(i, "" | "FULL"))
     {
-        found.problems.push(format!(
+        found.partial_problem(format!(
             "the Doris table {database}.{table} uses CLUSTER BY and does not accept partial updates, but the source \
              does not log full row images. Recreate the table without CLUSTER BY, or change the source: {}",
             found.full_images

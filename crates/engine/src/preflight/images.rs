@@ -1,0 +1,61 @@
+//! Checks the targets against the source's `binlog_row_image`.
+
+use super::{Findings, Plan};
+use crate::config::{Config, OnPoison, Sink, TableMode};
+use crate::planner::name;
+use crate::schema::catalog::Catalog;
+use crate::status::Side;
+
+/// Reports the consequences of partial row images.
+pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findings) {
+    // MariaDB's FULL_NODUP omits only those after-image values that are in the before image.
+    let image = match found.row_image.as_deref() {
+        None | Some("" | "FULL" | "FULL_NODUP") => return,
+        Some(image) => image.to_owned(),
+    };
+    let change = format!(
+        "{}, then reconnect the clients that write, because their sessions keep the old value",
+        found.full_images
+    );
+    let is_full_scan = |plan: &&Plan| catalog.tables.get(plan.table).is_some_and(|t| t.whole);
+    let whole = |plan: &&Plan| {
+        matches!(config.sink, Sink::Jsonl(_)) || plan.target.mode == TableMode::Append || is_full_scan(plan)
+    };
+    if config.skips_backfill() {
+        found.problems.push(format!(
+            "binlog_row_image = '{image}' on the source, but snapshot.backfill = \"skip\" requires full row images, \
+             because a change can be sent again after its row was deleted. To fix this: {change}"
+        ));
+        return;
+    }
+    for (database, table) in catalog.tables.iter().map(|t| name(&t.schema)) {
+        if config.table_rules.filter(database, table, catalog.case).is_some() {
+            found.partial_problem(format!(
+                "binlog_row_image = '{image}' on the source, but \"where\" ({database}.{table}) requires full row images: an \
+                 update of an omitted row quarantines the target. Remove \"where\" and resync the table, or: {change}"
+            ));
+        }
+    }
+    let Some(table) = plans.iter().find(whole).and_then(|plan| catalog.tables.get(plan.table)) else {
+        found.warnings.push(format!(
+            "binlog_row_image = '{image}' on the source: updates are sent as partial updates, and snapshots use \
+             small loads. An update that changes a key stops the run with an error. To log full row images: \
+             {change}"
+        ));
+        return;
+    };
+    let (database, name) = (&table.schema.database, &table.schema.table);
+    let why = if table.whole {
+        format!("a full table scan ({database}.{name} has no usable key)")
+    } else {
+        format!("mode = \"append\" or JSON Lines output ({database}.{name})")
+    };
+    let problem = format!(
+        "binlog_row_image = '{image}' on the source, but {why} requires full row images. To fix this: {change}"
+    );
+    if config.sink.on_poison() == OnPoison::Stop {
+        found.failed(Side::Source, false, problem)
+    } else {
+        found.partial_problem(problem)
+    }
+}
