@@ -17,6 +17,7 @@ use crate::planner::prefers_upsert;
 use crate::planner::protection;
 use crate::planner::siblings::Siblings;
 use crate::schema::lineage::Ancestry;
+use crate::schema::lock_wait;
 use crate::sink::shards::has_live_rows;
 use crate::source::ScanError;
 use crate::source::lookahead::altered_after_rows;
@@ -74,7 +75,7 @@ impl From<RunError> for PrepareError {
 
 impl From<millstream_wire::Error> for PrepareError {
     fn from(e: millstream_wire::Error) -> Self {
-        let is_transient = e.is_retryable() || e.is_transport() || e.is_connect();
+        let is_transient = e.is_retryable() || exact::is_locked(&e) || e.is_transport() || e.is_connect();
         if is_transient { Self::Later(e.to_string()) } else { Self::Denied(e.to_string()) }
     }
 }
@@ -190,7 +191,7 @@ impl TablePreparer {
         // Try a read now, so that a missing privilege or an invalid condition cannot stop the run later.
         let tried = if access.is_whole() { Ok(access.sql.none()) } else { access.sql.chunk(None, None, 0) };
         if let Ok(tried) = tried {
-            connection.execute(&tried).await?;
+            lock_wait::query(&mut connection, &tried).await?;
         }
         connection.close().await;
         for (route, mode) in routes.iter().filter(|(route, _)| renewal.is_none_or(|renewal| !renewal.owns(route))) {

@@ -41,7 +41,8 @@ pub(super) async fn prove(connection: &mut Connection, catalog: &Catalog, found:
              overwrite each other in Doris, which only `millstream verify` reports. A NULL in the key quarantines the table",
             column_names(schema, schema.key.iter().copied())
         ));
-        if found.known.is_some() && found.is_known(database, table) {
+        // A run checks the key of a new table when it adds that table.
+        if found.known.is_some() && (found.is_known(database, table) || !found.is_check) {
             continue;
         }
         match trusted_key::problem(connection, schema).await {
@@ -49,6 +50,9 @@ pub(super) async fn prove(connection: &mut Connection, catalog: &Catalog, found:
             Ok(Some(problem)) => found.table_problem(database, table, problem),
             // A missing privilege is reported separately.
             Err(e) if e.is_access_denied() => {}
+            Err(e) if found.known.is_some() && e.is_connection_usable() => {
+                found.partial_problem(format!("cannot check the key of {database}.{table}: {e}"))
+            }
             Err(e) => return Err(e),
         }
     }

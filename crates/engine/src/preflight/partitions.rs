@@ -9,6 +9,7 @@ use crate::config::{Config, NameCase, OnInvalidDate, Partition, Sink};
 use crate::schema::catalog::Catalog;
 use crate::schema::hidden::is_among;
 use crate::schema::ident::{quoted, text_literal};
+use crate::schema::lock_wait;
 use crate::sink::doris::tablets::{DEFAULT_LIMIT, is_near};
 use crate::sink::mapping::RowMapping;
 use crate::sink::periods::retention_count;
@@ -65,7 +66,7 @@ async fn days(
         return Ok(None);
     }
     let [d, t, c] = [database, table, column].map(quoted);
-    let span = connection.query_all(&format!("SELECT DATEDIFF(MAX({c}), MIN({c})) FROM {d}.{t}")).await?;
+    let span = lock_wait::query(connection, &format!("SELECT DATEDIFF(MAX({c}), MIN({c})) FROM {d}.{t}")).await?;
     Ok(span.scalar().and_then(|days| days.parse().ok()))
 }
 

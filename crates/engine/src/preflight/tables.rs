@@ -10,7 +10,9 @@ use crate::preflight::account::Account;
 use crate::preflight::settings::Facts;
 use crate::preflight::{Findings, ONE_BY_ONE};
 use crate::schema::catalog::{Catalog, CatalogTable};
+use crate::schema::exact::is_locked;
 use crate::schema::hidden;
+use crate::schema::lock_wait;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::sql::{condition, quoted};
 
@@ -51,19 +53,26 @@ pub(super) async fn look(
             read.map(|(_, column)| quoted(&column.name)).collect::<Vec<_>>().join(", ")
         };
         let probe = format!("SELECT {columns} FROM {}.{} LIMIT 0{suffix}", quoted(database), quoted(name));
-        match connection.execute(&probe).await {
+        match lock_wait::query(connection, &probe).await {
             Ok(_) => {}
             Err(e) if e.is_access_denied() => {
                 let plain = format!("SELECT * FROM {}.{} LIMIT 0", quoted(database), quoted(name));
-                if !suffix.is_empty() && connection.execute(&plain).await.is_ok() {
+                if !suffix.is_empty() && lock_wait::query(connection, &plain).await.is_ok() {
                     unlocked.get_or_insert_with(|| format!("{database}.{name}"));
                     continue;
                 }
                 let problem = account.lacks("SELECT", &format!("{}.{}", quoted(database), quoted(name)));
                 found.table_problem(database, name, problem);
             }
+            // The server checks the privileges before it takes the lock.
+            Err(e) if is_locked(&e) => found
+                .warnings
+                .push(format!("{database}.{name} is locked by another session; its snapshot waits until that ends")),
             // The table was dropped or altered after the catalog was read. The stream will handle that DDL.
             Err(e) if e.server_error().is_some_and(|e| matches!(e.code, 1049 | 1054 | 1146 | 1412)) => {}
+            Err(e) if found.known.is_some() && e.is_connection_usable() => {
+                found.partial_problem(format!("cannot read {database}.{name}: {e}"))
+            }
             Err(e) => return Err(e),
         }
     }
@@ -152,8 +161,9 @@ async fn try_filter(
     let (database, name) = (&table.schema.database, &table.schema.table);
     if let Some(filter) = config.table_rules.filter(database, name, catalog.case) {
         let tried = format!("SELECT 1 FROM {}.{} WHERE {} LIMIT 0", quoted(database), quoted(name), condition(filter));
-        match connection.execute(&tried).await {
+        match lock_wait::query(connection, &tried).await {
             Ok(_) => {}
+            Err(e) if is_locked(&e) => {}
             Err(e) if e.server_error().is_some() && !e.is_access_denied() => {
                 let problem = format!("table: {database}.{name}: where: the source rejected the condition: {e}");
                 // Extract the column from a message such as "Unknown column 't.c' in 'where clause'".

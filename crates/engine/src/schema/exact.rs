@@ -12,6 +12,7 @@ use crate::schema::charset::as_shown;
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::is_among;
 use crate::schema::ident::quoted;
+use crate::schema::lock_wait;
 
 /// Whether a statement gave up waiting for a lock on its table.
 pub(crate) fn is_locked(error: &Error) -> bool {
@@ -87,15 +88,8 @@ fn find_label(rows: &ResultSet, number: u64, shown: &str, is_set: bool) -> Optio
 impl Table<'_> {
     /// Runs a query without waiting long for a table lock. `None` if the server rejects it.
     async fn query(&mut self, statement: &str) -> Result<Option<ResultSet>, Error> {
-        let connection = &mut *self.connection;
-        connection.execute("SET @ms_wait = @@SESSION.lock_wait_timeout, SESSION lock_wait_timeout = 2").await?;
-        let rows = match connection.query_all(statement).await {
-            Err(e) if !e.is_connection_usable() => return Err(e),
-            rows => rows,
-        };
-        connection.execute("SET SESSION lock_wait_timeout = @ms_wait").await?;
-        match rows {
-            Err(e) if is_locked(&e) || e.is_retryable() => Err(e),
+        match lock_wait::query(self.connection, statement).await {
+            Err(e) if is_locked(&e) || e.is_retryable() || !e.is_connection_usable() => Err(e),
             rows => Ok(rows.ok()),
         }
     }

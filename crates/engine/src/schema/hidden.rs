@@ -7,6 +7,7 @@ use millstream_wire::{Connection, ResultSet};
 
 use crate::config::{NameCase, TableRules};
 use crate::schema::default::ColumnDefault;
+use crate::schema::lock_wait;
 use crate::snapshot::sql::quoted;
 
 /// The ordinals of the columns that are not replicated to any target, in ascending order.
@@ -144,7 +145,9 @@ impl Denied {
         if columns.is_empty() || names.is_empty() && !gaps {
             return Ok(None);
         }
-        match connection.execute(&format!("SELECT * FROM {}.{} LIMIT 0", quoted(database), quoted(table))).await {
+        match lock_wait::query(connection, &format!("SELECT * FROM {}.{} LIMIT 0", quoted(database), quoted(table)))
+            .await
+        {
             Err(e) if e.is_access_denied() => Ok(Some(Self { names, found: 0 })),
             Err(e) if e.server_error().is_none() => Err(e),
             _ => Ok(None),

@@ -12,6 +12,7 @@ pub(crate) mod format;
 pub(crate) mod hidden;
 pub(crate) mod ident;
 pub(crate) mod lineage;
+pub(crate) mod lock_wait;
 pub(crate) mod migration;
 pub(crate) mod reach;
 pub(crate) mod secret;

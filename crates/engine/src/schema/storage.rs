@@ -5,6 +5,7 @@ use std::time::Duration;
 use millstream_wire::{Connection, Error, Flavor};
 
 use crate::schema::ident::{quoted, text_literal};
+use crate::schema::lock_wait;
 use crate::text;
 
 /// The assumed speeds of copying a table over the network into a file, for estimating the lock duration.
@@ -90,9 +91,9 @@ pub(crate) fn may_empty_silently(version: millstream_wire::ServerVersion) -> boo
 
 /// Opens a table. A restart empties MEMORY tables, but the server logs that only when each one is next opened.
 pub(crate) async fn open(connection: &mut Connection, database: &str, table: &str) -> Result<(), Error> {
-    match connection.execute(&format!("SELECT 1 FROM {}.{} LIMIT 0", quoted(database), quoted(table))).await {
+    match lock_wait::query(connection, &format!("SELECT 1 FROM {}.{} LIMIT 0", quoted(database), quoted(table))).await {
         // The table was dropped, or another session has opened and locked it.
-        Err(e) if e.server_error().is_some() && !e.is_retryable() => Ok(()),
+        Err(e) if e.server_error().is_some() && !e.is_retryable() || super::exact::is_locked(&e) => Ok(()),
         result => result.map(drop),
     }
 }

@@ -7,6 +7,7 @@ use super::layout::Layout;
 use crate::error::RunError;
 use crate::pipeline::gone::{Departure, Fate};
 use crate::schema::ident::{QualifiedName, quoted};
+use crate::schema::lock_wait;
 use crate::source::identity::unavailable;
 use crate::topology::TableEvent;
 
@@ -35,7 +36,7 @@ pub(super) async fn remove_rows(
 /// queries the table.
 async fn is_absent(source: &mut Connection, table: &QualifiedName) -> Result<bool, RunError> {
     let query = format!("SELECT 1 FROM {}.{} LIMIT 0", quoted(&table.database), quoted(&table.table));
-    let Err(error) = source.query_all(&query).await else { return Ok(false) };
+    let Err(error) = lock_wait::query(source, &query).await else { return Ok(false) };
     match error.server_error() {
         Some(error) => Ok(matches!(error.code, ER_BAD_DB_ERROR | ER_NO_SUCH_TABLE)),
         None => Err(unavailable(error)),
