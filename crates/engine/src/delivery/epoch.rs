@@ -532,6 +532,11 @@ impl Delivery {
         self.is_idle() && self.unmarked.is_none()
     }
 
+    /// Whether the checkpoint of an epoch that has ended is not marked as committed.
+    pub(crate) const fn has_unmarked(&self) -> bool {
+        self.unmarked.is_some()
+    }
+
     /// Returns the permit of the last durable checkpoint, while its loads may be committed.
     #[must_use]
     pub fn permit(&self) -> Option<&CommitPermit> {

@@ -469,6 +469,41 @@ impl Dispatcher {
             && self.is_clean_but(|target| target.gate.holds_loads() || is_late(target.no))
     }
 
+    /// Whether the pending statement only alters or truncates live tables whose changes are all committed. It then needs
+    /// no epoch: their targets store their own positions, and skip what a restart reads again.
+    pub(crate) fn holds_only_committed(&self) -> bool {
+        // Prepared XA transactions and cascades are stored only with checkpoints.
+        if !self.is_held()
+            || self.statements.writes_lines
+            || self.replay_head.is_some()
+            || self.xa.has_prepared
+            || self.cascades.has_suspects()
+            || self.delivery.has_late()
+            || self.delivery.has_unmarked()
+            || self.has_events()
+        {
+            return false;
+        }
+        let is_committed = |index| {
+            self.outputs.batch_bytes(index) == 0
+                && self.target(index).is_some_and(|t| {
+                    !t.dirty
+                        && t.loads == 0
+                        && t.waiting_rows() == 0
+                        && t.staging.is_none()
+                        && t.last.ahead.is_none()
+                        && self.merge.is_live(t.group)
+                        && self.delivery.committed_state(t.no).is_none()
+                        && !self.delivery.has_uncommitted(t.no)
+                        && self.topology.destination(t.no).is_ok_and(|it| !it.is_changing())
+                })
+        };
+        self.held_tables().iter().all(|changed| {
+            matches!(changed.follow, Follow::Evolve(_))
+                && self.served(&changed.name).is_some_and(|table| self.of_table(table).into_iter().all(is_committed))
+        })
+    }
+
     /// A table's position after it has applied the statement.
     pub(crate) fn behind(&self, held: &Held) -> TargetOffset {
         let mut passed = self.merge.judged().clone();

@@ -1,8 +1,8 @@
 //! Barriers: pauses of the stream during which everything is committed. Schema changes are applied there, and tables
 //! are added and resynced.
 //!
-//! A pause lasts as long as one epoch takes. The change is first saved in a separate durable write, and only then
-//! carried out.
+//! A pause lasts as long as one epoch takes. A statement on idle tables needs none. The change is first saved in a
+//! separate durable write, and only then carried out.
 
 use tokio::time::Instant;
 
@@ -83,8 +83,15 @@ impl Driver<'_> {
     /// Applies pending table changes once the stream is paused and its loads are committed. Also starts background work
     /// that is due.
     pub(super) async fn make_changes(&mut self) -> Result<(), RunError> {
+        if self.dispatcher.is_held() {
+            self.dispatcher.drain_encoders()?;
+        }
         let may_change = !self.dispatcher.topology().is_altering_atomic() && self.dispatcher.is_ready_for_held();
-        let proof = self.settled().or_else(|| AllCommitted::when(self.pausing && self.dispatcher.awaits_only_others()));
+        let proof = self.settled().or_else(|| {
+            AllCommitted::when(
+                self.pausing && (self.dispatcher.awaits_only_others() || self.dispatcher.holds_only_committed()),
+            )
+        });
         if let Some(proof) = proof.filter(|_| may_change) {
             self.session.board.changes_table();
             if let Some(held) = self.dispatcher.take_held() {

@@ -569,6 +569,12 @@ impl Driver<'_> {
         }
         self.release_xa_chunks(now);
         self.consider_pause()?;
+        if self.dispatcher.holds_only_committed() {
+            self.make_changes().await?;
+            if self.dispatcher.is_inside() {
+                return Ok(());
+            }
+        }
         let pausing = self.pausing;
         if !pausing && self.dispatcher.merge().entry_due().is_some() {
             self.at(Point::BeforeEntry).await?;
