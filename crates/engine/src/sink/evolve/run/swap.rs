@@ -57,10 +57,12 @@ impl Work {
             .after(self.change.carried);
         let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", permit.spared().unwrap_or(-1));
         let fed_from = self.destination.rebuild.as_ref().and_then(|rebuild| rebuild.fed_from);
+        // The new table has all later changes. Copies of those would tie with them, and mark rows that still exist. But a
+        // TRUNCATE has marked only the rows that the new table had by then.
+        let is_missing = fed_from.map(|first| format!("{SEQUENCE_COL} < {first} OR {DELETED_AT} IS NOT NULL"));
         let (rows, changed) = match permit.rows() {
-            // The new table has all later changes. Copies of those would tie with them, and mark rows that still exist.
             StaleRows::Mark { column, value } => {
-                (rows.up_to(fed_from.map(|first| first.saturating_sub(1))), Some((column, Copied::OrElse(value))))
+                (is_missing.as_ref().map_or(rows, |it| rows.matching(it)), Some((column, Copied::OrElse(value))))
             }
             StaleRows::Delete => (rows.up_to(permit.spared()), None),
             _ => (rows.matching(&is_kept), None),
