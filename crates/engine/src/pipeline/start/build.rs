@@ -132,6 +132,7 @@ pub(crate) async fn build<'r>(
         },
         preparer: Arc::new(TablePreparer { config, client, claims, connect, server_uuid, case, dialect }),
         inherited: Inherited {
+            may_skip_binlog: pending.may_skip_binlog,
             last_loads,
             paces: core::mem::take(&mut carried.paces),
             partial_row_images,

@@ -19,7 +19,6 @@ pub(super) use background::Background;
 use super::chunks::ChunkScheduler;
 use super::deliver::CommitState;
 use super::report::Reporter;
-use crate::checkpoint::MetadataKey;
 use crate::checkpoint::{DynStore, TableNotes, TableWrite};
 use crate::config::SnapshotMode;
 use crate::delivery::{TableMode, TargetNo, TargetState};
@@ -43,7 +42,7 @@ use crate::sink::throttle::Throttles;
 use crate::snapshot::weights::WeightFetcher;
 use crate::status::Board;
 use crate::status::table_totals::TableTotals;
-use crate::topology::{AllCommitted, Barrier, TableAction, TableEvent, Topology, impossible};
+use crate::topology::{AllCommitted, Barrier, TableAction, TableEvent, impossible};
 use crate::verify::Verifier;
 
 /// Target state that survives a restart of the pipeline within this process.
@@ -51,6 +50,8 @@ use crate::verify::Verifier;
 pub(crate) struct Inherited {
     pub(crate) paces: Throttles,
     pub(crate) last_loads: LastLoads,
+    /// Whether the state may hold the permission of `resync --all --rebuild`.
+    pub(crate) may_skip_binlog: bool,
     /// Whether the source logs partial row images by default. `partial_updates` lists the targets that have received
     /// such images.
     pub(crate) partial_row_images: bool,
@@ -76,11 +77,6 @@ pub(super) struct Lifecycle<'d> {
     pub(super) inherited: &'d mut Inherited,
     pub(super) hooks: &'d Hooks,
     pub(super) rules: Rules,
-}
-
-/// `resync --all --rebuild` may skip the binlog only until each of its rebuilds has begun or was refused.
-fn end_rebuild_request(topology: &Topology, store: &mut DynStore<'_>) -> Result<(), RunError> {
-    if topology.awaits_rebuilds() { Ok(()) } else { Ok(store.clear_metadata(MetadataKey::Rebuild)?) }
 }
 
 impl Lifecycle<'_> {
@@ -140,10 +136,7 @@ impl Lifecycle<'_> {
                 self.verifier.forget(&[], &[history].into());
             }
             TableAction::FindLogEnd { ticket } => self.background.find_log_end(Arc::clone(self.preparer), ticket),
-            TableAction::CountRefusal => {
-                self.dispatcher.count(|report| &mut report.tables_refused);
-                end_rebuild_request(self.dispatcher.topology(), self.store)?;
-            }
+            TableAction::CountRefusal => self.dispatcher.count(|report| &mut report.tables_refused),
         }
         Ok(())
     }
@@ -186,7 +179,8 @@ impl Lifecycle<'_> {
             self.apply(TableEvent::Barrier(barrier))?;
         }
         UnusedTables::forget_targets(self.store, self.dispatcher.topology())?;
-        end_rebuild_request(self.dispatcher.topology(), self.store)
+        self.background.is_due = true;
+        Ok(())
     }
 
     /// Reads a captured table's stored definition.

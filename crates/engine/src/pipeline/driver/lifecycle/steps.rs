@@ -3,7 +3,7 @@
 use tokio::time::{Instant, timeout};
 
 use super::Lifecycle;
-use crate::checkpoint::Step;
+use crate::checkpoint::{MetadataKey, Step};
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
 use crate::merge::KeyRange;
@@ -136,6 +136,11 @@ impl Lifecycle<'_> {
         self.background.is_due = false;
         self.begin_descriptions(now)?;
         self.begin_creations()?;
+        // The permission lasts only until each rebuild has begun, or its table was refused or dropped.
+        if self.inherited.may_skip_binlog && !self.dispatcher.topology().awaits_rebuilds() {
+            self.store.clear_metadata(MetadataKey::Rebuild)?;
+            self.inherited.may_skip_binlog = false;
+        }
         self.background.begin_removals(self.dispatcher.topology(), self.preparer, self.store);
         // Update the marker tables (`ms_mark_*`) before a table is emptied. Wait until no epoch is in flight, because
         // its commit expects them to be unchanged.
