@@ -35,6 +35,9 @@ pub(crate) struct Stop {
     pub(crate) missed_cascades: bool,
     /// Set while a replay is paused between two time slices. The value is the length of both a slice and a pause.
     pub(crate) slice: Option<Duration>,
+    /// Whether the target failed after `resync --rebuild` was requested, so that the rebuild does not wait for a replay.
+    #[serde(default)]
+    pub(crate) is_after_request: bool,
 }
 
 /// A request to resume quarantined targets when the pipeline next starts or restarts.

@@ -98,6 +98,8 @@ pub(crate) struct Policy {
     pub(crate) rules: Rules,
     /// Seconds until the first retry of a quarantined target; `None`: there are no retries.
     pub(crate) first_retry: Option<u64>,
+    /// Whether `sink.retry_quarantined` is on.
+    pub(crate) retries: bool,
     pub(crate) tables: TableRules,
 }
 
@@ -106,7 +108,15 @@ impl Policy {
         let atomic = if let Sink::Doris(doris) = &config.sink { doris.atomic.clone() } else { None };
         let first_retry = config.retry_quarantined().filter(|_| config.snapshot.mode != SnapshotMode::Never);
         let (first_retry, tables) = (first_retry.map(|wait| wait.as_secs().max(1)), config.table_rules.clone());
-        Self { stops_for_one: config.sink.on_poison() == OnPoison::Stop, atomic, case, rules, first_retry, tables }
+        Self {
+            stops_for_one: config.sink.on_poison() == OnPoison::Stop,
+            atomic,
+            case,
+            rules,
+            first_retry,
+            retries: config.retry_quarantined().is_some(),
+            tables,
+        }
     }
 }
 
@@ -118,6 +128,7 @@ impl Default for Policy {
             case: NameCase::Sensitive,
             rules: Rules::NONE_BROKEN,
             first_retry: None,
+            retries: false,
             tables: TableRules::default(),
         }
     }

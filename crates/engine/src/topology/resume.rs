@@ -39,7 +39,22 @@ impl Topology {
 
     /// The targets whose automatic replay is due at `now`.
     pub(crate) fn due_replays(&self, now: u64) -> impl Iterator<Item = &Stop> {
-        self.retry_times.iter().filter(move |(_, due)| **due <= now).filter_map(|(no, _)| self.resumable(*no))
+        let retried =
+            self.retry_times.iter().filter(move |(_, due)| **due <= now).filter_map(|(no, _)| self.resumable(*no));
+        retried.chain(self.pending.iter().filter_map(|name| self.replay_before_rebuild(name)))
+    }
+
+    /// A quarantined history that gets one more replay before `resync --rebuild`, which would skip its missing changes.
+    pub(super) fn replay_before_rebuild(&self, name: &QualifiedName) -> Option<&Stop> {
+        let request = self.request(name);
+        let is_history = |no| self.destination(no).is_ok_and(|it| it.mode == TableMode::Append);
+        let stop = self.resumable_of(name).find(|stop| !stop.is_after_request && is_history(stop.target));
+        stop.filter(|_| request.rebuild && !request.truncate && !request.recover)
+    }
+
+    /// Whether a new process tries to resume a quarantined target at once.
+    pub(crate) fn resumes_at_start(&self, no: TargetNo) -> bool {
+        self.policy.retries && self.resumable(no).is_some()
     }
 
     /// Records the resume point of a target that is about to be quarantined.
@@ -66,6 +81,7 @@ impl Topology {
         let mut point = point.unwrap_or_default();
         let last_sequence = point.progress.loads.iter().map(|load| load.seq.1).max().unwrap_or(0);
         point.progress.loads.truncate(if obstacle.is_some() { 0 } else { MAX_LOADS });
+        let is_requested = self.request(&name).rebuild;
         let stops = &mut self.source_mut(&name)?.notes.stops;
         let earlier = stops.extract_if(.., |stop| stop.target == no).last();
         let repeated = earlier.filter(|stop| stop.point.progress.offset() == point.progress.offset());
@@ -80,6 +96,7 @@ impl Topology {
             failures: repeated.filter(|_| slice.is_none()).map_or(0, |stop| stop.failures.saturating_add(1)),
             missed_cascades,
             slice,
+            is_after_request: is_requested && slice.is_none(),
         });
         Ok(())
     }

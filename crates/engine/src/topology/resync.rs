@@ -68,7 +68,7 @@ impl Topology {
         };
         let is_due = !self.is_served(source) || request.truncate && self.targets_of(source).any(|(_, d)| is_altered(d));
         let is_wanted = request.is_any() || self.targets_of(source).any(|(_, d)| d.retry_due);
-        if self.started && source.is_captured() && is_wanted && is_due {
+        if self.started && source.is_captured() && is_wanted && is_due && self.replay_before_rebuild(name).is_none() {
             self.release_for_resync(name, context)
         } else {
             Ok(())
@@ -119,6 +119,7 @@ impl Topology {
             let request = self.request(name);
             match &source.state {
                 CaptureState::Prepared { .. } => may_add,
+                _ if self.replay_before_rebuild(name).is_some() => false,
                 CaptureState::Captured { .. }
                     if request.sweep && !request.truncate && !self.sweep_fence.is_passed(here) =>
                 {

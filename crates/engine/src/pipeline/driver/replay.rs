@@ -94,7 +94,7 @@ impl Replay {
         if driver.replay.requested.is_some_and(|due| now < due) || driver.reporter.paused().stream {
             return Ok(false);
         }
-        // Do not restart while committed loads are not visible yet. Startup would wait for them, and block all tables
+        // Do not restart while committed loads are not visible yet. Startup may wait for them, and block all tables
         // meanwhile.
         if !driver.sink.unpublished().is_empty() {
             return Ok(false);
