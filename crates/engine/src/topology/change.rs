@@ -92,6 +92,7 @@ impl Topology {
             // The new table of a target with kept rows gets every delete, also for keys that are not read yet.
             rebuild.has_gap = feed.is_none() && !(is_open && earlier.is_none() && keeps_rows);
             (rebuild.feed, rebuild.fed_from) = (feed, feed.map(|_| context.sequence));
+            rebuild.takes_every_change = earlier.as_ref().is_some_and(|earlier| earlier.takes_every_change);
             rebuild.last_own = earlier.and_then(|earlier| earlier.last_own);
         }
         *self.destination_mut(no)? = destination;

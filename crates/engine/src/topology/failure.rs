@@ -95,7 +95,7 @@ impl Topology {
         failure: &Failure,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
-        if self.is_feed(no) {
+        if self.is_feed(no) && !self.keep_failed_history(no, failure)? {
             return self.freeze(no, &failure.text, context);
         }
         let name = self.source_of(no)?.clone();

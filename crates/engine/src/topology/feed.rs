@@ -12,12 +12,13 @@
 //! | After the swap, the dated table loses the changes that the new history has | a change is in both |
 
 use super::state::{DestinationId, Target};
-use super::{Context, Destination, DestinationState, SourceTable, TableAction, TargetPlan, Topology};
+use super::{Context, Destination, DestinationState, Failure, SourceTable, TableAction, TargetPlan, Topology};
 use crate::checkpoint::{Feed, Leftover, Overlap, TableWrite};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::key::KeyRange;
 use crate::offset::TargetOffset;
+use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
 /// How the old table of a new rebuild continues.
@@ -121,6 +122,8 @@ impl Topology {
     pub(super) fn freeze(&mut self, feed: TargetNo, reason: &str, context: &Context<'_>) -> Result<(), RunError> {
         let Some(&of) = self.feeds.get(&feed) else { return Ok(()) };
         tracing::warn!(table = %self.destination(of)?.name, reason, "the old table gets no more changes until its rebuild is complete");
+        let is_start = !self.started;
+        self.destination_mut(of)?.rebuild.iter_mut().for_each(|rebuild| rebuild.takes_every_change = is_start);
         self.end_feed(of, context).map(drop)
     }
 
@@ -191,6 +194,17 @@ impl Topology {
         self.actions.extend(was_draining.then_some(TableAction::Advance(feed)));
         self.drop_leftovers(leftovers);
         self.change_notes(&name, |notes| notes.last = Some(text)).map(|()| true)
+    }
+
+    /// Gives up the rebuild of a history whose feed has failed, so that the feed can be quarantined and resume. A frozen
+    /// table would miss the changes of rows that the snapshot has not read.
+    pub(super) fn keep_failed_history(&mut self, feed: TargetNo, failure: &Failure) -> Result<bool, RunError> {
+        let can_resume = matches!(failure.why, StopReason::LoadRefused | StopReason::ValueRefused)
+            && self.destination(feed)?.altering().is_none();
+        match self.feeds.get(&feed).copied() {
+            Some(no) if can_resume && self.may_quarantine(&[no], failure.cause) => self.keep_history(no, &failure.text),
+            _ => Ok(false),
+        }
     }
 
     pub(super) fn remove_overlap(&mut self, dated: QualifiedName, overlap: Overlap) {
