@@ -12,7 +12,7 @@ use crate::delivery::{TableMode, TargetNo};
 use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::plan::Read;
 use crate::text::count;
-use crate::topology::{Destination, SourceTable, Topology};
+use crate::topology::{Destination, Topology};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -23,6 +23,8 @@ pub(crate) enum Action {
     ReadAgain,
     Released,
     Rejected,
+    /// The target is quarantined, and the start tries to resume it.
+    Retried,
 }
 
 impl Action {
@@ -34,6 +36,7 @@ impl Action {
             Self::ReadAgain => "read again",
             Self::Released => "released",
             Self::Rejected => "rejected",
+            Self::Retried => "retried",
         }
     }
 }
@@ -125,7 +128,7 @@ impl Predictions {
             for (no, destination) in topology.targets_of(source) {
                 let fate = match self.unfit.get(name).filter(|_| resumed.rebuilds_all) {
                     Some(why) => fate(Action::Rejected, format!("is rejected: {why}")),
-                    None => resumed.captured((name, source, request), (no, destination), topology.may_retry(no)),
+                    None => resumed.captured((name, request), (no, destination), topology),
                 };
                 self.fates.insert((destination.name.clone(), name.clone()), fate);
             }
@@ -179,9 +182,9 @@ pub(crate) struct Resumed<'r> {
 impl Resumed<'_> {
     fn captured(
         &self,
-        (name, source, request): (&QualifiedName, &SourceTable, Request),
+        (name, request): (&QualifiedName, Request),
         (no, destination): (TargetNo, &Destination),
-        may_retry: bool,
+        topology: &Topology,
     ) -> Fate {
         let is_upsert = destination.mode == TableMode::Upsert;
         if self.plan.missing.contains(&name.pair()) {
@@ -192,7 +195,9 @@ impl Resumed<'_> {
         }
         if self.is_automatic && !request.is_any() {
             return match self.reshaped.get(&no).and_then(|target| target.plan.as_ref()) {
-                _ if !is_upsert => fate(Action::Rejected, "stops until you resync it: the binlog was purged"),
+                _ if !is_upsert || topology.must_ask(name) => {
+                    fate(Action::Rejected, "stops until you resync it: the binlog was purged")
+                }
                 Some(Err(why)) => fate(Action::Rejected, format!("stops until you resync it: {why}")),
                 _ => fate(Action::ReadAgain, "is read again, because the binlog was purged"),
             };
@@ -201,16 +206,16 @@ impl Resumed<'_> {
             return fate(Action::ReadAgain, "is read again, as `resync` has asked");
         }
         if let Some(why) = destination.quarantine() {
-            let has_retry = may_retry && source.notes.retries.iter().any(|retry| retry.target == no);
-            let resumes = source.notes.stops.iter().any(|stop| stop.target == no && stop.obstacle.is_none());
-            let until = if may_retry && resumes && !self.reshaped.contains_key(&no) {
-                "it resumes from the binlog, which the next start tries"
-            } else if has_retry && !self.reshaped.contains_key(&no) {
-                "it is rebuilt"
-            } else {
-                "you resync it"
+            let (action, until) = match topology.resumable(no) {
+                _ if self.reshaped.contains_key(&no) => (Action::Rejected, "you resync it"),
+                _ if topology.resumes_at_start(no) => {
+                    (Action::Retried, "it resumes from the binlog, which the next start tries")
+                }
+                Some(_) => (Action::Rejected, "`millstream retry` resumes it from the binlog"),
+                None if topology.is_rebuilt_automatically(no) => (Action::Rejected, "it is rebuilt"),
+                None => (Action::Rejected, "you resync it"),
             };
-            return fate(Action::Rejected, format!("is quarantined until {until}: {}", why.reason));
+            return fate(action, format!("is quarantined until {until}: {}", why.reason));
         }
         let reshaped = self.reshaped.get(&no).and_then(|target| target.plan.as_ref());
         match reshaped {

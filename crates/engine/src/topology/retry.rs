@@ -33,7 +33,12 @@ impl Topology {
         destination.mode == TableMode::Upsert
             && !destination.is_atomic(policy)
             && self.source(name).is_ok_and(|source| !source.notes.keeps_rows)
-            && policy.tables.schema(&name.database, &name.table, policy.case).reread != Reread::Ask
+            && !self.must_ask(name)
+    }
+
+    /// Whether a table is read again only on request.
+    pub(crate) fn must_ask(&self, name: &QualifiedName) -> bool {
+        self.policy.tables.schema(&name.database, &name.table, self.policy.case).reread == Reread::Ask
     }
 
     /// Whether a quarantined target would be rebuilt without a request if it could not resume.

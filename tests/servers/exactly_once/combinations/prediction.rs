@@ -26,7 +26,9 @@ impl Run<'_> {
                 let was_read = table_in(&status, &table)["snapshot_rows"].as_u64().is_some_and(|rows| rows > 0);
                 let is_stopped = named.iter().any(|advice| advice.table == table);
                 let is_read_as_predicted = if was_read { reads } else { !reads || may_not_read || is_stopped };
-                if actions.is_empty() || actions.contains(&"rejected") != is_stopped || !is_read_as_predicted {
+                // No event removes the cause of a quarantine, so a retry fails again.
+                let stops = actions.contains(&"rejected") || actions.contains(&"retried");
+                if actions.is_empty() || stops != is_stopped || !is_read_as_predicted {
                     cell.fail(format!(
                         "`check` predicted {actions:?} for {table}; read: {was_read}, stopped: {is_stopped}"
                     ));

@@ -41,10 +41,10 @@ impl Replay {
     /// Reads the stored resume request. A new process retries every resumable target, because the configuration may
     /// have been corrected.
     pub(super) fn start(driver: &mut Driver<'_>) -> Result<(), RunError> {
-        if !core::mem::replace(&mut driver.session.has_retried, true)
-            && driver.preparer.config.retry_quarantined().is_some()
-        {
-            let targets = driver.dispatcher.topology().all_resumable().map(|stop| stop.target).collect();
+        if !core::mem::replace(&mut driver.session.has_retried, true) {
+            let topology = driver.dispatcher.topology();
+            let targets =
+                topology.all_resumable().map(|stop| stop.target).filter(|no| topology.resumes_at_start(*no)).collect();
             add_request(driver.store, ResumeRequest { targets, ..ResumeRequest::default() })?;
         }
         driver.replay.requested =

@@ -71,9 +71,9 @@ async fn dry_run(config: &Config, store: &mut Store<MemoryBackend>, checked: &mu
         identity::check_xa(&mut control).await?;
     }
     if let Some(state) = stored.as_ref().filter(|_| past != StartMode::New) {
-        // With several hosts, a run selects a suitable one. A binlog dump would disconnect a running process.
-        let checks_binlog = is_continued(facts.case) && !hosts.are_several() && !checked.is_running;
-        let source = (&mut control, checks_binlog.then_some(&connect), &mut facts);
+        // A binlog dump would disconnect a running process.
+        let checks_binlog = is_continued(facts.case) && !checked.is_running;
+        let source = (&mut control, checks_binlog.then_some((&connect, &mut hosts)), &mut facts);
         predict(config, source, (store, state, past), &mut checked.predictions).await?;
     }
     control.close().await;
@@ -83,7 +83,7 @@ async fn dry_run(config: &Config, store: &mut Store<MemoryBackend>, checked: &mu
 /// Runs the read-only startup steps, and fills `predictions`. If `connect` is given, also checks the source's binlog.
 async fn predict(
     config: &Config,
-    (control, connect, facts): (&mut Connection, Option<&ConnectOptions>, &mut SourceFacts),
+    (control, connect, facts): (&mut Connection, Option<(&ConnectOptions, &mut Hosts)>, &mut SourceFacts),
     (store, state, past): (&mut Store<MemoryBackend>, &StoredState, StartMode),
     predictions: &mut Predictions,
 ) -> Result<(), RunError> {
@@ -118,11 +118,13 @@ async fn predict(
             return Err(StopReason::Statement.refused(format!("{name} would stop the pipeline: {why}")));
         }
     }
-    if let Some(connect) = connect {
+    if let Some((connect, hosts)) = connect {
         let served = state.targets.iter().filter(|t| !executor.is_out(t.target));
         let mut places = served.map(|t| (t.target, t.state.clone())).collect();
         let stored = Stored::read(store, state, &resume(&state.stream, &mut places).passed, &places)?;
         match continuity::check(&mut Candidate { control, connect, facts, config }, &stored).await? {
+            // With several hosts, a run selects a suitable one.
+            Err(_) if hosts.are_several() && !Box::pin(is_purged_everywhere(config, hosts, &stored)).await => {}
             Err(Unfit::Other(e)) if e.reason() == Some(StopReason::LogPurged) => {
                 let positions = (&state.stream, &stored.positions);
                 if gap::stop_late_targets((config, facts), positions, &mut executor)?.is_none() {
@@ -138,4 +140,24 @@ async fn predict(
     }
     predictions.add_stored(executor.topology(), &resumed);
     Ok(())
+}
+
+async fn is_purged_everywhere(config: &Config, hosts: &mut Hosts, stored: &Stored) -> bool {
+    for _ in config.source.addresses() {
+        hosts.next();
+        let checked = async {
+            let (mut control, connect) = hosts.connect().await?;
+            let facts =
+                &mut identity::source_facts(&mut control, |_| Some(stored.positions.stream.passed.kind())).await?;
+            let checked =
+                continuity::check(&mut Candidate { control: &mut control, connect: &connect, facts, config }, stored)
+                    .await;
+            control.close().await;
+            checked
+        };
+        if !matches!(checked.await, Ok(Err(Unfit::Other(e))) if e.reason() == Some(StopReason::LogPurged)) {
+            return false;
+        }
+    }
+    true
 }
