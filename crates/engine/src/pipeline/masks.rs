@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::checkpoint::TableNotes;
+use crate::checkpoint::exposure::Exposure;
 use crate::config::{Config, NameCase};
 use crate::error::{RunError, chain};
 use crate::planner::name;
@@ -46,16 +47,19 @@ impl MaskCopier {
         &mut self,
         (config, case): (&Config, NameCase),
         source: &QualifiedName,
-        columns: Vec<String>,
+        (columns, exposures): (Vec<String>, &[Exposure]),
         notes: &TableNotes,
     ) {
         let table = (&*source.database, &*source.table);
-        if !config.protection(table, &notes.shaped.origins, case).exists() {
+        let protection = config.protection(table, &notes.shaped.origins, case);
+        if !protection.exists() {
             return;
         }
         let mut ancestry = inherited_protection((config, case), &Lineage::default(), table, Some(notes));
         ancestry.origins.extend(notes.shaped.origins.iter().cloned());
         (ancestry.before_gap, ancestry.needs_consent) = (columns, false);
+        let is_exposed = exposures.iter().any(|exposure| exposure.source == source.pair());
+        ancestry.clean = protection.hidden().into_iter().filter(|_| !is_exposed).collect();
         let mut row = Claim::default();
         (row.target, row.pipeline, row.state) = (TARGET.to_owned(), NO_PIPELINE, ClaimState::Released);
         (row.name, row.source) = (config.name.clone(), source.to_string());

@@ -25,6 +25,8 @@ pub(crate) struct Ancestry {
     pub(crate) before_gap: Vec<String>,
     /// Whether the table derives from one that was waiting for the user to confirm the removal of a mask.
     pub(crate) needs_consent: bool,
+    /// The hidden columns of which an earlier pipeline has left no clear text in Doris.
+    pub(crate) clean: Vec<String>,
 }
 
 impl Ancestry {
@@ -83,6 +85,7 @@ impl Lineage {
             renames: &more.renames | &before.renames,
             before_gap: if before.before_gap.is_empty() { more.before_gap } else { before.before_gap.clone() },
             needs_consent: before.needs_consent || more.needs_consent,
+            clean: if before.clean.is_empty() { more.clean } else { before.clean.clone() },
         };
         let is_new = after != before;
         self.0.extend(is_new.then(|| (key(table, case), after)));

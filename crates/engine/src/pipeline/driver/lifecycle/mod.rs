@@ -217,13 +217,13 @@ impl Lifecycle<'_> {
 
     fn attach(&mut self, name: &QualifiedName, targets: Vec<(TargetNo, TargetState)>) -> Result<(), RunError> {
         let (table, notes) = self.stored(name)?;
-        protection::copy_masks(&mut self.background.claims, self.preparer, &table.schema, &notes);
         protection::search_taken_over(
             &mut self.background.clear_text,
             (self.dispatcher, self.preparer),
             (self.store, self.era),
             (&table.schema, &notes),
         )?;
+        protection::copy_masks(&mut self.background.claims, (self.preparer, self.store), &table.schema, &notes)?;
         let mut outputs = Vec::new();
         for (no, state) in targets {
             let mut target = self.output(no, &table, state)?;

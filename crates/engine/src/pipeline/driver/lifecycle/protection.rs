@@ -4,7 +4,7 @@ use millstream_binlog::TableSchema;
 
 use super::claims::ClaimKeeper;
 use crate::checkpoint::exposure::Exposure;
-use crate::checkpoint::{DynStore, TableNotes};
+use crate::checkpoint::{DynStore, MetadataKey, TableNotes};
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
@@ -16,14 +16,21 @@ fn columns(schema: &TableSchema) -> Vec<String> {
     schema.columns.iter().map(|column| column.name.clone()).collect()
 }
 
-pub(super) fn copy_masks(claims: &mut ClaimKeeper, preparer: &TablePreparer, schema: &TableSchema, notes: &TableNotes) {
+pub(super) fn copy_masks(
+    claims: &mut ClaimKeeper,
+    (preparer, store): (&TablePreparer, &DynStore<'_>),
+    schema: &TableSchema,
+    notes: &TableNotes,
+) -> Result<(), RunError> {
     if preparer.claims.is_some() && preparer.config.protects_any() {
         let settings = (&preparer.config, preparer.case);
-        claims.masks.add(settings, &QualifiedName::of(schema), columns(schema), notes);
+        let exposures: Vec<Exposure> = store.metadata(MetadataKey::Exposures)?.unwrap_or_default();
+        claims.masks.add(settings, &QualifiedName::of(schema), (columns(schema), &exposures), notes);
     }
+    Ok(())
 }
 
-/// Has the tables that are taken over searched for clear text, unless an earlier pipeline has masked them.
+/// Has the tables that are taken over searched for clear text, unless an earlier pipeline has left none.
 pub(super) fn search_taken_over(
     search: &mut ClearTextSearch,
     (dispatcher, preparer): (&Dispatcher, &TablePreparer),
@@ -31,10 +38,12 @@ pub(super) fn search_taken_over(
     (schema, notes): (&TableSchema, &TableNotes),
 ) -> Result<(), RunError> {
     let (source, topology) = (QualifiedName::of(schema), dispatcher.topology());
-    if notes.replaces.is_empty() && notes.taken_over.is_empty() || !dispatcher.ancestry(&source).before_gap.is_empty() {
+    if notes.replaces.is_empty() && notes.taken_over.is_empty() {
         return Ok(());
     }
-    let hidden = preparer.config.protection(name(schema), &notes.shaped.origins, preparer.case).hidden();
+    let mut hidden = preparer.config.protection(name(schema), &notes.shaped.origins, preparer.case).hidden();
+    let earlier = dispatcher.ancestry(&source);
+    hidden.retain(|column| !earlier.clean.iter().any(|name| earlier.was_called(column, name)));
     let up_to = crate::checkpoint::first_number(era).saturating_sub(1);
     for (_, target) in topology.targets_of(topology.source(&source)?) {
         let sink = target.name.pair();

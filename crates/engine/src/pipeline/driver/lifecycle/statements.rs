@@ -151,7 +151,7 @@ impl Lifecycle<'_> {
         }
         let (table, statement) = (Box::new(table.stored()), changed.statement.clone());
         self.apply(TableEvent::Changed { proof, table, notes: Box::new(notes.clone()), statement, plans: placed })?;
-        self.switch_schema(&changed.name, evolution, version, &notes);
+        self.switch_schema(&changed.name, evolution, version, &notes)?;
         Ok(())
     }
 
@@ -192,7 +192,7 @@ impl Lifecycle<'_> {
             self.dispatcher.outputs_mut().set_encoder(index, fresh);
         }
         self.apply(TableEvent::ChangedInPlace { schema: table.schema, notes: Box::new(notes.clone()) })?;
-        self.switch_schema(&changed.name, evolution, version, &notes);
+        self.switch_schema(&changed.name, evolution, version, &notes)?;
         Ok(true)
     }
 
@@ -335,11 +335,16 @@ impl Lifecycle<'_> {
         evolution: &Evolution,
         version: TableVersion,
         notes: &TableNotes,
-    ) {
+    ) -> Result<(), RunError> {
         self.dispatcher.report_mut().followed();
         tracing::info!(table = %name, "{}", notes.last.as_deref().unwrap_or_default());
-        super::protection::copy_masks(&mut self.background.claims, self.preparer, &evolution.schema, notes);
-        let Some(index) = self.dispatcher.served(name) else { return };
+        super::protection::copy_masks(
+            &mut self.background.claims,
+            (self.preparer, self.store),
+            &evolution.schema,
+            notes,
+        )?;
+        let Some(index) = self.dispatcher.served(name) else { return Ok(()) };
         for group in self.groups_of(index) {
             self.chunks.abandon_all(group).into_iter().for_each(|chunk| self.dispatcher.abandon_chunk(chunk));
             self.chunks.altered.remove(&group);
@@ -350,6 +355,7 @@ impl Lifecycle<'_> {
             self.forget_groups(gone);
         }
         self.dispatcher.note_origin(index, notes, &self.preparer.server_uuid);
+        Ok(())
     }
 
     /// Summarizes the plans for a statement in one line.
