@@ -27,6 +27,7 @@ pub(crate) struct Carried {
     pub(crate) report: Report,
     /// The stream ends before this transaction.
     pub(crate) barrier: Option<TxnId>,
+    pub(crate) damage: Option<String>,
     /// Per-table settings.
     pub(crate) rules: crate::config::TableRules,
     /// Whether the sink is JSON Lines, to which DDL statements can be written as well as rows.
@@ -49,10 +50,12 @@ pub(crate) struct ReadChunk {
 
 impl Dispatcher {
     pub(crate) fn carry(&mut self, carried: Carried) {
-        let Carried { report, barrier, rules, writes_lines, plain_doubles, xa_is_logged_late, history } = carried;
+        let Carried { report, barrier, damage, rules, writes_lines, plain_doubles, xa_is_logged_late, history } =
+            carried;
         self.history = history;
         self.statements.writes_lines = writes_lines;
         self.rollbacks = super::rollback::Rollbacks::after(&report);
+        self.damage = damage;
         (self.report, self.barrier, self.rules, self.plain_doubles) = (report, barrier, rules, plain_doubles);
         self.xa.logged_late = xa_is_logged_late;
     }

@@ -212,6 +212,8 @@ pub(crate) struct Dispatcher {
     closed_at: TargetOffset,
     /// The stream ends before this transaction.
     barrier: Option<TxnId>,
+    /// A checksum error that has repeated, so that the file is damaged rather than the transfer.
+    damage: Option<String>,
     /// Whether the source prints whole-number doubles in JSON like integers, as MySQL 5.7 does. JSON values from the
     /// binlog must then be formatted the same way.
     plain_doubles: bool,
@@ -282,6 +284,7 @@ impl Dispatcher {
             rollbacks: rollback::Rollbacks::default(),
             closed_at,
             barrier: None,
+            damage: None,
             plain_doubles: false,
             wanted,
             skipped: BTreeSet::new(),
@@ -478,7 +481,8 @@ impl Dispatcher {
 
     fn broken(&self, e: millstream_binlog::Error) -> RunError {
         let text = format!("cannot read the binlog after {}: {e}", self.at.position());
-        if e.is_checksum() { RunError::away(text) } else { StopReason::UnreadableLog.stopped(text) }.with_source(e)
+        let is_retried = e.is_checksum() && self.damage.as_ref() != Some(&text);
+        if is_retried { RunError::away(text) } else { StopReason::UnreadableLog.stopped(text) }.with_source(e)
     }
 
     fn stop(&self, what: impl core::fmt::Display) -> RunError {

@@ -326,6 +326,7 @@ async fn attempts(
         if began.elapsed() > Duration::from_secs(60) {
             backoff.reset();
         }
+        session.restarts_after(error.to_string());
         carried.total.restarts = carried.total.restarts.saturating_add(1);
         let pause = backoff.next(&mut fastrand::Rng::new());
         session.board.interrupted((&carried.total).into());

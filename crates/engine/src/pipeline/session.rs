@@ -30,6 +30,8 @@ pub(crate) struct RunContext {
     pub(crate) workers: usize,
     /// The transaction that cannot be replicated: the stream ends before it.
     pub(crate) barrier: Option<TxnId>,
+    /// The error that caused the last restart, and how often in a row.
+    last_error: (String, u32),
     pub(crate) board: Board,
     pub(crate) bad_values: error_log::Counts,
     pub(crate) totals: TableTotals,
@@ -69,6 +71,7 @@ impl RunContext {
             rate,
             workers,
             barrier: None,
+            last_error: Default::default(),
             has_retried: false,
             gtid_switch: GtidSwitch::default(),
             without_bulk: BTreeSet::new(),
@@ -87,6 +90,16 @@ impl RunContext {
     /// Records a successful start and the source host that it uses.
     pub(crate) fn began_to_run(&self, source: &Arc<StatusConnection>) {
         self.source.send_replace(Some(Arc::clone(source)));
+    }
+
+    pub(crate) fn restarts_after(&mut self, error: String) {
+        let earlier = if self.last_error.0 == error { self.last_error.1 } else { 0 };
+        self.last_error = (error, earlier.saturating_add(1));
+    }
+
+    /// The error that has caused the last three restarts, if it was the same.
+    pub(crate) fn repeated_error(&self) -> Option<String> {
+        (self.last_error.1 >= 3).then(|| self.last_error.0.clone())
     }
 
     /// The time on the rate limiter's clock.

@@ -216,6 +216,7 @@ impl Stream<'_> {
         dispatcher.carry(Carried {
             report: core::mem::take(report),
             barrier: session.barrier.clone(),
+            damage: session.repeated_error(),
             rules: config.table_rules.clone(),
             writes_lines: matches!(config.sink, config::Sink::Jsonl(_)),
             plain_doubles,
