@@ -260,6 +260,11 @@ async fn ask_loop<T>(observer: &Observer, request: impl FnOnce(oneshot::Sender<T
     })
 }
 
+/// Whether a pipeline runs with this state directory.
+pub(crate) fn is_listening(dir: &Path) -> bool {
+    address(dir, SOCKET).and_then(|(name, _open)| std::os::unix::net::UnixStream::connect(name)).is_ok()
+}
+
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::FileTypeExt as _;

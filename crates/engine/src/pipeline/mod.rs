@@ -345,7 +345,9 @@ async fn open_state(config: &Config) -> Result<FileBackend, RunError> {
     let mut tries = 0u32;
     loop {
         match FileBackend::open_to_run(config) {
-            Err(StoreError::Locked { .. }) if tries < 20 => {
+            Err(StoreError::Locked { .. })
+                if tries < 20 || tries < 200 && !control::is_listening(&config.state_dir) =>
+            {
                 tries = tries.saturating_add(1);
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
