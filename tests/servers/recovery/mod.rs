@@ -3,8 +3,10 @@
 mod bad_values;
 mod certificates;
 mod crashes;
+mod each_request;
 mod fallbacks;
 mod freshness;
+mod isolation;
 mod lossless;
 mod passwords;
 mod postponed;
@@ -12,4 +14,5 @@ mod purged;
 mod rebuilds;
 mod resuming;
 mod slices;
+mod statement_proxy;
 mod two_tables;

@@ -111,3 +111,78 @@ fn rebuilding_everything_reads_the_rest_of_the_binlog_also_in_an_atomic_database
     rig.ends_equal(&["a", "b"]);
     assert_eq!([rig.history(&rig.old_tables(&rig.log, "a")[0]), rig.history("a")], ["r1 r2 u1 d1", "r2"]);
 }
+
+/// The changes in the history of `a` and in its dated tables, as the operation and the ID.
+fn changes(rig: &Rig) -> Vec<String> {
+    let tables = rig.old_tables(&rig.log, "a").into_iter().chain(["a".to_owned()]);
+    let mut all = Vec::from_iter(
+        tables.flat_map(|it| rig.query(&format!("SELECT _ms_op, id FROM log_$db.{it} WHERE _ms_op <> 'r'"))),
+    );
+    all.sort();
+    all
+}
+
+#[test]
+fn a_history_loses_no_change_to_a_rejected_load_a_second_rebuild_and_a_new_mask() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.run_well();
+    rig.snapshot = "throttle_query = 'SELECT COUNT(*) FROM $db.b'".to_owned();
+    rig.go_live();
+    rebuild(&rig);
+    rig.fault("log_$db.a", REJECTED);
+    rig.source_sql("UPDATE a SET n = 1 WHERE id = 1");
+    rig.quarantined("a", 1);
+    rig.clear_faults();
+    rig.expect("resync --rebuild $db.a", 0, "");
+    rig.until("the second rebuild", || rig.engine_log().matches("resync started").count() == 2);
+    assert_eq!(changes(&rig), ["u 1"]);
+    rig.kill();
+    rig.tail = "[[table]]\nmatch = '*.a'\ncolumns.v = 'mask(v, 1, 1)'".to_owned();
+    rig.source_sql("DELETE FROM a WHERE id = 2; DELETE FROM b");
+    rig.run_well();
+    assert_eq!(changes(&rig), ["d 2", "u 1"]);
+
+    std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
+    rig.expect("run --until current --on-existing replace", 0, "");
+    rig.expect("status", 0, "column v in clear text");
+}
+
+#[test]
+fn a_truncate_during_a_rebuild_keeps_the_rows_that_were_not_read_yet() {
+    let Some(mut rig) = on_mariadb() else { return };
+    (rig.appends, rig.tail) = (false, "[[table]]\nmatch = '*.a'\nkeep_deleted = 'true'".to_owned());
+    rig.go_live();
+    rig.expect("pause snapshots", 0, "");
+    rebuild(&rig);
+    rig.source_sql("INSERT INTO a (id) VALUES (3); TRUNCATE a; INSERT INTO a (id) VALUES (2)");
+    let marked = || rig.query("SELECT id FROM up_$db.a WHERE _ms_deleted_at IS NOT NULL");
+    rig.until("the marks", || marked() == ["1", "3"]);
+    rig.expect("resume", 0, "");
+    finish(&rig);
+    assert_eq!((marked(), rig.row_count(&rig.up, "a")), (vec!["1".to_owned(), "3".to_owned()], 3));
+}
+
+#[test]
+fn rebuilding_everything_skips_a_damaged_event_but_no_later_purge() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.run_well();
+    rig.source_sql("UPDATE a SET v = 'damaged here'");
+    let server = rig.server.leased();
+    let file = std::path::Path::new(&server.value("SELECT @@log_bin_basename")).with_file_name(server.position().0);
+    rig.source_sql("FLUSH BINARY LOGS");
+    let mut bytes = std::fs::read(&file).unwrap();
+    let at = memchr::memmem::rfind(&bytes, b"damaged here").unwrap();
+    bytes[at] = b'D';
+    std::fs::write(file, bytes).unwrap();
+    rig.run().expect(3, &["E0107"]);
+    rig.expect("resync --all --rebuild", 0, "");
+    rig.ends_equal(&["a", "b"]);
+
+    rig.source_sql("ALTER TABLE b DROP PRIMARY KEY");
+    rig.expect("resync --all --rebuild", 0, "");
+    rig.run().expect(1, &["quarantined target"]);
+    rig.write(&["a"]);
+    rig.server.purge_binlogs();
+    assert!(rig.run().stderr.contains("E0103"));
+}
