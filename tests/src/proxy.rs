@@ -62,6 +62,8 @@ struct State {
     once: Option<(Direction, u64)>,
     /// A cut that applies to each new connection.
     each: Option<(Direction, u64)>,
+    /// A text in requests, and its replacement.
+    rewrite: Option<(&'static str, &'static str)>,
     next_id: u64,
     links: Vec<Link>,
 }
@@ -159,6 +161,11 @@ impl Proxy {
     /// Each connection accepted from now on is cut after exactly `bytes` bytes in `direction`.
     pub fn cut_each_after(&self, direction: Direction, bytes: u64) {
         self.shared.state().each = Some((direction, bytes));
+    }
+
+    /// From now on, replaces a text in short, unencrypted requests with another of the same length.
+    pub fn rewrite(&self, text: &'static str, replacement: &'static str) {
+        self.shared.state().rewrite = Some((text, replacement));
     }
 
     /// Cuts all open connections and returns their number.
@@ -315,6 +322,12 @@ fn pump(shared: &Shared, id: u64, direction: Direction, mut from: TcpStream, mut
         let read = from.read(&mut buffer)?;
         if read == 0 {
             return Ok(());
+        }
+        let rewrite = shared.state().rewrite.filter(|_| direction == Direction::ToServer);
+        if let Some((text, replacement)) = rewrite
+            && let Some(at) = buffer[..read].windows(text.len()).position(|window| window == text.as_bytes())
+        {
+            buffer[at..at + text.len()].copy_from_slice(replacement.as_bytes());
         }
         let (allowed, cut) = pass_gate(shared, id, direction, read);
         // A cut that is due counts even if the receiver has already closed the connection.

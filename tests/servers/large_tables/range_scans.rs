@@ -79,17 +79,16 @@ fn reads_each_row_once(server: &Server, (rows, settings): (usize, &str), is_sele
     (rig.appends, rig.snapshot) = (false, settings.to_owned());
     rig.timeout *= 5;
     let tables = create_tables(&rig, rows, is_selected);
-    let assert_reads = |what: &str, extra: usize, work: &dyn Fn()| {
+    let assert_reads = |what: &str, work: &dyn Fn()| {
         let before = rows_read(&rig);
         work();
         let after = rows_read(&rig);
         let read = tables.iter().map(|(name, definition)| (after[name] - before.get(name).unwrap_or(&0), definition));
-        let wrong = Vec::from_iter(read.filter(|(read, _)| !(rows..=rows * 12 / 10 + extra).contains(read)));
+        let wrong = Vec::from_iter(read.filter(|(read, _)| !(rows..=rows * 12 / 10).contains(read)));
         assert!(wrong.is_empty(), "{what} of {rows} rows on {}: {wrong:#?}", server.flavor());
     };
-    assert_reads("snapshot", 0, &|| assert_eq!(report(&rig.run_well())["snapshot_rows"], rows * tables.len()));
-    // The server also counts each row once, as an independent check of the range conditions.
-    assert_reads("verify", rows, &|| drop(rig.expect("run --until current --verify", 0, "")));
+    assert_reads("snapshot", &|| assert_eq!(report(&rig.run_well())["snapshot_rows"], rows * tables.len()));
+    assert_reads("verify", &|| drop(rig.expect("run --until current --verify", 0, "")));
 }
 
 fn reads_by_range_scans(flavor: Flavor) {

@@ -2,8 +2,9 @@
 
 use millstream_binlog::Charset;
 use millstream_engine::checkpoint::StoredTable;
+use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::{PATIENCE, Rig, assert_says};
-use millstream_tests::server;
+use millstream_tests::server::{self, Flavor};
 
 use crate::support::stored::{edit_table, set_labels};
 
@@ -64,4 +65,21 @@ fn source_rows_that_become_one_key_are_a_difference() {
     let (code, said) = finish(&rig, "run --until current --verify");
     assert_eq!(code, 3, "{said}");
     assert_says(&said, &["1 key differs, of 3 rows", "2 source rows become this key"]);
+}
+
+#[test]
+fn rows_that_a_range_scan_skips_are_noticed_on_mariadb_10_11() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    // A descending key is verified in one range, so the first chunk ends at 31.
+    let table = "CREATE TABLE t (id INT, PRIMARY KEY (id DESC)); INSERT INTO t SELECT seq FROM seq_1_to_50";
+    let faults = [("skipping", "`id` < 31", "`id` < 28"), ("truncating", "LIMIT 2", "LIMIT 1")];
+    for (name, text, replacement) in faults {
+        let Some(mut rig) = Rig::create(server, name, table) else { return };
+        let proxy = Proxy::to_port(server.port()).unwrap();
+        proxy.rewrite(text, replacement);
+        rig.source_url = server.url("repl").replace(&format!(":{}", server.port()), &format!(":{}", proxy.port()));
+        (rig.appends, rig.snapshot) = (false, "chunk_rows = 20\nworkers = 1".to_owned());
+        rig.source = "ssl_mode = 'disabled'".to_owned();
+        rig.expect("run --until current --verify", 1, "rows that its range scans do not return");
+    }
 }

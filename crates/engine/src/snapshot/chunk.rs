@@ -24,6 +24,14 @@ pub struct ChunkRows {
     pub abandon_connection: bool,
 }
 
+impl ChunkRows {
+    /// Removes the last of several rows that were read in index order, and leaves it to the next chunk.
+    pub(crate) fn pop(&mut self, table: ChunkTable<'_>) -> Option<(Key, Row)> {
+        self.covered = Covered::UpTo(table.bound(self.rows.iter().nth_back(1)?));
+        self.rows.pop()
+    }
+}
+
 /// The memory overhead of a buffered row, in addition to its packet and key.
 pub(crate) const ROW_OVERHEAD: usize = 96;
 
@@ -121,6 +129,16 @@ pub async fn read_chunk(
         read.covered = end.map_or(Covered::ToEnd, Covered::UpTo);
     }
     Ok(read)
+}
+
+/// Reads the last row of a range in index order, without a lock.
+pub(crate) async fn read_last_row(
+    connection: &mut Connection,
+    table: ChunkTable<'_>,
+    bounds: Bounds<'_>,
+) -> Result<Option<(Key, Row)>, ReadError> {
+    let text = table.sql.last_row(bounds).map_err(|e| table.bad_key(e))?;
+    Ok(select(connection, table, &text, (1, usize::MAX)).await?.rows.pop())
 }
 
 /// Runs a chunk's SELECT. The rows and the covered range are in index order.

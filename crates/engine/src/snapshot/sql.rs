@@ -254,12 +254,12 @@ impl TableSql {
         Ok(points.iter().filter_map(dive).collect())
     }
 
-    /// Returns the statement that counts the rows of (low, high], without the leading `SELECT` keyword.
-    pub(crate) fn count(&self, low: Option<&Key>, high: Option<&Key>) -> Result<String, KeyError> {
-        let (range, _) = self.range((low, high), None)?;
-        // The optimizer could otherwise scan all of a smaller index for each range.
-        let index = if range.is_empty() { String::new() } else { format!(" FORCE INDEX ({})", self.index) };
-        Ok(format!("COUNT(*) FROM {}{index}{range}", self.table))
+    /// Selects the last row of a range in index order, whether or not it matches the filter.
+    pub(super) fn last_row(&self, bounds: Bounds<'_>) -> Result<String, KeyError> {
+        let Self { table, index, .. } = self;
+        let (range, constant) = self.range(bounds, None)?;
+        let order = self.order_by(constant..self.key.len(), true);
+        Ok(format!("SELECT {} FROM {table} FORCE INDEX ({index}){range}{order} LIMIT 1", self.columns.join(", ")))
     }
 
     fn keys(&self) -> String {

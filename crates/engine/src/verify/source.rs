@@ -9,16 +9,17 @@ use millstream_wire::{Connection, Row};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use crate::key::KeyRange;
+use crate::key::{Key, KeyRange};
 use crate::schema::catalog::{self, CatalogTable};
 use crate::schema::exact;
 use crate::schema::ident::quoted;
-use crate::snapshot::chunk::learn_order;
+use crate::snapshot::chunk::{learn_order, read_last_row};
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
 use crate::snapshot::spool::Spool;
 use crate::snapshot::{ReadError, table_lock};
 use crate::verify::link::{Halt, Setup};
+use crate::verify::report::count;
 use crate::verify::watch::{HighWatermark, Judged};
 
 /// For how long, and at which interval, a lookup of locked rows is repeated.
@@ -117,54 +118,40 @@ impl Source {
         self.setup.room() / 4
     }
 
-    /// Reads up to `rows` rows from the start of a key range.
+    /// Reads up to `rows` rows from the start of a key range. With `looks_ahead`, also returns the next row.
     pub(crate) async fn chunk(
         &self,
         TableReader { schema, codec, sql }: &TableReader,
         KeyRange { lo, hi }: &KeyRange,
-        rows: u64,
+        (rows, looks_ahead): (u64, bool),
         judged: &Judged,
-    ) -> Result<(ChunkRows, HighWatermark), Halt> {
+    ) -> Result<(ChunkRows, Option<(Key, Row)>, HighWatermark), Halt> {
         let mut connection = self.low(judged).await?;
         let table = ChunkTable { schema, codec, sql, dialect: self.setup.fence.dialect };
-        let read =
-            reader::read_chunk(&mut connection, table, lo.as_ref(), hi.as_ref(), rows, self.chunk_bytes()).await?;
+        let limit = rows.saturating_add(looks_ahead.into());
+        let mut read =
+            reader::read_chunk(&mut connection, table, lo.as_ref(), hi.as_ref(), limit, self.chunk_bytes()).await?;
+        let next = if count(read.rows.len()) > rows { read.pop(table) } else { None };
         if read.abandon_connection {
             drop(connection);
             connection = self.connection().await?;
         }
-        Ok((read, self.high(connection).await?))
+        Ok((read, next, self.high(connection).await?))
     }
 
-    /// The server's own count of the rows in a range. `None` if that takes too long for one statement.
-    pub(crate) async fn count(
+    /// Reads the row at which a scan of the range must end.
+    pub(crate) async fn last_row(
         &self,
-        table: &TableReader,
+        TableReader { schema, codec, sql }: &TableReader,
         KeyRange { lo, hi }: &KeyRange,
         judged: &Judged,
-    ) -> Result<Option<u64>, Halt> {
-        /// The time limit for the COUNT query. It must be shorter than the connection's read timeout.
-        const SECONDS: u32 = 240;
-        let count = table.sql.count(lo.as_ref(), hi.as_ref()).map_err(|e| Halt::Failed(e.to_string()))?;
+    ) -> Result<Option<(Key, Row)>, Halt> {
         let mut connection = self.low(judged).await?;
-        let statement = if connection.version().is_mariadb() {
-            format!("SET STATEMENT max_statement_time = {SECONDS} FOR SELECT {count}")
-        } else {
-            format!("SELECT /*+ MAX_EXECUTION_TIME({SECONDS}000) */ {count}")
-        };
-        let counted = match connection.query_all(&statement).await {
-            Ok(rows) => rows.scalar().and_then(|count| count.parse().ok()),
-            Err(e) if e.server_error().is_some_and(|e| matches!(e.code, 1969 | 3024)) => {
-                tracing::warn!(
-                    table = table.sql.table(),
-                    "counting the table's rows took more than {SECONDS} s; it is verified without that check"
-                );
-                None
-            }
-            Err(e) => return Err(wire(e).into()),
-        };
-        self.high(connection).await?;
-        Ok(counted)
+        let table = ChunkTable { schema, codec, sql, dialect: self.setup.fence.dialect };
+        let row = read_last_row(&mut connection, table, (lo.as_ref(), hi.as_ref())).await?;
+        self.setup.fence.leave(&mut connection).await?;
+        self.setup.sessions.put(connection);
+        Ok(row)
     }
 
     /// Selects the rows that match `condition`. The result must be small.

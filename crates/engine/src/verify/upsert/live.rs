@@ -4,7 +4,6 @@ mod cascades;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use millstream_doris_sink::InvalidDate;
 use millstream_doris_sink::verify::{RowHash, RowText, SinkKey, SinkRange, StoredRow, Sums};
@@ -23,7 +22,6 @@ use crate::verify::proof::{
 };
 use crate::verify::report::{Finding, Kind, MAX_FINDINGS, count};
 use crate::verify::subject::Subject;
-use crate::verify::upsert::count::RowCount;
 use crate::verify::upsert::order::SourceOrder;
 use crate::verify::upsert::rewrite::Rewrite;
 use crate::verify::upsert::rows::{Keyed, Rows};
@@ -37,13 +35,6 @@ const HASH_BYTES: usize = 256;
 /// The maximum number of keys per statement.
 const MAX_KEYS: usize = 200;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Counting {
-    Due,
-    Reading,
-    Read,
-}
-
 pub(super) struct Live<'c> {
     context: &'c mut Context,
     subject: Arc<Subject>,
@@ -54,8 +45,6 @@ pub(super) struct Live<'c> {
     order: Option<SourceOrder>,
     kept_up_to: Option<i64>,
     scan: Scan,
-    /// The row count check for the first scan of a range, and its status.
-    count: Option<(RowCount, Counting)>,
     /// The Doris keys to which several source rows of the last lookup map, each with the number of those rows.
     shared_keys: BTreeMap<SinkKey, u64>,
     /// The high watermark of the last read, until the stream has passed it.
@@ -84,7 +73,6 @@ impl<'c> Live<'c> {
             order,
             kept_up_to,
             scan: Scan::default(),
-            count: None,
             shared_keys: BTreeMap::new(),
             hw: None,
             decisive: false,
@@ -93,8 +81,8 @@ impl<'c> Live<'c> {
 
     fn feed<L: Ledger>(&mut self, tapped: &Tapped, ledger: &mut L) {
         self.rows.each_change(tapped, |rows, Keyed { load, key, before, after }| {
-            if let Some((count, _)) = self.count.as_mut().filter(|_| before.is_none() || after.is_none()) {
-                count.inserted_or_deleted(&key);
+            if after.is_none() {
+                self.scan.expected.deleted(&key);
             }
             let order = match (&mut self.order, after.or(before)) {
                 (Some(order), Some(row)) if L::NEEDS_ORDER => order.of(rows, row),
@@ -107,29 +95,6 @@ impl<'c> Live<'c> {
                 }
             }
         });
-    }
-
-    /// Asks the server to count the rows that the scan is about to read.
-    async fn count_rows(&mut self, count: &mut RowCount) -> Result<(), Halt> {
-        let (table, judged) = (Arc::clone(&self.rows.table), self.watch.judged.clone());
-        let mut counting = Box::pin(self.context.source.count(&table, self.scan.range(), &judged));
-        count.counted = loop {
-            match tokio::time::timeout(Duration::from_millis(200), &mut counting).await {
-                Ok(counted) => break counted?,
-                // Counting a whole table may take minutes, so drain the tap meanwhile. No rows were read yet, so the
-                // changes only need to be counted.
-                Err(_) if !self.ordered => {
-                    let (tapped, _) = self.watch.next(None).await?;
-                    self.rows.each_change(&tapped, |_, Keyed { key, before, after, .. }| {
-                        if before.is_none() || after.is_none() {
-                            count.inserted_or_deleted(&key);
-                        }
-                    });
-                }
-                Err(_) => {}
-            }
-        };
-        Ok(())
     }
 
     /// Inserts the source rows `read` into the stream, and deletes those `keys` that have no source row. The rows must
@@ -227,8 +192,7 @@ impl Sides for Live<'_> {
             }
             self.feed(&tapped, ledger);
             if let Some(mark) = mark {
-                let finished = self.count.take_if(|(_, counting)| *counting == Counting::Read);
-                if let Some(Err(reason)) = finished.map(|(count, _)| count.check())
+                if let Err(reason) = self.scan.check()
                     && !self.may_have_cascaded().await
                 {
                     return Err(Halt::Failed(reason));
@@ -247,23 +211,14 @@ impl Sides for Live<'_> {
     }
 
     fn begin_scan(&mut self, range: &SinkRange, again: bool) {
-        let range = self.scan.begin(&mut self.rows, range, self.ordered, again);
-        self.count = (!again).then(|| (RowCount::new(range), Counting::Due));
+        self.scan.begin(&mut self.rows, range, self.ordered, again);
     }
 
     async fn scan(&mut self) -> Result<Chunk, Halt> {
         // Poll visibility so that load labels do not accumulate during a long scan. An error is ignored here, since it
         // recurs where the result is needed.
         self.watch.visible().await.ok();
-        if let Some((mut count, _)) = self.count.take_if(|(_, counting)| *counting == Counting::Due) {
-            self.count_rows(&mut count).await?;
-            self.count = Some((count, Counting::Reading));
-        }
         let (chunk, hw) = Box::pin(self.scan.next(self.context, &mut self.rows, &self.watch.judged)).await?;
-        if let Some((rows, counting)) = &mut self.count {
-            rows.read(self.scan.last_read);
-            *counting = if chunk.last { Counting::Read } else { Counting::Reading };
-        }
         self.hw = hw;
         Ok(chunk)
     }

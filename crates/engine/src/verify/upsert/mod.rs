@@ -1,6 +1,6 @@
 //! Verifies an upsert target: splits it into cells (key ranges), compares them, and repairs differences on request.
 
-mod count;
+mod expected;
 mod findings;
 mod json;
 mod keys;

@@ -14,12 +14,23 @@ use crate::verify::link::Halt;
 use crate::verify::proof::{Chunk, Reach};
 use crate::verify::report::count;
 use crate::verify::source::Piece;
+use crate::verify::upsert::expected::ExpectedRows;
 use crate::verify::upsert::keys;
 use crate::verify::upsert::rows::Rows;
 use crate::verify::watch::{HighWatermark, Judged};
 
 /// The number of attempts to read a chunk, each with fewer rows, before the current cells are abandoned.
 const TRIES: u32 = 5;
+/// The row after a chunk is read only if memory allows chunks of this many rows.
+const LOOK_AHEAD_FROM: u64 = 10;
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    New,
+    Reading,
+    Read,
+}
 
 #[derive(Default)]
 pub(super) struct Scan {
@@ -33,39 +44,26 @@ pub(super) struct Scan {
     pieces: Option<mpsc::Receiver<Piece>>,
     /// The average row size in the last chunk, in bytes.
     row_bytes: usize,
-    /// The number of rows in the last chunk, including those outside the target's filter.
-    pub(super) last_read: u64,
+    stage: Stage,
+    pub(super) expected: ExpectedRows,
 }
 
 /// A chunk's rows, its upper bound (`None` for the last chunk) and its high watermark.
 type Read = (Vec<Row>, Option<Reach>, Option<HighWatermark>);
 
 impl Scan {
-    /// Starts a scan and returns the range that it reads. A bound that the source's types cannot represent is dropped,
-    /// and the ledger ignores the extra rows.
-    pub(super) fn begin(&mut self, rows: &mut Rows, range: &SinkRange, ordered: bool, again: bool) -> SinkRange {
+    /// Starts a scan. A bound that the source's types cannot represent is dropped, and the ledger ignores the extra
+    /// rows.
+    pub(super) fn begin(&mut self, rows: &mut Rows, range: &SinkRange, ordered: bool, again: bool) {
         let mut bound = |key: &Option<SinkKey>| keys::bound(&rows.table, &mut rows.layout, key.as_ref()?);
         let end = range.hi.clone().map_or(Reach::End, |hi| Reach::UpTo(hi.0));
-        let (lo, hi) = (bound(&range.lo), bound(&range.hi));
-        let read = SinkRange {
-            lo: lo.as_ref().and_then(|_| range.lo.clone()),
-            hi: hi.as_ref().and_then(|_| range.hi.clone()),
-        };
-        *self = Self {
-            range: KeyRange { lo, hi },
-            end,
-            ordered,
-            again,
-            pieces: None,
-            row_bytes: self.row_bytes,
-            last_read: 0,
-        };
-        read
+        let range = KeyRange { lo: bound(&range.lo), hi: bound(&range.hi) };
+        *self = Self { range, end, ordered, again, row_bytes: self.row_bytes, ..Self::default() };
     }
 
-    /// The key range that remains to be read.
-    pub(super) const fn range(&self) -> &KeyRange {
-        &self.range
+    /// Checks once that a finished scan has skipped no rows. The stream must have passed its last high watermark.
+    pub(super) fn check(&mut self) -> Result<(), String> {
+        if self.stage == Stage::Read { core::mem::take(&mut self.expected).check() } else { Ok(()) }
     }
 
     pub(super) async fn next(
@@ -83,13 +81,19 @@ impl Scan {
             let (read, hw) = piece.ok_or_else(|| Halt::Away("the full table scan ended unexpectedly".to_owned()))??;
             (read, hw.is_none().then_some(Reach::Start), hw)
         } else {
-            self.chunk(context, rows, most, judged).await?
+            if self.stage == Stage::New
+                && !self.again
+                && let Some((key, row)) = context.source.last_row(&rows.table, &self.range, judged).await?
+            {
+                self.expected.add(key, rows.key(&row));
+            }
+            self.chunk(context, rows, (most, !self.again && fitting >= LOOK_AHEAD_FROM), judged).await?
         };
         let (number, widest) = (count(read.len()), read.iter().map(|row| row.packet().len()).max());
         rows.layout.take_bad_values();
         let (rows, bad_values, last) =
             (rows.selected(&read, RowText::hash), rows.layout.take_bad_values(), reach.is_none());
-        self.last_read = number;
+        self.stage = if last { Stage::Read } else { Stage::Reading };
         context.progress.with(|outcome, cursor| {
             outcome.bad_values = outcome.bad_values.saturating_add(if self.again { 0 } else { bad_values });
             cursor.read = cursor.read.saturating_add(count(rows.len()));
@@ -101,16 +105,27 @@ impl Scan {
         Ok((Chunk { rows, reach: reach.unwrap_or_else(|| self.end.clone()), last }, hw))
     }
 
-    async fn chunk(&mut self, context: &Context, rows: &mut Rows, most: u64, judged: &Judged) -> Result<Read, Halt> {
+    async fn chunk(
+        &mut self,
+        context: &Context,
+        rows: &mut Rows,
+        (most, looks_ahead): (u64, bool),
+        judged: &Judged,
+    ) -> Result<Read, Halt> {
         let mut tries = 0;
-        let (read, hw) = loop {
-            match context.source.chunk(&rows.table, &self.range, (most >> tries).max(1), judged).await {
+        let (read, next, hw) = loop {
+            match context.source.chunk(&rows.table, &self.range, ((most >> tries).max(1), looks_ahead), judged).await {
                 Err(Halt::Away(_)) if tries < TRIES => tokio::time::sleep(Duration::from_millis(50 << tries)).await,
                 read => break read?,
             }
             tries = tries.saturating_add(1);
         };
-        self.row_bytes = read.bytes.checked_div(read.rows.len()).unwrap_or(self.row_bytes);
+        let fetched = read.rows.len().saturating_add(next.is_some().into());
+        self.row_bytes = read.bytes.checked_div(fetched).unwrap_or(self.row_bytes);
+        self.expected.read(&read.rows);
+        if let Some((key, row)) = next {
+            self.expected.add(key, rows.key(&row));
+        }
         let reach = match (read.covered, read.rows.last()) {
             (Covered::UpTo(bound), Some((_, last))) => {
                 let order =
