@@ -264,6 +264,13 @@ impl ConnectOptions {
         self.login_guard.as_ref().map(LoginGuard::mark_stream).unwrap_or_default()
     }
 
+    /// Tells the [guard](Self::login_guard) how many consecutive failed logins lock the account, if any do.
+    pub fn set_failed_login_limit(&self, limit: Option<u32>) {
+        if let Some(guard) = &self.login_guard {
+            guard.set_failed_login_limit(limit);
+        }
+    }
+
     pub(crate) fn login(&self, local: bool) -> Login {
         Login {
             user: self.user.clone(),

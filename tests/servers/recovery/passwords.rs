@@ -153,6 +153,39 @@ fn a_rotation_does_not_lock_the_account() {
     rig.catch_up(&[]);
 }
 
+/// `limit` makes the source lock the account at the second failed login.
+fn stays_below_the_failed_login_limit(mut rig: Rig, limit: &str) {
+    let dir = DirGuard::temp().unwrap();
+    let (file, sink) = (dir.path().join("password"), format!("password = \"{}\"", rig.cluster.password));
+    log_in_with(&mut rig, &format!("password_file = {file:?}"), &sink);
+    std::fs::write(&file, "old").unwrap();
+    set_password(&rig, "source", "old");
+    rig.source_sql(limit);
+    rig.go_live();
+    rig.succeeds(&["wait"]);
+    set_password(&rig, "source", "new");
+    rig.until("the end of the attempts", || {
+        (rig.engine_log() + &rig.status().to_string()).contains("another failure would lock the account")
+    });
+    // A file that is empty for a moment would count as another password.
+    std::fs::write(file.with_extension("new"), "new").unwrap();
+    std::fs::rename(file.with_extension("new"), &file).unwrap();
+    rig.write(&["a"]);
+    rig.assert_exact_after_wait(&["a"]);
+}
+
+#[test]
+fn a_rotation_that_ends_the_stream_does_not_lock_the_account() {
+    let Some(rig) = on_mysql() else { return };
+    stays_below_the_failed_login_limit(rig, "ALTER USER $db FAILED_LOGIN_ATTEMPTS 2 PASSWORD_LOCK_TIME 1");
+}
+
+#[test]
+fn a_rotation_that_ends_the_stream_does_not_lock_the_account_on_mariadb_10_11() {
+    let Some(rig) = on_mariadb() else { return };
+    stays_below_the_failed_login_limit(rig, "SET GLOBAL max_password_errors = 2");
+}
+
 #[test]
 fn check_warns_of_a_login_that_works_only_from_the_cache() {
     let Some(mut rig) = on_mysql() else { return };

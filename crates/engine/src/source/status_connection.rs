@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_wire::{ConnectOptions, Connection};
+use millstream_wire::{ConnectOptions, Connection, Flavor};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
@@ -66,6 +66,8 @@ pub(crate) async fn within<T>(
 struct Limits {
     connections: u32,
     logins_per_hour: u32,
+    /// The number of consecutive failed logins that locks the account.
+    failed_logins: u32,
 }
 
 impl Limits {
@@ -77,8 +79,15 @@ impl Limits {
             Err(e) if e.server_error().is_some() => connection.query_all("SHOW GRANTS").await?,
             result => result?,
         };
-        let quota = |text: &str| text.split_once(" MAX_CONNECTIONS_PER_HOUR ")?.1.split(' ').next()?.parse().ok();
-        Ok(Self { connections, logins_per_hour: account.scalar().and_then(quota).unwrap_or(0) })
+        let option = |name: &str| account.scalar()?.split_once(name)?.1.split(' ').next();
+        let number = |text: Option<&str>| text.and_then(|text| text.parse().ok()).unwrap_or(0);
+        let failed_logins = if connection.version().is_at_least(Flavor::MariaDb, (10, 4, 2)) {
+            number(connection.query_all("SELECT @@max_password_errors").await?.scalar())
+        } else {
+            // The server omits a lock time of 0, with which it never locks.
+            number(option(" PASSWORD_LOCK_TIME ").and_then(|_| option(" FAILED_LOGIN_ATTEMPTS ")))
+        };
+        Ok(Self { connections, logins_per_hour: number(option(" MAX_CONNECTIONS_PER_HOUR ")), failed_logins })
     }
 
     const fn allow_idle_connection(self) -> bool {
@@ -136,6 +145,7 @@ impl StatusConnection {
         };
         self.identify(&mut connection).await?;
         *limits = Limits::read(&mut connection).await?;
+        self.options.set_failed_login_limit(Some(limits.failed_logins).filter(|limit| *limit > 0));
         Ok(connection)
     }
 

@@ -78,7 +78,7 @@ impl Connection {
         let guard = options.login_guard.clone().unwrap_or_default();
         let server = guard.server(format!("{:?}", options.endpoint));
         let turn = server.turn().await;
-        let (text, pause) = if let Some(text) = server.recent_denial(&options.password, guard.is_streaming())
+        let (text, pause) = if let Some(text) = server.recent_denial(&options.password, guard.policy())
             && let Some(pause) = source.denied()
         {
             (text, pause)
