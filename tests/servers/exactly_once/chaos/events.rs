@@ -38,6 +38,7 @@ pub(super) const EVENTS: &[Kind<Event>] = &[
     kind("rotate_passwords", 2, rotate_passwords),
     kind("purge", 1, purge),
     kind("wait", 3, |run, _| run.start(&format!("wait --timeout 20s {}", heartbeat::TABLE))),
+    kind("kill_readers", 2, kill_readers),
 ];
 
 /// The events that can recover a target, and so hide that it needs manual intervention.
@@ -207,6 +208,14 @@ fn try_at_source(run: &Run<'_>, statement: &str) -> Vec<Vec<String>> {
 
 fn throttle(run: &mut Run<'_>, rng: &mut Rng) {
     try_at_source(run, &format!("UPDATE {ASIDE}.throttle SET busy_until = NOW(3) + INTERVAL {} SECOND", rng.u8(2..6)));
+}
+
+/// Kills every session but the binlog dumps, as a query killer would. The pools then hold closed connections.
+fn kill_readers(run: &mut Run<'_>, _: &mut Rng) {
+    let readers = "SELECT id FROM information_schema.processlist WHERE user = 'repl' AND command NOT LIKE 'Binlog%'";
+    for id in try_at_source(run, readers).concat() {
+        try_at_source(run, &format!("KILL {id}"));
+    }
 }
 
 /// Changes the passwords on the servers, and a few seconds later in the password files.
