@@ -31,7 +31,11 @@ pub(crate) fn is_connection_limit(e: &Error) -> bool {
 /// Whether a snapshot query has failed permanently. This includes SQLSTATE class 42, which means that the statement is
 /// invalid, for example because of a wrong `where` setting.
 pub(crate) fn rejects_query(e: &Error) -> bool {
-    is_permanent(e) || !e.is_retryable() && e.server_error().is_some_and(|e| e.sqlstate().starts_with("42"))
+    const TOO_MANY_PREPARED_STATEMENTS: u16 = 1461;
+    is_permanent(e)
+        || !e.is_retryable()
+            && e.server_error()
+                .is_some_and(|e| e.code != TOO_MANY_PREPARED_STATEMENTS && e.sqlstate().starts_with("42"))
 }
 
 /// The fix for a denied login or a missing privilege, to append to a message. Empty for other errors.

@@ -1,6 +1,7 @@
 //! Limits how long a statement that opens a table waits for its metadata lock. The servers' default is a day or more.
 //!
-//! The limit is not set for whole sessions, because `information_schema` silently omits a table when it expires.
+//! The limit is not set for the sessions that read table definitions, because `information_schema` silently omits a
+//! table when it expires.
 
 use millstream_wire::{Connection, Error, ResultSet};
 

@@ -15,6 +15,8 @@ use crate::snapshot::reader::{server_identity, session_setup};
 
 /// How long an unused connection stays open, and how long the source's connection limit is remembered.
 const IDLE: Duration = Duration::from_secs(60);
+/// Without a limit, one locked table would occupy all readers.
+const LOCK_WAIT: &str = "SET SESSION lock_wait_timeout = 3";
 /// At the connection limit: how long an unused connection stays open, and how long a task waits for a used one.
 const SCARCE: Duration = Duration::from_secs(2);
 /// A connection that was unused for this long is tested, because the server may have closed it.
@@ -77,6 +79,7 @@ impl Pool {
         }
         let mut connection = connected?;
         session_setup(&mut connection, self.dialect).await.map_err(Failure::Read)?;
+        connection.execute(LOCK_WAIT).await.map_err(Failure::Wire)?;
         let uuid = server_identity(&mut connection).await.map_err(Failure::Read)?;
         if uuid == self.server_uuid { Ok(connection) } else { Err(Failure::OtherServer(uuid)) }
     }
@@ -128,7 +131,7 @@ impl Sessions {
 
     /// Like [`Self::put`], for a connection whose settings were changed.
     pub(crate) async fn reset_and_put(&self, mut connection: Connection) {
-        if connection.execute("SET SESSION lock_wait_timeout = DEFAULT").await.is_ok()
+        if connection.execute(LOCK_WAIT).await.is_ok()
             && session_setup(&mut connection, self.pool.dialect).await.is_ok()
         {
             self.put(connection);

@@ -140,7 +140,7 @@ impl Overview {
             let text = format!("{name} is unavailable: {}", link.reason.as_deref().unwrap_or("it does not answer"));
             let fix = if text.contains("source.server_id") {
                 "Give each pipeline and replica its own server ID."
-            } else if text.contains("Access denied") {
+            } else if text.contains("Access denied") || text.contains("User is blocked") {
                 "Update the password or unlock the account. A password in the configuration itself needs a restart."
             } else {
                 "Restore the server. Replication then resumes automatically."
