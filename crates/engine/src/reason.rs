@@ -52,7 +52,7 @@ reasons! {
     SourceRefuses "E0101" "the source denied a login, a privilege or a statement"
         "The user in `source.url` is not allowed to do what the message describes, or a server feature was disabled \
          after the run started."
-        "Run the GRANT that the message names, then start millstream again. docs/source.md lists the minimum \
+        "Run the GRANT that the message names. If the run has ended, start it again. docs/source.md lists the minimum \
          privileges for each server.";
     OtherSource "E0102" "the source is a different server, or has lost transactions"
         "The server at `source.url` lacks transactions that were already replicated. It may be a different server, a \
@@ -108,7 +108,7 @@ reasons! {
     DorisRefuses "E0201" "Doris denied a login, a privilege or a request"
         "The user in `sink.user` is not allowed to do what the message describes, or Doris rejected the request with \
          a permanent error."
-        "Run the GRANT that the message names, then start millstream again. docs/sink-doris.md lists the required \
+        "Run the GRANT that the message names. If the run has ended, start it again. docs/sink-doris.md lists the required \
          privileges.";
     TargetChanged "E0202" "a target table is missing or incompatible"
         "The Doris table was dropped, or its columns or its mode do not match what the source table needs."
@@ -191,10 +191,10 @@ reasons! {
         "The source, Doris or a long transaction did not finish within `shutdown_timeout`, or millstream received a \
          second signal."
         "Start millstream again. It resumes from the last checkpoint, and delivers the uncommitted changes.";
-    Unreachable "E0502" "a server was unreachable at startup"
-        "With `--until` or `snapshot.mode = \"only\"`, millstream waits at most `connect_timeout` for the source and \
-         for Doris."
-        "Check the address and make sure that the server is running, or increase `connect_timeout`. Then start \
+    Unreachable "E0502" "a server or a table stayed unavailable"
+        "With `--until` or `snapshot.mode = \"only\"`, millstream waits at most `connect_timeout` for the source, \
+         for Doris, and for a table that keeps failing when all others are complete."
+        "Check that the server is running and fix what the message names, or increase `connect_timeout`. Then start \
          millstream again.";
     Fault "E0901" "an internal or system error occurred"
         "millstream reached a condition that should never occur."
