@@ -1,6 +1,6 @@
 //! An error or a wait of one table affects only that table, also across a restart.
 
-use millstream_tests::doris::Fault;
+use millstream_tests::doris::{Fault, TxnState};
 use millstream_tests::rig::{Rig, report};
 
 use super::two_tables::{Recovery as _, on_mariadb};
@@ -55,7 +55,7 @@ fn a_restart_waits_for_no_unpublished_load_but_a_removal_does() {
     rig.go_live();
     rig.fault("up_$db.t", Fault::PublishDelay { ms: None });
     rig.write(&["t_2", "a"]);
-    rig.until("the commit", || rig.transactions().iter().any(|txn| format!("{:?}", txn.status) == "Committed"));
+    rig.until("the commit", || rig.transactions().iter().any(|txn| txn.state == TxnState::Committed));
     rig.launch();
     rig.source_sql("RENAME TABLE t_2 TO t_3");
     rig.write(&["a"]);
@@ -71,9 +71,9 @@ fn a_restart_waits_for_no_unpublished_load_but_a_removal_does() {
 fn a_new_database_without_grants_stops_no_start_and_needs_only_the_advised_grant() {
     let Some(mut rig) = on_mariadb() else { return };
     let doris = |rig: &Rig, sql: &str| drop(rig.sim().sql(&rig.expand(sql)).unwrap());
-    doris(&rig, &format!("CREATE USER 'ms' IDENTIFIED BY '{}'", rig.cluster.password));
-    doris(&rig, "GRANT SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV ON internal.up_$db.* TO 'ms'");
-    rig.edits.push((format!("user = \"{}\"", rig.cluster.user), "user = 'ms'".to_owned()));
+    doris(&rig, &format!("CREATE USER 'few' IDENTIFIED BY '{}'", rig.cluster.password));
+    doris(&rig, "GRANT SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV ON internal.up_$db.* TO 'few'");
+    rig.edits.push((format!("user = \"{}\"", rig.cluster.user), "user = 'few'".to_owned()));
     (rig.appends, rig.routes) = (false, "[[route]]\nmatch = '*.c'\nto = 'other.c'\nlast = true\n".to_owned());
     rig.run_well();
     rig.create_tables(&["c"]);
@@ -101,8 +101,9 @@ fn a_restart_outlasts_the_secret_store_a_revoked_privilege_and_a_locked_table() 
     rig.run_well();
     std::fs::remove_file(&secret).unwrap();
     rig.source_sql("REVOKE REPLICATION SLAVE ON *.* FROM $db");
-    rig.launch();
-    rig.until("the first reason", || rig.status_text().contains("password_command"));
+    rig.adopt(rig.spawn());
+    rig.logs("password_command");
+    rig.expect("status", 0, "Fix the password command");
     std::fs::write(&secret, "pw").unwrap();
     rig.until("the second reason", || rig.status_text().contains("GRANT REPLICATION SLAVE"));
     let mut session = rig.server.session().unwrap();

@@ -135,6 +135,10 @@ fn a_history_loses_no_change_to_a_rejected_load_a_second_rebuild_and_a_new_mask(
     rig.clear_faults();
     rig.expect("resync --rebuild $db.a", 0, "");
     rig.until("the second rebuild", || rig.engine_log().matches("resync started").count() == 2);
+    rig.until("its tables", || {
+        rig.status_text().contains("still gets changes")
+            && rig.sim().tables(&rig.log).iter().any(|it| it.starts_with("ms_new_"))
+    });
     assert_eq!(changes(&rig), ["u 1"]);
     rig.kill();
     rig.tail = "[[table]]\nmatch = '*.a'\ncolumns.v = 'mask(v, 1, 1)'".to_owned();
@@ -183,6 +187,6 @@ fn rebuilding_everything_skips_a_damaged_event_but_no_later_purge() {
     rig.expect("resync --all --rebuild", 0, "");
     rig.run().expect(1, &["quarantined target"]);
     rig.write(&["a"]);
-    rig.server.purge_binlogs();
+    rig.purge_binlogs();
     assert!(rig.run().stderr.contains("E0103"));
 }

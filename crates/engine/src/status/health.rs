@@ -140,6 +140,10 @@ impl Overview {
             let text = format!("{name} is unavailable: {}", link.reason.as_deref().unwrap_or("it does not answer"));
             let fix = if text.contains("source.server_id") {
                 "Give each pipeline and replica its own server ID."
+            } else if text.contains("password_command") {
+                "Fix the password command or its secret store. Replication then resumes automatically."
+            } else if text.contains("GRANT ") || text.contains("SET GLOBAL") || text.contains("SET PERSIST") {
+                "Run that statement on the server. Replication then resumes automatically."
             } else if text.contains("Access denied") || text.contains("User is blocked") {
                 "Update the password or unlock the account. A password in the configuration itself needs a restart."
             } else {
