@@ -22,6 +22,8 @@ use crate::txn::{TxnRow, TxnStatus};
 
 /// The read timeout for a statement.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a statement may keep others waiting.
+const TURN: Duration = Duration::from_secs(1);
 
 pub(super) const UNICODE_NAMES: &str = "SET enable_unicode_name_support = true";
 
@@ -170,26 +172,39 @@ impl SqlPort {
     }
 
     /// Runs a statement. If the session is broken, it reconnects and retries once, so the statement must be idempotent.
+    ///
+    /// Statements take turns on one session, so that each sees the earlier ones even behind a load balancer. A slow one
+    /// keeps its session but gives up its turn, so that one table cannot block the statements of all others.
     async fn run(&self, sql: &str) -> Result<ResultSet, Error> {
-        let mut guard = self.session.lock().await;
+        let mut turn = self.session.lock().await;
         // Take the session out while it is in use, so that a cancelled call drops it.
-        if let Some((mut session, _)) =
-            guard.take().filter(|(session, used)| session.is_usable() && used.elapsed() < IDLE)
-        {
-            let result = session.query_all(sql).await;
+        let mut idle = turn.take().filter(|(session, used)| session.is_usable() && used.elapsed() < IDLE);
+        loop {
+            let is_new = idle.is_none();
+            let mut session = match idle.take() {
+                Some((session, _)) => session,
+                // The new session may reach another FE, or an upgraded one.
+                None => self.connect().await.inspect(|_| self.forget())?,
+            };
+            let result = {
+                let mut query = core::pin::pin!(session.query_all(sql));
+                if let Ok(result) = tokio::time::timeout(TURN, &mut query).await {
+                    result
+                } else {
+                    drop(turn);
+                    let result = query.await;
+                    turn = self.session.lock().await;
+                    result
+                }
+            };
             if session.is_usable() {
-                *guard = Some((session, Instant::now()));
+                *turn = Some((session, Instant::now()));
+                return result;
+            }
+            if is_new {
                 return result;
             }
         }
-        let mut session = self.connect().await?;
-        // The new session may reach another FE, or an upgraded one.
-        self.forget();
-        let result = session.query_all(sql).await;
-        if session.is_usable() {
-            *guard = Some((session, Instant::now()));
-        }
-        result
     }
 
     /// Runs a statement in a session of its own, after a setting that must not outlive it.
