@@ -56,14 +56,20 @@ fn the_column_check_describes_only_the_tables_of_the_epoch() {
     for rig in rigs("nm_check", &plain(&["busy", "too", "idle", "`odd(1)`"])) {
         rig.run_well();
         let mut engine = rig.start();
-        rig.sim().take_described_tables();
-        rig.source_sql("BEGIN; INSERT INTO busy (id) VALUES (3); INSERT INTO too (id) VALUES (3); INSERT INTO `odd(1)` (id) VALUES (3); COMMIT");
-        for table in ["busy", "too", "odd(1)"] {
-            rig.wait_for_rows(&mut engine, &rig.log, table, 3);
-        }
-        rig.stop_when_equal(engine, &["busy", "too"]);
-        let described = rig.sim().take_described_tables().into_keys().filter(|table| !table.contains(".ms_mark_"));
+        // The health check describes all tables every 10 s, and so may spoil an epoch.
+        let mut epochs = (3..8).map(|id| {
+            let tables = ["busy", "too", "odd(1)"];
+            rig.sim().take_described_tables();
+            let inserts = tables.map(|table| format!("INSERT INTO `{table}` (id) VALUES ({id});")).concat();
+            rig.source_sql(&format!("BEGIN; {inserts} COMMIT"));
+            tables.iter().for_each(|table| rig.wait_for_rows(&mut engine, &rig.log, table, id));
+            let mut described = Vec::from_iter(rig.sim().take_described_tables().into_keys());
+            described.retain(|table| !table.contains(".ms_mark_"));
+            println!("{described:?}");
+            described
+        });
         let expected = ["log_nm_check.busy", "log_nm_check.too", "up_nm_check.busy", "up_nm_check.too"];
-        assert_eq!(described.collect::<Vec<_>>(), expected);
+        assert!(epochs.any(|described| described == expected));
+        rig.stop_when_equal(engine, &["busy", "too"]);
     }
 }
