@@ -207,6 +207,7 @@ fn following_a_warning_removes_it() {
         ("j <> '[]'", "JSON values", "CAST(j AS CHAR) <> '[]'"),
         ("rating BETWEEN 4.7 AND 5", "at its scale", "rating >= 4.7 AND rating <= 5"),
         ("CAST(b AS STRING)", "hex", "lower(hex(b))"),
+        ("date_format(d, 'yyyy-MM-dd')", "without any %", "date_format(d, '%Y-%m-%d')"),
         ("(i -- 1)", "two minus signs", "(i - -1)"),
     ] {
         assert!(compile(text).unwrap().warnings().concat().contains(warning), "{text}");

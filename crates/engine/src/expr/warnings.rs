@@ -102,6 +102,7 @@ impl Warnings<'_> {
                 self.collation(func, args);
                 self.pattern(first, args.last().and_then(Node::text_literal).unwrap_or_default());
             }
+Func::DateFormat if args.last().and_then(Node::text_literal).is_some_and(|format| !format.contains('%')) => self.add("has a date format without any %, so every row gets the same text. Use MySQL's specifiers, as in '%Y-%m-%d'"),
             Func::And | Func::Case => self.scaled_float(func, args),
             Func::Cast(_) if first.ty == Type::Bytes && !first.legacy => self
                 .add("converts binary data to hex. Set binary = \"text\" if it holds text, or else use lower(hex(x))"),
