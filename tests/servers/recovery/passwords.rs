@@ -195,3 +195,13 @@ fn check_warns_of_a_login_that_works_only_from_the_cache() {
         assert_eq!(rig.expect("check", 0, "").contains("has cached this account"), warns);
     }
 }
+
+#[test]
+fn check_warns_of_a_space_around_the_hash_key_without_showing_the_key() {
+    let Some(mut rig) = on_mariadb() else { return };
+    for space in ["", " "] {
+        rig.sink = format!("hash_key = '{SECRET}{space}'");
+        let text = rig.succeeds(&["check"]).text();
+        assert_eq!((text.contains("with a space"), text.contains(SECRET)), (!space.is_empty(), false), "{text}");
+    }
+}

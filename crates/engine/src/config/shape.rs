@@ -70,6 +70,8 @@ pub(crate) struct ShapeRules {
     hash_key: Option<HashKey>,
     /// Whether the hash key starts with a byte order mark. It is not stripped, as that would change existing hashes.
     pub(crate) key_has_bom: bool,
+    /// Whether it starts or ends with white space, which is kept for the same reason.
+    pub(crate) key_has_space: bool,
     /// `sink.hash_version`. If the file does not set it, `None` until the state supplies the default.
     pub(crate) hash_version: Option<u8>,
     /// Whether an older release stored these settings. That release evaluated some expressions differently.
@@ -113,6 +115,7 @@ impl ShapeRules {
             _ => ("hash_key_file", Some(Err("cannot be used together with sink.hash_key: set only one".to_owned()))),
         };
         let key_has_bom = matches!(&secret, Some(Ok(secret)) if secret.starts_with(text_file::BOM));
+        let key_has_space = matches!(&secret, Some(Ok(secret)) if secret.trim() != secret);
         let hash_version = sink.integer(r, "hash_version", 1, 2).and_then(|version| version.try_into().ok());
         let hash_key = secret.and_then(|secret| match secret.map(Zeroizing::new) {
             Ok(secret) if !secret.is_empty() => Some(HashKey::new(secret.as_bytes())),
@@ -126,6 +129,7 @@ impl ShapeRules {
             sections: Vec::new(),
             hash_key,
             key_has_bom,
+            key_has_space,
             hash_version,
             is_legacy: false,
             is_jsonl: sink.typed("type").as_deref() == Some("jsonl"),

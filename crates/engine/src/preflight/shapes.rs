@@ -43,6 +43,11 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
                        one; that changes all hashes";
         found.warnings.push(warning.to_owned());
     }
+    if config.shapes().key_has_space {
+        let warning = "sink.hash_key or hash_key_file starts or ends with a space, which counts as a part of the key. Other \
+                       pipelines get the same hashes only with that space; removing it changes all hashes";
+        found.warnings.push(warning.to_owned());
+    }
     let mut described = std::collections::BTreeSet::new();
     for Plan { table, target } in plans {
         let Some(table) = catalog.tables.get(*table) else { continue };
