@@ -27,7 +27,7 @@ pub(super) struct WaitArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     pub(super) config: PathBuf,
-    /// current, GTIDs, a binlog FILE:OFFSET, or a time such as 2026-12-01T00:00:00+08:00
+    /// current, GTIDs, a binlog FILE:POS, or a time such as 2026-12-01T00:00:00+08:00
     #[arg(long, value_name = "GOAL", default_value = "current")]
     until: String,
     /// How long to wait at most

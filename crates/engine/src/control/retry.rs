@@ -63,7 +63,7 @@ impl Retry {
                     .find(|stop| topology.destination(stop.target).is_ok_and(|it| it.name.to_string() == *target));
                 request.targets.extend(stop.map(|stop| stop.target));
                 lines.push(match stop {
-                    Some(_) => format!("{target} resumes from the binlog {when}."),
+                    Some(_) => format!("{target} resumes from the binlog {when}, unless it fails again; `millstream status` shows the result."),
                     None => format!("{target} stays quarantined. {}", stopped.way_out),
                 });
             }
