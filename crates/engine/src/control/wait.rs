@@ -47,7 +47,7 @@ impl Goal {
         if let Some(time) = start_time(text) {
             return Ok(Self::Time(time?.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros()));
         }
-        let form = "use current, GTIDs, a binlog FILE:OFFSET, or a time such as 2026-12-01T00:00:00Z";
+        let form = "use current, GTIDs, a binlog FILE:POS, or a time such as 2026-12-01T00:00:00Z";
         text.parse().map(Self::Binlog).map_err(|_| format!("{text:?} is not allowed: {form}"))
     }
 
