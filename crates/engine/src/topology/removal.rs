@@ -2,7 +2,7 @@
 //!
 //! | Rule | Without it |
 //! |---|---|
-//! | A removal is stored before its table is released | a crash leaves the rows for good |
+//! | A removal is stored before its table is released | a crash leaves the rows permanently |
 //! | A start cancels a removal whose rows have a writer | a crash between these writes, or a new route, loses rows |
 //! | The removals of one Doris table run in order | kept rows miss the second of two renames |
 //! | No table is added to that Doris table meanwhile | the removal deletes its rows |
