@@ -221,7 +221,7 @@ impl SqlPort {
     /// Such names need a session setting, which every version has and every account may change. The setting is enabled
     /// only when needed, because it can make Doris reject other names.
     pub(crate) async fn create(&self, what: &str, sql: &str, non_ascii: bool) -> SqlResult<()> {
-        let made = if non_ascii { self.run_with(UNICODE_NAMES, sql).await } else { self.run(sql).await };
+        let made = if non_ascii { self.run_with(UNICODE_NAMES, sql).await } else { Box::pin(self.run(sql)).await };
         made.map(drop).map_err(|error| self.refused(sql, what, error))
     }
 
@@ -249,12 +249,12 @@ impl SqlPort {
     }
 
     pub(crate) async fn query(&self, what: &str, sql: &str) -> SqlResult<ResultSet> {
-        self.run(sql).await.map_err(|error| self.refused(sql, what, error))
+        Box::pin(self.run(sql)).await.map_err(|error| self.refused(sql, what, error))
     }
 
     /// Runs a query. Returns `None` if the database or table does not exist.
     pub(crate) async fn query_if_exists(&self, what: &str, sql: &str) -> SqlResult<Option<ResultSet>> {
-        match self.run(sql).await {
+        match Box::pin(self.run(sql)).await {
             Ok(result) => Ok(Some(result)),
             Err(error) if is_missing(&error) => Ok(None),
             Err(error) => Err(self.refused(sql, what, error)),

@@ -165,6 +165,7 @@ impl World {
             TableAction::DropLeftover(leftover) => self.run.leftovers.push(leftover.table),
             TableAction::FindLogEnd { ticket } => self.run.log_ends.push(ticket),
             TableAction::RemoveOverlap(dated, _) => self.run.overlaps.push(dated),
+            TableAction::Remove(_) => panic!("the model keeps the rows of dropped tables"),
             TableAction::CountRefusal | TableAction::ForgetChecksums(_) => {}
         }
         Ok(())

@@ -4,7 +4,7 @@
 use millstream_binlog::{Charset, Column, ColumnType, Position, TableSchema};
 
 use super::*;
-use crate::checkpoint::{MemoryBackend, Step, Store, StoredState, StoredTable, TableNotes};
+use crate::checkpoint::{MemoryBackend, Removal, RemovalCause, Step, Store, StoredState, StoredTable, TableNotes};
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetOffset};
 
@@ -385,4 +385,35 @@ fn a_sweep_starts_after_the_stream_has_passed_the_latest_request() {
     assert!(!starts_at(&bench, 20));
     bench.apply(TableEvent::LogEnd { ticket: 2, end: position(20) });
     assert!(starts_at(&bench, 20) && !starts_at(&bench, 19));
+}
+
+#[test]
+fn a_removal_is_stored_once_delays_a_successor_and_never_hits_a_captured_table() {
+    let removal = Removal {
+        source: t().pair(),
+        table: Bench::in_state("open").topology.destination(UPSERT).unwrap().name.pair(),
+        shard: None,
+        last: None,
+        mark: String::new(),
+        kept_up_to: None,
+        cause: RemovalCause::Dropped,
+        empties: true,
+        heir: None,
+        dated: String::new(),
+        copied: None,
+    };
+    let mut bench = Bench::in_state("open");
+    bench.apply(TableEvent::RemovalsPlanned(vec![removal.clone(), removal]));
+    assert_eq!(bench.store.pending_changes().unwrap().removals.len(), 1);
+    let mut restarted = bench.topology.clone();
+    restarted.resume_removals();
+    assert_eq!(restarted.removals().count(), 0);
+
+    bench.apply(Bench::replaced(true));
+    bench.apply(TableEvent::Appeared(t()));
+    bench.apply(bench.found("t"));
+    let creatable = |bench: &Bench| bench.topology.creatable(Some(&position(99))).count();
+    assert_eq!(creatable(&bench), 0);
+    bench.apply(TableEvent::RemovalAdvanced(0, None));
+    assert_eq!((creatable(&bench), bench.store.pending_changes().unwrap().removals.len()), (1, 0));
 }
