@@ -176,8 +176,10 @@ impl Topology {
                 return None;
             };
             // A new shard may match the merged table's schema only after the other shards' schema changes have finished.
-            let waits =
-                |(table, _): &_| renewal.is_none() && self.is_any_shard_held(table) || self.removal_in(table).is_some();
+            let waits = |(table, _): &_| {
+                renewal.is_none() && self.is_any_shard_held(table)
+                    || self.awaits_removal(table, found, renewal.as_deref())
+            };
             (*here? >= found.fence && !found.routes.iter().any(waits)).then_some((name, &**found))
         })
     }

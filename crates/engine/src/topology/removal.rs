@@ -5,11 +5,11 @@
 //! | A removal is stored before its table is released | a crash leaves the rows permanently |
 //! | A start cancels a removal whose rows have a writer | a crash between these writes, or a new route, loses rows |
 //! | The removals of one Doris table run in order | kept rows miss the second of two renames |
-//! | No table is added to that Doris table meanwhile | the removal deletes its rows |
+//! | No successor is added meanwhile | the removal deletes its rows |
 //! | The Doris table is not copied meanwhile | the copy brings the rows back |
 
-use super::{TableAction, Topology};
-use crate::checkpoint::{Removal, TableWrite};
+use super::{Description, TableAction, Topology};
+use crate::checkpoint::{DetachedTable, Removal, RemovalCause, TableWrite};
 use crate::schema::ident::QualifiedName;
 
 pub(crate) const BEING_REMOVED: &str = "it was dropped or renamed, and its rows are still to be removed from Doris";
@@ -22,6 +22,22 @@ impl Topology {
     /// The first removal in the queue of a Doris table.
     pub(crate) fn removal_in(&self, table: &QualifiedName) -> Option<u32> {
         self.removals().find(|(_, it)| *it.table.0 == *table.database && *it.table.1 == *table.table).map(|(id, _)| id)
+    }
+
+    /// Whether a table may join this Doris table only after a removal.
+    pub(super) fn awaits_removal(
+        &self,
+        table: &QualifiedName,
+        joining: &Description,
+        renewal: Option<&DetachedTable>,
+    ) -> bool {
+        let shard = joining.notes.shard((&table.database, &table.table));
+        // A new name may be that of a renamed shard, whose rows would show twice.
+        let is_new = renewal.is_none_or(|it| it.gone || !it.altered);
+        self.removals.values().filter(|it| it.table == table.pair()).any(|it| {
+            it.shard.as_deref().zip(shard).is_none_or(|(removed, own)| removed == own)
+                || is_new && it.cause != RemovalCause::Dropped
+        })
     }
 
     pub(super) fn queue_removal(&mut self, removal: Removal) {
