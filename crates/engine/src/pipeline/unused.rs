@@ -12,11 +12,13 @@ use crate::planner::TableKey;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::empty::{OldTable, drop_unfinished, replace};
 use crate::sink::removal::{Archive, Permit, Reason, grant};
-use crate::topology::Topology;
 use crate::topology::names::{name_hash, rebuild_name};
 
 /// Tables that were dropped before they were captured stay on the list until it has this length.
 const MAX_TABLES: usize = 1000;
+
+/// The hash of a table whose creation has begun.
+const UNKNOWN: u64 = 0;
 
 /// Each table with a hash of its definition, oldest first.
 pub(crate) struct UnusedTables(Vec<(TableKey, u64)>);
@@ -24,6 +26,11 @@ pub(crate) struct UnusedTables(Vec<(TableKey, u64)>);
 impl UnusedTables {
     pub(super) fn read(store: &DynStore<'_>) -> Result<Self, StoreError> {
         Ok(Self(store.metadata(MetadataKey::UnusedTables)?.unwrap_or_default()))
+    }
+
+    /// Lists tables that are about to be created, in case the process ends before it has the result.
+    pub(super) fn planned(tables: impl Iterator<Item = TableKey>) -> Self {
+        Self(tables.map(|table| (table, UNKNOWN)).collect())
     }
 
     pub(super) fn of(&self, tables: &[(QualifiedName, TableMode)]) -> Self {
@@ -41,10 +48,13 @@ impl UnusedTables {
         store.set_metadata(MetadataKey::UnusedTables, &all)
     }
 
-    /// Removes the tables that have become targets from the stored list.
-    pub(super) fn forget_targets(store: &mut DynStore<'_>, topology: &Topology) -> Result<(), StoreError> {
+    /// Removes tables from the stored list.
+    pub(super) fn forget(
+        store: &mut DynStore<'_>,
+        is_removed: impl Fn(&QualifiedName) -> bool,
+    ) -> Result<(), StoreError> {
         let Self(mut all) = Self::read(store)?;
-        if all.extract_if(.., |(table, _)| topology.is_written(&(&*table).into(), None)).count() == 0 {
+        if all.extract_if(.., |(table, _)| is_removed(&(&*table).into())).count() == 0 {
             return Ok(());
         }
         store.set_metadata(MetadataKey::UnusedTables, &all)

@@ -52,6 +52,8 @@ pub(crate) struct Claimed {
     /// The marker tables of the databases that had none.
     marks: Option<Marks>,
     annotations: Option<Arc<Annotations>>,
+    /// The claimed one-to-one targets that Doris does not have yet.
+    absent: Vec<Wanted>,
 }
 
 pub(crate) enum Prepared {
@@ -133,7 +135,15 @@ async fn claim(
     {
         annotations = Some(Arc::new(all));
     }
-    Ok(Claimed { acquired, marks: Some(marks), annotations })
+    let mut absent =
+        Vec::from_iter(wanted.iter().filter(|it| it.claim.shard.is_empty() && ledger.has_won(it)).cloned());
+    for database in BTreeSet::from_iter(absent.iter().map(|it| it.sink.database.clone())) {
+        let existing = BTreeSet::from_iter(
+            client.tables(&database, "").await.map_err(unanswered)?.iter().map(|table| table.to_lowercase()),
+        );
+        absent.retain(|it| it.sink.database != database || !existing.contains(&it.sink.table.to_lowercase()));
+    }
+    Ok(Claimed { acquired, marks: Some(marks), annotations, absent })
 }
 
 async fn prepare(
@@ -196,7 +206,7 @@ impl Lifecycle<'_> {
 
     /// Starts the task of each table in a batch.
     fn claimed(&mut self, tables: Vec<QualifiedName>, result: Result<Claimed, RunError>) -> Result<(), RunError> {
-        let (Claimed { acquired, marks, annotations }, mut failure) = match result {
+        let (Claimed { acquired, marks, annotations, mut absent }, mut failure) = match result {
             Ok(claimed) => (claimed, None),
             Err(e) if matches!(e.reason(), Some(StopReason::TakenOver | StopReason::Retired)) => return Err(e),
             Err(e) if e.reason().is_some() => (Claimed::default(), Some(PrepareError::Denied(e.to_string()))),
@@ -211,6 +221,11 @@ impl Lifecycle<'_> {
             failure = Some(PrepareError::Later("the marker table of its database must be written again".to_owned()));
         }
         let unused = UnusedTables::read(self.store)?;
+        absent.retain(|it| {
+            acquired.refused.iter().all(|(other, _)| other.source != it.source)
+                && self.dispatcher.topology().is_creating(&it.source)
+        });
+        UnusedTables::planned(absent.iter().map(|it| it.sink.pair())).add_to(self.store)?;
         for table in tables {
             let Some(creation) = self.background.creations.running.get(&table).cloned() else { continue };
             let refused = Vec::from_iter(acquired.refused.iter().filter(|(wanted, _)| wanted.source == table));
@@ -252,10 +267,14 @@ impl Lifecycle<'_> {
             }
             Progress::Prepared(table, unused, result) => (table, unused, result),
         };
-        self.background.creations.running.remove(&table);
-        // After a refusal, the user may create the table.
+        let creation = self.background.creations.running.remove(&table);
         if matches!(result, Ok(_) | Err(PrepareError::Later(_))) {
             unused.add_to(self.store)?;
+        } else {
+            // After a refusal, the user may create the table.
+            UnusedTables::forget(self.store, |name| {
+                creation.iter().flat_map(|it| &it.destinations).any(|(to, _)| to == name)
+            })?;
         }
         let result = match result {
             Ok(Prepared::Ready { least_era, .. }) if least_era > self.era => {

@@ -178,7 +178,7 @@ impl Lifecycle<'_> {
             };
             self.apply(TableEvent::Barrier(barrier))?;
         }
-        UnusedTables::forget_targets(self.store, self.dispatcher.topology())?;
+        UnusedTables::forget(self.store, |table| self.dispatcher.topology().is_written(table, None))?;
         self.background.is_due = true;
         Ok(())
     }
