@@ -1,8 +1,8 @@
 //! Records the SQL statements that name a table during an operation, and then makes each kind hang or fail. Another
 //! table must continue, and the operation must finish without a command once the fault ends.
 //!
-//! The short variant tries one kind of each operation. Two sets of statements still delay all tables: those that
-//! ordinary replication sends too are left out, and those that a start sends too get no restart.
+//! The short variant tries one kind of each operation. Some statements still delay all tables, as the manual says. Those
+//! of ordinary replication and of [`FOREIGN_KEY_LOOKUP`] are left out, and those that a start sends too get no restart.
 
 use std::collections::BTreeSet;
 
@@ -24,6 +24,10 @@ struct Operation {
 
 const TABLE: &str = "CREATE TABLE $t LIKE a; INSERT INTO $t SELECT * FROM a";
 const SHARDS: &str = "CREATE TABLE $t_1 LIKE a; CREATE TABLE $t_2 LIKE a; INSERT INTO $t_1 SELECT * FROM a";
+
+/// The stream waits for the lookup of an altered table's foreign keys.
+const FOREIGN_KEY_LOOKUP: [&str; 2] =
+    ["show create table", "select from information_schema tables where table_schema x and table_name x"];
 
 fn assert_other_continues(rig: &Rig) {
     let n = rig.next_number() + 1;
@@ -55,7 +59,8 @@ impl Operation {
         let kinds = proxy.watch("ordinary", None);
         rig.write(&["ordinary", "ordinarys_1"]);
         rig.catch_up(&[]);
-        let ordinary = proxy.watch("ordinary", None);
+        let mut ordinary = proxy.watch("ordinary", None);
+        ordinary.extend(FOREIGN_KEY_LOOKUP.map(str::to_owned));
         // With an unfinished snapshot, a start also compares the targets with the state.
         rig.expect("pause snapshots", 0, "");
         rig.expect("resync $db.ordinary*", 0, "");
