@@ -136,3 +136,25 @@ fn statements_on_idle_tables_cost_no_epoch() {
     rig.ends_equal(&["c"]);
     rig.assert_tables_exact(&["a", "b", "d"]);
 }
+
+#[test]
+fn check_predicts_what_would_stop_one_target_and_a_restart_passes_it() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.source_sql("CREATE TABLE c (id INT PRIMARY KEY, d DATE NOT NULL)");
+    rig.sim().sql(&rig.expand("CREATE DATABASE IF NOT EXISTS up_$db")).unwrap();
+    let create = "CREATE TABLE up_$db.c (id INT NOT NULL, d DATE NOT NULL) UNIQUE KEY(id) DISTRIBUTED BY HASH(id) BUCKETS 1 \
+                  PROPERTIES ('replication_num' = '1', 'enable_unique_key_merge_on_write' = 'true', \
+                  'function_column.sequence_type' = 'bigint')";
+    rig.sim().sql(&rig.expand(create)).unwrap();
+    rig.sink = "on_bad_value = 'null'\nretry_quarantined = '1h'".to_owned();
+    rig.tail = "[[table]]\nmatch = '*.b'\nwhere = 'id > 0'".to_owned();
+    rig.go_live();
+    rig.quarantine(&["a"]);
+    rig.kill();
+    rig.source_sql("SET GLOBAL binlog_row_image = MINIMAL");
+    let checked = rig.command(&["check"]).expect(0, &["NOT NULL columns in Doris (d)", "omitted row", "2 retried"]);
+    assert_eq!(checked.text().matches("NOT NULL columns").count(), 1);
+    rig.run_well();
+    rig.source_sql("SET GLOBAL binlog_row_image = FULL");
+    rig.assert_tables_exact(&["a"]);
+}

@@ -110,8 +110,11 @@ async fn warn_of_definition(
     let required = target
         .columns
         .iter()
-        .filter(|planned| planned.nullable && matches!(planned.source, Source::Column(_)))
-        .skip_while(|planned| there.table.keys.contains(&planned.name));
+        .filter(|planned| {
+            matches!(planned.source, Source::Column(_))
+                && layout.partition.as_ref().is_none_or(|(column, _)| *column != planned.name)
+        })
+        .filter(|planned| !there.table.keys.contains(&planned.name));
     let required = required.filter(|planned| {
         there.table.columns.iter().any(|it| !it.nullable && it.name.eq_ignore_ascii_case(&planned.name))
     });
