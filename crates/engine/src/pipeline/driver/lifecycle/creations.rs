@@ -138,10 +138,13 @@ async fn claim(
     let mut absent =
         Vec::from_iter(wanted.iter().filter(|it| it.claim.shard.is_empty() && ledger.has_won(it)).cloned());
     for database in BTreeSet::from_iter(absent.iter().map(|it| it.sink.database.clone())) {
-        let existing = BTreeSet::from_iter(
-            client.tables(&database, "").await.map_err(unanswered)?.iter().map(|table| table.to_lowercase()),
-        );
-        absent.retain(|it| it.sink.database != database || !existing.contains(&it.sink.table.to_lowercase()));
+        // An error recurs for each table, which is then recorded only after its creation.
+        let existing =
+            client.tables(&database, "").await.map(|all| BTreeSet::from_iter(all.iter().map(|it| it.to_lowercase())));
+        absent.retain(|it| {
+            it.sink.database != database
+                || existing.as_ref().is_ok_and(|all| !all.contains(&it.sink.table.to_lowercase()))
+        });
     }
     Ok(Claimed { acquired, marks: Some(marks), annotations, absent })
 }
