@@ -140,9 +140,9 @@ fn statements_on_idle_tables_cost_no_epoch() {
 #[test]
 fn check_predicts_what_would_stop_one_target_and_a_restart_passes_it() {
     let Some(mut rig) = on_mariadb() else { return };
-    rig.source_sql("CREATE TABLE c (id INT PRIMARY KEY, d DATE NOT NULL)");
+    rig.source_sql("CREATE TABLE c (id INT PRIMARY KEY, d TEXT NOT NULL)");
     rig.sim().sql(&rig.expand("CREATE DATABASE IF NOT EXISTS up_$db")).unwrap();
-    let create = "CREATE TABLE up_$db.c (id INT NOT NULL, d DATE NOT NULL) UNIQUE KEY(id) DISTRIBUTED BY HASH(id) BUCKETS 1 \
+    let create = "CREATE TABLE up_$db.c (id INT NOT NULL, d STRING NOT NULL) UNIQUE KEY(id) DISTRIBUTED BY HASH(id) BUCKETS 1 \
                   PROPERTIES ('replication_num' = '1', 'enable_unique_key_merge_on_write' = 'true', \
                   'function_column.sequence_type' = 'bigint')";
     rig.sim().sql(&rig.expand(create)).unwrap();
