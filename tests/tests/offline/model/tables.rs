@@ -73,7 +73,7 @@ impl Run {
     /// Applies an event and carries out its actions.
     pub(crate) fn apply(&mut self, world: &mut World, event: Event) -> Result<(), String> {
         say!(world, "topology: {event:?}");
-        let (is_added, sequence) = (matches!(event, Event::Created(_)), self.upcoming());
+        let (is_added, sequence) = (matches!(event, Event::Barrier { .. }), self.upcoming());
         let committed = |no| {
             let state = committed_state(&self.delivery, no).or_else(|| self.last.get(&no).cloned()).unwrap_or_default();
             TargetState { ahead: Some(state.ahead.unwrap_or_else(|| self.place.clone())), ..state }
@@ -85,7 +85,10 @@ impl Run {
                 Action::Describe { table, ticket } => {
                     self.background.descriptions.insert(source_of(&table), (ticket, None));
                 }
-                Action::Create(table) => self.apply(world, Event::Created(table))?,
+                Action::Create(table) => {
+                    self.apply(world, Event::Created(table))?;
+                    self.barrier(world)?;
+                }
                 Action::Attach { targets, .. } => self.form_groups(world, targets, is_added),
                 Action::Detach(target) => self.detach(world, target),
                 Action::Reread(targets) => {
