@@ -11,7 +11,8 @@ use crate::delivery::EpochRecord;
 use crate::delivery::LoadId;
 use crate::delivery::{Delivery, SourceOffset, TargetNo, TargetOffset, TxnId};
 use crate::dispatch::HistoryTracker;
-use crate::dispatch::{Activity, BufferedRow, Captured, Dispatcher};
+use crate::dispatch::activity::Activity;
+use crate::dispatch::{BufferedRow, Captured, Dispatcher};
 use crate::error::RunError;
 use crate::key::Key;
 use crate::key::weight_cache::Question;
@@ -54,10 +55,10 @@ impl Dispatcher {
             carried;
         self.history = history;
         self.statements.writes_lines = writes_lines;
-        self.rollbacks = super::rollback::Rollbacks::after(&report);
+        self.cursor.rollbacks = super::rollback::Rollbacks::after(&report);
         self.damage = damage;
         (self.report, self.barrier, self.rules, self.plain_doubles) = (report, barrier, rules, plain_doubles);
-        self.xa.logged_late = xa_is_logged_late;
+        self.cursor.xa.logged_late = xa_is_logged_late;
     }
 
     /// The tables that are being replicated, with their indexes.
@@ -123,7 +124,7 @@ impl Dispatcher {
     }
 
     pub(crate) const fn activity(&self) -> &Activity {
-        &self.activity
+        &self.cursor.activity
     }
 
     pub(crate) const fn report(&self) -> &Report {
@@ -225,32 +226,32 @@ impl Dispatcher {
 
     /// Prepared XA transactions.
     pub(crate) const fn xa_tracker(&self) -> &XaTracker {
-        &self.xa.book
+        &self.cursor.xa.book
     }
 
     /// Records the source's list of prepared XA transactions.
     pub(crate) fn xa_listed(&mut self, xids: BTreeSet<Xid>, end: Position) {
-        self.xa.book.listed(xids, end);
+        self.cursor.xa.book.listed(xids, end);
     }
 
     pub(crate) fn xa_not_listed(&mut self) {
-        self.xa.book.not_listed();
+        self.cursor.xa.book.not_listed();
     }
 
     pub(crate) fn recent_xa_decisions(&self) -> Arc<BTreeSet<Xid>> {
-        self.xa.decided.recent()
+        self.cursor.xa.decided.recent()
     }
 
     /// The number of key strings whose collation weights must be fetched.
     pub(crate) const fn weights_wanted(&self) -> usize {
-        self.weights.wanted()
+        self.cursor.weights.wanted()
     }
 
     pub(crate) fn weight_questions(&self) -> Vec<Question> {
-        self.weights.questions()
+        self.cursor.weights.questions()
     }
 
     pub(crate) fn weights_answered(&mut self, answers: Vec<(Question, Box<[u8]>)>) {
-        self.weights.answered(answers);
+        self.cursor.weights.answered(answers);
     }
 }

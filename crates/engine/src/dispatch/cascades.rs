@@ -30,7 +30,7 @@ impl Dispatcher {
     }
 
     fn parent_rows(&mut self, rows: &RowsEvent<'_>) -> Result<(), RunError> {
-        let captured = match self.maps.get(&rows.table_id) {
+        let captured = match self.cursor.maps.get(&rows.table_id) {
             Some(Mapped::Captured { table, schema, .. }) => {
                 Some((&**schema, self.tables.get(*table).and_then(|t| t.row_end)))
             }

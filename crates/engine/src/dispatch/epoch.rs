@@ -64,7 +64,7 @@ impl Dispatcher {
         for target in targets {
             self.outputs.accept(*target, rows);
             for (row, ((_, held), seq)) in (0..).zip(entry.rows.iter().zip(&numbers)) {
-                let at = self.at.position();
+                let at = self.cursor.at.position();
                 let (file, pos) = (&*at.file, at.offset);
                 let meta = RowMeta { seq: *seq, op: Op::Read, gtid: None, file, pos, row, ts_micros: None };
                 let size = held.len();
@@ -94,9 +94,9 @@ impl Dispatcher {
 
     /// The stream's position. Inside a transaction, it includes how many changes of the table `source` were processed.
     pub(crate) fn here(&self, source: usize) -> TargetOffset {
-        let open = self.transaction.as_ref().filter(|t| !t.known).map(|t| &t.origin.txn);
-        let lost = self.again.as_ref();
-        let seen = self.ordinals.get(source).copied().unwrap_or(0);
+        let open = self.cursor.transaction.as_ref().filter(|t| !t.known).map(|t| &t.origin.txn);
+        let lost = self.cursor.again.as_ref();
+        let seen = self.cursor.ordinals.get(source).copied().unwrap_or(0);
         let before = lost.and_then(|(_, judged)| judged.get(source)).copied().unwrap_or(0);
         let inside = open.or_else(|| lost.map(|(txn, _)| txn));
         let partial = inside.map(|txn| PartialTxn { txn: txn.clone(), rows: seen.max(before) });
@@ -201,7 +201,7 @@ impl Dispatcher {
         self.ahead_are_dirty = false;
         let elsewhere = self.outputs.active().filter_map(|(_, t)| t.last.ahead.as_ref());
         let elsewhere = elsewhere.chain(self.delivery.late_places()).map(|place| &place.passed);
-        let xa = self.xa.places.close(&self.xa.book, &next.passed, elsewhere);
+        let xa = self.cursor.xa.places.close(&self.cursor.xa.book, &next.passed, elsewhere);
         let extra = Extra { output_bytes, xa };
         let closed = self.delivery.close(previous, next, changes, extra);
         self.put_off_bulk_loads();

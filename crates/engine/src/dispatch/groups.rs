@@ -38,9 +38,9 @@ impl Dispatcher {
         self.cascades.table_added(&version.schema);
         let index = self.tables.insert(Captured { version, groups: SmallVec::new(), snapshot_rows: 0 });
         self.names.tables.insert(name, index);
-        self.ordinals.resize(self.tables.end(), 0);
+        self.cursor.ordinals.resize(self.tables.end(), 0);
         // Clearing the cache is safe, because every transaction repeats its table maps.
-        self.maps.clear();
+        self.cursor.maps.clear();
         index
     }
 
@@ -81,7 +81,7 @@ impl Dispatcher {
             let is_outdated = ahead.as_ref().is_some_and(is_passed);
             self.merge.add_table(id, &done, may_hold_more, ahead.filter(|_| !is_outdated));
             if done.is_empty() {
-                self.xa.fence(id, &QualifiedName::of(&captured.schema));
+                self.cursor.xa.fence(id, &QualifiedName::of(&captured.schema));
             }
             if captured.access.is_whole() && !self.merge.is_live(id) {
                 self.full_scans.insert(id);
@@ -104,7 +104,7 @@ impl Dispatcher {
         groups.iter_mut().for_each(|group| group.targets.retain(|other| *other != target));
         groups.remove(groups.iter().position(|group| group.targets.is_empty())?);
         self.merge.drop_table(id);
-        self.xa.book.forget(id);
+        self.cursor.xa.book.forget(id);
         self.table_of.remove(&id);
         self.full_scans.remove(&id);
         self.progressed.insert(source);
@@ -120,9 +120,9 @@ impl Dispatcher {
         let table = Some(target.source).filter(|table| self.tables.get(*table).is_some_and(|t| t.groups.is_empty()));
         if let Some(Captured { version, .. }) = table.and_then(|table| self.tables.remove(table)) {
             self.names.tables.remove(&(version.schema.database.clone(), version.schema.table.clone()));
-            self.activity.forget(target.source);
-            self.statements.forget(target.source);
-            for mapped in self.maps.values_mut() {
+            self.cursor.activity.forget(target.source);
+            self.statements.past.forget(target.source);
+            for mapped in self.cursor.maps.values_mut() {
                 if matches!(mapped, super::Mapped::Captured { table, .. } if *table == target.source) {
                     *mapped = super::Mapped::Inactive;
                 }
@@ -144,7 +144,7 @@ impl Dispatcher {
             }
         }
         // Clearing the cache is safe, because every transaction repeats its table maps.
-        self.maps.clear();
+        self.cursor.maps.clear();
     }
 
     /// Discards the key ranges into which an unfinished snapshot was split, after the table's key order has changed.
@@ -208,7 +208,7 @@ impl Dispatcher {
         let groups = groups.filter(move |(_, table, group)| table.access.is_whole() == whole && self.may_fill(group));
         groups
             .map(|(_, table, group)| (table, group.id))
-            .filter(|(_, id)| self.merge.may_open(*id) && self.xa.book.may_open(*id))
+            .filter(|(_, id)| self.merge.may_open(*id) && self.cursor.xa.book.may_open(*id))
     }
 
     /// Records that a group's snapshot is fully emitted. Its targets are flushed without waiting for their intervals.

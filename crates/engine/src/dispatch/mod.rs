@@ -5,6 +5,7 @@ mod accessors;
 mod activity;
 mod bulk;
 mod cascades;
+mod cursor;
 mod epoch;
 mod full_scan;
 mod groups;
@@ -30,15 +31,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use millstream_binlog::event::{Event, EventBody, Inflater, MariaGtidEvent, TwoPhaseAlter};
-use millstream_binlog::{EventDecoder, Position, PositionTracker, SharedRow, TableSchema};
+use millstream_binlog::{EventDecoder, Position, SharedRow, TableSchema};
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
 pub(crate) use accessors::{Carried, ReadChunk};
-use activity::Activity;
+
+use cursor::Cursor;
 pub(crate) use groups::{Detached, LOGGED_TABLES};
 pub(crate) use history::HistoryTracker;
-use statements::Statements;
+use statements::StatementNotes;
 pub(crate) use statements::{ChangedTable, Held};
 use transaction::{GtidText, Names};
 pub(crate) use xa::Xa;
@@ -172,10 +174,10 @@ pub(crate) trait Wanted: Send + Sync {
 }
 
 pub(crate) struct Dispatcher {
-    decoder: EventDecoder,
+    /// The cursor that receives events.
+    cursor: Cursor,
     /// Decompresses MariaDB's compressed events. It is taken out while an event borrows from it.
     inflater: Option<Inflater>,
-    maps: FxHashMap<u64, Mapped>,
     topology: Topology,
     /// Table events that the driver has not applied yet. The stream waits for them.
     events: VecDeque<TableEvent>,
@@ -196,18 +198,8 @@ pub(crate) struct Dispatcher {
     delivery: Delivery,
     outputs: Batcher,
     report: Report,
-    at: PositionTracker,
-    transaction: Option<Transaction>,
     gtid_text: GtidText,
-    /// Per table: changes of the open transaction seen so far.
-    ordinals: Vec<u32>,
-    activity: Activity,
     history: HistoryTracker,
-    /// After a lost connection: the transaction that was open, and how many changes of each table were processed.
-    again: Option<(TxnId, Vec<u32>)>,
-    /// Prepared XA transactions, and their rows.
-    xa: Xa,
-    rollbacks: rollback::Rollbacks,
     /// The stream's position at the last closed epoch.
     closed_at: TargetOffset,
     /// The stream ends before this transaction.
@@ -221,11 +213,7 @@ pub(crate) struct Dispatcher {
     /// Tables that match the configuration but have no usable key, and are skipped because of `sink.keyless`.
     skipped: BTreeSet<crate::schema::ident::QualifiedName>,
     key: Vec<u8>,
-    /// Collation weights of text keys.
-    weights: Weights,
-    /// An unprocessed event that waits for collation weights or for a catalog query.
-    unweighed: Option<PendingEvent>,
-    statements: Statements,
+    statements: StatementNotes,
     replay_head: Option<Box<ReplayHead>>,
     /// Per-table settings.
     rules: TableRules,
@@ -256,9 +244,8 @@ impl Dispatcher {
         weights: Weights,
     ) -> Self {
         Self {
-            decoder,
+            cursor: Cursor::new(decoder, xa, weights),
             inflater: None,
-            maps: FxHashMap::default(),
             topology,
             events: VecDeque::new(),
             tables: Slots::default(),
@@ -272,16 +259,9 @@ impl Dispatcher {
             delivery,
             outputs,
             report: Report::default(),
-            at: PositionTracker::new(Position::new("", 0)),
-            transaction: None,
             gtid_text: GtidText::default(),
-            ordinals: Vec::new(),
-            activity: Activity::default(),
 
             history: HistoryTracker::default(),
-            again: None,
-            xa,
-            rollbacks: rollback::Rollbacks::default(),
             closed_at,
             barrier: None,
             damage: None,
@@ -289,9 +269,7 @@ impl Dispatcher {
             wanted,
             skipped: BTreeSet::new(),
             key: Vec::new(),
-            weights,
-            unweighed: None,
-            statements: Statements::default(),
+            statements: StatementNotes::default(),
             rules: TableRules::default(),
             tap: None,
             replay_head: None,
@@ -301,7 +279,7 @@ impl Dispatcher {
 
     /// Whether a transaction is open, or was open when the connection was lost.
     pub(crate) const fn is_inside(&self) -> bool {
-        self.transaction.is_some() || self.again.is_some()
+        self.cursor.transaction.is_some() || self.cursor.again.is_some()
     }
 
     /// Whether all processed changes are in a closed epoch. `but_altering` ignores targets whose tables are being altered.
@@ -327,28 +305,28 @@ impl Dispatcher {
     }
 
     fn position(&self) -> Position {
-        self.at.position().clone()
+        self.cursor.at.position().clone()
     }
 
     /// Handles a lost connection. The open transaction will be read again from its start.
     pub(crate) fn connection_lost(&mut self, decoder: EventDecoder) {
-        self.decoder = decoder;
-        self.activity.set_at_end(false);
-        self.maps.clear();
-        self.unweighed = None;
-        self.weights.forget_wanted();
-        self.statements.connection_lost();
-        self.xa.connection_lost();
+        self.cursor.decoder = decoder;
+        self.cursor.activity.set_at_end(false);
+        self.cursor.maps.clear();
+        self.cursor.unweighed = None;
+        self.cursor.weights.forget_wanted();
+        self.cursor.statements.connection_lost();
+        self.cursor.xa.connection_lost();
         if let Some(tap) = &mut self.tap {
             tap.connection_lost();
         }
-        if self.transaction.as_ref().is_some_and(|t| t.known) {
+        if self.cursor.transaction.as_ref().is_some_and(|t| t.known) {
             // No change of the open transaction has been processed, so it can simply be forgotten.
-            self.transaction = None;
+            self.cursor.transaction = None;
         }
-        if let Some(t) = self.transaction.take() {
-            let mut judged = core::mem::take(&mut self.ordinals);
-            if let Some((lost, before)) = &self.again
+        if let Some(t) = self.cursor.transaction.take() {
+            let mut judged = core::mem::take(&mut self.cursor.ordinals);
+            if let Some((lost, before)) = &self.cursor.again
                 && *lost == t.origin.txn
             {
                 // The connection was lost again before the previous position was reached.
@@ -356,24 +334,24 @@ impl Dispatcher {
                     *now = (*now).max(*before);
                 }
             }
-            self.again = Some((t.origin.txn, judged));
-            self.ordinals = vec![0; self.tables.end()];
+            self.cursor.again = Some((t.origin.txn, judged));
+            self.cursor.ordinals = vec![0; self.tables.end()];
         }
     }
 
     /// After an unsupported event, rewinds to the start of its transaction if none of its rows was processed. Returns whether the stream is
     /// now between transactions.
     pub(crate) fn discard_open_txn(&mut self) -> bool {
-        if self.again.is_none() && self.ordinals.iter().all(|n| *n == 0) {
-            self.transaction = None;
-            self.xa.drop_open();
+        if self.cursor.again.is_none() && self.cursor.ordinals.iter().all(|n| *n == 0) {
+            self.cursor.transaction = None;
+            self.cursor.xa.drop_open();
         }
         !self.is_inside()
     }
 
     /// The transaction that is open.
     pub(crate) fn open_transaction(&self) -> Option<TxnId> {
-        self.transaction.as_ref().map(|t| t.origin.txn.clone())
+        self.cursor.transaction.as_ref().map(|t| t.origin.txn.clone())
     }
 
     /// Processes one binlog event.
@@ -384,9 +362,9 @@ impl Dispatcher {
     ) -> Result<Flow, RunError> {
         let raw = raw.map_err(|e| self.broken(e))?;
         let decoded = match raw {
-            EventRef { inner: true, .. } => self.decoder.decode_inner(raw.bytes),
-            EventRef { checked: true, .. } => self.decoder.decode_again(raw.bytes),
-            _ => self.decoder.decode(raw.bytes),
+            EventRef { inner: true, .. } => self.cursor.decoder.decode_inner(raw.bytes),
+            EventRef { checked: true, .. } => self.cursor.decoder.decode_again(raw.bytes),
+            _ => self.cursor.decoder.decode(raw.bytes),
         };
         // Borrow the event, because it is too large to move cheaply.
         let event = match decoded {
@@ -395,12 +373,12 @@ impl Dispatcher {
         };
         // Events inside a compressed transaction have no binlog position of their own.
         if !raw.inner {
-            self.at.follow(event);
+            self.cursor.at.follow(event);
         }
-        if self.rollbacks.buffers {
+        if self.cursor.rollbacks.buffers {
             self.buffer_transaction(event);
         }
-        if !(self.xa.is_open() && self.buffer_xa_event(&raw.share(), event, raw.inner)?) {
+        if !(self.cursor.xa.is_open() && self.buffer_xa_event(&raw.share(), event, raw.inner)?) {
             self.inflate_and_apply(event, raw.buffer)?;
             self.hold_unweighed(raw);
         }
@@ -414,7 +392,7 @@ impl Dispatcher {
         let header = unwanted::skipped(raw.bytes).ok_or_else(|| self.broken(e))?;
         self.note_skipped(raw.bytes)?;
         if !raw.inner {
-            self.at.follow(&Event { header, body: EventBody::Ignored { rule: "unwanted" } });
+            self.cursor.at.follow(&Event { header, body: EventBody::Ignored { rule: "unwanted" } });
         }
         self.count(|report| &mut report.filtered_events);
         Ok(self.flow())
@@ -452,35 +430,36 @@ impl Dispatcher {
 
     /// Whether an event is pending or buffered rows are being processed. If so, call [`Self::resume`] before the next event.
     pub(crate) const fn is_paused(&self) -> bool {
-        self.unweighed.is_some() || self.xa.is_replaying()
+        self.cursor.unweighed.is_some() || self.cursor.xa.is_replaying()
     }
 
     /// Whether the stream is blocked on collation weights or on a catalog query.
     pub(crate) const fn is_waiting(&self) -> bool {
-        self.weights.is_waiting() || self.statements.is_waiting()
+        self.cursor.weights.is_waiting() || self.cursor.statements.is_waiting()
     }
 
     fn hold_unweighed(&mut self, raw: EventRef<'_>) {
         if self.is_waiting() {
-            self.unweighed = Some(PendingEvent { raw: raw.share(), inner: raw.inner });
+            self.cursor.unweighed = Some(PendingEvent { raw: raw.share(), inner: raw.inner });
         }
     }
 
     /// Processes the pending event, or the next buffered rows.
     pub(crate) fn resume(&mut self) -> Result<Flow, RunError> {
-        if let Some(PendingEvent { raw, inner }) = self.unweighed.take() {
-            let event = if inner { self.decoder.decode_inner(&raw) } else { self.decoder.decode_again(&raw) };
+        if let Some(PendingEvent { raw, inner }) = self.cursor.unweighed.take() {
+            let event =
+                if inner { self.cursor.decoder.decode_inner(&raw) } else { self.cursor.decoder.decode_again(&raw) };
             let event = event.map_err(|e| self.broken(e))?;
             self.inflate_and_apply(&event, &raw)?;
             self.hold_unweighed(EventRef::whole(&raw, inner));
-        } else if self.xa.is_replaying() {
+        } else if self.cursor.xa.is_replaying() {
             self.replay()?;
         }
         Ok(self.flow())
     }
 
     fn broken(&self, e: millstream_binlog::Error) -> RunError {
-        let text = format!("cannot read the binlog after {}: {e}", self.at.position());
+        let text = format!("cannot read the binlog after {}: {e}", self.cursor.at.position());
         let is_retried = e.is_checksum() && self.damage.as_ref() != Some(&text);
         if is_retried { RunError::away(text) } else { StopReason::UnreadableLog.stopped(text) }.with_source(e)
     }
@@ -490,8 +469,9 @@ impl Dispatcher {
     }
 
     fn stop_for(&self, why: StopReason, what: impl core::fmt::Display) -> RunError {
-        let open = self.transaction.as_ref().map_or_else(String::new, |t| format!(" (transaction {})", t.origin.txn));
-        why.stopped(format!("stopped at {}{open}: {what}", self.at.position()))
+        let open =
+            self.cursor.transaction.as_ref().map_or_else(String::new, |t| format!(" (transaction {})", t.origin.txn));
+        why.stopped(format!("stopped at {}{open}: {what}", self.cursor.at.position()))
     }
 
     /// The binlog position at which an event starts.
@@ -503,7 +483,7 @@ impl Dispatcher {
 
     /// Handles a file's FORMAT_DESCRIPTION. After a RESET of the binlog, the same name can refer to a different file.
     fn file_begins(&mut self, created: u32) -> Result<(), RunError> {
-        match self.merge.file_created(&self.at.position().file, created) {
+        match self.merge.file_created(&self.cursor.at.position().file, created) {
             Ok(()) => Ok(()),
             Err(before) => Err(self.stop_for(StopReason::OtherSource, format_args!(
                 "this binlog file was replaced (created at Unix time {created}, not {before}): the binlog was reset, \
@@ -514,7 +494,7 @@ impl Dispatcher {
 
     fn apply(&mut self, event: &Event<'_>, raw: &Bytes) -> Result<(), RunError> {
         match event.body {
-            EventBody::Rows(_) if self.transaction.as_ref().is_some_and(|t| t.known) => {
+            EventBody::Rows(_) if self.cursor.transaction.as_ref().is_some_and(|t| t.known) => {
                 self.report.skip("judged_before");
                 Ok(())
             }
@@ -529,7 +509,7 @@ impl Dispatcher {
             }
             EventBody::TableMap(ref map) => {
                 self.history.table_map(event.header.timestamp);
-                self.activity.written_by(event.header.server_id);
+                self.cursor.activity.written_by(event.header.server_id);
                 if !self.is_replayed() {
                     self.cascades.table_map(map);
                 }
@@ -551,9 +531,9 @@ impl Dispatcher {
                         )));
                         }
                     };
-                let offset = self.at.position().offset.saturating_sub(u64::from(event.header.length));
+                let offset = self.cursor.at.position().offset.saturating_sub(u64::from(event.header.length));
                 self.history.begin(history::Id::MySql(gtid.gtid), gtid.original_commit_micros, offset);
-                self.activity.set_transit(commit, gtid.original_commit_micros);
+                self.cursor.activity.set_transit(commit, gtid.original_commit_micros);
                 let text = gtid.gtid.map(|gtid| self.gtid_text.of(gtid));
                 self.begin(id, text, ts_micros)
             }
@@ -569,13 +549,13 @@ impl Dispatcher {
                     self.history.note(&TargetOffset::boundary(begins.clone()));
                 }
                 self.begin(TxnId::At(begins), Some(gtid.gtid.to_string().into()), written_at(event))?;
-                if let Some(open) = &mut self.transaction {
+                if let Some(open) = &mut self.cursor.transaction {
                     // MariaDB logs no BEGIN: the GTID event replaces it.
                     open.begun = !gtid.is_standalone();
                     open.alter = gtid.alter;
                 }
                 if gtid.flags & MariaGtidEvent::PREPARED_XA != 0 {
-                    self.xa.start();
+                    self.cursor.xa.start();
                 }
                 Ok(())
             }
@@ -583,7 +563,7 @@ impl Dispatcher {
             EventBody::Query(ref query) | EventBody::ExecuteLoadQuery(ref query) => {
                 // If the server logs no GTID events, not even anonymous ones, the first statement begins the
                 // transaction.
-                if self.transaction.is_none() && self.merge.judged().kind() == SourceKind::Position {
+                if self.cursor.transaction.is_none() && self.merge.judged().kind() == SourceKind::Position {
                     self.begin(TxnId::At(self.begins(event)), None, written_at(event))?;
                 }
                 self.query(query)
@@ -596,26 +576,26 @@ impl Dispatcher {
                 self.xa_prepare(xid, u64::from(event.header.timestamp))
             }
             EventBody::Rotate(_) => {
-                self.maps.clear();
+                self.cursor.maps.clear();
                 self.history.settle(self.merge.position());
-                if self.transaction.is_none() {
+                if self.cursor.transaction.is_none() {
                     self.merge.rotated(self.position());
                 }
                 Ok(())
             }
             EventBody::FormatDescription(ref fde) => {
                 self.checksums(fde.checksum);
-                self.statements.written_by(fde);
-                self.history.file_begins(self.at.position(), event.header.timestamp);
+                self.cursor.statements.written_by(fde);
+                self.history.file_begins(self.cursor.at.position(), event.header.timestamp);
                 self.file_begins(event.header.timestamp)
             }
             EventBody::Heartbeat(_) => {
-                self.activity.set_at_end(true);
+                self.cursor.activity.set_at_end(true);
                 Ok(())
             }
             EventBody::PreviousGtids(_) => Ok(()),
             EventBody::GtidList(list) => {
-                if self.merge.judged().place().is_some_and(|passed| passed.position <= *self.at.position()) {
+                if self.merge.judged().place().is_some_and(|passed| passed.position <= *self.cursor.at.position()) {
                     self.history.state_is(list.state());
                 }
                 Ok(())

@@ -120,7 +120,7 @@ impl Dispatcher {
         let all = self.delivery.put_off_lane(target);
         let is_any = !all.is_empty();
         for (no, off) in all {
-            self.xa.places.stands(&off.stands.passed);
+            self.cursor.xa.places.stands(&off.stands.passed);
             let Some(target) = self.outputs.index_of(no).and_then(|index| self.outputs.target_mut(index)) else {
                 continue;
             };

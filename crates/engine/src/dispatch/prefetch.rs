@@ -14,12 +14,12 @@ const CACHE_LINE: usize = 64;
 
 impl Dispatcher {
     pub(crate) fn prefetch(&self, events: &Events) {
-        if self.maps.len() <= FEW_TARGETS {
+        if self.cursor.maps.len() <= FEW_TARGETS {
             return;
         }
         let mut ids: Vec<u64> = events.iter().filter_map(|event| unwanted::table_id(event.bytes)).collect();
         ids.dedup();
-        let captured = |id| match self.maps.get(id)? {
+        let captured = |id| match self.cursor.maps.get(id)? {
             Mapped::Captured { table, definition, .. } => Some((*table, definition)),
             _ => None,
         };
@@ -28,7 +28,7 @@ impl Dispatcher {
         for (table, definition) in maps {
             let ends = definition.iter().step_by(CACHE_LINE).chain(definition.last());
             let Some(captured) = self.tables.get(table) else { continue };
-            black_box((ends.fold(0, |all, byte| all ^ byte), captured.row_end, self.activity.of(table).changes));
+            black_box((ends.fold(0, |all, byte| all ^ byte), captured.row_end, self.cursor.activity.of(table).changes));
             targets.extend(captured.groups.iter().flat_map(|group| &group.targets).map(|target| (table, *target)));
         }
         targets.into_iter().for_each(|(table, target)| self.outputs.prefetch(table, target));

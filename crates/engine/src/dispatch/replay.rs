@@ -26,8 +26,9 @@ impl Dispatcher {
     /// Whether the open transaction is part of the replay.
     #[inline]
     pub(super) fn is_replayed(&self) -> bool {
-        self.replay_head()
-            .is_some_and(|head| self.transaction.as_ref().is_some_and(|open| head.offset.contains(&open.origin.txn)))
+        self.replay_head().is_some_and(|head| {
+            self.cursor.transaction.as_ref().is_some_and(|open| head.offset.contains(&open.origin.txn))
+        })
     }
 
     /// Whether the open transaction is being replayed and this table has no resumed target.
@@ -38,7 +39,7 @@ impl Dispatcher {
 
     /// Whether every target of the table with this ID already has the rows of the open transaction.
     pub(super) fn has_rows_of(&self, table_id: u64) -> bool {
-        matches!(self.maps.get(&table_id), Some(Mapped::Captured { table, .. }) if self.has_passed(*table))
+        matches!(self.cursor.maps.get(&table_id), Some(Mapped::Captured { table, .. }) if self.has_passed(*table))
     }
 
     /// Records that a table's quarantined upsert targets miss the upcoming repair of foreign key cascades. Cascaded

@@ -44,16 +44,16 @@ impl Dispatcher {
     /// Starts to buffer the open transaction at its first TABLE_MAP event. Earlier statements are processed without
     /// buffering.
     pub(super) fn buffer_transaction(&mut self, event: &Event<'_>) {
-        let is_new = self.transaction.as_ref().is_some_and(|t| t.begun && !t.known);
-        if matches!(event.body, EventBody::TableMap(_)) && is_new && !self.xa.is_open() {
-            self.xa.start();
+        let is_new = self.cursor.transaction.as_ref().is_some_and(|t| t.begun && !t.known);
+        if matches!(event.body, EventBody::TableMap(_)) && is_new && !self.cursor.xa.is_open() {
+            self.cursor.xa.start();
         }
     }
 
     /// The number of buffered events in the open transaction or, if it is not buffered, the number of processed
     /// changes.
     fn progress(&self) -> u64 {
-        self.xa.buffered().unwrap_or_else(|| self.ordinals.iter().copied().map(u64::from).sum())
+        self.cursor.xa.buffered().unwrap_or_else(|| self.cursor.ordinals.iter().copied().map(u64::from).sum())
     }
 
     /// Undoes what the open transaction did after `progress`.
@@ -62,7 +62,7 @@ impl Dispatcher {
             return Ok(());
         }
         self.report.skip(RULE);
-        if self.xa.undo(progress) {
+        if self.cursor.xa.undo(progress) {
             return Ok(());
         }
         Err(RunError::away(
@@ -74,10 +74,10 @@ impl Dispatcher {
     pub(super) fn savepoint(&mut self, name: &str, is_rollback: bool) -> Result<(), RunError> {
         let (name, progress) = (name.to_lowercase(), self.progress());
         if !is_rollback {
-            self.rollbacks.savepoints.insert(name, progress);
+            self.cursor.rollbacks.savepoints.insert(name, progress);
             return Ok(());
         }
-        match self.rollbacks.savepoints.get(&name) {
+        match self.cursor.rollbacks.savepoints.get(&name) {
             Some(&at) => self.undo(at),
             None if progress == 0 => Ok(()),
             None => Err(self.stop(format_args!(
@@ -89,7 +89,7 @@ impl Dispatcher {
     /// Handles ROLLBACK: discards the open transaction's changes, and ends the transaction.
     pub(super) fn roll_back(&mut self) -> Result<(), RunError> {
         self.undo(0)?;
-        self.xa.drop_open();
+        self.cursor.xa.drop_open();
         self.commit()
     }
 }

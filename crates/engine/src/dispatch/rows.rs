@@ -10,6 +10,7 @@ use millstream_binlog::{ColumnValue, Row, RowChange, TableSchema};
 use millstream_doris_sink::{Op, RowMeta};
 
 use crate::delivery::{PartialTxn, TargetOffset};
+use crate::dispatch::cursor::Cursor;
 use crate::dispatch::{BufferedRow, Dispatcher, Group, Mapped};
 use crate::error::RunError;
 use crate::key::{KeyCodec, KeyError, WeighedPart};
@@ -53,7 +54,7 @@ impl Dispatcher {
         let id = map.table_id;
         // Fast path: nearly every TABLE_MAP event equals a cached one. The cache is cleared whenever a name starts to
         // refer to a different table or schema.
-        if let Some(Mapped::Captured { definition, .. } | Mapped::Other { definition }) = self.maps.get(&id)
+        if let Some(Mapped::Captured { definition, .. } | Mapped::Other { definition }) = self.cursor.maps.get(&id)
             && **definition == *map.definition()
         {
             return Ok(());
@@ -62,7 +63,7 @@ impl Dispatcher {
         let name = (database.to_owned(), table.to_owned());
         if let Some(&index) = self.names.tables.get(&name) {
             if self.is_before_schema(index) {
-                self.maps.insert(id, Mapped::Inactive);
+                self.cursor.maps.insert(id, Mapped::Inactive);
                 return Ok(());
             }
             let Some(captured) = self.tables.get(index) else { return Ok(()) };
@@ -87,18 +88,18 @@ impl Dispatcher {
                         let what = format!("the binlog rows of {database}.{table} do not match its known schema ({e})");
                         self.handle_schema_mismatch(index, &what)?;
                     }
-                    self.maps.insert(id, Mapped::Inactive);
+                    self.cursor.maps.insert(id, Mapped::Inactive);
                     return Ok(());
                 }
             };
             let definition = map.definition().into();
             // Reuse the existing `Arc` if the schemas are equal, because the key layout was computed for that instance.
             let schema = if schema == *captured.schema { Arc::clone(&captured.schema) } else { Arc::new(schema) };
-            self.maps.insert(id, Mapped::Captured { table: index, schema, definition });
+            self.cursor.maps.insert(id, Mapped::Captured { table: index, schema, definition });
             return Ok(());
         }
         if self.stop_members((database, table)) {
-            self.maps.insert(id, Mapped::Inactive);
+            self.cursor.maps.insert(id, Mapped::Inactive);
             return Ok(());
         }
         let known = self
@@ -117,13 +118,13 @@ impl Dispatcher {
             }
             None => Mapped::Other { definition: map.definition().into() },
         };
-        self.maps.insert(id, mapped);
+        self.cursor.maps.insert(id, mapped);
         Ok(())
     }
 
     /// Whether rows with this table ID are skipped. If so, counts the skip.
     pub(crate) fn is_ignored(&mut self, table_id: u64) -> bool {
-        match self.maps.get(&table_id) {
+        match self.cursor.maps.get(&table_id) {
             Some(Mapped::Inactive) => self.report.skip("quarantined"),
             Some(Mapped::Late) => self.report.skip("table_appeared_later"),
             Some(Mapped::Other { .. }) => self.report.filtered_events = self.report.filtered_events.saturating_add(1),
@@ -133,34 +134,34 @@ impl Dispatcher {
     }
 
     pub(crate) fn rows(&mut self, rows: &RowsEvent<'_>, raw: &Bytes) -> Result<(), RunError> {
-        let Some(&Mapped::Captured { table, .. }) = self.maps.get(&rows.table_id) else {
+        let Some(&Mapped::Captured { table, .. }) = self.cursor.maps.get(&rows.table_id) else {
             if self.is_ignored(rows.table_id) {
                 return Ok(());
             }
             return Err(self.stop("a row event has no preceding TABLE_MAP event"));
         };
-        if self.transaction.is_none() {
+        if self.cursor.transaction.is_none() {
             return Err(self.stop("a row event is outside any transaction"));
         }
         for group in self.tables.get_mut(table).into_iter().flat_map(|captured| &mut captured.groups) {
             group.plain = self.merge.is_plain(group.id);
         }
-        if !self.plain_doubles && !self.xa.may_be_overtaken() && self.may_use_encoder_pool(table, rows) {
+        if !self.plain_doubles && !self.cursor.xa.may_be_overtaken() && self.may_use_encoder_pool(table, rows) {
             // This fast path avoids reading the table's schema, which would cause a CPU cache miss when there are many
             // tables.
-            self.activity.touch(table, &self.ordinals);
+            self.cursor.activity.touch(table, &self.cursor.ordinals);
             return self.encode(rows, raw);
         }
-        let Some(Mapped::Captured { schema, .. }) = self.maps.get(&rows.table_id) else { return Ok(()) };
+        let Some(Mapped::Captured { schema, .. }) = self.cursor.maps.get(&rows.table_id) else { return Ok(()) };
         let schema = Arc::clone(schema);
         if self.needs_weights(table) {
-            self.weights.begin();
+            self.cursor.weights.begin();
             self.prefetch_weights(table, &schema, rows)?;
-            if self.weights.is_waiting() {
+            if self.cursor.weights.is_waiting() {
                 return Ok(());
             }
         }
-        self.activity.touch(table, &self.ordinals);
+        self.cursor.activity.touch(table, &self.cursor.ordinals);
         self.overtake(table, &schema, rows)?;
         let images = if self.plain_doubles { rows.with_plain_doubles(&schema) } else { Ok(None) };
         let images = images.map_err(|e| self.broken(e))?.map(Bytes::from);
@@ -201,16 +202,18 @@ impl Dispatcher {
     fn may_use_encoder_pool(&self, table: usize, rows: &RowsEvent<'_>) -> bool {
         let small = rows.data().len() <= LARGE_EVENT && rows.is_full_image() && !rows.is_partial();
         let takes = |group: &Group| group.plain && group.targets.iter().all(|t| self.outputs.takes_lines(*t));
-        small && self.again.is_none() && self.tables.get(table).is_some_and(|t| t.groups.iter().all(takes))
+        small && self.cursor.again.is_none() && self.tables.get(table).is_some_and(|t| t.groups.iter().all(takes))
     }
 
     /// Counts the rows of a captured table's event, and submits them for encoding.
     fn encode(&mut self, rows: &RowsEvent<'_>, raw: &Bytes) -> Result<(), RunError> {
-        let Some(&Mapped::Captured { table, ref schema, .. }) = self.maps.get(&rows.table_id) else { return Ok(()) };
+        let Some(&Mapped::Captured { table, ref schema, .. }) = self.cursor.maps.get(&rows.table_id) else {
+            return Ok(());
+        };
         let row_end = self.tables.get(table).and_then(|t| t.row_end);
         let count = self.outputs.read_rows(rows, table, schema, row_end).map_err(|e| self.broken(e))?;
         let (Some(captured), Some(ordinal), Some(open)) =
-            (self.tables.get(table), self.ordinals.get_mut(table), &self.transaction)
+            (self.tables.get(table), self.cursor.ordinals.get_mut(table), &self.cursor.transaction)
         else {
             return Ok(());
         };
@@ -219,7 +222,7 @@ impl Dispatcher {
         {
             tap.event(load, rows, schema, row_end);
         }
-        let at = self.at.position();
+        let at = self.cursor.at.position();
         let targets = || captured.groups.iter().flat_map(|g| &g.targets);
         // A shape may turn an update into two changes.
         let may_split = rows.kind == RowsKind::Update && targets().any(|target| self.outputs.is_shaped(*target));
@@ -298,7 +301,7 @@ impl Dispatcher {
             for image in images.iter().flatten() {
                 for part in access.codec.weighed() {
                     if let Some(ColumnValue::Text { bytes, .. }) = image.value(part.ordinal) {
-                        self.weights.want(part, bytes);
+                        self.cursor.weights.want(part, bytes);
                     }
                 }
             }
@@ -309,9 +312,13 @@ impl Dispatcher {
     /// Collects the keys of an upcoming event, so that their weights are fetched in one query. Events that are compressed or have an
     /// unknown table ID request theirs later.
     pub(crate) fn look_ahead(&mut self, raw: EventRef<'_>) {
-        let event = if raw.inner { self.decoder.decode_inner(raw.bytes) } else { self.decoder.decode_again(raw.bytes) };
+        let event = if raw.inner {
+            self.cursor.decoder.decode_inner(raw.bytes)
+        } else {
+            self.cursor.decoder.decode_again(raw.bytes)
+        };
         let Ok(Event { body: EventBody::Rows(rows), .. }) = event else { return };
-        let Some(Mapped::Captured { table, schema, .. }) = self.maps.get(&rows.table_id) else { return };
+        let Some(Mapped::Captured { table, schema, .. }) = self.cursor.maps.get(&rows.table_id) else { return };
         let (table, schema) = (*table, Arc::clone(schema));
         if self.needs_weights(table) {
             // A corrupt event is reported when it is processed.
@@ -340,22 +347,8 @@ impl Dispatcher {
         before: Option<I>,
         after: Option<I>,
     ) -> Result<(), RunError> {
-        let Self {
-            tables,
-            merge,
-            outputs,
-            delivery,
-            report,
-            ordinals,
-            again,
-            transaction,
-            at,
-            key,
-            weights,
-            tap,
-            history,
-            ..
-        } = self;
+        let Self { tables, merge, outputs, delivery, report, key, tap, history, .. } = self;
+        let Cursor { ordinals, again, transaction, at, weights, .. } = &mut self.cursor;
         let at = at.position();
         let (Some(captured), Some(ordinal), Some(open)) =
             (tables.get(table), ordinals.get_mut(table), transaction.as_ref())

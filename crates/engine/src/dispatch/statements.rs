@@ -26,6 +26,7 @@ use crate::schema::ddl::{
     Statement, TableName, Tables as _, Unseen, Writer,
 };
 use crate::schema::ident::QualifiedName;
+use crate::schema::migration::Migrations;
 use crate::slots::Slots;
 use crate::snapshot::sql::quoted;
 use crate::topology::{Cause, Failure, TableEvent};
@@ -34,12 +35,10 @@ use past::Past;
 /// The most tables that one message lists.
 const NAMED: usize = 20;
 
-/// The state of statement processing.
+/// A cursor's state of statement processing.
 #[derive(Default)]
 pub(crate) struct Statements {
     writer: Writer,
-    /// Whether the sink is JSON Lines.
-    pub(super) writes_lines: bool,
     /// Catalog results cached since the last schema change.
     facts: Facts,
     /// The catalog query that the pending statement needs.
@@ -50,11 +49,21 @@ pub(crate) struct Statements {
     held: Option<Held>,
     /// The temporary tables that have the same name as a captured table, each with the ID of its source session.
     temporary: BTreeSet<(u32, Name)>,
+    pub(super) migrations: Migrations,
+    /// Whether the migrations have changed since the driver last stored them.
+    unsaved: bool,
+}
+
+/// What statement processing knows of the tables.
+#[derive(Default)]
+pub(crate) struct StatementNotes {
+    /// Whether the sink is JSON Lines.
+    pub(super) writes_lines: bool,
     /// Targets whose source tables were altered, perhaps only in their comments.
     altered: BTreeSet<TargetNo>,
     /// The names that a warning was already logged for.
     told: BTreeSet<Name>,
-    past: Past,
+    pub(super) past: Past,
     lineage: lineage::Tracer,
 }
 
@@ -80,11 +89,6 @@ impl Statements {
     /// Whether a statement waits for the catalog.
     pub(crate) const fn is_waiting(&self) -> bool {
         self.waits
-    }
-
-    /// Clears a table's state so that its index can be reused.
-    pub(super) fn forget(&mut self, table: usize) {
-        self.past.forget(table);
     }
 
     pub(crate) fn connection_lost(&mut self) {
@@ -171,7 +175,7 @@ impl Dispatcher {
         let truncate = self.implicit_truncate(statement, sql);
         let statement = truncate.as_ref().unwrap_or(statement);
         let events = self.events_of(statement, &database, sql);
-        match self.statements.proposal.take() {
+        match self.cursor.statements.proposal.take() {
             Some(Proposal::Followed) => return self.hold_for(Vec::new(), events),
             Some(Proposal::NeedsPause(left) | Proposal::Made(left)) => return self.hold_for(vec![left], events),
             None => {}
@@ -186,19 +190,23 @@ impl Dispatcher {
             .and_then(|d| d.names().map(|names| names.map(|n| String::from_utf8_lossy(n).into_owned()).collect()));
         let context = Context {
             sql,
-            session: Session::of(query, self.statements.writer),
+            session: Session::of(query, self.cursor.statements.writer),
             database: &database,
             accessed: accessed.as_deref(),
-            facts: &self.statements.facts,
-            migrations: self.statements.past.migrations(),
+            facts: &self.cursor.statements.facts,
+            migrations: &self.cursor.statements.migrations,
         };
-        let tables =
-            ByName { names: &self.names, tables: &self.tables, past: &self.statements.past, here: self.at.position() };
+        let tables = ByName {
+            names: &self.names,
+            tables: &self.tables,
+            past: &self.statements.past,
+            here: self.cursor.at.position(),
+        };
         let effect = match ddl::judge(statement, &context, &tables) {
             Ok(effect) => effect,
             Err(question) => {
-                let question = Question { at: Some(self.at.position().clone()), ..question };
-                (self.statements.asked, self.statements.waits) = (Some(question), true);
+                let question = Question { at: Some(self.cursor.at.position().clone()), ..question };
+                (self.cursor.statements.asked, self.cursor.statements.waits) = (Some(question), true);
                 return Ok(());
             }
         };
@@ -206,7 +214,7 @@ impl Dispatcher {
             ddl::excerpt(statement, &context, self.outputs.logs_values() && !self.statements.lineage.hides_values());
         let is_change = matches!(statement, Statement::Dml { .. });
         if !is_change {
-            self.statements.facts = Facts::default();
+            self.cursor.statements.facts = Facts::default();
         }
         let is_new = !self.is_replayed();
         if is_new {
@@ -216,7 +224,7 @@ impl Dispatcher {
                 statement,
                 &database,
                 (sql, query.status.sql_mode().unwrap_or(0)),
-                self.at.position(),
+                self.cursor.at.position(),
             );
             self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
         }
@@ -244,7 +252,7 @@ impl Dispatcher {
         }
         // Many schema changes need no work in Doris, and therefore no pause.
         if let [ChangedTable { follow: Follow::Evolve(_), .. }] = tables.as_slice() {
-            (self.statements.proposal, self.statements.waits) = (tables.pop().map(Proposal::Made), true);
+            (self.cursor.statements.proposal, self.cursor.statements.waits) = (tables.pop().map(Proposal::Made), true);
             return Ok(());
         }
         self.hold_for(tables, events)
@@ -274,7 +282,7 @@ impl Dispatcher {
 
     /// Finishes a statement. Outside BEGIN, it is a transaction of its own.
     fn statement_done(&mut self) -> Result<(), RunError> {
-        match &self.transaction {
+        match &self.cursor.transaction {
             Some(t) if !t.begun => self.commit(),
             _ => Ok(()),
         }
@@ -288,14 +296,18 @@ impl Dispatcher {
         sql: &[u8],
         database: &str,
     ) -> Option<&'static str> {
-        match self.transaction.as_ref().and_then(|t| t.alter) {
+        match self.cursor.transaction.as_ref().and_then(|t| t.alter) {
             // The ALTER has only started, so later row events still use the old schema.
             Some(TwoPhaseAlter::Start) => return Some("alter_begun"),
             Some(TwoPhaseAlter::Rollback { .. }) => return Some("alter_failed"),
             Some(TwoPhaseAlter::Commit { .. }) | None => {}
         }
-        let tables =
-            ByName { names: &self.names, tables: &self.tables, past: &self.statements.past, here: self.at.position() };
+        let tables = ByName {
+            names: &self.names,
+            tables: &self.tables,
+            past: &self.statements.past,
+            here: self.cursor.at.position(),
+        };
         let full = |name: &TableName| {
             let known = tables.find(name.database.as_deref().unwrap_or(database), &name.table)?;
             Some((query.thread_id, (known.schema.database.clone(), known.schema.table.clone())))
@@ -305,9 +317,9 @@ impl Dispatcher {
                 let named: Vec<_> = named.iter().filter_map(full).collect();
                 for name in named {
                     if *made {
-                        self.statements.temporary.insert(name)
+                        self.cursor.statements.temporary.insert(name)
                     } else {
-                        self.statements.temporary.remove(&name)
+                        self.cursor.statements.temporary.remove(&name)
                     };
                 }
                 return Some(SkipRule::TemporaryTable.name());
@@ -315,18 +327,19 @@ impl Dispatcher {
             // After a restart, the source logs a standalone DELETE for each MEMORY table. A user's DELETE would be
             // inside a transaction.
             Statement::Dml { writes, .. }
-                if self.transaction.as_ref().is_some_and(|t| !t.begun)
+                if self.cursor.transaction.as_ref().is_some_and(|t| !t.begun)
                     && writes.tables.iter().all(|t| full(&t.table).is_none() && sql == emptied(&t.table)) =>
             {
                 return Some("memory_table");
             }
-            _ if self.statements.temporary.is_empty() => return None,
+            _ if self.cursor.statements.temporary.is_empty() => return None,
             Statement::Alter(alter) => vec![&alter.table],
             Statement::Truncate(table) | Statement::Index { table, .. } => vec![table],
             Statement::Dml { writes, .. } => writes.tables.iter().map(|target| &target.table).collect(),
             _ => return None,
         };
-        let is_temporary = |name: &&TableName| full(name).is_some_and(|name| self.statements.temporary.contains(&name));
+        let is_temporary =
+            |name: &&TableName| full(name).is_some_and(|name| self.cursor.statements.temporary.contains(&name));
         (!named.is_empty() && named.iter().all(is_temporary)).then_some(SkipRule::TemporaryTable.name())
     }
 
@@ -408,14 +421,14 @@ impl Dispatcher {
 
     /// Holds the statement until everything before it is committed. If `tables` is empty, continues at once.
     fn hold_for(&mut self, tables: Vec<ChangedTable>, events: events::Events) -> Result<(), RunError> {
-        let before_loss = self.again.iter().flat_map(|(_, judged)| judged);
-        let untouched = self.ordinals.iter().chain(before_loss).all(|n| *n == 0) && !self.xa.is_open();
+        let before_loss = self.cursor.again.iter().flat_map(|(_, judged)| judged);
+        let untouched = self.cursor.ordinals.iter().chain(before_loss).all(|n| *n == 0) && !self.cursor.xa.is_open();
         if !tables.is_empty()
             && untouched
-            && let Some(transaction) = self.transaction.take()
+            && let Some(transaction) = self.cursor.transaction.take()
         {
-            self.again = None;
-            self.statements.held = Some(Held { transaction, tables, events });
+            self.cursor.again = None;
+            self.cursor.statements.held = Some(Held { transaction, tables, events });
             return Ok(());
         }
         for changed in tables {
@@ -476,7 +489,7 @@ impl Dispatcher {
         if !self.is_held()
             || self.statements.writes_lines
             || self.replay_head.is_some()
-            || self.xa.has_prepared
+            || self.cursor.xa.has_prepared
             || self.cascades.has_suspects()
             || self.delivery.has_late()
             || self.delivery.has_unmarked()
@@ -550,19 +563,19 @@ impl Dispatcher {
 
     /// Takes the catalog query that the stream is waiting for.
     pub(crate) fn take_question(&mut self) -> Option<Question> {
-        self.statements.asked.take()
+        self.cursor.statements.asked.take()
     }
 
     /// Takes the schema change that may need no work in any target.
     #[inline(always)]
     pub(crate) fn take_proposed(&self) -> Option<ChangedTable> {
-        if let Some(Proposal::Made(left)) = &self.statements.proposal { Some(left.clone()) } else { None }
+        if let Some(Proposal::Made(left)) = &self.cursor.statements.proposal { Some(left.clone()) } else { None }
     }
 
     /// Reports whether the proposed schema change was applied.
     pub(crate) fn proposed(&mut self, followed: bool) {
-        self.statements.waits = false;
-        self.statements.proposal = match self.statements.proposal.take() {
+        self.cursor.statements.waits = false;
+        self.cursor.statements.proposal = match self.cursor.statements.proposal.take() {
             Some(Proposal::Made(left)) if !followed => Some(Proposal::NeedsPause(left)),
             _ => Some(Proposal::Followed),
         };
@@ -570,27 +583,27 @@ impl Dispatcher {
 
     /// Stores the result of a catalog query.
     pub(crate) fn learn(&mut self, facts: Facts) {
-        self.statements.facts.learn(facts);
-        self.statements.waits = false;
+        self.cursor.statements.facts.learn(facts);
+        self.cursor.statements.waits = false;
     }
 
     /// Whether a statement waits until everything before it is committed.
     pub(crate) const fn is_held(&self) -> bool {
-        self.statements.held.is_some()
+        self.cursor.statements.held.is_some()
     }
 
     /// The tables that the pending statement changes.
     pub(crate) fn held_tables(&self) -> &[ChangedTable] {
-        self.statements.held.as_ref().map_or(&[], |held| &held.tables)
+        self.cursor.statements.held.as_ref().map_or(&[], |held| &held.tables)
     }
 
     /// Takes the pending statement. After its tables are handled, [`pass`](Self::pass) continues past it.
     pub(crate) fn take_held(&mut self) -> Option<Held> {
-        self.statements.held.take()
+        self.cursor.statements.held.take()
     }
 
     pub(crate) fn pass(&mut self, held: Held) -> Result<(), RunError> {
-        self.transaction = Some(held.transaction);
+        self.cursor.transaction = Some(held.transaction);
         self.write_events(&held.events)?;
         self.statement_done()
     }

@@ -3,6 +3,7 @@
 
 use crate::checkpoint::resume::ResumePoint;
 use crate::delivery::{TargetNo, TargetState, TxnId};
+use crate::dispatch::cursor::Cursor;
 use crate::dispatch::{Dispatcher, Group};
 use crate::error::RunError;
 use crate::schema::ddl::{Statement, TableName};
@@ -39,7 +40,8 @@ impl Dispatcher {
         now: u64,
         as_of: &dyn Fn(TargetNo) -> Option<u64>,
     ) -> Result<Vec<TableAction>, RunError> {
-        let Self { topology, delivery, outputs, closed_at, rules, names, xa, activity, .. } = self;
+        let Self { topology, delivery, outputs, closed_at, rules, names, cursor: Cursor { xa, activity, .. }, .. } =
+            self;
         let committed = &|no: TargetNo| {
             let last = || Some(outputs.target(outputs.index_of(no)?)?.last.clone());
             let state = delivery.committed_state(no).or_else(last).unwrap_or_default();
@@ -148,17 +150,17 @@ impl Dispatcher {
     /// Whether a table may be added now, which requires a transaction boundary. A table without a snapshot (`live`) must also wait for
     /// prepared XA transactions whose rows were skipped. Other tables wait for these before their snapshot.
     pub(crate) fn may_add_table(&self, live: bool) -> bool {
-        !self.is_inside() && (!live || self.xa.book.undecided().next().is_none())
+        !self.is_inside() && (!live || self.cursor.xa.book.undecided().next().is_none())
     }
 
     /// XA transactions that are prepared and not yet committed or rolled back.
     pub(crate) fn undecided(&self) -> Vec<String> {
-        self.xa.book.undecided().map(ToString::to_string).collect()
+        self.cursor.xa.book.undecided().map(ToString::to_string).collect()
     }
 
     /// Whether all targets of a table already contain the open transaction, which is being read again after a restart.
     pub(crate) fn has_passed(&self, table: usize) -> bool {
-        let Some(open) = &self.transaction else { return false };
+        let Some(open) = &self.cursor.transaction else { return false };
         let passed = |group: &Group| self.merge.ahead(group.id).is_some_and(|at| at.passed.contains(&open.origin.txn));
         open.known
             || self.is_replayed_for_others(table)

@@ -99,15 +99,15 @@ fn table_maps_do_not_pile_up() {
     let mut most = 0;
     for number in 1..=25_000u32 {
         dispatcher.event(&gtid(u64::from(number), 200)).unwrap();
-        let before = dispatcher.maps.len();
+        let before = dispatcher.cursor.maps.len();
         dispatcher.event(&table_map(number)).unwrap();
-        assert_eq!(dispatcher.maps.len(), before + 1);
+        assert_eq!(dispatcher.cursor.maps.len(), before + 1);
         dispatcher.event(&event(16, 0, 400, &[0; 8])).unwrap();
-        most = most.max(dispatcher.maps.len());
+        most = most.max(dispatcher.cursor.maps.len());
     }
     assert_eq!(most, TABLE_MAPS);
     dispatcher.event(&rotate("binlog.000002")).unwrap();
-    assert!(dispatcher.maps.is_empty());
+    assert!(dispatcher.cursor.maps.is_empty());
 }
 
 /// Conformance: E12, E14, E15

@@ -62,13 +62,13 @@ fn xid_of(xid: &ddl::Xid) -> Xid {
 
 impl Dispatcher {
     pub(crate) fn begin(&mut self, id: TxnId, gtid: Option<Box<str>>, ts_micros: Option<u64>) -> Result<(), RunError> {
-        if let Some(open) = &self.transaction {
+        if let Some(open) = &self.cursor.transaction {
             return Err(
                 self.stop(format_args!("transaction {id} begins before transaction {} has ended", open.origin.txn))
             );
         }
         let known = self.merge.judged().contains(&id);
-        if let Some((lost, _)) = &self.again
+        if let Some((lost, _)) = &self.cursor.again
             && *lost != id
             && !known
         {
@@ -80,39 +80,39 @@ impl Dispatcher {
             return Err(self.stop(format_args!("transaction {id} cannot be replicated")));
         }
         // Clearing is safe here, because every transaction repeats its table maps.
-        if self.maps.len() >= TABLE_MAPS {
-            self.maps.clear();
+        if self.cursor.maps.len() >= TABLE_MAPS {
+            self.cursor.maps.clear();
         }
         self.cascades.trim_maps();
-        self.activity.begin(&mut self.ordinals, ts_micros.filter(|_| !known));
+        self.cursor.activity.begin(&mut self.cursor.ordinals, ts_micros.filter(|_| !known));
         if !known {
             self.merge.begin(id.clone());
         }
-        self.rollbacks.begin();
+        self.cursor.rollbacks.begin();
         let origin = Origin { txn: id, gtid, ts_micros };
-        self.transaction = Some(Transaction { origin, begun: false, known, alter: None });
+        self.cursor.transaction = Some(Transaction { origin, begun: false, known, alter: None });
         Ok(())
     }
 
     pub(crate) fn commit(&mut self) -> Result<(), RunError> {
-        let Some(transaction) = self.transaction.take() else {
+        let Some(transaction) = self.cursor.transaction.take() else {
             return Err(self.stop("found the end of a transaction that never began"));
         };
         if transaction.known {
             self.advance();
             return Ok(());
         }
-        if let Some((_, judged)) = self.again.take()
-            && judged.iter().zip(&self.ordinals).any(|(before, now)| before > now)
+        if let Some((_, judged)) = self.cursor.again.take()
+            && judged.iter().zip(&self.cursor.ordinals).any(|(before, now)| before > now)
         {
             return Err(RunError::away("the source resent a transaction with fewer rows than before"));
         }
         self.report.transactions = self.report.transactions.saturating_add(1);
-        self.activity.commit(&self.ordinals, transaction.origin.ts_micros);
+        self.cursor.activity.commit(&self.cursor.ordinals, transaction.origin.ts_micros);
         self.history.commit();
         let was_ahead = self.merge.is_any_ahead();
-        self.xa.book.passed(self.at.position());
-        self.merge.commit_at(self.at.position());
+        self.cursor.xa.book.passed(self.cursor.at.position());
+        self.merge.commit_at(self.cursor.at.position());
         if was_ahead && !core::mem::replace(&mut self.ahead_are_dirty, true) {
             let ahead = self.outputs.active().filter(|(_, target)| target.last.ahead.is_some());
             for index in ahead.map(|(index, _)| index).collect::<Vec<_>>() {
@@ -124,48 +124,48 @@ impl Dispatcher {
 
     #[inline]
     pub(crate) fn advance(&mut self) {
-        if self.transaction.is_none() && !self.is_held() {
-            self.xa.book.passed(self.at.position());
-            self.merge.advance_to(self.at.position());
+        if self.cursor.transaction.is_none() && !self.is_held() {
+            self.cursor.xa.book.passed(self.cursor.at.position());
+            self.merge.advance_to(self.cursor.at.position());
         }
     }
 
     pub(crate) fn query(&mut self, query: &Query<'_>) -> Result<(), RunError> {
         // Fast path: nearly every transaction starts with a plain `BEGIN`, which needs no parsing.
-        if let (b"BEGIN", Some(t)) = (query.sql, &mut self.transaction) {
+        if let (b"BEGIN", Some(t)) = (query.sql, &mut self.cursor.transaction) {
             t.begun = true;
             return Ok(());
         }
         let sql = ddl::statement_text(query);
-        let statement = ddl::read(&sql, query.status.sql_mode().unwrap_or(0), self.statements.is_mariadb());
+        let statement = ddl::read(&sql, query.status.sql_mode().unwrap_or(0), self.cursor.statements.is_mariadb());
         match &statement {
             Statement::Plain(Classified::Begin) => {
-                if let Some(t) = &mut self.transaction {
+                if let Some(t) = &mut self.cursor.transaction {
                     t.begun = true;
                 }
                 Ok(())
             }
             Statement::Plain(Classified::XaStart(_)) => {
-                if let Some(t) = &mut self.transaction {
+                if let Some(t) = &mut self.cursor.transaction {
                     t.begun = true;
                 }
-                self.xa.start();
+                self.cursor.xa.start();
                 Ok(())
             }
             Statement::Plain(Classified::Commit | Classified::XaCommit { one_phase: true, .. }) => self.end(),
             Statement::Plain(Classified::Rollback) => self.roll_back(),
             Statement::Plain(Classified::XaCommit { xid, one_phase: false }) => self.xa_commit(&xid_of(xid)),
             // A rollback inside an XA transaction is logged only if it changed non-transactional tables.
-            Statement::Plain(Classified::XaRollback(_)) if self.xa.is_open() => self.roll_back(),
+            Statement::Plain(Classified::XaRollback(_)) if self.cursor.xa.is_open() => self.roll_back(),
             Statement::Plain(Classified::XaRollback(xid)) => self.xa_rollback(&xid_of(xid)),
             Statement::Plain(Classified::Savepoint | Classified::XaEnd(_)) => {
                 self.report.skip("savepoint");
                 ddl::savepoint(&sql, query.status.sql_mode().unwrap_or(0))
                     .map_or(Ok(()), |(name, is_rollback)| self.savepoint(&name, is_rollback))
             }
-            _ if self.transaction.as_ref().is_some_and(|t| t.known) => {
+            _ if self.cursor.transaction.as_ref().is_some_and(|t| t.known) => {
                 self.report.skip("judged_before");
-                match &self.transaction {
+                match &self.cursor.transaction {
                     Some(t) if !t.begun => self.commit(),
                     _ => Ok(()),
                 }

@@ -293,7 +293,7 @@ impl Dispatcher {
         op: Op,
         row: &[(usize, ColumnValue<'_>)],
     ) -> Result<(), RunError> {
-        let (seq, at) = (self.outputs.next_seq()?, self.at.position());
+        let (seq, at) = (self.outputs.next_seq()?, self.cursor.at.position());
         let meta = RowMeta { seq, op, gtid: None, file: &at.file, pos: at.offset, row: 0, ts_micros: None };
         let Some(OpenLoad { writer: Writer::Doris { encoder, .. }, mapping, .. }) = self.outputs.target(target) else {
             return Ok(());
@@ -315,7 +315,7 @@ impl Dispatcher {
         row: &[(usize, ColumnValue<'_>)],
         bytes: usize,
     ) -> Result<(), RunError> {
-        let (seq, at) = (self.outputs.next_seq()?, self.at.position());
+        let (seq, at) = (self.outputs.next_seq()?, self.cursor.at.position());
         let meta = RowMeta { seq, op, gtid: None, file: &at.file, pos: at.offset, row: 0, ts_micros: None };
         self.outputs.accept(target, 1);
         self.outputs.emit_as_it_is(target, &meta, bytes, row)

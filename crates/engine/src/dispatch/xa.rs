@@ -240,7 +240,7 @@ impl Xa {
 impl Dispatcher {
     /// Buffers an event of an open XA transaction. Returns `false` if the event must be processed now.
     pub(crate) fn buffer_xa_event(&mut self, raw: &Bytes, event: &Event<'_>, inner: bool) -> Result<bool, RunError> {
-        if self.xa.open.is_none() || self.xa.is_replaying() {
+        if self.cursor.xa.open.is_none() || self.cursor.xa.is_replaying() {
             return Ok(false);
         }
         match &event.body {
@@ -248,26 +248,26 @@ impl Dispatcher {
                 self.cascades.table_map(map);
                 self.table_map(map)?;
                 if self.cascades.is_parent(map.table_id) {
-                    let bare = self.xa.bare(raw, inner);
-                    self.xa.open.iter_mut().for_each(|open| drop(open.maps.insert(map.table_id, bare.clone())));
+                    let bare = self.cursor.xa.bare(raw, inner);
+                    self.cursor.xa.open.iter_mut().for_each(|open| drop(open.maps.insert(map.table_id, bare.clone())));
                 }
-                if matches!(self.maps.get(&map.table_id), Some(Mapped::Captured { .. })) {
-                    let bare = self.xa.bare(raw, inner);
-                    if let Some(open) = &mut self.xa.open {
+                if matches!(self.cursor.maps.get(&map.table_id), Some(Mapped::Captured { .. })) {
+                    let bare = self.cursor.xa.bare(raw, inner);
+                    if let Some(open) = &mut self.cursor.xa.open {
                         open.maps.insert(map.table_id, bare);
                         open.named.captured.insert(QualifiedName::new(map.database, map.table));
                     }
-                } else if let Some(open) = &mut self.xa.open {
+                } else if let Some(open) = &mut self.cursor.xa.open {
                     open.named.others = true;
                 }
                 Ok(true)
             }
             EventBody::Rows(rows) => {
                 if let (true, Some(Mapped::Captured { table, schema, .. })) =
-                    (self.xa.logged_late, self.maps.get(&rows.table_id))
+                    (self.cursor.xa.logged_late, self.cursor.maps.get(&rows.table_id))
                 {
                     let changed = row_identities(*table, schema, rows).map_err(|e| self.broken(e))?;
-                    self.xa.open.iter_mut().for_each(|open| open.changed.extend(&changed));
+                    self.cursor.xa.open.iter_mut().for_each(|open| open.changed.extend(&changed));
                 }
                 self.keep_rows(rows.table_id, raw, inner)
             }
@@ -277,13 +277,13 @@ impl Dispatcher {
     }
 
     fn keep_rows(&mut self, table_id: u64, raw: &Bytes, inner: bool) -> Result<bool, RunError> {
-        let table = match self.maps.get(&table_id) {
+        let table = match self.cursor.maps.get(&table_id) {
             Some(&Mapped::Captured { table, .. }) => Some(table),
             // Buffer the rows of a foreign key's parent table too: their cascades become visible only at the commit.
             _ if self.cascades.is_parent(table_id) => None,
             _ => return Ok(false),
         };
-        self.xa.push(table, table_id, raw, inner).map_err(|e| self.not_kept(e))?;
+        self.cursor.xa.push(table, table_id, raw, inner).map_err(|e| self.not_kept(e))?;
         Ok(true)
     }
 
@@ -295,10 +295,10 @@ impl Dispatcher {
         schema: &TableSchema,
         rows: &RowsEvent<'_>,
     ) -> Result<(), RunError> {
-        if !self.xa.may_be_overtaken() {
+        if !self.cursor.xa.may_be_overtaken() {
             return Ok(());
         }
-        let Xa { kept, replay, .. } = &mut self.xa;
+        let Xa { kept, replay, .. } = &mut self.cursor.xa;
         let own = replay.as_ref().and_then(|replay| replay.xid.as_ref());
         let mut others =
             kept.iter_mut().filter(|(xid, kept)| Some(*xid) != own && kept.tables.contains(&table)).peekable();
@@ -318,7 +318,8 @@ impl Dispatcher {
 
     /// Quarantines the tables in which later changes to this transaction's rows were logged before its XA COMMIT.
     fn quarantine_overtaken(&mut self, xid: &Xid) -> Result<(), RunError> {
-        let overtaken = self.xa.kept.get_mut(xid).map(|kept| core::mem::take(&mut kept.overtaken)).unwrap_or_default();
+        let overtaken =
+            self.cursor.xa.kept.get_mut(xid).map(|kept| core::mem::take(&mut kept.overtaken)).unwrap_or_default();
         for table in overtaken {
             let groups = self.tables.get(table).map_or(&[][..], |t| &t.groups);
             if !self.merge.started().any(|id| groups.iter().any(|g| g.id == id)) {
@@ -337,7 +338,7 @@ impl Dispatcher {
     /// The first of `xids` that is still prepared at the stream's position and has changed the group's table.
     pub(crate) fn prepared_for<'x>(&self, table: GroupId, xids: impl Iterator<Item = &'x Xid>) -> Option<&'x Xid> {
         let table = self.group(table)?.0;
-        self.xa.prepared_for(table, xids)
+        self.cursor.xa.prepared_for(table, xids)
     }
 
     fn not_kept(&self, e: io::Error) -> RunError {
@@ -353,21 +354,21 @@ impl Dispatcher {
 
     /// Sets the checksum algorithm from a FORMAT_DESCRIPTION event.
     pub(crate) fn checksums(&mut self, checksum: Checksum) {
-        self.xa.checksum = checksum == Checksum::Crc32;
+        self.cursor.xa.checksum = checksum == Checksum::Crc32;
     }
 
     /// Commits the open transaction, after processing any buffered rows.
     pub(crate) fn end(&mut self) -> Result<(), RunError> {
-        let known = self.transaction.as_ref().is_none_or(|t| t.known);
-        match &mut self.xa.open {
+        let known = self.cursor.transaction.as_ref().is_none_or(|t| t.known);
+        match &mut self.cursor.xa.open {
             Some(open) if open.rows.count() > 0 && !known => {
                 let finished = open.rows.finish();
                 finished.map_err(|e| self.not_kept(e))?;
-                self.xa.replay = Some(Replay { xid: None, cursor: Cursor::default() });
+                self.cursor.xa.replay = Some(Replay { xid: None, cursor: Cursor::default() });
                 Ok(())
             }
             _ => {
-                self.xa.drop_open();
+                self.cursor.xa.drop_open();
                 self.commit()
             }
         }
@@ -376,30 +377,30 @@ impl Dispatcher {
     /// Handles XA PREPARE. `at` is its time on the source's clock, in Unix seconds.
     pub(crate) fn xa_prepare(&mut self, xid: Xid, at: u64) -> Result<(), RunError> {
         self.report.skip("xa_prepare");
-        self.xa.has_prepared = true;
-        let Open { mut rows, tables, named, changed, .. } = self.xa.open.take().unwrap_or_default();
+        self.cursor.xa.has_prepared = true;
+        let Open { mut rows, tables, named, changed, .. } = self.cursor.xa.open.take().unwrap_or_default();
         rows.finish().map_err(|e| self.not_kept(e))?;
-        if let Some(t) = &self.transaction {
-            self.xa.book.prepared(xid.clone(), t.origin.txn.clone(), self.merge.judged(), rows.count() > 0, at);
+        if let Some(t) = &self.cursor.transaction {
+            self.cursor.xa.book.prepared(xid.clone(), t.origin.txn.clone(), self.merge.judged(), rows.count() > 0, at);
         }
-        self.xa.decided.prepared(&xid);
-        self.merge.prepared(&xid, self.at.position());
-        self.xa.forget(&xid);
+        self.cursor.xa.decided.prepared(&xid);
+        self.merge.prepared(&xid, self.cursor.at.position());
+        self.cursor.xa.forget(&xid);
         if rows.count() > 0 {
-            self.xa.kept.insert(xid, Kept { rows, tables, named, changed, overtaken: BTreeSet::new() });
+            self.cursor.xa.kept.insert(xid, Kept { rows, tables, named, changed, overtaken: BTreeSet::new() });
         }
         self.commit()
     }
 
     /// Handles the XA COMMIT of a prepared transaction.
     pub(crate) fn xa_commit(&mut self, xid: &Xid) -> Result<(), RunError> {
-        let known = self.transaction.as_ref().is_none_or(|t| t.known);
-        match self.xa.book.commit(xid, self.at.position(), known, self.merge.started()) {
+        let known = self.cursor.transaction.as_ref().is_none_or(|t| t.known);
+        match self.cursor.xa.book.commit(xid, self.cursor.at.position(), known, self.merge.started()) {
             XaCommit::Judge => {
                 self.report.skip("xa_commit");
                 self.quarantine_overtaken(xid)?;
                 self.merge.decides(xid.clone());
-                self.xa.replay = Some(Replay { xid: Some(xid.clone()), cursor: Cursor::default() });
+                self.cursor.xa.replay = Some(Replay { xid: Some(xid.clone()), cursor: Cursor::default() });
                 return Ok(());
             }
             XaCommit::Nothing if known => {}
@@ -420,33 +421,33 @@ impl Dispatcher {
 
     /// Handles XA ROLLBACK by discarding the buffered rows.
     pub(crate) fn xa_rollback(&mut self, xid: &Xid) -> Result<(), RunError> {
-        let seen = self.xa.book.decision(xid) != Decision::Unseen;
+        let seen = self.cursor.xa.book.decision(xid) != Decision::Unseen;
         self.report.skip(if seen { "xa_rollback" } else { "xa_rollback_unseen" });
-        let vanish = self.xa.kept.get(xid).map_or(0, |kept| kept.rows.count());
+        let vanish = self.cursor.xa.kept.get(xid).map_or(0, |kept| kept.rows.count());
         self.report.skip_many("xa_rolled_back_rows", vanish);
         self.xa_decided(xid)
     }
 
     fn xa_decided(&mut self, xid: &Xid) -> Result<(), RunError> {
-        self.xa.drop_open();
+        self.cursor.xa.drop_open();
         self.commit()?;
-        self.xa.forget(xid);
-        self.xa.book.decided(xid);
-        self.xa.decided.decided(xid);
+        self.cursor.xa.forget(xid);
+        self.cursor.xa.book.decided(xid);
+        self.cursor.xa.decided.decided(xid);
         Ok(())
     }
 
     /// Processes the next buffered rows of the transaction that is being committed.
     pub(crate) fn replay(&mut self) -> Result<(), RunError> {
         for _ in 0..INNER_EVENTS_PER_TURN {
-            let Some(raw) = self.xa.next_event().map_err(|e| {
+            let Some(raw) = self.cursor.xa.next_event().map_err(|e| {
                 let text = "cannot read the buffered rows of a prepared XA transaction";
                 RunError::away(format!("{text} ({e}); they will be read from the source again")).with_source(e)
             })?
             else {
                 return self.replayed();
             };
-            let event = self.decoder.decode_inner(&raw).map_err(|e| self.broken(e))?;
+            let event = self.cursor.decoder.decode_inner(&raw).map_err(|e| self.broken(e))?;
             self.inflate_and_apply(&event, &raw)?;
             self.hold_unweighed(EventRef::whole(&raw, true));
             if self.is_waiting() || self.outputs.has_uploads() || self.has_events() {
@@ -457,20 +458,20 @@ impl Dispatcher {
     }
 
     fn replayed(&mut self) -> Result<(), RunError> {
-        let replay = self.xa.replay.take();
-        self.xa.drop_open();
+        let replay = self.cursor.xa.replay.take();
+        self.cursor.xa.drop_open();
         self.commit()?;
         if let Some(xid) = replay.and_then(|replay| replay.xid) {
-            self.xa.forget(&xid);
-            self.xa.book.decided(&xid);
-            self.xa.decided.decided(&xid);
+            self.cursor.xa.forget(&xid);
+            self.cursor.xa.book.decided(&xid);
+            self.cursor.xa.decided.decided(&xid);
         }
         Ok(())
     }
 
     /// Warns of transactions that have been prepared for longer than `limit` seconds at `now` (seconds since 1970).
     pub(crate) fn report_undecided(&mut self, now: u64, limit: u64) {
-        for (xid, age) in self.xa.book.overdue(now, limit) {
+        for (xid, age) in self.cursor.xa.book.overdue(now, limit) {
             self.report.xa_overdue = self.report.xa_overdue.saturating_add(1);
             tracing::warn!(
                 xid = %xid,

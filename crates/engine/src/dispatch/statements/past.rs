@@ -12,10 +12,7 @@ use crate::schema::ddl::{Name, Statement};
 use crate::schema::migration::{Migrations, Role, belongs_to};
 
 #[derive(Default)]
-pub(super) struct Past {
-    migrations: Migrations,
-    /// Whether the migrations have changed since the driver last stored them.
-    unsaved: bool,
+pub(crate) struct Past {
     /// Tables whose schema is valid only after this position, which is later than the stream's start.
     since: BTreeMap<usize, SourceOffset>,
     /// Tables whose schema was read from the catalog at this position. `None`: the position is in another server's binlog.
@@ -23,11 +20,7 @@ pub(super) struct Past {
 }
 
 impl Past {
-    pub(super) const fn migrations(&self) -> &Migrations {
-        &self.migrations
-    }
-
-    pub(super) fn forget(&mut self, table: usize) {
+    pub(crate) fn forget(&mut self, table: usize) {
         self.since.remove(&table);
         self.from_catalog.remove(&table);
     }
@@ -41,7 +34,7 @@ impl Past {
 impl Dispatcher {
     /// Takes over the migrations that earlier runs have stored, before the first event.
     pub(crate) fn remember(&mut self, stored: &Migrations) {
-        let past = &mut self.statements.past;
+        let past = &mut self.cursor.statements;
         past.migrations = stored.clone();
         let mut processed = self.merge.judged().clone();
         self.replay_head.iter().for_each(|head| processed.union(&head.offset));
@@ -71,13 +64,13 @@ impl Dispatcher {
     /// targets, and would be decoded by the wrong schema.
     pub(crate) fn is_before_schema(&self, table: usize) -> bool {
         let since = self.statements.past.since.get(&table);
-        since.zip(self.transaction.as_ref()).is_some_and(|(since, open)| since.contains(&open.origin.txn))
+        since.zip(self.cursor.transaction.as_ref()).is_some_and(|(since, open)| since.contains(&open.origin.txn))
     }
 
     /// Tracks statements on the table copies that online schema change tools create.
     pub(super) fn notice_migration(&mut self, statement: &Statement, database: &str, sql: &[u8], sql_mode: u64) {
         let Some(txn) = &self.open_transaction() else { return };
-        let Past { migrations, unsaved, .. } = &mut self.statements.past;
+        let super::Statements { migrations, unsaved, .. } = &mut self.cursor.statements;
         let is_copy = |(database, table): &Name| {
             belongs_to(table).is_some_and(|(of, role)| role == Role::Copy && self.names.find(database, of).is_some())
         };
@@ -101,7 +94,7 @@ impl Dispatcher {
     /// Whether a matching table is a helper table of a captured table's online migration. Logs this once.
     pub(crate) fn leaves_to_migration(&mut self, database: &str, table: &str) -> bool {
         let belongs = self.wanted.wants(database, table) && !self.wants(database, table);
-        let past = &mut self.statements.past;
+        let past = &mut self.cursor.statements;
         if belongs && past.migrations.left_out.insert((database.to_owned(), table.to_owned())) {
             past.unsaved = true;
             tracing::info!(
@@ -115,17 +108,17 @@ impl Dispatcher {
 
     /// Forgets a migration's helper table that no longer exists.
     pub(crate) fn migration_table_gone(&mut self, name: &Name) {
-        let past = &mut self.statements.past;
+        let past = &mut self.cursor.statements;
         past.unsaved |= past.migrations.left_out.remove(name);
     }
 
     pub(crate) const fn migrations(&self) -> &Migrations {
-        &self.statements.past.migrations
+        &self.cursor.statements.migrations
     }
 
     /// Returns the migration state if it has changed since the last call.
     pub(crate) fn take_migrations(&mut self) -> Option<&Migrations> {
-        let past = &mut self.statements.past;
+        let past = &mut self.cursor.statements;
         core::mem::take(&mut past.unsaved).then_some(&past.migrations)
     }
 }
