@@ -19,6 +19,9 @@ pub async fn limiting_unknown_errors<T, F: Future<Output = Result<T, SinkError>>
     loop {
         match call().await {
             Err(error) if is_optional && error.sql_failure() == Some(SqlFailure::Unknown) => {
+                if backoff.tries() == 0 {
+                    tracing::warn!(reason = %error, "Doris has failed with an unknown error; retrying for a minute");
+                }
                 if backoff.tries() >= RETRIES {
                     return Err(error.into_permanent());
                 }

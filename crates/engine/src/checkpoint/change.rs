@@ -494,6 +494,24 @@ impl<B: Backend + ?Sized> Store<B> {
         Ok(true)
     }
 
+    /// Undoes the changes of [`Self::evolve_at`] that follow `place`. Returns whether there were any.
+    pub(crate) fn undo_after(
+        &mut self,
+        era: u32,
+        name: &QualifiedName,
+        place: &SourceOffset,
+    ) -> Result<bool, StoreError> {
+        let key = named(BEFORE, &name.database, &name.table);
+        let mut all: Vec<Before> = self.decoded(&key)?.unwrap_or_default();
+        let passed = all.iter().take_while(|before| place.contains(&before.txn)).count();
+        let Some(before) = all.drain(passed..).next() else { return Ok(false) };
+        self.own(era)?;
+        let (mut batch, gone) =
+            written(&schema::from_stored(before.table, &key)?, &self.notes((&name.database, &name.table))?)?;
+        batch.push(encode(&key, &all)?);
+        self.stage(&batch, &gone).map(|()| true)
+    }
+
     /// Returns the table's schema as of the binlog position `place`, if earlier versions are stored.
     pub(crate) fn as_of(&self, name: &QualifiedName, place: &SourceOffset) -> Result<Option<Rewind>, StoreError> {
         let key = named(BEFORE, &name.database, &name.table);

@@ -10,10 +10,9 @@ pub(super) const WITH_BASES: u32 = 2;
 /// The format of a state with shape settings (`shaping`) or shared loads (`shards`), which may also have large GTID
 /// sets.
 pub(super) const WITH_SHAPES: u32 = 3;
-/// The format used while the binlog is replayed for resumed targets. It locks out earlier releases, which would apply
-/// old statements again.
+/// The format of a state whose stream an earlier release has rewound for resumed targets. A start converts it.
 pub(super) const REPLAYING: u32 = 4;
 
-/// The format used while a rebuild feeds its old table, or a removal is queued. It locks out earlier releases, which would
-/// take the feed for the target and forget the removal. This is the newest format that this version reads.
+/// The format used while a rebuild feeds its old table, a removal is queued or a table is parked. It locks out earlier
+/// releases, which would misread all three. This is the newest format that this version reads.
 pub(super) const WITH_HIDDEN_WORK: u32 = 5;

@@ -40,7 +40,9 @@ pub(crate) enum MetadataKey {
     Exposures,
     /// A pending request to resume quarantined targets ([`ResumeRequest`](super::resume::ResumeRequest)).
     Resume,
-    /// The position at which the current binlog replay ends ([`ReplayHead`](super::resume::ReplayHead)).
+    /// The [`Floor`](super::parking::Floor) of the last checkpoint, or null.
+    Floor,
+    /// The position at which a replay of format 4 ends ([`ReplayHead`](super::resume::ReplayHead)).
     ReplayHead,
     /// Whether the pending [`Rebuild`](Self::Rebuild) was requested by `source.on_purged` rather than by a user.
     RebuildIsAutomatic,
@@ -77,6 +79,7 @@ impl MetadataKey {
             | Self::ProtectedTables
             | Self::AcceptedGaps
             | Self::Selection
+            | Self::Floor
             | Self::PostponedLoads => true,
             Self::History
             | Self::Accepted
@@ -97,6 +100,7 @@ impl MetadataKey {
         match self {
             Self::History => "remark/history",
             Self::Resume => "remark/resume",
+            Self::Floor => "remark/floor",
             Self::ReplayHead => "remark/replay_head",
             Self::RebuildIsAutomatic => "remark/rebuild_is_automatic",
             Self::Unpublished => "remark/unpublished",

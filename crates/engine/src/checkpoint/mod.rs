@@ -17,6 +17,7 @@ mod memory;
 mod metadata;
 pub(crate) mod moving;
 mod notes;
+pub(crate) mod parking;
 mod record;
 mod relocate;
 #[doc(hidden)]

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use millstream_binlog::Column;
 use serde::{Deserialize, Serialize};
 
+use super::parking::Parking;
 use super::resume::Stop;
 use crate::checkpoint::state::StoredTarget;
 use crate::delivery::{SourceOffset, TableMode, TargetNo};
@@ -104,6 +105,8 @@ pub(crate) struct TableNotes {
     pub(crate) retries: Vec<Retry>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) stops: Vec<Stop>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) parked: Option<Box<Parking>>,
     /// The upsert targets that the pipeline has emptied, each with the next sequence number at that time.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) emptied_at: Vec<(TargetNo, i64)>,

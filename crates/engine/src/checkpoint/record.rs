@@ -3,6 +3,7 @@
 use rustc_hash::FxHashMap;
 use std::collections::BTreeSet;
 
+use super::parking::Floor;
 use super::shards::Repeats;
 use super::{
     Backend, MetadataKey, RECORD, Recording, Store, StoreError, StoredTarget, decode, encode, gtid_base, kept, remote,
@@ -63,12 +64,13 @@ impl<B: Backend + ?Sized> Store<B> {
         &mut self,
         era: u32,
         record: &EpochRecord,
-        history: &History,
+        (history, floor): (&History, Option<Floor>),
         unpublished: &[(TargetNo, String, String)],
         postponed: &BTreeSet<(String, String)>,
     ) -> Result<Recording, StoreError> {
         let remarks = vec![
             encode(MetadataKey::History.key(), history)?,
+            encode(MetadataKey::Floor.key(), &floor)?,
             encode(MetadataKey::Unpublished.key(), &unpublished)?,
             encode(MetadataKey::PostponedLoads.key(), postponed)?,
         ];

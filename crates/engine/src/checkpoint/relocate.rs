@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::format::{FORMAT, REPLAYING, WITH_HIDDEN_WORK, WITH_SHAPES};
-use super::resume::ReplayHead;
-use super::table_write::TableWrite;
+use super::parking::Floor;
 use crate::checkpoint::change::{BEFORE, MIGRATIONS, NOTES, named};
 use crate::checkpoint::{Backend, MetadataKey, RECORD, SourceState, Store, StoreError, TableNotes, encode, state};
 use crate::delivery::{EpochRecord, TargetNo, TargetOffset, TargetState, XaChange};
@@ -38,17 +37,10 @@ impl<B: Backend + ?Sized> Store<B> {
         self.apply(&batch, &removed)
     }
 
-    /// Atomically rewinds the stream position and stores `writes`, which resume quarantined targets.
-    pub(crate) fn begin_replay(
-        &mut self,
-        era: u32,
-        to: &Relocation,
-        head: &ReplayHead,
-        writes: &[TableWrite],
-    ) -> Result<(), StoreError> {
-        let (mut batch, _) = self.relocation(to)?;
-        batch.extend([encode(MetadataKey::ReplayHead.key(), head)?, self.format_or_newest(REPLAYING)?]);
-        self.write_tables(era, writes, batch)
+    /// The floor of the last checkpoint, if it has one.
+    pub(crate) fn floor(&self, state: &state::StoredState) -> Result<Option<Floor>, StoreError> {
+        let floor: Option<Floor> = self.metadata(MetadataKey::Floor)?.flatten();
+        Ok(floor.filter(|floor| state.record.as_ref().is_some_and(|record| record.next.passed == floor.end)))
     }
 
     /// The highest sequence number that a checkpoint has listed for a target.
@@ -94,6 +86,7 @@ impl<B: Backend + ?Sized> Store<B> {
             batch.push(self.target_with(*target, state, None)?);
         }
         let mut removed = Vec::from_iter(to.completes.map(|metadata| metadata.key().to_owned()));
+        removed.push(MetadataKey::Floor.key().to_owned());
         removed.extend((!to.keeps_ids).then(|| MIGRATIONS.to_owned()));
         for ((database, table), notes) in &to.notes {
             batch.push(encode(&named(NOTES, database, table), notes)?);

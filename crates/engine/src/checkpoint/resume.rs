@@ -33,34 +33,29 @@ pub(crate) struct Stop {
     pub(crate) failures: u32,
     /// Whether the target missed a repair of foreign key cascades while it was quarantined.
     pub(crate) missed_cascades: bool,
-    /// Set while a replay is paused between two time slices. The value is the length of both a slice and a pause.
+    /// Set by earlier releases, which paused a replay by quarantining its targets. Such a target resumes at once.
     pub(crate) slice: Option<Duration>,
     /// Whether the target failed after `resync --rebuild` was requested, so that the rebuild does not wait for a replay.
     #[serde(default)]
     pub(crate) is_after_request: bool,
 }
 
-/// A request to resume quarantined targets when the pipeline next starts or restarts.
+/// A request to resume quarantined targets.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ResumeRequest {
     pub(crate) targets: BTreeSet<TargetNo>,
     pub(crate) max_delay: Option<Duration>,
     /// Whether a user made the request. Such a request never falls back to a rebuild.
     pub(crate) is_manual: bool,
-    /// The earliest Unix time at which a running pipeline restarts to execute the request.
+    /// Unused, but earlier releases require it.
     pub(crate) not_before: u64,
-    /// How many times the request was postponed.
-    #[serde(default)]
-    pub(crate) postponed: u32,
 }
 
-/// The stream's position before it was rewound to replay the binlog for resumed targets. Transactions before this
-/// position are applied only to the tables being resumed.
+/// In format 4: the stream's position before it was rewound for the resumed `targets`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ReplayHead {
     pub(crate) offset: SourceOffset,
     pub(crate) xa: XaCheckpoint,
     pub(crate) history: History,
     pub(crate) targets: BTreeSet<TargetNo>,
-    pub(crate) max_delay: Duration,
 }

@@ -46,7 +46,7 @@ pub(crate) enum TableWrite {
     },
     /// Stores or ends a removal.
     Removal(u32, Option<Box<Removal>>),
-    /// No feed and no removal is left.
+    /// No feed, removal or parked table is left.
     FormatLowered,
     /// Stores or removes the overlap of this dated table.
     Overlap(QualifiedName, Option<Overlap>),
@@ -246,6 +246,9 @@ impl<B: Backend + ?Sized> Store<B> {
         }
         batch.request(name, *request)?;
         batch.leftovers(leftovers)?;
+        if notes.parked.is_some() {
+            batch.set(FORMAT.to_owned(), Some(&WITH_HIDDEN_WORK))?;
+        }
         for target in targets {
             let is_stored =
                 !forgotten.contains(&target.no) && self.backend.value(&state::target_key(target.no))?.is_some();

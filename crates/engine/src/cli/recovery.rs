@@ -73,7 +73,7 @@ pub(super) struct RetryArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     pub(super) config: PathBuf,
-    /// How long the replay may delay the other tables at a time, such as 10m. The default is sink.retry_max_delay
+    /// The longest pause of the other tables while these rejoin them, such as 10s. The default is sink.retry_max_delay
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     max_delay: Option<Duration>,
     /// Source tables, as names or as patterns like those of source.tables

@@ -8,7 +8,7 @@ use super::section::{Reading, Section};
 pub(crate) struct Recovery {
     /// With `sink.on_bad_value = "null"`, the maximum number of bad values per target and hour.
     pub(crate) max_bad_values: Option<u64>,
-    /// How long replaying the binlog for quarantined targets may delay the other tables.
+    /// The longest pause of the stream while parked tables rejoin it.
     pub(crate) retry_max_delay: Duration,
     /// `source.on_purged = "rebuild"`.
     pub(crate) rebuilds_if_purged: bool,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use millstream_binlog::Position;
 use millstream_wire::Row;
 
+use crate::checkpoint::parking::Floor;
 use crate::delivery::EpochRecord;
 use crate::delivery::LoadId;
 use crate::delivery::{Delivery, SourceOffset, TargetNo, TargetOffset, TxnId};
@@ -152,9 +153,11 @@ impl Dispatcher {
     }
 
     /// The binlog fingerprint and MariaDB GTID states to store with a checkpoint.
-    pub(crate) fn history_for(&mut self, record: &EpochRecord) -> History {
+    pub(crate) fn history_for(&mut self, record: &EpochRecord, floor: Option<&Floor>) -> History {
+        let floor = floor.and_then(|floor| floor.xa.read_from.as_ref());
+        let parked = Vec::from_iter(self.parked_positions().chain(floor).cloned().map(TargetOffset::boundary));
         let standing = self.outputs.active().filter_map(|(_, target)| target.last.ahead.as_ref());
-        self.history.checkpoint(record, standing.chain(self.delivery.late_places()))
+        self.history.checkpoint(record, standing.chain(self.delivery.late_places()).chain(&parked))
     }
 
     /// The binlog fingerprint and GTID states to store before any table's position advances to `end`, the end of the

@@ -48,7 +48,9 @@ impl Activity {
     }
 
     pub(super) fn commit(&mut self, ordinals: &[u32], time: Option<u64>) {
-        self.tables.resize(ordinals.len(), TableActivity::default());
+        if self.tables.len() < ordinals.len() {
+            self.tables.resize(ordinals.len(), TableActivity::default());
+        }
         for table in &self.touched {
             self.writer.1 = Some(self.writer.0);
             if let (Some(of), Some(changes)) = (self.tables.get_mut(*table), ordinals.get(*table)) {
@@ -62,6 +64,16 @@ impl Activity {
         if let Some(of) = self.tables.get_mut(table) {
             *of = TableActivity::default();
         }
+    }
+
+    /// Takes over the tables' counts from the cursor that was active.
+    pub(super) const fn take_counts(&mut self, other: &mut Self) {
+        core::mem::swap(&mut self.tables, &mut other.tables);
+    }
+
+    /// The tables that the last transaction has changed.
+    pub(super) fn touched(&self) -> &[usize] {
+        &self.touched
     }
 
     pub(super) const fn set_at_end(&mut self, at_end: bool) {

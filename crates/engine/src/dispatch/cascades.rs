@@ -3,11 +3,14 @@
 use millstream_binlog::event::RowsEvent;
 
 use crate::cascades::Cascades;
+use crate::delivery::TableMode;
 use crate::delivery::TargetNo;
 use crate::dispatch::{Dispatcher, Mapped};
 use crate::error::RunError;
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
 use crate::source::unwanted;
+use crate::topology::TableEvent;
 
 impl Dispatcher {
     pub(crate) const fn cascades(&self) -> &Cascades {
@@ -21,6 +24,16 @@ impl Dispatcher {
     /// Looks up the index of a replicated table by the name that [`Cascades`] uses.
     pub(crate) fn find_table(&self, database: &str, table: &str) -> Option<usize> {
         self.names.find(database, table)
+    }
+
+    /// Records that a table's quarantined upsert targets miss the upcoming repair of foreign key cascades. Cascaded
+    /// changes are not in the binlog, so resuming cannot restore them.
+    pub(crate) fn note_cascade_round(&mut self, table: &QualifiedName) {
+        let stops = self.topology.find(table).into_iter().flat_map(|table| self.topology.resumable_of(table));
+        let is_upsert =
+            |no| self.topology.destination(no).is_ok_and(|destination| destination.mode == TableMode::Upsert);
+        let missed = stops.filter(|stop| !stop.missed_cascades && is_upsert(stop.target));
+        self.events.extend(missed.map(|stop| TableEvent::CascadesMissed(stop.target)));
     }
 
     #[inline]
@@ -77,7 +90,7 @@ impl Dispatcher {
 
     /// Handles a large event of which the reader has kept only the start.
     pub(super) fn note_skipped(&mut self, head: &[u8]) -> Result<(), RunError> {
-        let Some(table_id) = unwanted::table_id(head) else { return Ok(()) };
+        let Some(table_id) = unwanted::table_id(head).filter(|_| self.cursor.is_main()) else { return Ok(()) };
         self.cascades.count(None);
         if self.cascades.is_parent(table_id) {
             // The table has become a foreign key parent, so its rows are needed. After a restart, the reader knows that

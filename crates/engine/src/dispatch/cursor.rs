@@ -1,4 +1,7 @@
 //! The state that belongs to one binlog connection.
+//!
+//! There is a main cursor, and a catch-up cursor while parked tables catch up. The main cursor is the active one,
+//! except between two calls of [`Dispatcher::switch`].
 
 use millstream_binlog::{EventDecoder, Position, PositionTracker};
 use rustc_hash::FxHashMap;
@@ -6,9 +9,10 @@ use rustc_hash::FxHashMap;
 use super::activity::Activity;
 use super::rollback::Rollbacks;
 use super::statements::Statements;
-use super::{Mapped, PendingEvent, Transaction, Xa};
-use crate::delivery::TxnId;
+use super::{Dispatcher, HistoryTracker, Mapped, PendingEvent, Transaction, Xa};
+use crate::delivery::{SourceOffset, TxnId};
 use crate::key::weight_cache::Weights;
+use crate::merge::Stream;
 
 pub(super) struct Cursor {
     pub(super) decoder: EventDecoder,
@@ -27,6 +31,23 @@ pub(super) struct Cursor {
     pub(super) weights: Weights,
     pub(super) unweighed: Option<PendingEvent>,
     pub(super) statements: Statements,
+    /// `None` in the main cursor.
+    pub(super) trail: Option<Box<Trail>>,
+}
+
+/// The state that only the catch-up cursor has.
+pub(super) struct Trail {
+    /// What has been read again for its XA state, while that is less than the start position, which follows.
+    pub(super) reread: Option<(SourceOffset, SourceOffset)>,
+    /// The next transaction, if the main cursor has not processed it yet.
+    pub(super) awaited: Option<TxnId>,
+}
+
+/// The inactive cursor, with its parts of the merge and of the binlog fingerprint.
+pub(super) struct Inactive {
+    pub(super) cursor: Cursor,
+    pub(super) stream: Stream,
+    pub(super) history: HistoryTracker,
 }
 
 impl Cursor {
@@ -44,6 +65,75 @@ impl Cursor {
             weights,
             unweighed: None,
             statements: Statements::default(),
+            trail: None,
+        }
+    }
+
+    pub(super) const fn is_main(&self) -> bool {
+        self.trail.is_none()
+    }
+
+    /// Whether a transaction is open, or was open when the connection was lost.
+    pub(super) const fn is_inside(&self) -> bool {
+        self.transaction.is_some() || self.again.is_some()
+    }
+
+    pub(super) const fn awaits_main(&self) -> bool {
+        matches!(&self.trail, Some(trail) if trail.awaited.is_some())
+    }
+
+    pub(super) const fn is_paused(&self) -> bool {
+        self.unweighed.is_some() || self.xa.is_replaying()
+    }
+
+    pub(super) const fn is_waiting(&self) -> bool {
+        self.weights.is_waiting() || self.statements.is_waiting() || self.awaits_main()
+    }
+
+    /// How many of the open transaction's changes to a table were processed.
+    pub(super) fn processed(&self, table: usize) -> u32 {
+        let before = self.again.as_ref().and_then(|(_, judged)| judged.get(table));
+        self.ordinals.get(table).filter(|_| self.is_inside()).max(before).copied().unwrap_or(0)
+    }
+
+    /// Skips the rest of a table's rows in the open transaction.
+    pub(super) fn release(&mut self, table: usize, rule: &'static str) {
+        for mapped in self.maps.values_mut() {
+            if matches!(mapped, Mapped::Captured { table: mapped, .. } if *mapped == table) {
+                *mapped = Mapped::Deferred(rule);
+            }
+        }
+    }
+}
+
+impl Dispatcher {
+    /// Exchanges the active cursor with the other one, if there is one.
+    pub(crate) fn switch(&mut self) {
+        let Some(other) = &mut self.other else { return };
+        core::mem::swap(&mut self.cursor, &mut other.cursor);
+        self.cursor.activity.take_counts(&mut other.cursor.activity);
+        self.merge.switch(&mut other.stream);
+        self.history.switch(&mut other.history);
+    }
+
+    /// Runs `act` with the main or the catch-up cursor active.
+    pub(super) fn on_cursor<T>(&mut self, main: bool, act: impl FnOnce(&mut Self) -> T) -> T {
+        let switches = main != self.cursor.is_main();
+        if switches {
+            self.switch();
+        }
+        let result = act(self);
+        if switches {
+            self.switch();
+        }
+        result
+    }
+
+    /// The main or the catch-up cursor, and the transactions that it has processed.
+    pub(super) fn cursor_of(&self, main: bool) -> (&Cursor, &SourceOffset) {
+        match &self.other {
+            Some(other) if main != self.cursor.is_main() => (&other.cursor, &other.stream.judged),
+            _ => (&self.cursor, self.merge.judged()),
         }
     }
 }

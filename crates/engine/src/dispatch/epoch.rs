@@ -6,9 +6,11 @@ use millstream_binlog::{ColumnValue, TableSchema};
 use millstream_doris_sink::{Op, RowMeta};
 
 use crate::delivery::{Extra, PartialTxn, TargetChange, TargetOffset, TargetState};
+use crate::dispatch::Role;
 use crate::dispatch::{BufferedRow, Dispatcher};
 use crate::error::RunError;
 use crate::merge::{Entry, GroupId};
+use crate::sink::open_load::OpenLoad;
 use crate::snapshot::values::select_values;
 
 impl Dispatcher {
@@ -92,15 +94,25 @@ impl Dispatcher {
         self.group(table).map_or_else(Vec::new, |(_, _, g)| g.targets.to_vec())
     }
 
-    /// The stream's position. Inside a transaction, it includes how many changes of the table `source` were processed.
+    /// The position of the table `source`. Inside a transaction, it includes how many of its changes were processed.
     pub(crate) fn here(&self, source: usize) -> TargetOffset {
-        let open = self.cursor.transaction.as_ref().filter(|t| !t.known).map(|t| &t.origin.txn);
-        let lost = self.cursor.again.as_ref();
-        let seen = self.cursor.ordinals.get(source).copied().unwrap_or(0);
-        let before = lost.and_then(|(_, judged)| judged.get(source)).copied().unwrap_or(0);
-        let inside = open.or_else(|| lost.map(|(txn, _)| txn));
-        let partial = inside.map(|txn| PartialTxn { txn: txn.clone(), rows: seen.max(before) });
-        TargetOffset { passed: self.merge.judged().clone(), partial }
+        if let Some(parked) = self.parked.get(&source).filter(|parked| parked.role == Role::Waiting) {
+            return TargetOffset::boundary(parked.at.clone());
+        }
+        let (cursor, judged) = self.cursor_of(self.follows_main(source));
+        let open = cursor.transaction.as_ref().filter(|t| !t.known).map(|t| &t.origin.txn);
+        let inside = open.or_else(|| cursor.again.as_ref().map(|(txn, _)| txn));
+        let partial = inside.map(|txn| PartialTxn { txn: txn.clone(), rows: cursor.processed(source) });
+        TargetOffset { passed: judged.clone(), partial: partial.filter(|partial| partial.rows > 0 || cursor.is_main()) }
+    }
+
+    /// A target's state for a checkpoint at this transaction boundary.
+    pub(crate) fn state_of(&self, target: &OpenLoad) -> TargetState {
+        let mut state = self.merge.checkpoint(target.group);
+        if !self.follows_main(target.source) {
+            state.ahead = Some(self.merge.place(target.group, self.here(target.source)));
+        }
+        state
     }
 
     /// Seals a target's batch into a load. For a shard, the load also takes the rows of the other shards.
@@ -118,7 +130,9 @@ impl Dispatcher {
         }
         let (group, source) = (t.group, t.source);
         let here = self.here(source);
-        self.history.note(&here);
+        if self.role(source) != Some(Role::Waiting) {
+            self.on_cursor(self.follows_main(source), |this| this.history.note(&here));
+        }
         let at = self.merge.place(group, here);
         self.outputs.seal_load(target, &mut self.delivery, at, self.merge.durable_ranges(group))
     }
@@ -148,6 +162,7 @@ impl Dispatcher {
             return Ok(false);
         }
         self.merge.settle();
+        self.note_caught_up();
         self.outputs.retire();
         let next = TargetOffset::boundary(self.merge.judged().clone());
         let dirty = self.outputs.active().any(|(_, t)| t.dirty && !t.held);
@@ -183,7 +198,8 @@ impl Dispatcher {
             if !(t.dirty || t.loads > 0) {
                 continue;
             }
-            let mut state = self.merge.checkpoint(t.group);
+            let state = self.target(target).map(|t| self.state_of(t));
+            let Some((t, mut state)) = self.outputs.target_mut(target).zip(state) else { continue };
             // A target with postponed loads stores its own position until it catches up with the stream.
             let behind = self.delivery.is_late(t.no);
             if behind {
@@ -199,8 +215,15 @@ impl Dispatcher {
         self.history.close(&next, self.merge.position());
         self.outputs.epoch_closed();
         self.ahead_are_dirty = false;
-        let elsewhere = self.outputs.active().filter_map(|(_, t)| t.last.ahead.as_ref());
-        let elsewhere = elsewhere.chain(self.delivery.late_places()).map(|place| &place.passed);
+        // A parked table stores its own XA state.
+        let own = self
+            .outputs
+            .active()
+            .filter(|(_, t)| self.parked.get(&t.source).is_none_or(|it| it.role == Role::Rejoined));
+        let elsewhere = own
+            .flat_map(|(_, t)| [t.last.ahead.as_ref(), self.delivery.late_place(t.no)])
+            .flatten()
+            .map(|place| &place.passed);
         let xa = self.cursor.xa.places.close(&self.cursor.xa.book, &next.passed, elsewhere);
         let extra = Extra { output_bytes, xa };
         let closed = self.delivery.close(previous, next, changes, extra);

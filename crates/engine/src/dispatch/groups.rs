@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 
 use crate::delivery::TableMode;
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
-use crate::dispatch::{Captured, Dispatcher, Group, TableVersion};
+use crate::dispatch::{Captured, Dispatcher, Group, Role, TableVersion};
 use crate::merge::GroupId;
 use crate::schema::ident::QualifiedName;
 use crate::sink::open_load::OpenLoad;
@@ -73,28 +73,43 @@ impl Dispatcher {
                 None => groups.push((state.clone(), vec![index])),
             }
         }
-        let Some(captured) = self.tables.get_mut(table) else { return };
-        for (TargetState { ahead, done, may_hold_more }, members) in groups {
-            let id = self.next_group;
-            self.next_group = GroupId(id.0.wrapping_add(1));
-            let is_passed = |at: &TargetOffset| at.partial.is_none() && self.merge.judged().is_superset(&at.passed);
-            let is_outdated = ahead.as_ref().is_some_and(is_passed);
-            self.merge.add_table(id, &done, may_hold_more, ahead.filter(|_| !is_outdated));
-            if done.is_empty() {
-                self.cursor.xa.fence(id, &QualifiedName::of(&captured.schema));
-            }
-            if captured.access.is_whole() && !self.merge.is_live(id) {
-                self.full_scans.insert(id);
-            }
-            for index in &members {
-                if let Some(target) = self.outputs.target_mut(*index) {
-                    (target.group, target.dirty) = (id, target.dirty || is_outdated);
-                }
-            }
-            self.table_of.insert(id, table);
-            captured.groups.push(Group { id, targets: members.into(), plain: false });
-        }
+        groups.into_iter().for_each(|(state, members)| self.add_group(table, state, members));
         self.progressed.insert(table);
+    }
+
+    fn add_group(
+        &mut self,
+        table: usize,
+        TargetState { ahead, done, may_hold_more }: TargetState,
+        members: Vec<usize>,
+    ) {
+        let (id, is_main) = (self.next_group, self.follows_main(table));
+        self.next_group = GroupId(id.0.wrapping_add(1));
+        let is_passed = |at: &TargetOffset| at.partial.is_none() && self.cursor_of(true).1.is_superset(&at.passed);
+        let is_outdated = !is_main || ahead.as_ref().is_some_and(is_passed);
+        if is_main {
+            self.on_cursor(true, |this| this.merge.add_table(id, &done, may_hold_more, ahead.filter(|_| !is_outdated)));
+        } else {
+            self.merge.add_table(id, &done, may_hold_more, Some(ahead.unwrap_or_else(|| self.closed_at.clone())));
+            self.merge.leave_stream(id, &self.here(table).passed);
+            if self.role(table) == Some(Role::CatchingUp) {
+                self.on_cursor(false, |this| this.merge.join_stream(id));
+            }
+        }
+        if let Some(name) = self.tables.get(table).filter(|_| done.is_empty()).map(|t| QualifiedName::of(&t.schema)) {
+            self.on_cursor(true, |this| this.cursor.xa.fence(id, &name));
+        }
+        let Some(captured) = self.tables.get_mut(table) else { return };
+        if captured.access.is_whole() && !self.merge.is_live(id) {
+            self.full_scans.insert(id);
+        }
+        for index in &members {
+            if let Some(target) = self.outputs.target_mut(*index) {
+                (target.group, target.dirty) = (id, target.dirty || is_outdated);
+            }
+        }
+        self.table_of.insert(id, table);
+        captured.groups.push(Group { id, targets: members.into(), plain: false });
     }
 
     /// Removes a target from its group. If the group becomes empty, removes it too and returns its ID.
@@ -103,8 +118,8 @@ impl Dispatcher {
         let groups = &mut self.tables.get_mut(source)?.groups;
         groups.iter_mut().for_each(|group| group.targets.retain(|other| *other != target));
         groups.remove(groups.iter().position(|group| group.targets.is_empty())?);
-        self.merge.drop_table(id);
-        self.cursor.xa.book.forget(id);
+        self.on_cursor(self.follows_main(source), |this| this.merge.drop_table(id));
+        self.on_cursor(true, |this| this.cursor.xa.book.forget(id));
         self.table_of.remove(&id);
         self.full_scans.remove(&id);
         self.progressed.insert(source);
@@ -122,16 +137,13 @@ impl Dispatcher {
             self.names.tables.remove(&(version.schema.database.clone(), version.schema.table.clone()));
             self.cursor.activity.forget(target.source);
             self.statements.past.forget(target.source);
-            for mapped in self.cursor.maps.values_mut() {
-                if matches!(mapped, super::Mapped::Captured { table, .. } if *table == target.source) {
-                    *mapped = super::Mapped::Inactive;
-                }
-            }
+            self.on_cursor(self.follows_main(target.source), |this| this.cursor.release(target.source, "quarantined"));
+            self.parked.remove(&target.source);
         }
         Some(Detached { open: self.delivery.drop_target(no).0, target, group, table })
     }
 
-    /// Switches a table to a new schema, between transactions.
+    /// Switches a table to a new schema, between transactions or while no cursor reads it.
     pub(crate) fn evolve(&mut self, table: usize, version: TableVersion) {
         if let Some(captured) = self.tables.get_mut(table) {
             captured.version = version;
@@ -144,7 +156,9 @@ impl Dispatcher {
             }
         }
         // Clearing the cache is safe, because every transaction repeats its table maps.
-        self.cursor.maps.clear();
+        if self.reads(table) {
+            self.cursor.maps.clear();
+        }
     }
 
     /// Discards the key ranges into which an unfinished snapshot was split, after the table's key order has changed.
@@ -193,10 +207,10 @@ impl Dispatcher {
         let repeats = |t: &OpenLoad| {
             t.mode == TableMode::Append && self.merge.keeps_emitting(group.id) && self.merge.ahead(group.id).is_some()
         };
-        group
-            .targets
-            .iter()
-            .all(|index| self.target(*index).is_some_and(|t| self.topology.may_read(t.no) && !repeats(t)))
+        group.targets.iter().all(|index| {
+            self.target(*index)
+                .is_some_and(|t| self.topology.may_read(t.no) && self.follows_main(t.source) && !repeats(t))
+        })
     }
 
     /// The groups that are not live and may be read now: by a full table scan (`whole`), or in chunks.

@@ -55,6 +55,23 @@ impl HistoryTracker {
         Self { closed: stored, now, state, positions, pinned, ..Self::default() }
     }
 
+    /// Creates the tracker of a second stream, which begins at `begin`.
+    pub(super) fn fork(&self, begin: &SourceOffset) -> Self {
+        Self {
+            state: begin.place().and_then(|begin| self.positions.get(&begin.position)?.state.parse().ok()),
+            ..Self::default()
+        }
+    }
+
+    /// Exchanges the active stream with that of `other`. The noted positions stay here.
+    pub(super) const fn switch(&mut self, other: &mut Self) {
+        core::mem::swap(&mut self.now, &mut other.now);
+        core::mem::swap(&mut self.file, &mut other.file);
+        core::mem::swap(&mut self.open, &mut other.open);
+        core::mem::swap(&mut self.latest, &mut other.latest);
+        core::mem::swap(&mut self.state, &mut other.state);
+    }
+
     /// Records the name and creation time of a binlog file when its FORMAT_DESCRIPTION event is read.
     pub(super) fn file_begins(&mut self, at: &Position, created: u32) {
         if self.file.as_ref().is_none_or(|(file, _)| *file != at.file) {

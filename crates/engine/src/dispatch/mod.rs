@@ -5,16 +5,17 @@ mod accessors;
 mod activity;
 mod bulk;
 mod cascades;
+mod catch_up;
 mod cursor;
 mod epoch;
 mod full_scan;
 mod groups;
 mod history;
-mod layout_copy;
 mod pacing;
+mod parking;
 mod partial_rows;
 mod prefetch;
-mod replay;
+
 mod rollback;
 mod rows;
 mod statements;
@@ -26,7 +27,7 @@ pub(crate) mod verify;
 mod xa;
 pub(crate) mod xa_buffer;
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -40,12 +41,12 @@ pub(crate) use accessors::{Carried, ReadChunk};
 use cursor::Cursor;
 pub(crate) use groups::{Detached, LOGGED_TABLES};
 pub(crate) use history::HistoryTracker;
+pub(crate) use parking::Role;
 use statements::StatementNotes;
 pub(crate) use statements::{ChangedTable, Held};
 use transaction::{GtidText, Names};
 pub(crate) use xa::Xa;
 
-use crate::checkpoint::resume::ReplayHead;
 use crate::config::{NameCase, TableRules};
 use crate::delivery::{Delivery, SourceKind, TargetOffset, TxnId};
 use crate::error::{REBUILD_HINT, RunError};
@@ -135,7 +136,9 @@ enum Mapped {
     Late,
     /// The table's rows are skipped, for example because all of its targets are quarantined.
     Inactive,
-    /// The table does not match the configuration.
+    /// The table's rows are skipped by this rule, but an XA transaction buffers them: they may be needed at its commit.
+    Deferred(&'static str),
+    /// The table does not match the configuration, or is none of the catch-up cursor's.
     Other { definition: Box<[u8]> },
 }
 
@@ -176,6 +179,9 @@ pub(crate) trait Wanted: Send + Sync {
 pub(crate) struct Dispatcher {
     /// The cursor that receives events.
     cursor: Cursor,
+    other: Option<Box<cursor::Inactive>>,
+    /// The tables that are stored as parked.
+    parked: BTreeMap<usize, parking::Parked>,
     /// Decompresses MariaDB's compressed events. It is taken out while an event borrows from it.
     inflater: Option<Inflater>,
     topology: Topology,
@@ -214,7 +220,7 @@ pub(crate) struct Dispatcher {
     skipped: BTreeSet<crate::schema::ident::QualifiedName>,
     key: Vec<u8>,
     statements: StatementNotes,
-    replay_head: Option<Box<ReplayHead>>,
+
     /// Per-table settings.
     rules: TableRules,
     /// Set while a target is being verified or repaired.
@@ -272,14 +278,21 @@ impl Dispatcher {
             statements: StatementNotes::default(),
             rules: TableRules::default(),
             tap: None,
-            replay_head: None,
+            other: None,
+            parked: BTreeMap::new(),
             cascades: crate::cascades::Cascades::default(),
         }
     }
 
-    /// Whether a transaction is open, or was open when the connection was lost.
-    pub(crate) const fn is_inside(&self) -> bool {
-        self.cursor.transaction.is_some() || self.cursor.again.is_some()
+    /// Whether a transaction is open, or was open when the connection was lost. One of the catch-up cursor counts once it
+    /// has changed a table.
+    pub(crate) fn is_inside(&self) -> bool {
+        self.cursor.is_inside() || self.partly_caught_up().next().is_some()
+    }
+
+    /// Like [`Self::is_inside`], for the active cursor alone.
+    pub(crate) const fn is_cursor_inside(&self) -> bool {
+        self.cursor.is_inside()
     }
 
     /// Whether all processed changes are in a closed epoch. `but_altering` ignores targets whose tables are being altered.
@@ -412,7 +425,9 @@ impl Dispatcher {
             && !self.cascades.is_parent(rows.table_id())
             && self.is_ignored(rows.table_id())
         {
-            self.cascades.count(None);
+            if self.cursor.is_main() {
+                self.cascades.count(None);
+            }
             return Ok(());
         }
         let mut inflater = self.inflater.take().unwrap_or_else(|| Inflater::new(MAX_EVENT));
@@ -425,17 +440,17 @@ impl Dispatcher {
     }
 
     const fn flow(&self) -> Flow {
-        if self.is_inside() { Flow::Inside } else { Flow::Boundary }
+        if self.cursor.is_inside() { Flow::Inside } else { Flow::Boundary }
     }
 
     /// Whether an event is pending or buffered rows are being processed. If so, call [`Self::resume`] before the next event.
     pub(crate) const fn is_paused(&self) -> bool {
-        self.cursor.unweighed.is_some() || self.cursor.xa.is_replaying()
+        self.cursor.is_paused()
     }
 
     /// Whether the stream is blocked on collation weights or on a catalog query.
     pub(crate) const fn is_waiting(&self) -> bool {
-        self.cursor.weights.is_waiting() || self.cursor.statements.is_waiting()
+        self.cursor.is_waiting()
     }
 
     fn hold_unweighed(&mut self, raw: EventRef<'_>) {
@@ -499,18 +514,15 @@ impl Dispatcher {
                 Ok(())
             }
             EventBody::Rows(ref rows) => {
-                if !self.is_replayed() {
+                if self.cursor.is_main() {
                     self.note_cascades(rows)?;
-                } else if self.has_rows_of(rows.table_id) {
-                    self.report.skip("judged_before");
-                    return Ok(());
                 }
                 self.rows(rows, raw)
             }
             EventBody::TableMap(ref map) => {
                 self.history.table_map(event.header.timestamp);
                 self.cursor.activity.written_by(event.header.server_id);
-                if !self.is_replayed() {
+                if self.cursor.is_main() {
                     self.cascades.table_map(map);
                 }
                 self.table_map(map)
@@ -554,7 +566,7 @@ impl Dispatcher {
                     open.begun = !gtid.is_standalone();
                     open.alter = gtid.alter;
                 }
-                if gtid.flags & MariaGtidEvent::PREPARED_XA != 0 {
+                if gtid.flags & MariaGtidEvent::PREPARED_XA != 0 && !self.cursor.awaits_main() {
                     self.cursor.xa.start();
                 }
                 Ok(())
@@ -565,6 +577,9 @@ impl Dispatcher {
                 // transaction.
                 if self.cursor.transaction.is_none() && self.merge.judged().kind() == SourceKind::Position {
                     self.begin(TxnId::At(self.begins(event)), None, written_at(event))?;
+                    if self.cursor.awaits_main() {
+                        return Ok(());
+                    }
                 }
                 self.query(query)
             }

@@ -120,7 +120,9 @@ impl Dispatcher {
         let all = self.delivery.put_off_lane(target);
         let is_any = !all.is_empty();
         for (no, off) in all {
-            self.cursor.xa.places.stands(&off.stands.passed);
+            if self.numbered(no).is_some_and(|target| self.reads(target.source)) {
+                self.cursor.xa.places.stands(&off.stands.passed);
+            }
             let Some(target) = self.outputs.index_of(no).and_then(|index| self.outputs.target_mut(index)) else {
                 continue;
             };

@@ -61,7 +61,20 @@ impl Dispatcher {
         }
         let (database, table) = (map.database, map.table);
         let name = (database.to_owned(), table.to_owned());
-        if let Some(&index) = self.names.tables.get(&name) {
+        let index = self.names.tables.get(&name).copied();
+        if !self.cursor.is_main() && !index.is_some_and(|index| self.reads(index)) {
+            let is_merged = index.is_none() && self.stop_members((database, table));
+            self.cursor.maps.insert(
+                id,
+                if is_merged { Mapped::Inactive } else { Mapped::Other { definition: map.definition().into() } },
+            );
+            return Ok(());
+        }
+        if let Some(index) = index {
+            if self.parked.contains_key(&index) && self.has_passed(index) {
+                self.cursor.maps.insert(id, Mapped::Deferred("parked"));
+                return Ok(());
+            }
             if self.is_before_schema(index) {
                 self.cursor.maps.insert(id, Mapped::Inactive);
                 return Ok(());
@@ -108,10 +121,12 @@ impl Dispatcher {
             .then(|| self.topology.find(&QualifiedName::new(database, table)))
             .flatten();
         let mapped = match known.map(|name| self.topology.source(name)).transpose()? {
+            Some(_) if known.is_some_and(|name| self.topology.resumable_of(name).next().is_some()) => {
+                Mapped::Deferred("quarantined")
+            }
             Some(source) if source.is_captured() => Mapped::Inactive,
             Some(_) => Mapped::Late,
-            // The table may have been dropped after the replayed transaction, so do not report it as new.
-            None if self.is_replayed() => Mapped::Late,
+
             None if self.wants(database, table) && !self.is_skipped(database, table) => {
                 self.table_created(database, table);
                 Mapped::Late
@@ -125,10 +140,13 @@ impl Dispatcher {
     /// Whether rows with this table ID are skipped. If so, counts the skip.
     pub(crate) fn is_ignored(&mut self, table_id: u64) -> bool {
         match self.cursor.maps.get(&table_id) {
+            Some(Mapped::Captured { .. }) | None => return false,
+            // The main cursor has counted this event.
+            Some(_) if !self.cursor.is_main() => {}
+            Some(Mapped::Deferred(rule)) => self.report.skip(rule),
             Some(Mapped::Inactive) => self.report.skip("quarantined"),
             Some(Mapped::Late) => self.report.skip("table_appeared_later"),
             Some(Mapped::Other { .. }) => self.report.filtered_events = self.report.filtered_events.saturating_add(1),
-            Some(Mapped::Captured { .. }) | None => return false,
         }
         true
     }

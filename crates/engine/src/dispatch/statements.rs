@@ -4,6 +4,7 @@
 //! A table is quarantined exactly before the statement, which waits until everything before it is committed. If rows of
 //! the same transaction were already processed, the table is quarantined at the end of its last epoch instead.
 
+mod committed;
 mod events;
 mod idle;
 mod lineage;
@@ -11,23 +12,20 @@ mod past;
 
 use std::collections::BTreeSet;
 
-use millstream_binlog::Position;
 use millstream_binlog::event::{FormatDescription, Query, TwoPhaseAlter};
 
 use crate::config::{Changes, NameCase};
 use crate::delivery::TargetNo;
-use crate::delivery::{TableMode, TargetOffset};
-use crate::dispatch::transaction::Names;
-use crate::dispatch::{Captured, Dispatcher, Transaction};
+use crate::delivery::{TableMode, TargetOffset, TxnId};
+use crate::dispatch::{Dispatcher, Transaction};
 use crate::error::{REBUILD_HINT, RunError};
 use crate::reason::StopReason;
 use crate::schema::ddl::{
     self, Certainty, Context, Effect, Evolution, Facts, Follow, Known, Name, Question, Rows, Session, SkipRule,
-    Statement, TableName, Tables as _, Unseen, Writer,
+    Statement, TableName, Unseen, Writer,
 };
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::Migrations;
-use crate::slots::Slots;
 use crate::snapshot::sql::quoted;
 use crate::topology::{Cause, Failure, TableEvent};
 use past::Past;
@@ -46,7 +44,7 @@ pub(crate) struct Statements {
     waits: bool,
     /// Set if the pending statement may need no change to any target.
     proposal: Option<Proposal>,
-    held: Option<Held>,
+    pub(super) held: Option<Held>,
     /// The temporary tables that have the same name as a captured table, each with the ID of its source session.
     temporary: BTreeSet<(u32, Name)>,
     pub(super) migrations: Migrations,
@@ -107,6 +105,10 @@ pub(crate) struct Held {
 }
 
 impl Held {
+    pub(super) const fn txn(&self) -> &TxnId {
+        &self.transaction.origin.txn
+    }
+
     /// When the source committed it, in microseconds since 1970 UTC.
     pub(crate) fn time(&self) -> Option<u64> {
         self.transaction.origin.ts_micros
@@ -130,38 +132,39 @@ pub(crate) struct ChangedTable {
     pub(crate) statement: String,
 }
 
-/// Looks up captured tables by name for statement analysis.
+/// Looks up the tables of the active cursor by name for statement analysis.
 struct ByName<'a> {
-    names: &'a Names,
-    tables: &'a Slots<Captured>,
-    past: &'a Past,
-    here: &'a Position,
+    dispatcher: &'a Dispatcher,
 }
 
 impl ByName<'_> {
     fn known(&self, index: usize) -> Option<Known<'_>> {
-        let captured = self.tables.get(index)?;
+        let captured = self.dispatcher.tables.get(index).filter(|_| self.dispatcher.reads(index))?;
         Some(Known { schema: &captured.schema, index: captured.index.as_deref(), defaults: &captured.defaults })
     }
 }
 
 impl ddl::Tables for ByName<'_> {
     fn case(&self) -> NameCase {
-        self.names.case
+        self.dispatcher.names.case
     }
 
     fn find(&self, database: &str, table: &str) -> Option<Known<'_>> {
-        self.known(self.names.find(database, table)?)
+        self.known(self.dispatcher.names.find(database, table)?)
     }
 
     fn all(&self) -> Box<dyn Iterator<Item = Known<'_>> + '_> {
-        Box::new(self.names.tables.values().filter_map(|index| self.known(*index)))
+        Box::new(self.dispatcher.names.tables.values().filter_map(|index| self.known(*index)))
     }
 
     fn certainty(&self, known: Known<'_>) -> Certainty {
-        let index = self.names.find(&known.schema.database, &known.schema.table);
-        match index.and_then(|i| Some((i, self.tables.get(i)?))) {
-            Some((index, _)) if self.past.is_ahead(index, self.here) => Certainty::Ahead,
+        let index = self.dispatcher.names.find(&known.schema.database, &known.schema.table);
+        match index.and_then(|i| Some((i, self.dispatcher.tables.get(i)?))) {
+            Some((index, _))
+                if self.dispatcher.statements.past.is_ahead(index, self.dispatcher.cursor.at.position()) =>
+            {
+                Certainty::Ahead
+            }
             Some((_, table)) if table.row_end.is_some() || !table.unseen.is_none() => Certainty::HiddenColumns,
             _ => Certainty::Sure,
         }
@@ -196,12 +199,7 @@ impl Dispatcher {
             facts: &self.cursor.statements.facts,
             migrations: &self.cursor.statements.migrations,
         };
-        let tables = ByName {
-            names: &self.names,
-            tables: &self.tables,
-            past: &self.statements.past,
-            here: self.cursor.at.position(),
-        };
+        let tables = ByName { dispatcher: self };
         let effect = match ddl::judge(statement, &context, &tables) {
             Ok(effect) => effect,
             Err(question) => {
@@ -216,7 +214,7 @@ impl Dispatcher {
         if !is_change {
             self.cursor.statements.facts = Facts::default();
         }
-        let is_new = !self.is_replayed();
+        let is_new = self.cursor.is_main();
         if is_new {
             self.notice_lineage(statement, &database);
             self.track_ddl(statement, &database);
@@ -226,11 +224,12 @@ impl Dispatcher {
                 (sql, query.status.sql_mode().unwrap_or(0)),
                 self.cursor.at.position(),
             );
-            self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
         }
+        self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
         if let Statement::Alter(alter) = statement
             && let Some(table) =
                 self.names.find(alter.table.database.as_deref().unwrap_or(&database), &alter.table.table)
+            && self.reads(table)
         {
             let targets = self.numbers_of(table);
             self.statements.altered.extend(targets);
@@ -241,7 +240,9 @@ impl Dispatcher {
                 self.cascades.written_by_statement((database, table));
             }
         }
-        self.report_effect(&effect, &text);
+        if is_new {
+            self.report_effect(&effect, &text);
+        }
         let mut tables = self.changed_tables(effect, &text, is_change)?;
         if is_new {
             tables.extend(self.idle_tables(statement, &database, &text));
@@ -302,14 +303,9 @@ impl Dispatcher {
             Some(TwoPhaseAlter::Rollback { .. }) => return Some("alter_failed"),
             Some(TwoPhaseAlter::Commit { .. }) | None => {}
         }
-        let tables = ByName {
-            names: &self.names,
-            tables: &self.tables,
-            past: &self.statements.past,
-            here: self.cursor.at.position(),
-        };
+        let (names, tables) = (&self.names, &self.tables);
         let full = |name: &TableName| {
-            let known = tables.find(name.database.as_deref().unwrap_or(database), &name.table)?;
+            let known = tables.get(names.find(name.database.as_deref().unwrap_or(database), &name.table)?)?;
             Some((query.thread_id, (known.schema.database.clone(), known.schema.table.clone())))
         };
         let named: Vec<&TableName> = match statement {
@@ -453,68 +449,12 @@ impl Dispatcher {
         })
     }
 
-    fn qualified(&self, table: usize) -> Result<QualifiedName, RunError> {
+    pub(crate) fn qualified(&self, table: usize) -> Result<QualifiedName, RunError> {
         let found = self
             .tables
             .get(table)
             .ok_or_else(|| crate::topology::impossible(format_args!("there is no table {table}")))?;
         Ok(QualifiedName::of(&found.schema))
-    }
-
-    /// Whether Doris has finished all earlier schema changes on the tables that the pending statement affects.
-    pub(crate) fn is_ready_for_held(&self) -> bool {
-        let sources = self.held_tables().iter().filter_map(|changed| self.topology.source(&changed.name).ok());
-        let mut upserts = self.held_tables().iter().flat_map(|changed| self.topology.upserts_of(&changed.name));
-        !sources.flat_map(|source| self.topology.writers_of(source)).any(|(_, destination)| destination.is_held())
-            && upserts.all(|(_, table, _)| self.topology.exclusive_shard(&table).is_none())
-    }
-
-    /// Whether everything before the pending statement is committed, except postponed loads of unaffected tables. Their
-    /// targets store their own positions, as do targets that are being altered.
-    pub(crate) fn awaits_only_others(&self) -> bool {
-        if !self.is_held() || !self.delivery.has_late() || !self.delivery.is_marked() || self.is_inside() {
-            return false;
-        }
-        let lanes = self.delivery.late_lanes();
-        let is_late = |no: TargetNo| lanes.contains(&self.delivery.lane(no));
-        let sources = self.held_tables().iter().filter_map(|changed| self.topology.source(&changed.name).ok());
-        !sources.flat_map(|source| self.topology.writers_of(source)).any(|(no, _)| is_late(no))
-            && self.is_clean_but(|target| target.gate.holds_loads() || is_late(target.no))
-    }
-
-    /// Whether the pending statement only alters or truncates live tables whose changes are all committed. It then needs
-    /// no epoch: their targets store their own positions, and skip what a restart reads again.
-    pub(crate) fn holds_only_committed(&self) -> bool {
-        // Prepared XA transactions and cascades are stored only with checkpoints.
-        if !self.is_held()
-            || self.statements.writes_lines
-            || self.replay_head.is_some()
-            || self.cursor.xa.has_prepared
-            || self.cascades.has_suspects()
-            || self.delivery.has_late()
-            || self.delivery.has_unmarked()
-            || self.has_events()
-        {
-            return false;
-        }
-        let is_committed = |index| {
-            self.outputs.batch_bytes(index) == 0
-                && self.target(index).is_some_and(|t| {
-                    !t.dirty
-                        && t.loads == 0
-                        && t.waiting_rows() == 0
-                        && t.staging.is_none()
-                        && t.last.ahead.is_none()
-                        && self.merge.is_live(t.group)
-                        && self.delivery.committed_state(t.no).is_none()
-                        && !self.delivery.has_uncommitted(t.no)
-                        && self.topology.destination(t.no).is_ok_and(|it| !it.is_changing())
-                })
-        };
-        self.held_tables().iter().all(|changed| {
-            matches!(changed.follow, Follow::Evolve(_))
-                && self.served(&changed.name).is_some_and(|table| self.of_table(table).into_iter().all(is_committed))
-        })
     }
 
     /// A table's position after it has applied the statement.

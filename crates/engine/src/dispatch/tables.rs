@@ -40,8 +40,9 @@ impl Dispatcher {
         now: u64,
         as_of: &dyn Fn(TargetNo) -> Option<u64>,
     ) -> Result<Vec<TableAction>, RunError> {
-        let Self { topology, delivery, outputs, closed_at, rules, names, cursor: Cursor { xa, activity, .. }, .. } =
-            self;
+        let Self { topology, delivery, outputs, closed_at, rules, names, cursor, other, .. } = self;
+        let Cursor { xa, activity, .. } =
+            other.as_ref().map(|other| &other.cursor).filter(|other| other.is_main()).unwrap_or(cursor);
         let committed = &|no: TargetNo| {
             let last = || Some(outputs.target(outputs.index_of(no)?)?.last.clone());
             let state = delivery.committed_state(no).or_else(last).unwrap_or_default();
@@ -70,6 +71,10 @@ impl Dispatcher {
         {
             self.events.push_back(TableEvent::CreatedInSource(name.clone()));
         }
+        for (from, to) in statement.renames().into_iter().take_while(|_| !self.parked.is_empty()) {
+            let [from, to] = [from, to].map(|name| QualifiedName::from(&name.in_database(default_database)));
+            self.events.push_back(TableEvent::Renamed(from, to));
+        }
         let mut appears = |name: &TableName| {
             self.table_created(name.database.as_deref().unwrap_or(default_database), &name.table);
         };
@@ -86,7 +91,10 @@ impl Dispatcher {
                     appears(&alter.table);
                     alter.others().for_each(appears);
                     let name = self.topology.find(&QualifiedName::from(&alter.table.in_database(default_database)));
-                    let idle = name.filter(|name| alter.loses_partition() && self.topology.is_idle(name));
+                    // A parked table may be quarantined before it reads this statement.
+                    let misses =
+                        |name| self.topology.is_idle(name) || self.served(name).is_some_and(|table| !self.reads(table));
+                    let idle = name.filter(|name| alter.loses_partition() && misses(name));
                     self.events.extend(idle.cloned().map(TableEvent::PartitionDropped));
                 }
             },
@@ -159,11 +167,12 @@ impl Dispatcher {
     }
 
     /// Whether all targets of a table already contain the open transaction, which is being read again after a restart.
+    /// Also true if the active cursor does not read the table.
     pub(crate) fn has_passed(&self, table: usize) -> bool {
         let Some(open) = &self.cursor.transaction else { return false };
         let passed = |group: &Group| self.merge.ahead(group.id).is_some_and(|at| at.passed.contains(&open.origin.txn));
         open.known
-            || self.is_replayed_for_others(table)
+            || !self.reads(table)
             || self.is_before_schema(table)
             || self.tables.get(table).is_some_and(|t| t.groups.iter().all(passed))
     }

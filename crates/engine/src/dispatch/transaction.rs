@@ -68,6 +68,12 @@ impl Dispatcher {
             );
         }
         let known = self.merge.judged().contains(&id);
+        if let (Some(trail), Some(main)) = (&mut self.cursor.trail, &self.other)
+            && !main.stream.judged.contains(&id)
+        {
+            trail.awaited = Some(id);
+            return Ok(());
+        }
         if let Some((lost, _)) = &self.cursor.again
             && *lost != id
             && !known
@@ -76,14 +82,16 @@ impl Dispatcher {
                 "the connection was lost during transaction {lost}, and the source did not resend it"
             )));
         }
-        if self.barrier.as_ref() == Some(&id) {
+        if self.barrier.as_ref() == Some(&id) && (!known || self.cursor.is_main()) {
             return Err(self.stop(format_args!("transaction {id} cannot be replicated")));
         }
         // Clearing is safe here, because every transaction repeats its table maps.
         if self.cursor.maps.len() >= TABLE_MAPS {
             self.cursor.maps.clear();
         }
-        self.cascades.trim_maps();
+        if self.cursor.is_main() {
+            self.cascades.trim_maps();
+        }
         self.cursor.activity.begin(&mut self.cursor.ordinals, ts_micros.filter(|_| !known));
         if !known {
             self.merge.begin(id.clone());
@@ -98,6 +106,12 @@ impl Dispatcher {
         let Some(transaction) = self.cursor.transaction.take() else {
             return Err(self.stop("found the end of a transaction that never began"));
         };
+        if let Some(trail) = &mut self.cursor.trail {
+            trail.reread.take_if(|(read, start)| {
+                read.pass(&transaction.origin.txn, self.cursor.at.position());
+                read.is_superset(start)
+            });
+        }
         if transaction.known {
             self.advance();
             return Ok(());
@@ -107,14 +121,15 @@ impl Dispatcher {
         {
             return Err(RunError::away("the source resent a transaction with fewer rows than before"));
         }
-        self.report.transactions = self.report.transactions.saturating_add(1);
+        self.report.transactions = self.report.transactions.saturating_add(self.cursor.is_main().into());
         self.cursor.activity.commit(&self.cursor.ordinals, transaction.origin.ts_micros);
         self.history.commit();
         let was_ahead = self.merge.is_any_ahead();
         self.cursor.xa.book.passed(self.cursor.at.position());
         self.merge.commit_at(self.cursor.at.position());
-        if was_ahead && !core::mem::replace(&mut self.ahead_are_dirty, true) {
-            let ahead = self.outputs.active().filter(|(_, target)| target.last.ahead.is_some());
+        if was_ahead && self.cursor.is_main() && !core::mem::replace(&mut self.ahead_are_dirty, true) {
+            let ahead =
+                self.outputs.active().filter(|(_, target)| target.last.ahead.is_some() && self.reads(target.source));
             for index in ahead.map(|(index, _)| index).collect::<Vec<_>>() {
                 self.outputs.target_mut(index).into_iter().for_each(|target| target.dirty = true);
             }
@@ -124,7 +139,7 @@ impl Dispatcher {
 
     #[inline]
     pub(crate) fn advance(&mut self) {
-        if self.cursor.transaction.is_none() && !self.is_held() {
+        if self.cursor.transaction.is_none() && !self.is_held() && !self.cursor.awaits_main() {
             self.cursor.xa.book.passed(self.cursor.at.position());
             self.merge.advance_to(self.cursor.at.position());
         }

@@ -236,7 +236,7 @@ impl Tap {
 impl Dispatcher {
     /// Whether a target's snapshot is complete and none of its changes is buffered or skipped.
     pub(crate) fn is_steady(&self, target: &OpenLoad) -> bool {
-        self.topology.may_read(target.no) && self.merge.is_plain(target.group)
+        self.topology.may_read(target.no) && self.reads(target.source) && self.merge.is_plain(target.group)
     }
 
     /// Starts to copy a target's binlog changes into a tap, until `owner` is dropped. `access` reads the source table.

@@ -46,8 +46,6 @@ pub(crate) struct Xa {
 #[derive(Default)]
 struct Kept {
     rows: Rows,
-    /// The indexes of the captured tables that the transaction has changed.
-    tables: BTreeSet<usize>,
     named: Named,
     /// Hashes of the changed rows, collected only if the server may log XA COMMIT late. `overtaken` lists the tables in
     /// which a later change to such a row was logged first.
@@ -97,7 +95,6 @@ fn row_identities(
 #[derive(Default)]
 struct Open {
     rows: Rows,
-    tables: BTreeSet<usize>,
     named: Named,
     changed: HashSet<u64>,
     /// TABLE_MAP events that are not buffered yet. Each is added to the buffer with the first row event that refers to
@@ -145,6 +142,29 @@ impl Xa {
     pub(crate) fn fence(&mut self, group: GroupId, table: &QualifiedName) {
         let is_elsewhere = |Kept { named, .. }: &Kept| !named.others && !named.captured.contains(table);
         self.book.fence_for(group, |xid| !self.kept.get(xid).is_some_and(is_elsewhere));
+    }
+
+    /// Creates the state of a catch-up cursor. These transactions, which are prepared at its start, have no rows for it.
+    pub(super) fn fork(&self, without_rows: BTreeSet<Xid>) -> Self {
+        let book = XaTracker::new(
+            XaCheckpoint { read_from: None, without_rows },
+            millstream_binlog::Position::new("", 0),
+            false,
+        );
+        let (begin, place, decided) = Default::default();
+        Self { logged_late: self.logged_late, ..Self::new(book, self.room.fork(), begin, place, decided) }
+    }
+
+    /// Whether this cursor has every prepared change of `table` that `other` has.
+    pub(super) fn covers(&self, other: &Self, table: &QualifiedName) -> bool {
+        let mut prepared = other.kept.iter().filter(|(_, kept)| kept.named.captured.contains(table));
+        prepared.all(|(xid, kept)| {
+            kept.overtaken.is_empty()
+                && self
+                    .kept
+                    .get(xid)
+                    .is_some_and(|own| own.named.captured.contains(table) && own.changed.is_superset(&kept.changed))
+        })
     }
 
     /// Whether buffered rows are being processed.
@@ -200,10 +220,10 @@ impl Xa {
         bare.into()
     }
 
-    fn push(&mut self, table: Option<usize>, table_id: u64, raw: &Bytes, inner: bool) -> io::Result<()> {
+    fn push(&mut self, table_id: u64, raw: &Bytes, inner: bool) -> io::Result<()> {
         let event = self.bare(raw, inner);
         let Some(open) = &mut self.open else { return Ok(()) };
-        open.tables.extend(table);
+
         if let Some(map) = open.maps.remove(&table_id) {
             open.rows.push(map, &mut self.room)?;
         }
@@ -232,8 +252,8 @@ impl Xa {
     }
 
     /// The first of `xids` that is still prepared at the stream's position and has changed the table.
-    fn prepared_for<'x>(&self, table: usize, mut xids: impl Iterator<Item = &'x Xid>) -> Option<&'x Xid> {
-        xids.find(|xid| self.kept.get(*xid).is_some_and(|kept| kept.tables.contains(&table)))
+    fn prepared_for<'x>(&self, table: &QualifiedName, mut xids: impl Iterator<Item = &'x Xid>) -> Option<&'x Xid> {
+        xids.find(|xid| self.kept.get(*xid).is_some_and(|kept| kept.named.captured.contains(table)))
     }
 }
 
@@ -245,13 +265,15 @@ impl Dispatcher {
         }
         match &event.body {
             EventBody::TableMap(map) => {
-                self.cascades.table_map(map);
+                if self.cursor.is_main() {
+                    self.cascades.table_map(map);
+                }
                 self.table_map(map)?;
-                if self.cascades.is_parent(map.table_id) {
+                if self.cursor.is_main() && self.cascades.is_parent(map.table_id) {
                     let bare = self.cursor.xa.bare(raw, inner);
                     self.cursor.xa.open.iter_mut().for_each(|open| drop(open.maps.insert(map.table_id, bare.clone())));
                 }
-                if matches!(self.cursor.maps.get(&map.table_id), Some(Mapped::Captured { .. })) {
+                if matches!(self.cursor.maps.get(&map.table_id), Some(Mapped::Captured { .. } | Mapped::Deferred(_))) {
                     let bare = self.cursor.xa.bare(raw, inner);
                     if let Some(open) = &mut self.cursor.xa.open {
                         open.maps.insert(map.table_id, bare);
@@ -277,13 +299,13 @@ impl Dispatcher {
     }
 
     fn keep_rows(&mut self, table_id: u64, raw: &Bytes, inner: bool) -> Result<bool, RunError> {
-        let table = match self.cursor.maps.get(&table_id) {
-            Some(&Mapped::Captured { table, .. }) => Some(table),
+        match self.cursor.maps.get(&table_id) {
+            Some(Mapped::Captured { .. } | Mapped::Deferred(_)) => {}
             // Buffer the rows of a foreign key's parent table too: their cascades become visible only at the commit.
-            _ if self.cascades.is_parent(table_id) => None,
+            _ if self.cursor.is_main() && self.cascades.is_parent(table_id) => {}
             _ => return Ok(false),
-        };
-        self.cursor.xa.push(table, table_id, raw, inner).map_err(|e| self.not_kept(e))?;
+        }
+        self.cursor.xa.push(table_id, raw, inner).map_err(|e| self.not_kept(e))?;
         Ok(true)
     }
 
@@ -300,8 +322,7 @@ impl Dispatcher {
         }
         let Xa { kept, replay, .. } = &mut self.cursor.xa;
         let own = replay.as_ref().and_then(|replay| replay.xid.as_ref());
-        let mut others =
-            kept.iter_mut().filter(|(xid, kept)| Some(*xid) != own && kept.tables.contains(&table)).peekable();
+        let mut others = kept.iter_mut().filter(|(xid, kept)| Some(*xid) != own && !kept.changed.is_empty()).peekable();
         if others.peek().is_none() {
             return Ok(());
         }
@@ -322,7 +343,7 @@ impl Dispatcher {
             self.cursor.xa.kept.get_mut(xid).map(|kept| core::mem::take(&mut kept.overtaken)).unwrap_or_default();
         for table in overtaken {
             let groups = self.tables.get(table).map_or(&[][..], |t| &t.groups);
-            if !self.merge.started().any(|id| groups.iter().any(|g| g.id == id)) {
+            if !self.reads(table) || !self.merge.started().any(|id| groups.iter().any(|g| g.id == id)) {
                 continue;
             }
             let what = format!(
@@ -337,7 +358,7 @@ impl Dispatcher {
 
     /// The first of `xids` that is still prepared at the stream's position and has changed the group's table.
     pub(crate) fn prepared_for<'x>(&self, table: GroupId, xids: impl Iterator<Item = &'x Xid>) -> Option<&'x Xid> {
-        let table = self.group(table)?.0;
+        let table = &QualifiedName::of(&self.group(table)?.1.schema);
         self.cursor.xa.prepared_for(table, xids)
     }
 
@@ -378,7 +399,7 @@ impl Dispatcher {
     pub(crate) fn xa_prepare(&mut self, xid: Xid, at: u64) -> Result<(), RunError> {
         self.report.skip("xa_prepare");
         self.cursor.xa.has_prepared = true;
-        let Open { mut rows, tables, named, changed, .. } = self.cursor.xa.open.take().unwrap_or_default();
+        let Open { mut rows, named, changed, .. } = self.cursor.xa.open.take().unwrap_or_default();
         rows.finish().map_err(|e| self.not_kept(e))?;
         if let Some(t) = &self.cursor.transaction {
             self.cursor.xa.book.prepared(xid.clone(), t.origin.txn.clone(), self.merge.judged(), rows.count() > 0, at);
@@ -387,7 +408,7 @@ impl Dispatcher {
         self.merge.prepared(&xid, self.cursor.at.position());
         self.cursor.xa.forget(&xid);
         if rows.count() > 0 {
-            self.cursor.xa.kept.insert(xid, Kept { rows, tables, named, changed, overtaken: BTreeSet::new() });
+            self.cursor.xa.kept.insert(xid, Kept { rows, named, changed, overtaken: BTreeSet::new() });
         }
         self.commit()
     }
@@ -395,7 +416,13 @@ impl Dispatcher {
     /// Handles the XA COMMIT of a prepared transaction.
     pub(crate) fn xa_commit(&mut self, xid: &Xid) -> Result<(), RunError> {
         let known = self.cursor.transaction.as_ref().is_none_or(|t| t.known);
-        match self.cursor.xa.book.commit(xid, self.cursor.at.position(), known, self.merge.started()) {
+        // The main cursor has checked the commit for all tables. The catch-up cursor has no list of older transactions,
+        // so it omits the tables whose snapshot waits for those.
+        let is_read = |id: &GroupId| {
+            self.table_of.get(id).is_some_and(|table| self.reads(*table)) && !self.merge.durable_ranges(*id).is_empty()
+        };
+        let started = self.merge.started().filter(|id| self.cursor.is_main() || is_read(id));
+        match self.cursor.xa.book.commit(xid, self.cursor.at.position(), known, started) {
             XaCommit::Judge => {
                 self.report.skip("xa_commit");
                 self.quarantine_overtaken(xid)?;

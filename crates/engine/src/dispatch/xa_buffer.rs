@@ -41,6 +41,11 @@ impl XaBuffer {
         Ok(Self { dir: dir.to_owned(), limit, used: 0, files: 0 })
     }
 
+    /// A buffer with the same limit for the catch-up cursor. Its files get other names.
+    pub(super) fn fork(&self) -> Self {
+        Self { dir: self.dir.clone(), limit: self.limit, used: 0, files: 1 << 63 }
+    }
+
     /// Frees the memory and the file of rows that are no longer needed.
     pub(crate) fn release(&mut self, rows: Rows) {
         self.used = self.used.saturating_sub(rows.memory);

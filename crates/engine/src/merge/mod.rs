@@ -23,6 +23,7 @@ mod chunk;
 mod full_scan;
 mod index;
 mod ranges;
+mod stream;
 mod tables;
 mod xa;
 
@@ -36,6 +37,7 @@ pub use chunk::{ChangeKind, Onto};
 use chunk::{ChangeOrigin, Chunk, Judged};
 pub use full_scan::DeferPolicy;
 pub use ranges::{RangeSet, RangeState, Watermark};
+pub(crate) use stream::Stream;
 use tables::Tables;
 pub use xa::{Decision, RecentXaDecisions, XaCheckpoint, XaCommit, XaPlaces, XaTracker, Xid};
 

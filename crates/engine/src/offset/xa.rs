@@ -50,4 +50,18 @@ impl XaCheckpoint {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
+
+    /// The same state, valid at `offset`, as one that holds for every later position too.
+    pub(crate) fn anchored(mut self, offset: &SourceOffset) -> Self {
+        self.read_from.get_or_insert_with(|| offset.clone()).intersect(offset);
+        self
+    }
+
+    /// Extends an [anchored](Self::anchored) state, so that it holds wherever `other` does.
+    pub(crate) fn join(&mut self, other: &Self) {
+        if let Some(from) = &other.read_from {
+            self.read_from.get_or_insert_with(|| from.clone()).intersect(from);
+        }
+        self.without_rows.extend(other.without_rows.iter().cloned());
+    }
 }

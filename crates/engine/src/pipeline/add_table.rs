@@ -12,6 +12,7 @@ use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
 
 use crate::checkpoint::Request;
+use crate::offset::SourceKind;
 use crate::pipeline::clock::unix_seconds;
 use crate::planner::prefers_upsert;
 use crate::planner::protection;
@@ -20,6 +21,7 @@ use crate::schema::lineage::Ancestry;
 use crate::schema::lock_wait;
 use crate::sink::shards::has_live_rows;
 use crate::source::ScanError;
+use crate::source::identity::{SourceFacts, source_facts};
 use crate::source::lookahead::altered_after_rows;
 
 use crate::checkpoint::{DetachedTable, TableNotes};
@@ -321,6 +323,23 @@ impl TablePreparer {
             return Ok(connection);
         }
         Err(PrepareError::Later(format!("the source is now a different server ({uuid})")))
+    }
+
+    /// Reads which binlogs the source has.
+    pub(crate) async fn binlogs(&self, kind: SourceKind) -> Result<SourceFacts, String> {
+        let read = async {
+            let mut connection = crate::connect::connect(&self.connect).await.map_err(|e| crate::error::chain(&e))?;
+            let facts = source_facts(&mut connection, |_| Some(kind)).await.map_err(|e| e.to_string())?;
+            connection.close().await;
+            if facts.server_uuid == self.server_uuid {
+                Ok(facts)
+            } else {
+                Err("the source is now a different server".to_owned())
+            }
+        };
+        tokio::time::timeout(core::time::Duration::from_secs(30), Box::pin(read))
+            .await
+            .unwrap_or_else(|_| Err("the source does not answer".to_owned()))
     }
 
     /// Creates or checks the new Doris tables of a table that is being added, and applies `sink.on_existing`. Returns

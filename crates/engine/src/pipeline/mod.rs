@@ -309,9 +309,9 @@ async fn attempts(
                 continue;
             }
         };
-        if core::mem::take(&mut session.is_planned_restart) {
+        if core::mem::take(&mut session.is_switching_to_gtids) {
             session.board.interrupted((&carried.total).into());
-            // The pause prevents a busy loop if the pipeline keeps restarting for a binlog replay that cannot begin.
+            // The pause prevents a busy loop if the pipeline keeps restarting for a switch that cannot be made.
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         }

@@ -41,8 +41,8 @@ pub(crate) struct RunContext {
     /// Targets for which bulk loads are disabled, because Doris rejected a load as too large and it could not be made
     /// smaller. A merged table is listed under its first shard.
     pub(crate) without_bulk: BTreeSet<TargetNo>,
-    /// Whether the pipeline is restarting deliberately rather than after a failure. If so, no backoff applies.
-    pub(crate) is_planned_restart: bool,
+    /// Whether the pipeline is restarting to switch to GTIDs rather than after a failure. If so, no backoff applies.
+    pub(crate) is_switching_to_gtids: bool,
     /// The counters for repairs of foreign key cascades.
     pub(crate) cascades: CascadeStatus,
     /// The source host that the pipeline most recently read from.
@@ -75,7 +75,7 @@ impl RunContext {
             has_retried: false,
             gtid_switch: GtidSwitch::default(),
             without_bulk: BTreeSet::new(),
-            is_planned_restart: false,
+            is_switching_to_gtids: false,
             bad_values: error_log::Counts::default(),
             totals: TableTotals::default(),
             board,

@@ -38,7 +38,10 @@ struct TableCopy {
 impl Migrations {
     /// Records the creation of a shadow table.
     pub(crate) fn created(&mut self, name: Name, txn: &TxnId) {
-        self.copies.retain(|copy| copy.name != name);
+        // A parked table may still have to apply an earlier migration.
+        for earlier in self.copies.iter_mut().filter(|copy| copy.name == name) {
+            earlier.ended.get_or_insert_with(|| txn.clone());
+        }
         if self.copies.len() >= COPIES {
             self.copies.remove(self.copies.iter().position(|copy| copy.ended.is_some()).unwrap_or(0));
         }
@@ -76,8 +79,13 @@ impl Migrations {
     pub(crate) fn rewind(&mut self, place: &SourceOffset) {
         self.copies.retain_mut(|copy| {
             copy.alters.retain(|(txn, ..)| place.contains(txn));
-            place.contains(&copy.created) && copy.ended.take().is_none_or(|txn| !place.contains(&txn))
+            copy.ended.take_if(|txn| !place.contains(txn));
+            place.contains(&copy.created)
         });
+    }
+
+    pub(crate) fn forget_ended(&mut self) {
+        self.copies.retain(|copy| copy.ended.is_none());
     }
 }
 

@@ -658,6 +658,14 @@ impl Batcher {
         }
     }
 
+    /// The memory that a target's batch occupies.
+    pub(crate) fn memory_of(&self, target: usize) -> usize {
+        match self.targets.get(target).map(|t| &t.writer) {
+            Some(Writer::Doris { batch, .. }) => batch.memory(),
+            _ => 0,
+        }
+    }
+
     /// Whether a target's batch holds full scan rows, whose sequence numbers are below those of changes.
     pub(crate) fn has_scan_rows(&self, target: usize) -> bool {
         self.targets.get(target).is_some_and(|t| t.has_scan_rows)

@@ -118,9 +118,8 @@ impl Sink {
         if let Self::Doris(doris) = self { doris.stuck(now) } else { Vec::new() }
     }
 
-    /// Whether Doris has committed a load after `since`.
-    pub(crate) fn has_committed_since(&self, since: Instant) -> bool {
-        matches!(self, Self::Doris(doris) if doris.has_committed_since(since))
+    pub(crate) const fn doris(&self) -> Option<&DorisSink> {
+        if let Self::Doris(doris) = self { Some(doris) } else { None }
     }
 
     /// Whether requests are in flight and Doris accepts none of them.
@@ -154,9 +153,9 @@ impl Sink {
     pub(crate) fn spill_late_loads(
         &mut self,
         target: &OpenLoad,
-        park: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
+        spill: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
     ) -> Result<usize, RunError> {
-        if let Self::Doris(doris) = self { doris.spill_late_loads(target, park) } else { Ok(0) }
+        if let Self::Doris(doris) = self { doris.spill_late_loads(target, spill) } else { Ok(0) }
     }
 
     /// Commits one load. The permit proves that its epoch's checkpoint is durable.

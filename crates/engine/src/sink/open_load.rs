@@ -33,6 +33,8 @@ pub(crate) struct Upload {
     /// Set if this load combines the rows of a merged table's shards.
     pub(crate) shared: Option<Arc<Shared>>,
     pub(crate) label: Label,
+    /// The `columns` header with which it was first sent. The target may have other columns when it is sent again.
+    pub(crate) header: Option<String>,
     /// The `columns` header of a partial update, which differs from the target's own.
     pub(crate) columns: Option<String>,
     pub(crate) body: LoadBody,

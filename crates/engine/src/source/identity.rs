@@ -50,6 +50,14 @@ impl SourceFacts {
         servers
     }
 
+    /// Whether the source lacks binlogs that follow `offset`.
+    pub(crate) fn has_purged(&self, offset: &SourceOffset) -> bool {
+        match offset {
+            SourceOffset::Gtids(set) => !set.is_superset(&self.purged),
+            SourceOffset::Position(at) => !self.files.iter().any(|file| **file == *at.position.file),
+        }
+    }
+
     /// Returns the source's current position, from which a new pipeline would start.
     pub(crate) fn now(&self) -> SourceOffset {
         match self.kind {

@@ -42,7 +42,7 @@ const LARGE: u64 = 1024 * 1024;
 pub struct StreamPlan {
     /// The connection options for the source.
     pub connect: ConnectOptions,
-    /// The server ID that millstream uses as a replica.
+    /// The server ID that millstream uses as a replica. With 0, the stream ends at the end of the binlog.
     pub server_id: u32,
     /// The UUID that millstream uses as a replica.
     pub replica_uuid: String,
@@ -216,8 +216,11 @@ impl BatchSender {
         let mut dump = BinlogDump::new(dump_start(&judged), plan.server_id, plan.replica_uuid.as_str());
         // Positions that MariaDB omits are computed from event lengths, so every event must be sent.
         dump.annotate_rows = true;
+        if plan.server_id == 0 {
+            (dump.non_blocking, dump.register) = (true, false);
+        }
         let mut stream = connection.dump(dump).await.map_err(StreamEnd::Wire)?;
-        let _streaming = plan.connect.mark_stream();
+        let _streaming = (plan.server_id != 0).then(|| plan.connect.mark_stream());
         let mut decompressor = PayloadDecompressor::new();
         // The number of events in the previous batch, as a capacity hint.
         let mut expected = 0;

@@ -102,8 +102,25 @@ impl Freshness {
         self.find_oldest();
     }
 
+    /// Sets the position of a parked target, which is unrelated to the ends of epochs.
+    pub(crate) fn set_behind(&mut self, target: TargetNo, reached: Reached) {
+        self.behind.insert(target, (0, reached));
+        self.find_oldest();
+    }
+
+    /// The end of the last finished epoch.
+    pub(crate) fn settled(&self) -> &SourceOffset {
+        &self.settled.1.passed
+    }
+
     fn find_oldest(&mut self) {
-        self.oldest = self.behind.values().min_by_key(|(epoch, _)| *epoch).map(|(_, reached)| reached.clone());
+        self.oldest = self
+            .behind
+            .values()
+            .min_by(|(a, first), (b, second)| {
+                a.cmp(b).then_with(|| first.as_of.partial_cmp(&second.as_of).unwrap_or(core::cmp::Ordering::Equal))
+            })
+            .map(|(_, reached)| reached.clone());
     }
 
     /// Advances the committed position when the stream has had no changes since the last epoch.

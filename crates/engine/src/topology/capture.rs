@@ -153,8 +153,12 @@ impl Topology {
         self.pending.iter().filter(move |name| self.sources.get(*name).is_some_and(is_hidden))
     }
 
-    pub(super) fn passed(&mut self, here: &Position) -> Result<(), RunError> {
+    pub(super) fn passed(&mut self, here: &Position, context: &Context<'_>) -> Result<(), RunError> {
         for name in self.hidden_at(here).cloned().collect::<Vec<_>>() {
+            if self.unseen.remove(&name) {
+                self.vanished(&name, context)?;
+                continue;
+            }
             let reason = format!(
                 "the table appears in the binlog, but the source user cannot see it. GRANT SELECT ON {}.{} TO the \
                  user of source.url, or exclude it with \"!{name}\" in source.tables",
@@ -179,6 +183,7 @@ impl Topology {
             let waits = |(table, _): &_| {
                 renewal.is_none() && self.is_any_shard_held(table)
                     || self.awaits_removal(table, found, renewal.as_deref())
+                    || self.awaits_parked(table, (name, found))
             };
             (*here? >= found.fence && !found.routes.iter().any(waits)).then_some((name, &**found))
         })
@@ -263,9 +268,10 @@ impl Topology {
     ) -> Result<(), RunError> {
         let Description { table, mut notes, routes, excluded, .. } = description;
         let request = self.requests.remove(name).unwrap_or_default();
-        // A target that is being altered lags behind, so a restart may read the binlog from an earlier position. Record
+        // An altered or stuck target lags behind, so a restart may read the binlog from an earlier position. Record
         // from which position this table's schema is valid.
-        notes.since = self.is_altering().then(|| barrier.offset.passed.clone());
+        notes.since = (self.is_altering() || !self.stuck.is_empty()).then(|| barrier.offset.passed.clone());
+        self.unseen.remove(name);
         let source = self.source_mut(name)?;
         let (renewal, was_refused) = (source.renewal.take(), source.refusal.take().is_some());
         source.is_retried = false;

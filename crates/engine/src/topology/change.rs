@@ -137,6 +137,7 @@ impl Topology {
         notes.frozen_columns = core::mem::take(&mut source.notes.frozen_columns);
         notes.retries = core::mem::take(&mut source.notes.retries);
         notes.stops = core::mem::take(&mut source.notes.stops);
+        notes.parked = source.notes.parked.take();
         notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
         let keeps_more = notes.last_kept != source.notes.last_kept || notes.all_kept() != source.notes.all_kept();
         source.notes = notes;

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use millstream_binlog::{Position, TableSchema};
 
 use crate::checkpoint::Sweep;
+use crate::checkpoint::parking::Parking;
 use crate::checkpoint::resume::ResumePoint;
 use crate::checkpoint::{DetachedTable, Request, Rewind, Step, StoredTable, TableNotes, TableWrite};
 use crate::checkpoint::{Leftover, Overlap, Removal};
@@ -140,8 +140,6 @@ pub(crate) enum Cause {
     Decision,
     /// Doris has rejected a statement on the target's table. Handled like `Decision`, but a retry may succeed.
     Rejection,
-    /// The target's binlog replay has delayed the other tables for this long, so it is paused and continues later.
-    SliceEnded(Duration),
 }
 
 /// Why a target can no longer be replicated.
@@ -150,6 +148,18 @@ pub(crate) struct Failure {
     pub(crate) why: StopReason,
     pub(crate) text: String,
     pub(crate) cause: Cause,
+}
+
+impl Failure {
+    /// The failure of a target that is behind the source's oldest binlog.
+    pub(crate) fn purged(config: &crate::config::Config) -> Self {
+        let cause = if config.recovery().rebuilds_if_purged { Cause::Destination } else { Cause::Decision };
+        Self {
+            why: StopReason::LogPurged,
+            text: "the source has purged binlogs while this target was behind the others".to_owned(),
+            cause,
+        }
+    }
 }
 
 /// How a target applies a schema change.
@@ -338,15 +348,20 @@ pub(crate) enum TableEvent {
     Retry(TargetNo),
     /// A quarantined target is no longer retried automatically. This is stored with the next update of its table.
     RetryCancelled(TargetNo),
-    /// At startup: a quarantined target continues from this state.
+    /// These tables are parked, or have advanced. With `None`, they have caught up.
+    Parked(Vec<(QualifiedName, Option<Parking>)>),
+    /// A table, which may be parked, has got the second name.
+    Renamed(QualifiedName, QualifiedName),
+    /// Doris does not accept the loads of exactly these tables. Barriers take place without them.
+    Stuck(BTreeSet<QualifiedName>),
+    /// A quarantined target continues from this state. If its table has other targets, it must be parked.
     Resumed(TargetNo, Box<TargetState>),
     /// A quarantined target's resume point is unusable, for this reason.
     CannotResume(TargetNo, String),
     /// A quarantined target must be compared with the source when it resumes: it misses a repair of foreign key
     /// cascades, or it is empty.
     CascadesMissed(TargetNo),
-    /// Doris does not accept a target's loads. This blocks adding and resyncing tables, which requires all loads to be
-    /// committed.
+    /// Doris does not accept a target's loads. A resync of its table would wait for them.
     Blocked(TargetNo),
     ScanInterrupted(TargetNo),
     /// The answer to [`TableAction::FindLogEnd`].

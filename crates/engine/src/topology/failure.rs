@@ -75,7 +75,7 @@ impl Topology {
         // If nothing else is left to replicate, stop the run: the user can then fix the cause without a resync. If the
         // failure recurs during the next startup, the target is quarantined.
         !self.started
-            || matches!(cause, Cause::Decision | Cause::Rejection | Cause::SliceEnded(_))
+            || matches!(cause, Cause::Decision | Cause::Rejection)
             || self.targets.keys().any(|no| is_spared(no) && !self.is_feed(*no) && self.gate(*no).takes_rows())
             || self.pending.iter().any(|name| self.sources.get(name).is_some_and(|source| source.renewal.is_some()))
     }
@@ -125,22 +125,17 @@ impl Topology {
         if let CaptureState::Captured { schema, .. } = &source.state {
             source.notes.froze(schema.columns.iter().map(|column| column.name.clone()));
         }
-        self.schedule_retry(
-            no,
-            matches!(failure.cause, Cause::Destination | Cause::Rejection | Cause::SliceEnded(_)),
-            context.now,
-        )?;
-        if self.next_slice(no).is_some() {
-            tracing::info!("{}", failure.text);
-        } else {
-            QuarantinedTarget {
-                way_out: self.way_out(no, (&name, self.source(&name)?), &target.reason),
-                target,
-                as_of: None,
-                can_resume: self.resumable(no).is_some(),
-            }
-            .log();
+        self.schedule_retry(no, matches!(failure.cause, Cause::Destination | Cause::Rejection), context.now)?;
+        if !self.is_served(self.source(&name)?) {
+            self.abandon_parking(&name)?;
         }
+        QuarantinedTarget {
+            way_out: self.way_out(no, (&name, self.source(&name)?), &target.reason),
+            target,
+            as_of: None,
+            can_resume: self.resumable(no).is_some(),
+        }
+        .log();
         // The quarantine must be durable before any checkpoint that omits the target.
         let update = self.update(&name, [(no, Some((context.committed)(no)))])?;
         self.persist(TableWrite::Update(Box::new(TableUpdate { leftovers: leftovers.clone(), ..update })));
@@ -305,7 +300,7 @@ impl Topology {
         context: &Context<'_>,
         adjust: impl FnOnce(&mut DetachedTable),
     ) -> Result<(), RunError> {
-        let mut copies = Vec::new();
+        let (mut copies, was_parked) = (Vec::new(), self.abandon_parking(name)?);
         for no in self.source(name)?.targets.clone() {
             copies.extend(self.end_feed(no, context)?.then_some(no));
         }
@@ -347,6 +342,9 @@ impl Topology {
         self.drop_leftovers(leftovers);
         if renewal.gone {
             self.forget(name);
+            if was_parked {
+                self.describe(name);
+            }
         } else {
             self.source_mut(name)?.renewal = Some(Box::new(renewal));
             self.describe(name);

@@ -26,7 +26,7 @@
 //!    `--------------> Quarantined --- resync, Retry ---> Altering (create, or reset)
 //! ```
 //!
-//! A start can also [resume] a quarantined destination, which opens it at its earlier position.
+//! A quarantined destination can also [resume], which opens it and [parks](parking) its table.
 //!
 //! During a rebuild, a [feed] keeps the old table current.
 //!
@@ -46,6 +46,7 @@ mod leftover;
 #[cfg(test)]
 mod model_tests;
 pub(crate) mod names;
+mod parking;
 mod removal;
 mod report;
 mod restore;
@@ -148,6 +149,11 @@ pub(crate) struct Topology {
     /// Accepted resync requests.
     requests: BTreeMap<QualifiedName, Request>,
     sweep_fence: sweep::Fence,
+    /// An index of the parked tables. For `stuck`, see [`TableEvent::Stuck`].
+    parked: BTreeSet<QualifiedName>,
+    stuck: BTreeSet<QualifiedName>,
+    /// Names whose DROP or RENAME the stream may have skipped, because they belonged to a parked table.
+    unseen: BTreeSet<QualifiedName>,
     /// See [`TableEvent::Preexisting`].
     preexisting: BTreeSet<QualifiedName>,
     /// Tables of abandoned rebuilds that are still to be dropped.
@@ -223,7 +229,7 @@ impl Topology {
             }
             TableEvent::PartitionDropped(name) => self.partition_dropped(&name, context)?,
             TableEvent::Inherits(renewal, tables) => self.inherits(renewal, tables)?,
-            TableEvent::Passed(here) => self.passed(&here)?,
+            TableEvent::Passed(here) => self.passed(&here, context)?,
             TableEvent::Barrier(barrier) => self.barrier(&barrier, context)?,
             TableEvent::Create(table) => self.create(&table, context)?,
             TableEvent::RetryRefused(table) => self.retry_refused(&table)?,
@@ -246,7 +252,13 @@ impl Topology {
             TableEvent::Retry(target) => self.retry(target, context)?,
             TableEvent::RetryCancelled(target) => self.set_retry(target, None)?,
             TableEvent::Resumed(target, state) => self.resumed(target, *state, context)?,
-            TableEvent::CannotResume(target, why) => self.cannot_resume(target, &why)?,
+            TableEvent::CannotResume(target, why) => {
+                self.cannot_resume(target, &why)?;
+                self.recover_if_unserved(&self.source_of(target)?.clone(), context)?;
+            }
+            TableEvent::Parked(tables) => self.set_parking(tables)?,
+            TableEvent::Renamed(from, to) => self.renamed(&from, &to)?,
+            TableEvent::Stuck(tables) => self.stuck = tables,
             TableEvent::CascadesMissed(target) => self.cascades_missed(target)?,
             TableEvent::Checked { table, id, result } => self.checked(&table, id, result, context)?,
             TableEvent::Blocked(target) => self.blocked(target, context)?,
@@ -424,6 +436,7 @@ impl Topology {
     fn reindex(&mut self, name: &QualifiedName) {
         self.reindex_check(name);
         self.reindex_shards(name);
+        self.reindex_parking(name);
         if self.is_pending(name) {
             self.pending.insert(name.clone());
         } else {

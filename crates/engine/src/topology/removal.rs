@@ -68,6 +68,7 @@ impl Topology {
     pub(super) fn resume_removals(&mut self) {
         for (id, removal) in self.removals.clone() {
             if self.is_written(&(&removal.table).into(), removal.shard.as_deref()) {
+                tracing::info!(table = %QualifiedName::from(&removal.table), shard = removal.shard, "the pending removal of rows is cancelled, because a table loads them again");
                 self.removal_advanced(id, None);
             } else {
                 self.actions.push(TableAction::Remove(id));
@@ -77,7 +78,7 @@ impl Topology {
 
     /// Lets earlier releases open the state again, if it has nothing left that they would misread.
     pub(super) fn lower_format(&mut self) {
-        if self.feeds.is_empty() && self.removals.is_empty() {
+        if self.feeds.is_empty() && self.removals.is_empty() && self.parked.is_empty() {
             self.persist(TableWrite::FormatLowered);
         }
     }

@@ -102,13 +102,7 @@ impl Topology {
 
     fn way_to_resume(&self, no: TargetNo, name: &QualifiedName, reason: &str) -> String {
         let name = argument(name);
-        if let Some(due) = self.next_slice(no) {
-            return format!(
-                "Wait: the replay continues at {}, or when the other tables have caught up. If this target's data keeps \
-                 getting older, run `millstream retry -c FILE --max-delay 1h {name}`.",
-                utc(due)
-            );
-        }
+
         let reread = format!(
             "Correcting a row in the source does not correct the binlog: after that, run \
              `millstream resync -c FILE {name}`, which reads the table again."

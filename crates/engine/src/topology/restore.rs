@@ -122,6 +122,8 @@ impl Topology {
     ) -> Result<(), RunError> {
         self.started = true;
         self.resume_removals();
+        let unserved = self.parked.iter().filter(|name| self.is_idle(name)).map(|name| (name.clone(), None));
+        self.set_parking(unserved.collect())?;
         // Recompute the indexes for merged tables with a pending key rename or rewrite, now that all of their shards
         // are restored.
         let renaming = self.aliased.iter().flat_map(|table| self.members(table)).map(|(no, _)| no);

@@ -1,10 +1,8 @@
-//! Stores the positions from which quarantined targets can resume, and lifts the quarantine when the stream is rewound
-//! to them.
+//! Stores the positions from which quarantined targets can resume, and parks their tables there when they do.
 
-use std::time::Duration;
-
-use super::{CaptureState, Cause, Context, DestinationState, Failure, Topology};
+use super::{CaptureState, Context, DestinationState, Failure, Topology};
 use crate::checkpoint::RetryPhase;
+use crate::checkpoint::parking::Parking;
 use crate::checkpoint::resume::Stop;
 use crate::checkpoint::{Step, TableUpdate};
 use crate::delivery::TableMode;
@@ -54,7 +52,7 @@ impl Topology {
 
     /// Whether a new process tries to resume a quarantined target at once.
     pub(crate) fn resumes_at_start(&self, no: TargetNo) -> bool {
-        self.policy.retries && self.resumable(no).is_some()
+        self.resumable(no).is_some_and(|stop| self.policy.retries || stop.slice.is_some())
     }
 
     /// Records the resume point of a target that is about to be quarantined.
@@ -79,6 +77,9 @@ impl Topology {
             _ => Some("its exact position is not known"),
         };
         let mut point = point.unwrap_or_default();
+        if let Some(parking) = &source.notes.parked {
+            point.xa.clone_from(&parking.xa);
+        }
         let last_sequence = point.progress.loads.iter().map(|load| load.seq.1).max().unwrap_or(0);
         point.progress.loads.truncate(if obstacle.is_some() { 0 } else { MAX_LOADS });
         let is_requested = self.request(&name).rebuild;
@@ -87,16 +88,16 @@ impl Topology {
         let repeated = earlier.filter(|stop| stop.point.progress.offset() == point.progress.offset());
         // After a restart, the source time of this position may be unknown, so prefer the stored time.
         point.as_of = repeated.as_ref().and_then(|stop| stop.point.as_of).or(point.as_of);
-        let slice = if let Cause::SliceEnded(length) = failure.cause { Some(length) } else { None };
+
         stops.push(Stop {
             target: no,
             point,
             obstacle: obstacle.map(str::to_owned),
             last_sequence,
-            failures: repeated.filter(|_| slice.is_none()).map_or(0, |stop| stop.failures.saturating_add(1)),
+            failures: repeated.map_or(0, |stop| stop.failures.saturating_add(1)),
             missed_cascades,
-            slice,
-            is_after_request: is_requested && slice.is_none(),
+            slice: None,
+            is_after_request: is_requested,
         });
         Ok(())
     }
@@ -137,19 +138,11 @@ impl Topology {
         if self.resumable(no).is_some() { self.change_stop(no, |stop| stop.missed_cascades = true) } else { Ok(()) }
     }
 
-    /// When a paused replay continues, in Unix seconds. A long replay runs in time slices so that other tables can
-    /// catch up.
-    pub(super) fn next_slice(&self, no: TargetNo) -> Option<u64> {
-        let length: Duration = self.resumable(no)?.slice?;
-        // Pause the replay for as long as it last ran. That is normally enough for the other tables to catch up.
-        Some(self.destination(no).ok()?.quarantine()?.since.saturating_add(length.as_secs()))
-    }
-
     pub(super) fn resumed(&mut self, no: TargetNo, state: TargetState, context: &Context<'_>) -> Result<(), RunError> {
-        let Some(stop) = self.resumable(no).filter(|_| !self.started).cloned() else {
+        let Some(stop) = self.resumable(no).cloned() else {
             return Err(super::impossible(format_args!("target {} cannot resume", no.0)));
         };
-        let attempts = self.retry_of(no).map_or(0, |retry| retry.attempts).saturating_add(stop.slice.is_none().into());
+        let attempts = self.retry_of(no).map_or(0, |retry| retry.attempts).saturating_add(1);
         self.set_retry(no, Some((attempts, RetryPhase::Recovered { since: context.now })))?;
         self.destination_mut(no)?.state = DestinationState::Open;
         let name = self.source_of(no)?.clone();
@@ -158,15 +151,21 @@ impl Topology {
         // Restarts may have advanced the position from which the schema is valid. Move it back to the resume point.
         notes.since.iter_mut().for_each(|since| since.intersect(&stop.point.progress.offset().passed));
         notes.frozen_columns.retain(|_| !is_last);
+        let cause = "it resumes after a quarantine".to_owned();
+        let parking =
+            notes.parked.get_or_insert_with(|| Box::new(Parking { as_of: context.now, ..Parking::default() }));
+        parking.xa.join(&stop.point.xa.clone().anchored(&stop.point.progress.offset().passed));
+        (parking.cause, parking.as_of) = (cause, parking.as_of.min(stop.point.as_of.unwrap_or(context.now)));
         if stop.missed_cascades {
             notes.request_check();
         }
         for own in notes.stops.iter_mut().filter(|own| own.target == no) {
-            (own.obstacle, own.point.progress.loads) = (Some(String::new()), Vec::new());
+            own.obstacle = Some(String::new());
         }
-        let mut update = self.update(&name, [(no, Some(state))])?;
+        let mut update = self.update(&name, [(no, Some(state.clone()))])?;
         update.targets.iter_mut().for_each(|target| target.last = Some(stop.last_sequence).filter(|last| *last > 0));
         self.commit(update);
+        self.attach_targets(&name, vec![(no, state)]);
         Ok(())
     }
 }

@@ -56,8 +56,7 @@ impl Topology {
 
     /// Starts a resync or retry immediately if it need not wait for the stream to pause.
     ///
-    /// That is the case if all targets of the table are quarantined, or if a target to be truncated is being altered,
-    /// which may take hours.
+    /// That is the case if all targets of the table are quarantined, or if a target to be truncated is being altered or parked, which may take hours.
     pub(super) fn recover_if_unserved(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
         let (source, request) = (self.source(name)?, self.request(name));
         let is_altered = |d: &Destination| {
@@ -66,7 +65,9 @@ impl Topology {
                 && !d.is_exclusive()
                 && d.altering().is_some_and(|c| !c.steps.contains(&Step::Replace))
         };
-        let is_due = !self.is_served(source) || request.truncate && self.targets_of(source).any(|(_, d)| is_altered(d));
+        let is_due = !self.is_served(source)
+            || request.truncate && self.targets_of(source).any(|(_, d)| is_altered(d))
+            || request.truncate && source.notes.parked.is_some() && !self.writers_of(source).any(|(_, d)| d.is_held());
         let is_wanted = request.is_any() || self.targets_of(source).any(|(_, d)| d.retry_due);
         if self.started && source.is_captured() && is_wanted && is_due && self.replay_before_rebuild(name).is_none() {
             self.release_for_resync(name, context)
@@ -119,7 +120,7 @@ impl Topology {
             let request = self.request(name);
             match &source.state {
                 CaptureState::Prepared { .. } => may_add,
-                _ if self.replay_before_rebuild(name).is_some() => false,
+                _ if self.misses_barriers(name) || self.replay_before_rebuild(name).is_some() => false,
                 CaptureState::Captured { .. }
                     if request.sweep && !request.truncate && !self.sweep_fence.is_passed(here) =>
                 {

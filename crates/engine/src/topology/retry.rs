@@ -64,9 +64,7 @@ impl Topology {
         let Retry { attempts, phase: RetryPhase::Waiting { since, spent }, .. } = self.retry_of(no)? else {
             return None;
         };
-        if let Some(due) = self.next_slice(no) {
-            return Some((due, attempts));
-        }
+
         let interval = self.policy.first_retry?.saturating_mul(2_u64.saturating_pow(attempts)).min(DAY);
         if self.resumable(no).is_some() {
             return Some((

@@ -32,6 +32,13 @@ impl Topology {
         self.exclusive.iter().copied().find(|no| self.destination(*no).is_ok_and(|shard| shard.name == *table))
     }
 
+    /// Whether a shard's exclusive step has begun. A removal waits for such a step, and any other waits for the removal.
+    pub(crate) fn is_being_copied(&self, table: &QualifiedName, is_running: &dyn Fn(TargetNo) -> bool) -> bool {
+        let has_copy =
+            |no| self.destination(no).is_ok_and(|it| it.altering().is_some_and(|change| change.carried.is_some()));
+        self.exclusive_shard(table).is_some_and(|no| is_running(no) || has_copy(no))
+    }
+
     pub(super) fn reindex_shards(&mut self, name: &QualifiedName) {
         let Some(source) = self.sources.get(name) else { return };
         self.aliased.extend(source.notes.aliases.iter().map(|alias| QualifiedName::from(&alias.sink)));
@@ -110,7 +117,10 @@ impl Topology {
 
     /// The merged tables whose key columns get their new names at the next barrier.
     pub(crate) fn renamable(&self) -> impl Iterator<Item = &QualifiedName> {
-        self.aliased.iter().filter(|table| self.pending.is_empty() && !self.is_any_shard_held(table))
+        let is_behind = |(no, _)| self.source_of(no).is_ok_and(|name| self.misses_barriers(name));
+        self.aliased.iter().filter(move |table| {
+            self.pending.is_empty() && !self.is_any_shard_held(table) && !self.members(table).any(is_behind)
+        })
     }
 
     pub(super) fn is_any_shard_held(&self, table: &QualifiedName) -> bool {

@@ -90,6 +90,7 @@ impl Topology {
         // `notes`.
         notes.retries = core::mem::take(&mut source.notes.retries);
         notes.stops = core::mem::take(&mut source.notes.stops);
+        notes.parked = source.notes.parked.take().filter(|_| !is_reset);
         if is_new || !targets.is_empty() {
             notes.forbid_resuming("the table has got another target or key");
         }

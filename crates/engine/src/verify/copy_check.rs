@@ -61,7 +61,8 @@ impl Verifier {
         let mut reports = Vec::new();
         for (no, destination) in dispatcher.topology().targets_of(source).filter(|(_, d)| d.mode == TableMode::Upsert) {
             let (Some(target), Some(setup)) = (dispatcher.numbered(no), &self.setup) else { continue };
-            if destination.is_changing() || subject::is_being_read(dispatcher, target) {
+            if destination.is_changing() || source.notes.parked.is_some() || subject::is_being_read(dispatcher, target)
+            {
                 return None;
             }
             let refusal = subject::refusal(dispatcher, setup, target);

@@ -30,6 +30,18 @@ impl Verifier {
         if let Some(journal) = &mut self.journal {
             journal.statement_passed();
         }
+        self.note_altered(dispatcher);
+    }
+
+    /// Journals the catch-up cursor's statement, whose earlier loads are all committed.
+    pub(crate) fn note_late_statement(&mut self, dispatcher: &Dispatcher) {
+        self.note_altered(dispatcher);
+        self.journal.iter_mut().for_each(|journal| journal.statement_passed());
+        // A pending statement of the main cursor is journaled again.
+        self.noted = None;
+    }
+
+    fn note_altered(&mut self, dispatcher: &Dispatcher) {
         for left in dispatcher.held_tables() {
             let Some(index) = dispatcher.served(&left.name) else { continue };
             let Some(schema) = dispatcher.table(index).map(|table| &table.schema) else { continue };

@@ -146,10 +146,10 @@ impl BinlogDump {
     /// Builds the command that starts the dump.
     ///
     /// # Errors
-    /// Fails if the server id is 0, the position is beyond 4 GiB, a non-blocking dump requests semi-sync, or this
-    /// server version does not support the kind of start position.
+    /// Fails if a blocking or registered dump has server id 0, the position is beyond 4 GiB, a non-blocking dump requests
+    /// semi-sync, or this server version does not support the kind of start position.
     pub fn request(&self, version: ServerVersion) -> Result<Vec<u8>, Error> {
-        if self.server_id == 0 {
+        if self.server_id == 0 && (self.register || !self.non_blocking) {
             return Err(Error::usage(
                 "server_id 0 is not valid for a replica: choose a value between 1 and 4294967295",
             ));

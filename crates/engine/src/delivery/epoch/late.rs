@@ -75,6 +75,11 @@ impl Delivery {
         self.late.values().filter_map(|late| late.front()?.change.previous.ahead.as_ref())
     }
 
+    /// The position of a target with postponed loads.
+    pub(crate) fn late_place(&self, target: TargetNo) -> Option<&TargetOffset> {
+        self.late.get(&target)?.front()?.change.previous.ahead.as_ref()
+    }
+
     /// Whether a postponed state change is ready for a checkpoint. If so, an epoch must be closed even if it is
     /// otherwise empty.
     #[must_use]

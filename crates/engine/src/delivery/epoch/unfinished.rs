@@ -1,10 +1,40 @@
-//! Finds the exact progress of a target that is about to be quarantined, so that it can resume from there.
+//! Finds the exact progress of a target that is parked or quarantined, so that it can continue from there.
 
 use super::{Delivery, Phase, placed};
 use crate::delivery::record::{LoadId, LoadRecord, TargetNo, TargetState};
 use crate::delivery::resume::Progress;
 
 impl Delivery {
+    /// Whether a checkpoint that is not marked as committed changes a target, or will. Recovery may then move it back.
+    pub(crate) fn is_unsettled(&self, target: TargetNo) -> bool {
+        self.is_late(target)
+            || self.closed.iter().flat_map(|closed| &closed.targets).any(|change| change.target == target)
+            || self.loads.keys().any(|id| id.target == target && id.epoch < self.filling)
+    }
+
+    /// The targets whose loads are committed, in a checkpoint that another target keeps from being marked.
+    pub(crate) fn lingering(&self) -> impl Iterator<Item = TargetNo> {
+        let loads = self.loads.iter().take_while(|_| self.is_idle() && self.has_unmarked());
+        loads.filter(|(id, load)| load.committed && !self.is_late(id.target)).map(|(id, _)| id.target)
+    }
+
+    /// Whether a load of this target's Doris table, from `epoch` or earlier, is not committed.
+    pub(crate) fn is_loading_since(&self, target: TargetNo, epoch: u64) -> bool {
+        let lane = self.lane(target);
+        self.loads.iter().any(|(id, load)| id.epoch <= epoch && !load.committed && self.lane(id.target) == lane)
+    }
+
+    /// Removes a target's loads from the filling epoch, and returns their labels and the transactions to abort.
+    /// No checkpoint lists them, so they can never be committed. All parts of a shared load must be removed.
+    pub(crate) fn discard_open(&mut self, target: TargetNo) -> (Vec<String>, Vec<u64>) {
+        let of = |part| LoadId { epoch: self.filling, target, part };
+        let removed = Vec::from_iter(self.loads.extract_if(of(0)..=of(u16::MAX), |_, _| true));
+        let unused = removed.into_iter().filter(|(id, load)| !self.has(load.carrier.map_or(*id, |carrier| carrier.id)));
+        let (labels, open): (_, Vec<_>) = unused.map(|(_, load)| (load.label, load.precommitted)).unzip();
+        self.prune_lanes();
+        (labels, open.into_iter().flatten().map(|(txn, _)| txn).collect())
+    }
+
     /// Returns a target's confirmed state and its unconfirmed loads. `closed` is the target's state after the last
     /// closed epoch, with an explicit position.
     pub(crate) fn progress(&self, target: TargetNo, closed: TargetState) -> Progress {

@@ -36,9 +36,10 @@ impl Dispatcher {
     pub(crate) fn remember(&mut self, stored: &Migrations) {
         let past = &mut self.cursor.statements;
         past.migrations = stored.clone();
-        let mut processed = self.merge.judged().clone();
-        self.replay_head.iter().for_each(|head| processed.union(&head.offset));
-        past.migrations.rewind(&processed);
+        past.migrations.rewind(self.merge.judged());
+        if self.topology.parked().next().is_none() {
+            past.migrations.forget_ended();
+        }
         // Helper tables that still exist are discovered again at startup.
         past.migrations.left_out.clear();
         past.unsaved = past.migrations != *stored;
@@ -46,7 +47,9 @@ impl Dispatcher {
 
     /// Records the position from which a table's schema is valid, if the stream has not reached it yet.
     pub(crate) fn note_since(&mut self, table: usize, notes: &TableNotes) {
-        let since = notes.since.as_ref().filter(|since| !self.merge.judged().is_superset(since));
+        let since =
+            notes.since.as_ref().filter(|since| notes.parked.is_some() || !self.merge.judged().is_superset(since));
+        self.statements.past.since.remove(&table);
         self.statements.past.since.extend(since.map(|since| (table, since.clone())));
     }
 

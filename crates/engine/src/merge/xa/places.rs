@@ -59,6 +59,11 @@ impl XaPlaces {
             .map_or_else(|| self.from(index), |(_, state)| state.clone())
     }
 
+    /// The XA state for a restart at the position of any target.
+    pub(crate) fn oldest(&self) -> XaCheckpoint {
+        self.from(0)
+    }
+
     /// The index of the last position that every target has reached.
     fn needed(&self) -> usize {
         self.places.iter().skip(1).take_while(|(place, _)| self.least.is_superset(place)).count()

@@ -4,8 +4,10 @@
 //! A pause lasts as long as one epoch takes. A statement on idle tables needs none. The change is first saved in a
 //! separate durable write, and only then carried out.
 
+use std::collections::BTreeSet;
 use tokio::time::Instant;
 
+use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::failpoint::Point;
 use crate::pipeline::clock::unix_seconds;
@@ -60,12 +62,31 @@ impl Driver<'_> {
         {
             self.lifecycle().apply(TableEvent::Passed(here))?;
         }
-        // Do not pause the stream to add or resync tables while loads from earlier epochs are outstanding. Wait until
-        // Doris has accepted them.
-        let wants_barrier = self.lifecycle().wants_barrier() && !self.dispatcher.delivery().has_late();
+        if self.dispatcher.topology().has_pending() {
+            let stuck = self.stuck_lanes();
+            let targets =
+                self.dispatcher.targets().take_while(|_| !stuck.is_empty()).filter(|t| stuck.contains(&t.lane()));
+            let tables = targets.filter_map(|t| self.dispatcher.qualified(t.source).ok()).collect();
+            self.lifecycle().apply(TableEvent::Stuck(tables))?;
+        }
+        let wants_barrier = self.lifecycle().wants_barrier() && self.are_late_tables_stuck();
         self.pausing = !self.ending
             && (self.dispatcher.is_held() || wants_barrier || self.dispatcher.topology().is_altering_atomic());
         Ok(())
+    }
+
+    /// The Doris tables with postponed loads that Doris does not accept.
+    fn stuck_lanes(&self) -> BTreeSet<TargetNo> {
+        let delivery = self.dispatcher.delivery();
+        &delivery.late_lanes() & &self.commits.refused.keys().map(|no| delivery.lane(*no)).collect()
+    }
+
+    /// Whether a barrier would leave out every table with postponed loads. It waits for bulk loads, without a pause.
+    fn are_late_tables_stuck(&self) -> bool {
+        let (late, topology) = (self.dispatcher.delivery().late_lanes(), self.dispatcher.topology());
+        let mut targets =
+            self.dispatcher.targets().take_while(|_| !late.is_empty()).filter(|t| late.contains(&t.lane()));
+        targets.all(|t| topology.source_of(t.no).is_ok_and(|name| topology.misses_barriers(name)))
     }
 
     /// Returns an `AllCommitted` token if the stream is paused and all changes before the pause are committed in Doris.
@@ -86,21 +107,23 @@ impl Driver<'_> {
         if self.dispatcher.is_held() {
             self.dispatcher.drain_encoders()?;
         }
+        if self.pausing {
+            self.dispatcher.supersede_checkpoint();
+        }
         let may_change = !self.dispatcher.topology().is_altering_atomic() && self.dispatcher.is_ready_for_held();
         let proof = self.settled().or_else(|| {
             AllCommitted::when(
-                self.pausing && (self.dispatcher.awaits_only_others() || self.dispatcher.holds_only_committed()),
+                self.pausing
+                    && (self.dispatcher.holds_only_committed()
+                        || self.dispatcher.awaits_only_late()
+                            && (self.dispatcher.is_held() || self.are_late_tables_stuck())),
             )
         });
         if let Some(proof) = proof.filter(|_| may_change) {
-            self.session.board.changes_table();
-            if let Some(held) = self.dispatcher.take_held() {
-                self.at(Point::BeforeSchemaChange).await?;
-                self.lifecycle().apply_statement(&held, proof).await?;
-                self.at(Point::AfterSchemaChange).await?;
-                // Move the stream past the DDL statement. Its transaction may contain further events.
-                self.dispatcher.pass(held)?;
+            if self.dispatcher.is_held() {
+                self.apply_held(proof).await?;
             } else {
+                self.session.board.changes_table();
                 self.lifecycle().barrier(proof).await?;
             }
             self.pausing = self.dispatcher.topology().is_altering_atomic();
@@ -110,6 +133,18 @@ impl Driver<'_> {
             self.lifecycle().begin_work(settled).await?;
         }
         Ok(())
+    }
+
+    /// Applies the active cursor's pending statement, and moves past it. Its transaction may contain further events.
+    pub(super) async fn apply_held(&mut self, proof: AllCommitted) -> Result<(), RunError> {
+        let Some(held) = self.dispatcher.take_held() else { return Ok(()) };
+        if !held.tables.is_empty() {
+            self.session.board.changes_table();
+            self.at(Point::BeforeSchemaChange).await?;
+            self.lifecycle().apply_statement(&held, proof).await?;
+            self.at(Point::AfterSchemaChange).await?;
+        }
+        self.dispatcher.pass(held)
     }
 
     /// Advances pending table changes. Runs at every tick.

@@ -2,7 +2,6 @@
 //! limited.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -11,16 +10,12 @@ use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::deliver::CommitState;
 use crate::reason::StopReason;
-use crate::schema::ddl::Follow;
 use crate::sink::open_load::OpenLoad;
 use crate::sink::shared_load;
 use crate::sink::spill::lost;
 use crate::sink::{Failed, Sink, Stuck};
 use crate::status::delay::Retrying;
 use crate::topology::{Cause, Failure, TableEvent};
-
-/// How long the stream waits at a DDL statement for a table whose loads Doris rejects.
-const STATEMENT_WAIT: Duration = Duration::from_secs(10);
 
 /// The maximum number of tables with stuck loads to log at a time. If more are stuck, the cause is not specific to
 /// those tables.
@@ -61,7 +56,6 @@ impl Driver<'_> {
         self.commits.stuck = parts.collect();
         self.report_stuck(&stuck, now);
         if stuck.is_empty() {
-            self.commits.held_since = None;
             return Ok(());
         }
         stuck
@@ -87,7 +81,7 @@ impl Driver<'_> {
                 self.go_on_without(no)?;
             }
         }
-        self.handle_blocked_statement(&stuck, now)
+        Ok(())
     }
 
     /// Logs a table's rejected loads at once and then at growing intervals, and records the reason for `status`.
@@ -108,41 +102,12 @@ impl Driver<'_> {
         }
     }
 
-    /// Handles stuck loads while the stream is paused at a DDL statement, waiting for all earlier loads to commit.
-    ///
-    /// If the statement needs manual action anyway, it stops waiting for a table whose loads Doris rejects while
-    /// accepting others. A schema change that can be applied automatically waits for as long as the loads are retried.
-    fn handle_blocked_statement(&mut self, stuck: &[Stuck], now: Instant) -> Result<(), RunError> {
-        if !self.dispatcher.held_tables().iter().any(|table| table.follow == Follow::LeaveOut) {
-            self.commits.held_since = None;
-            return Ok(());
-        }
-        let since = *self.commits.held_since.get_or_insert(now);
-        if now.saturating_duration_since(since) < STATEMENT_WAIT {
-            return Ok(());
-        }
-        let late = self.dispatcher.delivery().late_lanes();
-        let is_alone = |s: &&Stuck| {
-            late.contains(&self.dispatcher.delivery().lane(s.load.target)) && self.sink.has_committed_since(s.since)
-        };
-        let Some((load, target)) =
-            stuck.iter().filter(is_alone).find_map(|s| Some((s.load, self.dispatcher.target_of(s.load)?)))
-        else {
-            return Ok(());
-        };
-        let reason = self.commits.why_stuck(target).unwrap_or_else(|| SILENT.to_owned());
-        let text = format!("{reason}. A statement in the binlog cannot be processed until these loads are committed");
-        self.fail_load(load, &text)
-    }
-
     /// Handles a failed load or commit.
     pub(crate) fn sink_failed(&mut self, id: LoadId, failed: Failed, bytes: usize) -> Result<(), RunError> {
         let rejected = self.sink.take_rejected().filter(|upload| upload.id == id);
         let parts: Vec<LoadId> = self.dispatcher.delivery().parts(id).collect();
         // The load may belong to a target that is already detached.
-        let Some((no, index)) =
-            parts.iter().find_map(|part| Some((part.target, self.dispatcher.find_target(part.target)?)))
-        else {
+        let Some(index) = parts.iter().find_map(|part| self.dispatcher.find_target(part.target)) else {
             return Ok(());
         };
         if let (Some(load), Failed::OfRows(reason) | Failed::TooLarge(reason)) = (&rejected, &failed) {
@@ -158,7 +123,6 @@ impl Driver<'_> {
             }
         }
         let text = match failed {
-            Failed::GaveUp(text, _) if self.holds_up_others(no) => text,
             Failed::Run(e) | Failed::GaveUp(_, e) => return Err(e),
             Failed::TooLarge(text) => match self.dispatcher.target_mut(index).and_then(|t| t.throttle.too_large(bytes))
             {
@@ -192,30 +156,26 @@ impl Driver<'_> {
         self.lifecycle().apply(TableEvent::Failed(no, Failure { why, text, cause: Cause::Destination }))
     }
 
+    /// Lets the epoch commit without a stuck target, and moves its loads to disk, also those of an open transaction.
     fn go_on_without(&mut self, no: TargetNo) -> Result<(), RunError> {
-        let Some(index) = self.dispatcher.put_off(no) else { return Ok(()) };
-        self.commits.awaits_commits = false;
-        let Some((target, overflow)) = self.dispatcher.outputs_mut().spilling(index) else { return Ok(()) };
-        tracing::info!(
-            table = target.name(),
-            "closing the epoch without this table; its rows are delayed until Doris accepts them"
-        );
-        let freed = self.sink.spill_late_loads(target, |body| overflow.spill(body).map_err(lost))?;
-        self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_sub(freed);
+        let Some(index) = self.dispatcher.find_target(no) else { return Ok(()) };
+        if let Some(target) = self.dispatcher.put_off(no).and_then(|index| self.dispatcher.target(index)) {
+            self.commits.awaits_commits = false;
+            tracing::info!(
+                table = target.name(),
+                "closing the epoch without this table; its rows are delayed until Doris accepts them"
+            );
+        }
+        let Some(target) = self.dispatcher.target_mut(index).filter(|target| target.staging.is_none()) else {
+            return Ok(());
+        };
+        target.throttle.set_behind(true);
+        let Some((target, file)) = self.dispatcher.outputs_mut().spilling(index) else { return Ok(()) };
+        if file.free_bytes().is_none_or(|free| free / 2 > self.commits.uploading_bytes as u64) {
+            let freed = self.sink.spill_late_loads(target, |body| file.spill(body).map_err(lost))?;
+            self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_sub(freed);
+        }
         Ok(())
-    }
-
-    /// Whether this target's stuck loads alone keep the stream paused at a DDL statement, so that it may be
-    /// quarantined.
-    ///
-    /// Other tables load nothing during the pause, so the fault may lie with all of Doris. Therefore only a target that
-    /// recovers from quarantine automatically qualifies.
-    fn holds_up_others(&self, no: TargetNo) -> bool {
-        let lane = |no| self.dispatcher.delivery().lane(no);
-        self.dispatcher.is_held()
-            && self.dispatcher.delivery().is_late(no)
-            && self.commits.stuck.keys().all(|stuck| lane(*stuck) == lane(no))
-            && self.dispatcher.topology().may_retry(no)
     }
 
     /// Whether all undelivered rows belong to targets whose loads were postponed so that an epoch could commit without

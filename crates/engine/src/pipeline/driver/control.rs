@@ -2,12 +2,9 @@
 
 use tokio::time::Instant;
 
-use crate::checkpoint::MetadataKey;
-use crate::checkpoint::resume::ResumeRequest;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status, TableState, TableStatus};
 use crate::control::resync::Options;
 use crate::control::resync::{self, Asking};
-use crate::control::retry::Retry;
 use crate::control::{Asked, left_out, uncaptured};
 use crate::error::RunError;
 use crate::merge::RangeState;
@@ -39,15 +36,12 @@ impl Driver<'_> {
             }
             Asked::Retry(retry, reply) => {
                 let mut answer = retry.store(self.store, self.dispatcher.topology(), self.preparer.case, "now");
-                if let (Ok(text), Some(max_delay)) = (&mut answer, retry.max_delay)
-                    && super::replay::Replay::extend(self, &retry.tables, max_delay)?
-                {
-                    let others = if text == Retry::NOTHING_TO_DO { String::new() } else { format!(" {text}") };
-                    *text = format!("The running replay continues with this --max-delay.{others}");
+                if let (Ok(text), true) = (&mut answer, self.dispatcher.has_parked()) {
+                    text.push_str(" Parked tables catch up automatically.");
                 }
                 reply.send(answer).ok();
-                self.replay.requested =
-                    self.store.metadata::<ResumeRequest>(MetadataKey::Resume)?.map(|request| request.not_before);
+                self.catch_up.retry(retry.max_delay);
+                self.read_resume_request()?;
                 return Ok(());
             }
             Asked::Wait(wait, reply) => {
@@ -105,7 +99,7 @@ impl Driver<'_> {
 
     /// Stores a resync request. It is carried out once the stream has been paused and all loads are committed.
     fn request_resync(&mut self, resync: &Resync, options: Options) -> Result<Result<String, String>, RunError> {
-        if self.ending && self.replay.restarting.is_none() {
+        if self.ending && self.switching.is_none() {
             return Ok(Err("millstream is stopping; try again after it has stopped".to_owned()));
         }
         let asked = Asking { resync, options, running: true };
@@ -160,7 +154,11 @@ impl Driver<'_> {
                 let (.., why) = groups().find_map(|group| self.chunks.altered.get(&group.id))?;
                 Some(format!("its snapshot is waiting, because the table cannot be read: {why}"))
             })
-            .or_else(|| topology.activity(source, |no| Some(&self.background.steps.hindrance(no)?.reason)))
+            .or_else(|| topology.activity(source, |no| Some(&self.background.steps.hindrance(no)?.reason)));
+        let reason = self
+            .catch_up
+            .describe(&self.dispatcher, &self.session.board, name, reason.as_deref())
+            .or(reason)
             .or_else(|| source.notes.summary(name, self.dispatcher.migrations()));
         TableStatus {
             table: name.to_string(),

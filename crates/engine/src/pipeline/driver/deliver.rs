@@ -44,8 +44,7 @@ pub(super) struct CommitState {
     pub(super) stuck: BTreeMap<TargetNo, Option<String>>,
     /// Targets that were stuck, and have had no commit since.
     pub(super) refused: BTreeMap<TargetNo, Retrying>,
-    /// When the stream paused for the pending statement.
-    pub(super) held_since: Option<Instant>,
+
     /// The epoch's rows in the atomic database's staging tables. Set from the checkpoint write until the transaction
     /// that makes them visible begins.
     pub(super) group: Option<Group>,
@@ -72,7 +71,7 @@ impl CommitState {
             recording: None,
             stuck: BTreeMap::new(),
             refused: BTreeMap::new(),
-            held_since: None,
+
             group: None,
             uploading_bytes: 0,
             waiting_uploads: Vec::new(),
@@ -150,10 +149,15 @@ impl CommitState {
 
     /// Drops the state of a detached target, after `delivery` has dropped its loads.
     pub(super) fn forget(&mut self, target: TargetNo, delivery: &Delivery) {
-        self.awaits_commits = false;
-        self.committing.retain(|id| delivery.has(*id));
         self.stuck.remove(&target);
         self.refused.remove(&target);
+        self.forget_loads(delivery);
+    }
+
+    /// Drops the loads that `delivery` no longer has.
+    pub(super) fn forget_loads(&mut self, delivery: &Delivery) {
+        self.awaits_commits = false;
+        self.committing.retain(|id| delivery.has(*id));
         for upload in self.waiting_uploads.extract_if(.., |upload| !delivery.has(upload.id)) {
             self.uploading_bytes = self.uploading_bytes.saturating_sub(upload.weight());
         }
@@ -189,7 +193,10 @@ fn postponed_loads(dispatcher: &Dispatcher, sink: &Sink) -> BTreeSet<(String, St
 impl Driver<'_> {
     /// Seals or spills batches when they use too much memory.
     pub(crate) fn make_room(&mut self) -> Result<(), RunError> {
-        while self.dispatcher.outputs().memory() > self.limits.output / 2 && self.dispatcher.make_room()? {
+        while !self.blocking.lacks_disk
+            && self.dispatcher.outputs().memory() > self.limits.output / 2
+            && self.dispatcher.make_room()?
+        {
             if self.sink.is_visible_before_checkpoint() {
                 self.save_suspects(true)?;
             }
@@ -205,13 +212,14 @@ impl Driver<'_> {
     pub(super) fn close_epoch(&mut self, now: Instant) -> Result<(), RunError> {
         let clock = self.commits.clock(now);
         let drains = self.dispatcher.outputs().bulk.is_active() && self.lifecycle().wants_barrier();
+        let is_hurried = self.hurry_for_parked(now);
         let is_bulk_due = self.dispatcher.update_bulk(|no| self.commits.stuck.contains_key(&no), drains);
         let close = match self.commits.schedule.due(clock) {
             _ if !self.dispatcher.delivery().may_close() => return Ok(()),
             _ if self.ending || self.pausing => Close::Flush,
             _ if self.dispatcher.outputs().wants_close() => Close::Regular,
             Some(close) => close,
-            None if is_bulk_due || self.hurry_for_verifier(clock) => Close::Overflow,
+            None if is_bulk_due || is_hurried || self.hurry_for_verifier(clock) => Close::Overflow,
             None => return Ok(()),
         };
         self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
@@ -360,10 +368,11 @@ impl Driver<'_> {
                     self.save_suspects(false)?;
                     self.verifier.recording(&record, &self.dispatcher).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
-                    let history = self.dispatcher.history_for(&record);
+                    let floor = self.floor(&record);
+                    let history = self.dispatcher.history_for(&record, floor.as_ref());
                     let (unseen, postponed) = (self.sink.unseen_loads(), postponed_loads(&self.dispatcher, &self.sink));
                     self.commits.recording =
-                        Some(self.store.begin_record(self.era, &record, &history, &unseen, &postponed)?);
+                        Some(self.store.begin_record(self.era, &record, (&history, floor), &unseen, &postponed)?);
                     if let Some(permit) = self.commits.permit().now_or_never() {
                         self.recorded(permit?).await?;
                     }
@@ -432,7 +441,7 @@ impl Driver<'_> {
             && !self.sink.is_aborting()
             && self.commits.uploading_bytes == 0;
         let patience = LATE_LOAD_TIMEOUT.min(self.preparer.config.operation().shutdown_timeout.div_f32(4.0));
-        if idle && self.stop_seen.is_none() && self.replay.restarting.is_none() {
+        if idle && self.stop_seen.is_none() && self.switching.is_none() {
             self.sink.wait_visible().await?;
         } else if idle {
             // A timeout is harmless: committed loads become visible without further action.

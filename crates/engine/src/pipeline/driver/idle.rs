@@ -105,6 +105,7 @@ impl Driver<'_> {
             dispatcher.delivery().is_at_rest() && !dispatcher.delivery().wants_record() && !self.sink.is_busy();
         let changing = dispatcher.topology().is_busy()
             || dispatcher.is_held()
+            || dispatcher.has_parked()
             || self.verifier.is_busy()
             || self.background.comments.is_busy()
             || self.background.clear_text.is_busy(dispatcher.topology());

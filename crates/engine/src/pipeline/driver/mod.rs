@@ -3,21 +3,27 @@
 
 mod barrier;
 mod behind;
+mod blockers;
+mod budget;
 pub(super) mod cascades;
+mod catch_up;
 mod chunks;
 mod control;
 mod deliver;
 mod full_scan;
+mod gtid_switch;
 mod idle;
 mod incomplete;
 mod lifecycle;
 mod questions;
 mod read_failures;
-mod replay;
+
 mod report;
+mod resume;
 mod schema_check;
 mod source;
 mod stop;
+mod uncertain;
 mod verify;
 mod watermarks;
 mod xa;
@@ -38,7 +44,7 @@ use crate::key::Collations;
 use crate::metrics::Report;
 use crate::mutants::Rules;
 use crate::pipeline::add_table::TablePreparer;
-use crate::pipeline::driver::replay::Replay;
+
 use crate::pipeline::driver::watermarks::{Tracking, WatermarkTracker};
 use crate::pipeline::session::RunContext;
 use crate::reason::StopReason;
@@ -106,7 +112,8 @@ impl StopCondition {
 pub(crate) struct Limits {
     /// The memory limit for binlog events that are read ahead, in bytes.
     pub(crate) packets: usize,
-    /// The memory limit for changes that are held until their snapshot chunk is emitted, in bytes.
+    /// The memory limit for changes that are held until their snapshot chunk is emitted, in bytes. A catch-up cursor borrows
+    /// three quarters of it.
     pub(crate) held: usize,
     /// The memory limit for snapshot rows that are being read or wait for their high watermark, in bytes.
     pub(crate) chunks: usize,
@@ -189,7 +196,11 @@ pub(crate) struct Driver<'r> {
     background: Background,
     inherited: Inherited,
     questions: Questions,
-    replay: Replay,
+    blocking: blockers::Blocking,
+    catch_up: catch_up::CatchUp,
+    resumer: resume::Resumer,
+    /// When the loop began to end, so that a restart switches to GTIDs.
+    switching: Option<Instant>,
     watermarks: WatermarkTracker,
     cascades: cascades::CascadeState,
     /// Whether the run is ending. If so, nothing new is read, and the current epoch is closed.
@@ -261,7 +272,10 @@ impl<'r> Driver<'r> {
             inherited: parts.inherited,
             questions: Questions::default(),
             cascades: cascades::CascadeState::default(),
-            replay: Replay::new(now),
+            blocking: blockers::Blocking::new(now),
+            catch_up: catch_up::CatchUp::default(),
+            resumer: resume::Resumer::default(),
+            switching: None,
             ending: false,
             stop_seen: None,
             stopped: None,
@@ -300,6 +314,17 @@ pub(crate) fn stream_decoder() -> EventDecoder {
     EventDecoder::new(DecoderOptions { stream_checksum: Some(Checksum::Crc32), ..DecoderOptions::default() })
 }
 
+/// Requests the collation weights for the waiting event and for the events after it.
+fn ask_for_weights(dispatcher: &mut Dispatcher, backlog: &Events, fetcher: &mut WeightFetcher) {
+    for raw in backlog.iter().take(LOOK_AHEAD_EVENTS) {
+        if dispatcher.weights_wanted() >= LOOK_AHEAD_TEXTS {
+            break;
+        }
+        dispatcher.look_ahead(raw);
+    }
+    fetcher.ask(|| dispatcher.weight_questions());
+}
+
 impl Driver<'_> {
     /// Runs the main loop until the stop condition is met, a stop is requested, or an error occurs.
     async fn turn(&mut self) -> Result<(), RunError> {
@@ -312,7 +337,7 @@ impl Driver<'_> {
         Tracking::of(self).update_watermarks(Instant::now());
         self.report_tables(Instant::now())?;
         self.session.board.enter(Phase::Running, None);
-        Replay::start(self)?;
+        self.resume_at_start()?;
         let mut ticks = Ticks::new();
         loop {
             self.write_pieces().await?;
@@ -321,6 +346,7 @@ impl Driver<'_> {
             self.reporter.refresh_quarantines(&mut self.dispatcher);
             self.serve_verifier()?;
             self.serve_cascades()?;
+            self.park_blockers(now)?;
             if !self.dispatcher.is_inside() {
                 self.at(Point::Boundary).await?;
                 self.boundary(now).await?;
@@ -333,10 +359,14 @@ impl Driver<'_> {
             self.deliver().await?;
             self.report_commits();
             self.make_changes().await?;
-            if self.is_finished().await? && !Replay::postpone(self) {
+            self.resume_examined()?;
+            if self.dispatcher.has_parked() || self.catch_up.is_running() {
+                Box::pin(self.advance_parked(now)).await?;
+            }
+            if self.is_finished().await? && !self.postpone_switch() {
                 self.check_before_stop().await;
                 self.report_snapshots(now, true)?;
-                Replay::restart(self)?;
+                self.restart_for_gtids()?;
                 if self.stop_seen.is_none() {
                     Box::pin(Tracking::of(self).publish_last_watermarks()).await;
                 }
@@ -358,7 +388,10 @@ impl Driver<'_> {
         let has_backlog = !self.stream.backlog.is_empty() || self.dispatcher.is_paused();
         let wants_batch = may_read && !has_backlog && self.stream.source.is_some();
         let has_events = may_read && has_backlog && !self.dispatcher.is_waiting();
-        let (wait, mut ticked) = (if has_events { TickWait::No } else { self.next_wait(ticks) }, false);
+        let (wants_past_batch, has_past_events) = self.catch_up_wants();
+        let is_its_turn = self.catch_up.has_turn;
+        let (wait, mut ticked) =
+            (if has_events || has_past_events { TickWait::No } else { self.next_wait(ticks) }, false);
         if matches!(wait, TickWait::Traffic(_)) {
             // Update the status now, because no tick follows soon.
             self.pulse(Instant::now());
@@ -378,10 +411,13 @@ impl Driver<'_> {
             answer = self.questions.next(), if self.questions.is_busy() => self.answered(answer)?,
             answer = self.cascades.next(), if self.cascades.is_reading() => self.on_foreign_keys(answer)?,
             () = self.verifier.next(), if self.verifier.is_busy() => {}
+            examined = self.resumer.next(), if self.resumer.is_busy() => self.resumer.examined.push(examined),
             () = ticks.next(wait, &mut self.stop) => {
                 ticked = true;
                 self.on_tick()?;
             }
+            input = self.catch_up.next(wants_past_batch), if self.catch_up.is_busy() => self.on_catch_up_input(input)?,
+            () = core::future::ready(()), if has_past_events && is_its_turn => self.catch_up_events()?,
             () = core::future::ready(()), if has_events => self.events()?,
             batch = source::next_batch(&mut self.stream.source), if wants_batch => {
                 if wait == TickWait::Rest {
@@ -390,6 +426,7 @@ impl Driver<'_> {
                 }
                 self.batch(batch).await?;
             }
+            () = core::future::ready(()), if has_past_events => self.catch_up_events()?,
         }
         ticks.end_wait(ticked);
         Ok(())
@@ -397,18 +434,26 @@ impl Driver<'_> {
 
     /// Whether more of the stream may be processed now.
     fn may_read(&self) -> bool {
-        let closing = self.ending
+        let may_begin = || !self.is_closing() && !self.dispatcher.is_inside() && !self.catch_up.pauses_main();
+        (self.dispatcher.is_cursor_inside() || may_begin()) && self.has_room()
+    }
+
+    /// Whether no further transaction may begin for now.
+    fn is_closing(&self) -> bool {
+        self.ending
             || self.reporter.paused().stream
             || self.pausing
             || self.dispatcher.outputs().wants_close()
-            || self.dispatcher.outputs().bulk.pauses_stream();
-        if closing && !self.dispatcher.is_inside() {
-            return false;
-        }
+            || self.dispatcher.outputs().bulk.pauses_stream()
+    }
+
+    /// Whether the resources that all tables share allow another event.
+    fn has_room(&self) -> bool {
         let is_uploading =
             |load| self.dispatcher.delivery().awaits_precommit(load) && !self.commits.stuck.contains_key(&load.target);
         self.output_bytes() < self.limits.output
             && !self.dispatcher.outputs().bulk.pauses_transaction(is_uploading)
+            && !self.blocking.lacks_disk
             && self.hooks.may_judge()
             && !self.sink.errors().is_some_and(ErrorLog::is_full)
             && !self.dispatcher.cascades().is_waiting()
@@ -421,6 +466,7 @@ impl Driver<'_> {
     /// Processes buffered events until other work is due.
     fn events(&mut self) -> Result<(), RunError> {
         let judged = self.process_events();
+        self.catch_up.has_turn = true;
         if judged.is_err() || self.stopped.is_some() {
             // Report an encoding error of an earlier row before the error of this event.
             self.dispatcher.drain_encoders()?;
@@ -435,6 +481,9 @@ impl Driver<'_> {
     }
 
     fn process_events(&mut self) -> Result<(), RunError> {
+        // The cursors take turns between transactions.
+        let yields = self.catch_up.is_running() && self.dispatcher.is_cursor_inside();
+        let held = if self.catch_up.is_running() { self.limits.held / 4 } else { self.limits.held };
         for _ in 0..EVENTS_PER_TURN {
             let next = if self.dispatcher.is_paused() {
                 self.dispatcher.resume()
@@ -463,7 +512,7 @@ impl Driver<'_> {
                 break;
             }
             if self.dispatcher.is_waiting() {
-                self.ask_for_weights();
+                ask_for_weights(&mut self.dispatcher, &self.stream.backlog, &mut self.weight_fetcher);
                 break;
             }
             let outputs = self.dispatcher.outputs();
@@ -475,7 +524,8 @@ impl Driver<'_> {
                 break;
             }
             if flow == Flow::Boundary
-                && (!self.chunks.outcomes.is_empty()
+                && (yields
+                    || !self.chunks.outcomes.is_empty()
                     || self.dispatcher.merge().entry_due().is_some()
                     || self.dispatcher.outputs().wants_close()
                     || self.ending
@@ -484,23 +534,11 @@ impl Driver<'_> {
             {
                 break;
             }
-            if self.dispatcher.merge().held_bytes() > self.limits.held {
+            if self.dispatcher.merge().held_bytes() > held {
                 self.give_up_youngest();
             }
         }
         Ok(())
-    }
-
-    /// Requests the collation weights for the waiting event and for the events after it.
-    fn ask_for_weights(&mut self) {
-        let Self { dispatcher, stream, .. } = self;
-        for raw in stream.backlog.iter().take(LOOK_AHEAD_EVENTS) {
-            if dispatcher.weights_wanted() >= LOOK_AHEAD_TEXTS {
-                break;
-            }
-            dispatcher.look_ahead(raw);
-        }
-        self.weight_fetcher.ask(|| dispatcher.weight_questions());
     }
 
     fn on_weights(&mut self, answers: Answers) -> Result<(), RunError> {
@@ -544,7 +582,9 @@ impl Driver<'_> {
         self.handle_stop(now)?;
         self.handle_stuck_loads(now)?;
         self.advance_changes(now)?;
-        Replay::tick(self, now)?;
+        self.examine_quarantined(now)?;
+        self.consider_gtids(now)?;
+        self.catch_up.is_due = true;
         let is_ending = self.ending;
         for (no, damage) in Tracking::of(self).tick(now, is_ending) {
             if self.dispatcher.numbered(no).is_some() {
@@ -610,16 +650,16 @@ impl Driver<'_> {
             if self.goal_reached() && self.are_cascades_followed() && self.is_last_sweep_over() {
                 self.ending = true;
             } else if self.goal.is_passed(&self.dispatcher)
-                && !Replay::is_pending(self)
+                && !self.resumer.is_pending()
                 && let Some(error) = incomplete::give_up(
                     &self.dispatcher,
-                    (&self.chunks.failures, &self.background),
+                    (&self.chunks.failures, &self.background, &self.catch_up),
                     &self.preparer,
                     now,
                 )
             {
                 (self.stopped, self.ending) = (Some((error, now)), true);
-            } else if !pausing && !self.reporter.paused().is_any() && !self.dispatcher.is_replaying() {
+            } else if !pausing && !self.reporter.paused().is_any() {
                 self.ask_for_xa(now);
                 if self.dispatcher.is_live() || self.throttle.allows_read() {
                     self.assign(now);
@@ -636,7 +676,8 @@ impl Driver<'_> {
     }
 
     fn goal_reached(&self) -> bool {
-        if Replay::is_pending(self)
+        if self.resumer.is_pending()
+            || self.dispatcher.has_parked()
             || self.background.comments.is_busy()
             || self.background.clear_text.is_busy(self.dispatcher.topology())
             || self.background.claims.is_busy()

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use crate::checkpoint::MetadataKey;
 use crate::delivery::{SourceOffset, TargetNo};
 use crate::dispatch::Dispatcher;
+use crate::dispatch::Role;
 use crate::error::RunError;
 use crate::merge::GroupId;
 use crate::pipeline::driver::Driver;
@@ -187,7 +188,9 @@ impl Driver<'_> {
         self.reporter.freshness.closed(Reached { passed, position, as_of: self.read_as_of() });
         let epoch = self.dispatcher.delivery().filling().saturating_sub(1);
         for load in self.dispatcher.outputs().bulk.loads().filter(|load| load.epoch == epoch) {
-            self.reporter.freshness.follows_later(load.target, epoch);
+            if self.dispatcher.numbered(load.target).is_some_and(|target| self.dispatcher.follows_main(target.source)) {
+                self.reporter.freshness.follows_later(load.target, epoch);
+            }
         }
     }
 
@@ -201,7 +204,13 @@ impl Driver<'_> {
                 let was_late = t.last.ahead.is_some() && freshness.behind_since(t.no).is_some();
                 t.held || delivery.is_late(t.no) || was_late
             });
-            let without: Vec<_> = if freshness.is_closed() { without.map(|t| t.no).collect() } else { Vec::new() };
+            let parked = self
+                .dispatcher
+                .parked()
+                .filter(|(_, role)| *role != Role::Rejoined)
+                .flat_map(|(table, _)| self.dispatcher.numbers_of(table));
+            let without: Vec<_> =
+                if freshness.is_closed() { without.map(|t| t.no).chain(parked).collect() } else { Vec::new() };
             if !without.is_empty() {
                 freshness.catch_up(&delivery.first_uncommitted());
             }

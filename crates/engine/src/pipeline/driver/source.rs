@@ -92,6 +92,7 @@ impl Driver<'_> {
             || !self.dispatcher.is_live()
             || self.dispatcher.topology().is_busy()
             || self.verifier.is_busy()
+            || self.catch_up.is_running()
     }
 
     /// Lets the reader batch live traffic while nothing waits for it.
@@ -175,7 +176,6 @@ impl Driver<'_> {
         }
         if e.is_position_lost() {
             if self.limits.failover_after.is_some()
-                || self.dispatcher.is_replaying()
                 || self.preparer.config.recovery().rebuilds_if_purged
                 || self.store.metadata::<Vec<String>>(MetadataKey::Accepted)?.is_some()
             {

@@ -52,8 +52,7 @@ impl Driver<'_> {
     /// Describes what the main loop is waiting for, so that the watchdog can report a stall. `None` if no work is due.
     pub(super) fn wait(&self) -> Option<Wait> {
         let (dispatcher, paused) = (&self.dispatcher, self.reporter.paused());
-        let reads =
-            !paused.is_any() && !dispatcher.is_live() && !dispatcher.is_replaying() && self.throttle.reason().is_none();
+        let reads = !paused.is_any() && !dispatcher.is_live() && self.throttle.reason().is_none();
         let wait = if !self.commits.stuck.is_empty() {
             Wait::Long("Doris to accept the loads of a table")
         } else if dispatcher.outputs().bulk.loads().next().is_some() {
@@ -66,6 +65,8 @@ impl Driver<'_> {
             Wait::Long("the source to answer a catalog query")
         } else if self.ending {
             Wait::Short("the last epoch of the run")
+        } else if !paused.stream && dispatcher.has_parked() {
+            Wait::Long("a parked table to catch up")
         } else if !paused.stream && !self.may_read() {
             Wait::Short("pending rows to be loaded, before more of the binlog is read")
         } else if reads && dispatcher.xa_tracker().undecided().next().is_some() {

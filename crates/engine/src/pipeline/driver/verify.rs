@@ -35,11 +35,7 @@ impl Driver<'_> {
     /// Returns whether `verify` may act now ([`Stream::at_boundary`]), and whether there is memory for repaired rows
     /// ([`Stream::has_room`]).
     pub(super) fn verifier_may(&self) -> (bool, bool) {
-        let at_boundary = !(self.dispatcher.is_inside()
-            || self.dispatcher.is_held()
-            || self.pausing
-            || self.ending
-            || self.dispatcher.is_replaying());
+        let at_boundary = !(self.dispatcher.is_inside() || self.dispatcher.is_held() || self.pausing || self.ending);
         (at_boundary, self.output_bytes() < self.limits.output)
     }
 
@@ -65,7 +61,7 @@ impl Driver<'_> {
         self.verifier.awaited().into_iter().flatten().filter(|index| self.hurry(*index, clock)).count() > 0
     }
 
-    fn hurry(&mut self, index: usize, clock: u64) -> bool {
+    pub(super) fn hurry(&mut self, index: usize, clock: u64) -> bool {
         let has_rows = self.dispatcher.outputs().batch_bytes(index) > 0;
         let target = self.dispatcher.target_mut(index).filter(|t| (has_rows || t.loads > 0) && !t.gate.holds_loads());
         target.is_some_and(|t| {

@@ -86,7 +86,7 @@ pub(crate) async fn build<'r>(
     let (dialect, rules, hooks) = (fencing.dialect, options.rules(), &options.hooks);
     let stream = Stream { offset, era, dialect, rules, limits: &limits };
     let mut dispatcher = Box::pin(stream.dispatcher(&mut known, topology, session, &mut carried.total)).await?;
-    dispatcher.set_replay_head(store.metadata(MetadataKey::ReplayHead)?);
+
     dispatcher.remember(&pending.migrations);
     dispatcher.trace_lineage(&known.config, &pending);
     *dispatcher.cascades_mut() = cascades;

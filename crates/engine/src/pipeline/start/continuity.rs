@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use millstream_binlog::{Gtid, GtidSet};
 use millstream_wire::{ConnectOptions, Connection};
 
-use crate::checkpoint::resume::{ReplayHead, ResumeRequest};
 use crate::checkpoint::{DynStore, MetadataKey, Relocation, SourceState, StoredState};
 use crate::config::Config;
 use crate::connect::is_permanent;
@@ -30,15 +29,16 @@ pub(super) struct Candidate<'a> {
 /// The stored positions, after the last epoch is recovered.
 pub(super) struct Stored {
     pub(super) positions: Relocation,
+    /// The positions of parked tables, which `positions` omits.
+    pub(super) parked: BTreeMap<TargetNo, TargetState>,
     /// The arguments of `millstream accept`.
     accepted: Vec<String>,
-    /// Whether a replay is requested or running. Its positions cannot be converted to GTIDs.
-    is_replay: bool,
 }
 
 impl Stored {
-    pub(super) const fn of(positions: Relocation) -> Self {
-        Self { positions, accepted: Vec::new(), is_replay: true }
+    /// The same state with other positions.
+    pub(super) fn with(&self, positions: Relocation) -> Self {
+        Self { positions, parked: BTreeMap::new(), accepted: self.accepted.clone() }
     }
 
     /// Collects the stored positions. A target without its own position is at `begin`, as arranged by
@@ -54,19 +54,28 @@ impl Stored {
             let position = place.position.clone();
             history.read = place.created.map(|created| ReadPosition { position, created, last_offset: None });
         }
+        let notes = store.pending_changes()?.notes;
+        let (mut targets, is_parked) =
+            (targets.clone(), |table| notes.get(table).is_some_and(|notes| notes.parked.is_some()));
+        let parked = state
+            .targets
+            .iter()
+            .filter(|t| is_parked(&t.source))
+            .filter_map(|t| targets.remove_entry(&t.target))
+            .collect();
+        let floor = store.floor(state)?.filter(|floor| begin.is_superset(&floor.offset));
         let positions = Relocation {
             source: state.source.clone().unwrap_or(SourceState { server_uuid: String::new(), fence: None }),
             stream: TargetOffset::boundary(begin.clone()),
-            targets: targets.clone(),
-            xa: state.xa_at(begin).clone(),
-            notes: store.pending_changes()?.notes,
+            targets,
+            xa: floor.map_or_else(|| state.xa_at(begin).clone(), |floor| floor.xa),
+            notes,
             history,
             keeps_ids: true,
             completes: None,
         };
-        let is_replay = store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?.is_some()
-            || store.metadata::<ResumeRequest>(MetadataKey::Resume)?.is_some();
-        Ok(Self { positions, is_replay, accepted: store.metadata(MetadataKey::Accepted)?.unwrap_or_default() })
+
+        Ok(Self { positions, parked, accepted: store.metadata(MetadataKey::Accepted)?.unwrap_or_default() })
     }
 }
 
@@ -223,7 +232,6 @@ async fn by_position(
         return Ok(Err(unfit));
     }
     if binlog == Some(Binlog::Same)
-        && !stored.is_replay
         && let Some(to) =
             Box::pin(translate::to_gtids(control, (connect, config.source.server_id), at)).await.map_err(unscanned)?
     {

@@ -4,13 +4,13 @@ use millstream_wire::{ConnectOptions, Connection};
 
 use super::continuity::{self, Candidate, Stored};
 use super::executor::Executor;
+use super::parking;
 use super::survey::Survey;
 use super::{gap, swaps};
 use crate::checkpoint::{MemoryBackend, MetadataKey, RebuildWhen, Store, StoredState};
 use crate::config::{Config, Shaping, SnapshotMode};
 use crate::control::command::{Answer, Command};
 use crate::control::exchange;
-use crate::delivery::resume;
 use crate::error::RunError;
 use crate::key::KeyRange;
 use crate::mutants::Rules;
@@ -121,7 +121,8 @@ async fn predict(
     if let Some((connect, hosts)) = connect {
         let served = state.targets.iter().filter(|t| !executor.is_out(t.target));
         let mut places = served.map(|t| (t.target, t.state.clone())).collect();
-        let stored = Stored::read(store, state, &resume(&state.stream, &mut places).passed, &places)?;
+        let begin = parking::begin(state, &mut places, &mut executor, store)?;
+        let stored = Stored::read(store, state, &begin, &places)?;
         match continuity::check(&mut Candidate { control, connect, facts, config }, &stored).await? {
             // With several hosts, a run selects a suitable one.
             Err(_) if hosts.are_several() && !Box::pin(is_purged_everywhere(config, hosts, &stored)).await => {}
@@ -135,6 +136,7 @@ async fn predict(
                 }
             }
             Err(Unfit::Behind(e) | Unfit::Other(e)) => return Err(e),
+            Ok(continuity::Continuation::Same(_)) => parking::stop_purged((config, facts), &mut executor)?,
             Ok(_) => {}
         }
     }

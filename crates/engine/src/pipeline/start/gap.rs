@@ -11,7 +11,7 @@ use crate::error::{REBUILD_HINT, RunError};
 use crate::reason::StopReason;
 use crate::source::files;
 use crate::source::identity::{SourceFacts, unavailable};
-use crate::topology::{Cause, Failure, TableEvent, Topology};
+use crate::topology::{Failure, TableEvent, Topology};
 
 /// Carries out `resync --all --rebuild` for a stream that can continue. Returns whether that was requested.
 pub(super) fn request_each(topology: &Topology, era: u32, store: &mut DynStore<'_>) -> Result<bool, RunError> {
@@ -63,13 +63,6 @@ fn continue_histories(store: &mut DynStore<'_>) -> Result<(), RunError> {
         .write_table(era, &TableWrite::Requests(requests.into_keys().map(|name| (name, Request::REFILL)).collect()))?)
 }
 
-fn is_purged(offset: &SourceOffset, facts: &SourceFacts) -> bool {
-    match offset {
-        SourceOffset::Gtids(set) => !set.is_superset(&facts.purged),
-        SourceOffset::Position(at) => !facts.files.iter().any(|file| **file == *at.position.file),
-    }
-}
-
 /// Quarantines the targets that are behind a purge which the `stream` has passed. If there are any, returns the
 /// positions from which the others continue.
 pub(super) fn stop_late_targets(
@@ -79,25 +72,24 @@ pub(super) fn stop_late_targets(
 ) -> Result<Option<Relocation>, RunError> {
     let (mut to, mut late) = (Relocation { stream: stream.clone(), ..at.clone() }, Vec::new());
     for (no, state) in &mut to.targets {
-        late.extend(is_purged(&state.ahead.get_or_insert_with(|| at.stream.clone()).passed, facts).then_some(*no));
+        late.extend(facts.has_purged(&state.ahead.get_or_insert_with(|| at.stream.clone()).passed).then_some(*no));
     }
-    let cause = if config.recovery().rebuilds_if_purged { Cause::Destination } else { Cause::Decision };
-    if is_purged(&stream.passed, facts)
+    let failure = Failure::purged(config);
+    if facts.has_purged(&stream.passed)
         || late.is_empty()
         || late.len() == to.targets.len()
-        || !executor.topology().may_quarantine(&late, cause)
+        || !executor.topology().may_quarantine(&late, failure.cause)
     {
         return Ok(None);
     }
     for no in &late {
-        let text = "the source has purged binlogs while this target was behind the others".to_owned();
-        executor.apply(TableEvent::Failed(*no, Failure { why: StopReason::LogPurged, text, cause }))?;
+        executor.apply(TableEvent::Failed(*no, failure.clone()))?;
     }
     // The search for prepared XA transactions went back to the late targets. A commit whose rows it now misses stops
     // the stream.
     match (&mut to.xa.read_from, facts.files.first()) {
         (Some(SourceOffset::Gtids(from)), _) => from.union(&facts.purged),
-        (Some(from), Some(oldest)) if is_purged(from, facts) => *from = Position::new(oldest.as_str(), 4).into(),
+        (Some(from), Some(oldest)) if facts.has_purged(from) => *from = Position::new(oldest.as_str(), 4).into(),
         _ => {}
     }
     Ok(Some(to))
@@ -115,7 +107,7 @@ pub(super) async fn skips_automatically(
     }
     let is_plain = at.source.server_uuid == facts.server_uuid
         && at.stream.passed.gtids().is_some()
-        && is_purged(&stream.passed, facts);
+        && facts.has_purged(&stream.passed);
     let Some(read) = at.history.read.as_ref().filter(|_| is_plain) else { return Ok(true) };
     Ok(files(control).await.map_err(unavailable)?.iter().all(|end| end.file != read.position.file))
 }

@@ -15,16 +15,16 @@ mod lines;
 mod missing;
 mod offset;
 mod owner;
+mod parking;
 mod persist;
 mod rebuild;
 mod recover;
-mod replay;
 mod reshape;
 mod selection;
 mod survey;
 mod swaps;
 mod translate;
-mod uncertain;
+
 mod unchanged;
 
 use std::collections::BTreeSet;

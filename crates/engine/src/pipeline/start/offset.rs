@@ -2,9 +2,8 @@
 
 use std::collections::HashMap;
 
-use super::{gap, replay};
+use super::{gap, parking};
 use crate::checkpoint::resume::ReplayHead;
-use crate::checkpoint::resume::ResumeRequest;
 use crate::offset::history::{GtidsAt, History};
 use crate::pipeline::start::continuity::{Candidate, Continuation, Stored, check};
 use crate::pipeline::start::identify::Known;
@@ -16,7 +15,7 @@ use crate::source::mariadb;
 use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::{DynStore, MetadataKey, SourceState};
 use crate::config::{self, Config, SnapshotMode};
-use crate::delivery::{BinlogOffset, SourceOffset, resume};
+use crate::delivery::{BinlogOffset, SourceOffset};
 use crate::error::RunError;
 use crate::merge::XaCheckpoint;
 use crate::planner::StartMode;
@@ -54,25 +53,13 @@ pub(crate) async fn find_offset(
         hosts.accept();
         begin
     } else {
-        resume(&state.stream, &mut layout.recovered).passed
+        parking::begin(state, &mut layout.recovered, &mut layout.executor, store)?
     };
     if past == StartMode::Kept {
-        if replay::end(known, layout, store, &begin)? {
+        if parking::end_replay(known, layout, store, &begin)? {
             return Ok(None);
         }
-        if store.metadata::<ResumeRequest>(MetadataKey::Resume)?.is_some() {
-            let mut stored = Stored::read(store, &known.state, &begin, &layout.recovered)?;
-            let Known { control, connect, facts, config, .. } = known;
-            if let Ok(Continuation::Same(history)) =
-                check(&mut Candidate { control, connect, facts, config }, &stored).await?
-            {
-                stored.positions.history = history;
-                if Box::pin(replay::begin(known, layout, store, &stored)).await? {
-                    return Ok(None);
-                }
-            }
-        }
-        replay::forget_outdated_points(layout, store)?;
+        parking::forget_outdated_points(layout, store)?;
     } else if store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?.is_some() {
         store.end_replay(era)?;
     }
@@ -80,19 +67,27 @@ pub(crate) async fn find_offset(
     if past != StartMode::Dropped {
         rewind(config, layout, &begin, store)?;
     }
-    let xa_place = if past == StartMode::Kept { state.xa_at(&begin).clone() } else { XaCheckpoint::default() };
-    let mut offset = Offset { begin, source, xa: xa_place, history: History::default() };
+
+    let mut offset = Offset { begin, source, xa: XaCheckpoint::default(), history: History::default() };
     if past == StartMode::Kept {
         let stored = Stored::read(store, state, &offset.begin, &layout.recovered)?;
         let Known { state, control, connect, facts, config, .. } = known;
         match check(&mut Candidate { control, connect, facts, config }, &stored).await? {
-            Ok(Continuation::Same(history)) => offset.history = history,
+            Ok(Continuation::Same(history)) => {
+                (offset.history, offset.xa) = (history, stored.positions.xa);
+                parking::stop_purged((config, facts), &mut layout.executor)?;
+                if layout.executor.persist(store)? {
+                    return Ok(None);
+                }
+            }
             Ok(Continuation::Relocated(mut to)) => {
                 hosts.accept();
+                let server = &mut Candidate { control, connect, facts, config };
+                Box::pin(parking::relocate(server, &stored, &mut to, &mut layout.executor)).await?;
+                if layout.executor.persist(store)? {
+                    return Ok(None);
+                }
                 if !to.keeps_ids || to.stream != stored.positions.stream {
-                    if replay::abandon(layout, store, &offset.begin)? {
-                        return Ok(None);
-                    }
                     to.notes
                         .values_mut()
                         .for_each(|notes| notes.forbid_resuming("binlog positions have changed in a failover"));
@@ -100,11 +95,7 @@ pub(crate) async fn find_offset(
                 store.relocate(era, &to)?;
                 return Ok(None);
             }
-            Err(Unfit::Other(e))
-                if e.reason() == Some(StopReason::LogPurged) && replay::abandon(layout, store, &offset.begin)? =>
-            {
-                return Ok(None);
-            }
+
             Err(Unfit::Behind(e)) if store.metadata(MetadataKey::Rebuild)? != Some(RebuildWhen::Requested) => {
                 return Err(hosts.wait_for(e));
             }
@@ -113,7 +104,8 @@ pub(crate) async fn find_offset(
                     return Err(hosts.refuse(e));
                 }
                 let positions = (&state.stream, &stored.positions);
-                if let Some(to) = gap::stop_late_targets((config, facts), positions, &mut layout.executor)? {
+                if let Some(mut to) = gap::stop_late_targets((config, facts), positions, &mut layout.executor)? {
+                    to.targets.extend(stored.parked);
                     store.relocate(era, &to)?;
                     return layout.executor.persist(store).map(|_| None);
                 }
@@ -164,8 +156,10 @@ fn rewind(
     }
     let names: Vec<QualifiedName> = survey.plan.tables.iter().map(|table| QualifiedName::of(&table.schema)).collect();
     for (index, name) in names.iter().enumerate() {
-        let mut place = begin.clone();
-        place.union(&stands.remove(name).unwrap_or_default());
+        let mut place = stands.remove(name).unwrap_or_else(|| begin.clone());
+        if executor.topology().parking(name).is_none() {
+            place.union(begin);
+        }
         let Some(rewind) = store.as_of(name, &place)? else { continue };
         if let Some(earlier) = &rewind.table {
             survey.plan.rewind(config, (index, earlier), &mut survey.pending)?;

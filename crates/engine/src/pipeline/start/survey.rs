@@ -94,7 +94,8 @@ impl Survey {
             state,
             past,
             catalog,
-            is_behind: past == StartMode::Kept && !state.stream.passed.is_superset(&facts.now()),
+            is_behind: past == StartMode::Kept
+                && (!state.stream.passed.is_superset(&facts.now()) || topology.parked().next().is_some()),
             empties_silently: storage::may_empty_silently(control.version()),
         };
         let plan = StartPlan::new(start, &mut pending)?;

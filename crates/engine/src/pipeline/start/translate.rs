@@ -54,7 +54,11 @@ pub(super) async fn to_gtids(
 ) -> Result<Option<Relocation>, ScanError> {
     let mut to = Relocation { keeps_ids: false, ..stored.clone() };
     let may_resume = to.notes.values().flat_map(|notes| &notes.stops).any(|stop| stop.obstacle.is_none());
-    if control.version().is_mariadb() || may_resume || partial_starts(&mut to).next().is_some() {
+    if control.version().is_mariadb()
+        || may_resume
+        || to.notes.values().any(|notes| notes.parked.is_some())
+        || partial_starts(&mut to).next().is_some()
+    {
         return Ok(None);
     }
     to.notes.values_mut().for_each(|notes| drop(notes.since.take_if(|since| stored.stream.passed.is_superset(since))));

@@ -9,7 +9,6 @@ use crate::delivery::{Delivery, LoadEnd, Sealed, TargetOffset, sink_mode};
 use crate::error::RunError;
 use crate::key::KeyRange;
 use crate::reason::StopReason;
-use crate::sink::TargetNo;
 use crate::sink::open_load::{OpenLoad, Upload, Writer};
 use crate::sink::spill::{MOST_ROWS, Sums, grows_when_sealed, lost, replaced_in};
 
@@ -30,14 +29,6 @@ impl From<Body> for Cut {
 }
 
 impl Batcher {
-    /// Whether this table buffers partial rows while its loads are paused, and all such tables together exceed half of
-    /// the memory limit. Partial rows cannot be spilled.
-    pub(crate) fn fills_memory(&self, lane: TargetNo) -> bool {
-        let held = || self.active().filter(|(_, t)| t.gate.holds_loads() && t.partial_updates);
-        held().any(|(_, t)| t.lane() == lane)
-            && held().map(|(index, _)| self.bytes_in_memory(index)).sum::<usize>() > self.room / 2
-    }
-
     /// The target with the largest batch in memory. With thousands of targets, the result is approximate.
     pub(crate) fn largest(&mut self) -> Option<usize> {
         // Loads are paused while the Doris table is altered, so rows that cannot be spilled must stay in memory.
@@ -206,6 +197,7 @@ impl Batcher {
                 is_bulk,
                 shared: None,
                 label,
+                header: None,
                 columns,
                 body: body_of,
                 rows,

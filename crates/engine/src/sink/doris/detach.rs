@@ -1,10 +1,10 @@
 //! Stops the pending loads of a target that no longer receives rows. None of them may reach Doris after the table is
 //! reloaded.
 
-use crate::delivery::LoadId;
+use crate::delivery::{Delivery, LoadId, TargetNo};
 use crate::sink::doris::{CommitStrategy, DorisSink, TableRole};
 use crate::sink::event::SinkEvent;
-use crate::sink::open_load::OpenLoad;
+use crate::sink::open_load::{OpenLoad, Upload};
 
 impl DorisSink {
     /// Aborts a target's `open` transactions, and those of its uploads when they return. A shared load continues while it
@@ -16,6 +16,11 @@ impl DorisSink {
         if !self.publishing.is_unseen(target.no) {
             self.last.remove(&target.no);
         }
+        self.abort_loads(target, open, is_wanted);
+    }
+
+    /// Like [`Self::detach`], for a target that stays.
+    pub(crate) fn abort_loads(&mut self, target: &OpenLoad, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
         // Rows in a staging table stay invisible until they are moved to the target.
         if target.staging.is_none() {
             let ours = self.uploads.iter().filter(|(id, (_, upload))| upload.lane == target.lane() && !is_wanted(**id));
@@ -29,6 +34,18 @@ impl DorisSink {
         let is_of_lane = |id| self.uploads.get(id).is_some_and(|(_, upload)| upload.lane == target.lane());
         self.uploads.keys().chain(self.commits.keys()).any(|id| id.target == target.no)
             || self.orphans.keys().any(is_of_lane)
+    }
+
+    /// Like [`Self::is_sending`], for a detached target.
+    pub(crate) fn has_requests_of(&self, no: TargetNo, delivery: &Delivery) -> bool {
+        self.uploads
+            .keys()
+            .chain(self.commits.keys())
+            .any(|id| id.target == no || delivery.lane(id.target) == delivery.lane(no) && !delivery.has(*id))
+    }
+
+    pub(crate) fn uploads(&self) -> impl Iterator<Item = &Upload> {
+        self.uploads.values().map(|(_, upload)| upload)
     }
 
     /// The database and label of each upload that is still running for a detached target.

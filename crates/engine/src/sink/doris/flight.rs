@@ -16,7 +16,7 @@ use crate::sink::event::Failed;
 /// Epochs stop waiting for a load that has been rejected for this long.
 pub(super) const REFUSED: Duration = Duration::from_secs(2);
 /// Epochs stop waiting for a load without a response after this time, plus one second per MiB.
-const SILENT: Duration = Duration::from_secs(20);
+const SILENT: Duration = Duration::from_secs(12);
 /// A load without a response is reported as an outage after this time, plus one second per MiB.
 pub(super) const OUTAGE: Duration = Duration::from_secs(7);
 /// The extra response time allowed for a load with group commit: Doris' default commit interval plus a margin.
@@ -76,8 +76,7 @@ pub(crate) struct Flights {
 #[derive(Clone, Debug)]
 pub(crate) struct Stuck {
     pub(crate) load: LoadId,
-    /// When Doris first rejected the request or, if there is no response, when it was sent.
-    pub(crate) since: Instant,
+
     /// Doris' error message, if any.
     pub(crate) reason: Option<String>,
     /// How many seconds the request has been stuck, if it is time to log that.
@@ -117,7 +116,7 @@ impl Flights {
                 }
                 flight.turn = None;
                 let reason = flight.refused.as_ref().map(|(_, reason)| reason.clone());
-                Some(Stuck { load: *load, since, reason, told: flight.telling.due(now) })
+                Some(Stuck { load: *load, reason, told: flight.telling.due(now) })
             });
             stuck.collect()
         })

@@ -26,7 +26,7 @@ use crate::sink::open_load::{OpenLoad, Upload};
 /// The maximum number of attempts for a load that Doris rejects with an error specific to its rows or table.
 const TABLE_TRIES: u32 = 3;
 /// A delayed load is spilled only if it uses more memory than this. Loads that are already spilled use less.
-const PARKED: usize = 64 << 10;
+const SMALL: usize = 64 << 10;
 
 /// A larger load gains nothing from group commit, and would hold its memory until the group is visible.
 const MAX_GROUPED_BYTES: usize = 1 << 20;
@@ -37,6 +37,7 @@ impl DorisSink {
     }
 
     pub(crate) fn upload(&mut self, target: &OpenLoad, mut upload: Upload) {
+        let own = upload.header.get_or_insert_with(|| target.columns.clone()).clone();
         let (id, same) = (upload.id, upload.clone());
         let (client, slots) = (Arc::clone(&self.client), self.slots(upload.is_bulk));
         let saving = Arc::clone(&self.saving);
@@ -46,7 +47,7 @@ impl DorisSink {
         let hooks = self.hooks.clone();
         let (database, table) = (target.database.clone(), target.table.clone());
         let partial = upload.columns.is_some();
-        let own = || upload.shared.as_ref().map_or(&target.columns, |shared| &shared.columns).clone();
+        let own = || upload.shared.as_ref().map_or(own, |shared| shared.columns.clone());
         let columns = upload.columns.take().unwrap_or_else(own);
         if let Some(staging) = &target.staging {
             return self.stage(Arc::clone(staging), target, upload, columns);
@@ -127,15 +128,19 @@ impl DorisSink {
         self.uploads.insert(id, (task, same));
     }
 
-    /// Moves the request bodies of a slow target's uploads to disk with `park`, and restarts the uploads from there.
+    /// Moves the request bodies of a slow target's uploads to disk with `spill`, and restarts the uploads from there.
     /// Returns the memory freed.
     pub(crate) fn spill_late_loads(
         &mut self,
         target: &OpenLoad,
-        mut park: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
+        mut spill: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
     ) -> Result<usize, RunError> {
-        let ours =
-            self.uploads.iter().filter(|(_, (_, upload))| upload.lane == target.lane() && upload.weight() > PARKED);
+        let ours = self.uploads.iter().filter(|(id, (task, upload))| {
+            upload.lane == target.lane()
+                && upload.weight() > SMALL
+                && !task.is_finished()
+                && !self.orphans.contains_key(id)
+        });
         let ours: Vec<LoadId> = ours.map(|(id, _)| *id).collect();
         let mut freed = 0_usize;
         for id in ours {
@@ -143,7 +148,7 @@ impl DorisSink {
             // The retry finds any open transaction by its label and aborts it.
             task.abort();
             let before = upload.weight();
-            let body = park(upload.body)?;
+            let body = spill(upload.body)?;
             freed = freed.saturating_add(before.saturating_sub(body.memory()));
             self.upload(target, Upload { body, huge: 0, ..upload });
         }

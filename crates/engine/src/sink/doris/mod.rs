@@ -350,6 +350,9 @@ impl DorisSink {
                             self.rejected =
                                 self.uploads.remove(id).filter(|_| result.is_err()).map(|(_, upload)| upload);
                             if let (Some(database), Ok(uploaded)) = (self.orphans.remove(id), result) {
+                                self.forget(
+                                    self.labels.label(*id).map(|label| label.to_string()).iter().map(String::as_str),
+                                );
                                 self.abort(database, uploaded.txn);
                             }
                         }
@@ -386,9 +389,9 @@ impl DorisSink {
         self.flights.outage(self.last_commit, now).or_else(question).or_else(statement)
     }
 
-    /// Whether Doris has committed a load after `since`.
-    pub(crate) fn has_committed_since(&self, since: Instant) -> bool {
-        self.last_commit > since
+    /// Whether no FE answers. Unlike rejected loads, this cannot be the fault of one table.
+    pub(crate) fn is_unreachable(&self) -> bool {
+        self.publishing.trouble().is_some()
     }
 
     pub(crate) const fn publishing(&self) -> &Publishing {

@@ -31,6 +31,11 @@ use crate::topology::{Destination, Outcome};
 /// How long one attempt waits for a Doris job. The job keeps running, and the next attempt finds it.
 const JOB_WAIT: Duration = Duration::from_secs(10);
 
+/// Whether a step is retried only because Doris' job has outlasted [`JOB_WAIT`].
+pub(crate) fn is_running_job(reason: &str) -> bool {
+    reason.contains("schema change job") && reason.contains("is still in state")
+}
+
 /// The number and interval of polls in one attempt while waiting for a merged table's last load to become visible.
 const POLLS: (u32, Duration) = (100, Duration::from_millis(100));
 
@@ -39,6 +44,8 @@ pub(crate) type StepResult = Result<Outcome, String>;
 
 /// A target's next schema change step, with the data needed to execute it.
 pub(crate) struct Work {
+    /// Whether an optional copy is given up at its next error, because it has kept failing while changes wait for it.
+    pub(crate) is_overdue: bool,
     pub(crate) client: Arc<DorisClient>,
     pub(crate) pipeline: u64,
     pub(crate) destination: Destination,

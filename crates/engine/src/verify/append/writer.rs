@@ -148,7 +148,11 @@ impl JournalWriter {
             }
         }
         // A quarantined shard's part of a shared load is in no checkpoint, but is committed with the other parts.
-        let uncertain = dispatcher.topology().all_resumable().flat_map(|stop| &stop.point.progress.loads);
+        let uncertain = dispatcher
+            .topology()
+            .sources()
+            .flat_map(|(_, source)| &source.notes.stops)
+            .flat_map(|stop| &stop.point.progress.loads);
         let has_detached = self.summing.keys().any(|id| !dispatcher.delivery().has_part(*id));
         let uncertain = if has_detached { Vec::from_iter(uncertain) } else { Vec::new() };
         for load in record.loads.iter().chain(uncertain) {

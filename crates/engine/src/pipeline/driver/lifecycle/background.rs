@@ -67,6 +67,8 @@ pub(crate) struct Background {
     /// The tables that a server has denied: since when, and the time of the next attempt.
     denied: BTreeMap<QualifiedName, (Instant, Option<Instant>)>,
     pub(super) creations: Creations,
+    /// The epoch that was filling when each resumable target was quarantined.
+    pub(crate) detached_in: BTreeMap<TargetNo, u64>,
     describing: JoinSet<Finished>,
     /// Tasks that end with an event for the topology.
     others: JoinSet<Finished>,
@@ -176,7 +178,13 @@ impl Background {
     pub(super) fn begin_removals(&mut self, topology: &Topology, preparer: &Arc<TablePreparer>, store: &DynStore<'_>) {
         let mut tables = BTreeSet::new();
         let first = BTreeMap::from_iter(topology.removals().filter(|(_, removal)| tables.insert(&removal.table)));
-        for id in self.removals.due(Instant::now(), |id| first.contains_key(&id)) {
+        // A copy of the table that began earlier would bring the rows back.
+        let is_next = |id| {
+            first.get(&id).is_some_and(|removal| {
+                !topology.is_being_copied(&(&removal.table).into(), &|no| self.steps.is_running(no))
+            })
+        };
+        for id in self.removals.due(Instant::now(), is_next) {
             let Some(removal) = first.get(&id).copied().cloned() else { continue };
             let (preparer, stored) = (Arc::clone(preparer), store.lease().map(|lease| lease.write_soon(false)));
             let what = format!(

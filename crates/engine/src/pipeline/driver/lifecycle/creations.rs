@@ -171,7 +171,7 @@ impl Lifecycle<'_> {
     pub(super) fn begin_creations(&mut self) -> Result<(), RunError> {
         let (topology, creations) = (self.dispatcher.topology(), &self.background.creations);
         let mut ready = Vec::from_iter(topology.creatable(self.dispatcher.merge().position()));
-        if ready.is_empty() || self.dispatcher.is_replaying() || self.dispatcher.is_held() {
+        if ready.is_empty() || self.dispatcher.is_held() {
             return Ok(());
         }
         let mut reserved = Writers::default();

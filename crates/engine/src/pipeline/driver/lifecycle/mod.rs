@@ -5,6 +5,7 @@ mod background;
 mod claims;
 mod comments;
 mod creations;
+mod parking;
 mod protection;
 mod statements;
 mod steps;
@@ -22,7 +23,7 @@ use super::report::Reporter;
 use crate::checkpoint::{DynStore, TableNotes, TableWrite};
 use crate::config::SnapshotMode;
 use crate::delivery::{TableMode, TargetNo, TargetState};
-use crate::dispatch::{Detached, Dispatcher};
+use crate::dispatch::{Detached, Dispatcher, Role};
 use crate::error::RunError;
 use crate::failpoint::Hooks;
 use crate::key::Collations;
@@ -143,8 +144,7 @@ impl Lifecycle<'_> {
 
     /// Whether a table is ready to be added or resynced, so that the stream should pause at its current position.
     pub(super) fn wants_barrier(&self) -> bool {
-        !self.dispatcher.is_replaying()
-            && self.dispatcher.topology().wants_barrier(self.dispatcher.merge().position(), self.may_add())
+        self.dispatcher.topology().wants_barrier(self.dispatcher.merge().position(), self.may_add())
     }
 
     fn skips_snapshot(&self) -> bool {
@@ -246,7 +246,15 @@ impl Lifecycle<'_> {
             self.dispatcher.note_origin(index, &notes, &self.preparer.server_uuid);
             index
         };
+        if notes.parked.is_some() && self.dispatcher.role(index).is_none_or(|role| role == Role::Waiting) {
+            self.dispatcher.note_since(index, &notes);
+            for target in &outputs {
+                let offset = target.last.ahead.as_ref().unwrap_or_else(|| self.dispatcher.closed_at());
+                self.dispatcher.park_at(index, offset.passed.clone());
+            }
+        }
         self.dispatcher.attach(index, outputs);
+        self.report_parked(index);
         for target in self.dispatcher.of_table(index).into_iter().filter_map(|index| self.dispatcher.target(index)) {
             let last = self.inherited.last_loads.of(&QualifiedName::new(&target.database, &target.table));
             if let (Sink::Doris(sink), Some(label)) = (&mut *self.sink, last) {
@@ -262,6 +270,7 @@ impl Lifecycle<'_> {
         let Detached { target, open, group, table } = detached;
         self.background.steps.remove(no);
         let delivery = self.dispatcher.delivery();
+        self.background.detached_in.extend(self.dispatcher.topology().resumable(no).map(|_| (no, delivery.filling())));
         self.sink.detach(&target, open, |id| delivery.has(id));
         self.commits.forget(no, delivery);
         self.reporter.forget(no);

@@ -345,7 +345,7 @@ impl Lifecycle<'_> {
             notes,
         )?;
         let Some(index) = self.dispatcher.served(name) else { return Ok(()) };
-        for group in self.groups_of(index) {
+        for group in self.dispatcher.groups_of(index) {
             self.chunks.abandon_all(group).into_iter().for_each(|chunk| self.dispatcher.abandon_chunk(chunk));
             self.chunks.altered.remove(&group);
         }
@@ -373,14 +373,10 @@ impl Lifecycle<'_> {
         self.preparer.config.table_rules.schema(&name.database, &name.table, self.preparer.case)
     }
 
-    fn groups_of(&self, table: usize) -> Vec<GroupId> {
-        self.dispatcher.table(table).map_or_else(Vec::new, |t| t.groups.iter().map(|g| g.id).collect())
-    }
-
-    fn full_scans_of(&self, table: usize) -> Vec<GroupId> {
+    pub(super) fn full_scans_of(&self, table: usize) -> Vec<GroupId> {
         let is_read =
             |id: &GroupId| self.dispatcher.merge().reads_whole(*id) || self.chunks.in_one_piece.is_reading(*id);
-        self.groups_of(table).into_iter().filter(is_read).collect()
+        self.dispatcher.groups_of(table).into_iter().filter(is_read).collect()
     }
 
     /// Aborts the full table scans of these groups. Their targets must be emptied before a new scan can complete.

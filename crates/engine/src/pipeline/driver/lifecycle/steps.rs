@@ -21,12 +21,6 @@ use std::time::Duration;
 
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether a table copy in Doris has rows left to copy. It can still be abandoned, because the table swap has not
-/// begun.
-const fn has_copied_a_part(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::CopiedRange(_) | Outcome::Carried(0..))
-}
-
 /// Whether a target's next step empties its table. After that, an older copy of the state directory no longer matches
 /// Doris.
 fn empties(destination: &Destination) -> bool {
@@ -108,8 +102,9 @@ impl Lifecycle<'_> {
         let rebuilt = self.dispatcher.topology().changing().filter(|(_, destination)| destination.has_last_step());
         for no in rebuilt.map(|(no, _)| no).collect::<Vec<_>>() {
             let Some(target) = self.dispatcher.numbered(no) else { continue };
-            let is_filled =
-                target.last.done == [KeyRange::default()] && self.dispatcher.merge().ahead(target.group).is_none();
+            let is_filled = target.last.done == [KeyRange::default()]
+                && self.dispatcher.merge().ahead(target.group).is_none()
+                && self.dispatcher.role(target.source).is_none();
             let feed = self.dispatcher.topology().destination(no)?.feed();
             if is_filled
                 && self.dispatcher.topology().may_read(no)
@@ -158,7 +153,7 @@ impl Lifecycle<'_> {
             topology.exclusive_shard(name).is_none_or(|owner| {
                 owner == no
                     && !self.background.creations.changes(name)
-                    && topology.removal_in(name).is_none()
+                    && (topology.removal_in(name).is_none() || topology.is_being_copied(name, &|_| false))
                     && topology.members(name).all(is_quiet)
             })
         };
@@ -227,6 +222,9 @@ impl Lifecycle<'_> {
         layout.partition = target.mapping.partition_by();
         Ok(Some((
             Work {
+                is_overdue: self.background.steps.hindrance(no).is_some()
+                    && (notes.parked.is_some()
+                        || self.dispatcher.statement_tables(true).any(|table| table == target.source)),
                 client: client.clone(),
                 claims: self.preparer.claims.clone(),
                 marker_time: match change.step() {
@@ -258,9 +256,7 @@ impl Lifecycle<'_> {
         // While an epoch with this target is in flight, retry the step instead of starting a rebuild or refill. That
         // epoch's checkpoint would undo the reset of the snapshot progress.
         let is_in_epoch = self.dispatcher.delivery().committed_state(no).is_some();
-        let obstacle = self.dispatcher.layout_obstacle(no).filter(|_| result.as_ref().is_ok_and(has_copied_a_part));
-        let result =
-            obstacle.map_or(result, |why| Ok(Outcome::Refused(format!("{why}. Run it again at a quieter time"))));
+
         let result = match result {
             Ok(Outcome::Refused(why) | Outcome::Shared(why)) if is_in_epoch => Err(why),
             Ok(Outcome::NeedsRefill) if is_in_epoch => Err("an epoch is being committed".to_owned()),

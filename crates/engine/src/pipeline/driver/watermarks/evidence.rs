@@ -35,7 +35,11 @@ impl Tracking<'_> {
                 proven,
                 checkpoint: checkpoint.filter(|_| interval >= INTERVAL),
                 interval,
-                cause: self.known_cause(name, progress, &unpublished, now),
+                cause: self.known_cause(name, progress, &unpublished, now).map(|cause| {
+                    let detail = Some(&*cause.reason).filter(|reason| !reason.starts_with("it is parked"));
+                    let parked = self.catch_up.describe(self.dispatcher, &self.session.board, &name.1, detail);
+                    Retrying { reason: parked.unwrap_or(cause.reason), ..cause }
+                }),
                 awaits: match progress.hold.filter(|hold| hold.is_frozen) {
                     Some(hold) => hold.why,
                     None if is_old(read) => NOT_READ,

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::catch_up::CatchUp;
 use crate::checkpoint::{DynStore, MetadataKey, RemovalCause};
 use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
@@ -94,6 +95,7 @@ pub(super) struct Tracking<'d> {
     background: &'d Background,
     verifier: &'d Verifier,
     throttle: &'d ReadThrottle,
+    catch_up: &'d CatchUp,
 }
 
 impl<'d> Tracking<'d> {
@@ -113,6 +115,7 @@ impl<'d> Tracking<'d> {
             background,
             verifier,
             throttle,
+            catch_up: &driver.catch_up,
         }
     }
 

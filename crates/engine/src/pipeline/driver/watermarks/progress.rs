@@ -103,7 +103,8 @@ impl View<'_> {
         let is_rebuilt = destination.rebuild.is_some();
         let feed = destination.feed().and_then(|feed| dispatcher.topology().destination(feed).ok());
         let visible = if is_rebuilt { feed } else { Some(destination) };
-        let is_frozen = visible.is_none_or(|it| it.altering().is_some_and(|change| !is_maintenance(change)));
+        let is_frozen = notes.parked.is_some()
+            || visible.is_none_or(|it| it.altering().is_some_and(|change| !is_maintenance(change)));
         let (request, is_read) = (dispatcher.topology().request(name), !dispatcher.merge().is_live(target.group));
         let (why, is_incomplete, activity) = if is_read || !self.sink.shows_snapshot(target, dispatcher.delivery()) {
             let has_rows = is_rebuilt || dispatcher.merge().keeps_emitting(target.group);
@@ -114,6 +115,8 @@ impl View<'_> {
             )
         } else if destination.is_changing() {
             ("its table is being changed", false, Activity::Streaming)
+        } else if notes.parked.is_some() {
+            ("it is parked, and has not caught up yet", false, Activity::Streaming)
         } else if request.is_any() {
             ("a resync is requested", request.truncate, Activity::Rereading)
         } else if destination.mode == TableMode::Upsert && notes.unchecked.is_some() {

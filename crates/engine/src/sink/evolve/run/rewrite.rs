@@ -44,8 +44,12 @@ impl Work {
         let (client, table) = (&self.client, (&*self.plan.database, &*self.plan.table));
         let (old, new) = (self.columns_of(table.1).await?, self.columns_of(into).await?);
         let is_optional = self.change.statement == Altering::LAYOUT;
+        let give_up =
+            |e: SinkError| if is_optional && self.is_overdue { Ok(Outcome::Refused(chain(&e))) } else { Err(e) };
         let Some(copied) = self.change.carried else {
-            return limiting_unknown_errors(is_optional, || self.create_rewritten(&old, into, change)).await;
+            return limiting_unknown_errors(is_optional, || self.create_rewritten(&old, into, change))
+                .await
+                .or_else(give_up);
         };
         let is_shared = self.claims.as_ref().is_some_and(|claims| claims.is_shared(&self.destination.name));
         // The table may be missing only in the middle of a swap that archives the old table.
@@ -63,7 +67,9 @@ impl Work {
             let columns = Vec::from_iter(pairs.iter().map(|[was, now]| (&*now.name, Copied::Column(&was.name))));
             let rows = RowSet::new(table, self.plan.mode, None).after(Some(copied).filter(|at| *at != CREATED));
             if let Some(progress) =
-                limiting_unknown_errors(is_optional, || self.copy_part(rows, &old, (into, &columns))).await?
+                limiting_unknown_errors(is_optional, || self.copy_part(rows, &old, (into, &columns)))
+                    .await
+                    .or_else(|e| give_up(e).map(Some))?
             {
                 return Ok(progress);
             }

@@ -10,10 +10,54 @@ use crate::checkpoint::resume::Stop;
 use crate::delivery::{LoadRecord, TableMode, TargetState, sink_mode};
 use crate::pipeline::clock::unix_seconds;
 use crate::reason::StopReason;
+use crate::source::identity::SourceFacts;
 use crate::topology::Destination;
 
 /// A load's timeout in seconds. After this time, a request that Doris has not seen can no longer arrive.
 const REQUEST_LIFETIME: u64 = 600;
+
+/// An upsert target below this compressed size in bytes (about 1 GiB in the source) is rebuilt after
+/// `FAILURES_BEFORE_REBUILD` failed attempts to resume. The row that Doris rejects may have been corrected since.
+const SMALL_TABLE: u64 = 200 << 20;
+const FAILURES_BEFORE_REBUILD: u32 = 3;
+
+/// What is known of a quarantined target.
+pub(super) struct Candidate {
+    pub(super) stop: Stop,
+    pub(super) destination: Destination,
+    /// See [`content`].
+    pub(super) sequences: (Option<i64>, Option<i64>),
+    pub(super) may_rebuild: bool,
+}
+
+impl Candidate {
+    pub(super) async fn examine(
+        &self,
+        client: &DorisClient,
+        binlogs: &SourceFacts,
+    ) -> Result<(Verdict, Content), SinkError> {
+        let Self { stop, destination, .. } = self;
+        let never = |why| Ok((Verdict::Never(why), Content::Intact));
+        if self.may_rebuild && stop.failures >= FAILURES_BEFORE_REBUILD {
+            let sizes = client.partition_sizes(&destination.name.database, &destination.name.table).await?;
+            if sizes.iter().map(|size| size.bytes).sum::<u64>() < SMALL_TABLE {
+                return never(format!("{} replays have failed at the same position", stop.failures));
+            }
+        }
+        if stop
+            .point
+            .xa
+            .read_from
+            .iter()
+            .chain([&stop.point.progress.offset().passed])
+            .any(|from| binlogs.has_purged(from))
+        {
+            return never("the source no longer has those binlogs".to_owned());
+        }
+        let found = content(client, destination, stop, self.sequences).await?;
+        Ok((settle(client, destination, stop, found).await?, found))
+    }
+}
 
 pub(super) enum Verdict {
     Resume(Box<TargetState>),
@@ -34,7 +78,7 @@ pub(super) enum Content {
 
 /// `last` is the highest sequence number that a checkpoint has listed for the target, and `emptied_at` the one at which
 /// the pipeline last emptied it.
-pub(super) async fn content(
+async fn content(
     client: &DorisClient,
     destination: &Destination,
     stop: &Stop,
@@ -75,8 +119,8 @@ async fn final_status(client: &DorisClient, database: &str, load: &LoadRecord) -
 }
 
 /// Decides whether a quarantined target can resume, and from which position.
-/// The last checkpoint must already be recovered.
-pub(super) async fn settle(
+/// No other target may need its loads.
+async fn settle(
     client: &DorisClient,
     destination: &Destination,
     stop: &Stop,

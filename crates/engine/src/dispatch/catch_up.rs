@@ -1,0 +1,137 @@
+//! The catch-up cursor: reads the binlog again for parked tables, and returns them to the main cursor.
+//!
+//! It never processes a transaction before the main cursor has. Only the main cursor discovers tables, and tracks
+//! cascades and lineage. Call these methods while the main cursor is active.
+
+use millstream_binlog::{EventDecoder, Position};
+
+use super::cursor::{Cursor, Inactive, Trail};
+use super::rollback::Rollbacks;
+use super::{Dispatcher, Role};
+use crate::delivery::{SourceOffset, TargetOffset};
+use crate::key::weight_cache::Weights;
+use crate::merge::{Stream, XaCheckpoint};
+
+impl Dispatcher {
+    /// Creates the cursor for these waiting tables. Returns the position from which it needs events.
+    pub(crate) fn begin_catch_up(&mut self, tables: &[usize], decoder: EventDecoder, weights: Weights) -> SourceOffset {
+        let (mut start, mut xa) = (self.merge.judged().clone(), XaCheckpoint::default());
+        for table in tables {
+            start.intersect(&self.here(*table).passed);
+            xa.join(&self.restart_point(*table));
+        }
+        let mut read_from = start.clone();
+        xa.read_from.iter().for_each(|earlier| read_from.intersect(earlier));
+        let mut cursor = Cursor::new(decoder, self.cursor.xa.fork(xa.without_rows), weights);
+        let reread = (!read_from.is_superset(&start)).then(|| (read_from.clone(), start.clone()));
+        cursor.trail = Some(Box::new(Trail { reread, awaited: None }));
+        (cursor.ordinals, cursor.rollbacks) = (vec![0; self.tables.end()], Rollbacks::after(&self.report));
+        cursor.statements.migrations.clone_from(self.migrations());
+        cursor.statements.migrations.rewind(&start);
+        self.other =
+            Some(Box::new(Inactive { cursor, history: self.history.fork(&start), stream: Stream::new(start) }));
+        self.on_cursor(false, |this| {
+            for table in tables {
+                this.parked.entry(*table).and_modify(|parked| parked.role = Role::CatchingUp);
+                this.groups_of(*table).into_iter().for_each(|group| this.merge.join_stream(group));
+            }
+        });
+        read_from
+    }
+
+    /// Removes the cursor, after its last table has left it.
+    pub(crate) fn end_catch_up(&mut self) {
+        self.other = None;
+    }
+
+    pub(crate) fn catching_up(&self) -> impl Iterator<Item = usize> {
+        self.parked().filter(|(_, role)| *role == Role::CatchingUp).map(|(table, _)| table)
+    }
+
+    /// The tables that have received part of the cursor's open transaction.
+    pub(crate) fn partly_caught_up(&self) -> impl Iterator<Item = usize> {
+        let open = self.other.as_ref().filter(|other| !other.cursor.is_main() && other.cursor.is_inside());
+        let touched = open.map_or(&[][..], |other| other.cursor.activity.touched());
+        touched.iter().copied().filter(|table| self.role(*table) == Some(Role::CatchingUp))
+    }
+
+    /// Whether the cursor can process events, and whether it has a pending one.
+    pub(crate) fn catch_up_state(&self) -> (bool, bool) {
+        let cursor = self.cursor_of(false).0;
+        (!cursor.is_waiting() && cursor.statements.held.is_none(), cursor.is_paused())
+    }
+
+    /// Lets the cursor continue if the main one has advanced. Returns whether it was waiting for that.
+    pub(crate) fn follow_main(&mut self) -> bool {
+        let Some(trail) = self.other.as_mut().and_then(|other| other.cursor.trail.as_mut()) else { return false };
+        trail.awaited.take_if(|txn| self.merge.judged().contains(txn)).is_some() || trail.awaited.is_some()
+    }
+
+    /// Prepares the cursor for a new connection, after it has read to the end of the binlog. Returns where that
+    /// continues, or `None` if the binlog has ended inside a transaction.
+    pub(crate) fn catch_up_again(&mut self, decoder: EventDecoder) -> Option<SourceOffset> {
+        let Inactive { cursor, stream, .. } = &mut **self.other.as_mut().filter(|other| !other.cursor.is_inside())?;
+        (cursor.decoder, cursor.trail.as_mut()?.reread) = (decoder, None);
+        // The server would search a whole file for a GTID set. A request by position has only 32 bits.
+        let is_usable = |at: &Position| cursor.activity.times().is_some() && u32::try_from(at.offset).is_ok();
+        let position = stream.position.clone().filter(|at| stream.judged.gtids().is_some() && is_usable(at));
+        Some(position.map_or_else(|| stream.judged.clone(), SourceOffset::from))
+    }
+
+    /// Lets the closing epoch store how far the cursor's tables have advanced.
+    pub(super) fn note_caught_up(&mut self) {
+        let Some(here) = self.other.as_ref().map(|other| TargetOffset::boundary(other.stream.judged.clone())) else {
+            return;
+        };
+        self.on_cursor(false, |this| this.history.note(&here));
+        for table in
+            Vec::from_iter(self.catching_up().filter(|table| !self.closed_offset(*table).is_superset(&here.passed)))
+        {
+            self.mark_dirty(table);
+        }
+    }
+
+    /// Lets a restart continue from the cursor's position, once that is committed.
+    pub(crate) fn set_milestones(&mut self) {
+        self.on_cursor(false, |this| {
+            this.history.note(&TargetOffset::boundary(this.merge.judged().clone()));
+            let milestone = this.milestone();
+            for table in Vec::from_iter(this.catching_up().filter(|table| this.has_reached(*table))) {
+                this.parked
+                    .entry(table)
+                    .and_modify(|parked| parked.next = parked.next.take().or_else(|| milestone.clone()));
+            }
+        });
+    }
+
+    /// Returns tables to the main cursor if both cursors have processed the same transactions. Returns whether they have.
+    pub(crate) fn rejoin(&mut self) -> bool {
+        let Some(other) = &self.other else { return false };
+        let is_between = |cursor: &Cursor| !cursor.is_inside() && cursor.statements.held.is_none();
+        let main = self.merge.judged().clone();
+        let is_level = other.stream.judged.is_superset(&main)
+            || main.place().zip(other.stream.position.as_ref()).is_some_and(|(main, own)| *own >= main.position);
+        if !is_level
+            || !is_between(&self.cursor)
+            || !is_between(&other.cursor)
+            || other.cursor.trail.as_ref().is_some_and(|trail| trail.reread.is_some())
+        {
+            return false;
+        }
+        let is_covered =
+            |table: &usize| self.qualified(*table).is_ok_and(|name| self.cursor.xa.covers(&other.cursor.xa, &name));
+        for table in Vec::from_iter(self.catching_up().filter(is_covered)) {
+            let groups = self.groups_of(table);
+            self.on_cursor(false, |this| {
+                groups.iter().for_each(|group| this.merge.hand_over(*group));
+                this.cursor.maps.clear();
+            });
+            groups.into_iter().for_each(|group| self.merge.join_stream(group));
+            self.parked
+                .entry(table)
+                .and_modify(|parked| (parked.role, parked.at, parked.next) = (Role::Rejoined, main.clone(), None));
+            self.mark_dirty(table);
+        }
+        true
+    }
+}

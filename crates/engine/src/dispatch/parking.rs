@@ -1,0 +1,235 @@
+//! Takes tables out of the stream, and tracks how far they are committed. `docs/internals/parking.md` has the rules.
+
+use std::collections::BTreeSet;
+
+use super::Dispatcher;
+use crate::checkpoint::parking::Floor;
+use crate::delivery::{EpochRecord, SourceOffset, TargetOffset};
+use crate::merge::{GroupId, XaCheckpoint};
+use crate::schema::ident::QualifiedName;
+use crate::sink::open_load::OpenLoad;
+
+/// Which cursor reads a parked table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Waiting,
+    CatchingUp,
+    /// The main cursor reads it again, but a crash could still return it to an earlier position.
+    Rejoined,
+}
+
+pub(super) struct Parked {
+    pub(super) role: Role,
+    /// The position of its earliest target when it last left or rejoined a cursor.
+    pub(super) at: SourceOffset,
+    pub(super) next: Option<Milestone>,
+    /// It gets no rows in this epoch, whose labels it may have used for discarded loads.
+    pub(super) spent_epoch: Option<u64>,
+}
+
+/// The XA state that replaces the stored one when a table has committed up to `offset`.
+#[derive(Clone)]
+pub(crate) struct Milestone {
+    pub(super) offset: SourceOffset,
+    pub(crate) xa: XaCheckpoint,
+    /// The source time of `offset` in microseconds, if it is known.
+    pub(crate) time: Option<u64>,
+}
+
+pub(super) fn earliest<'o>(mut offsets: impl Iterator<Item = &'o SourceOffset>) -> Option<SourceOffset> {
+    let mut least = offsets.next()?.clone();
+    offsets.for_each(|offset| least.intersect(offset));
+    Some(least)
+}
+
+impl Dispatcher {
+    pub(crate) fn role(&self, table: usize) -> Option<Role> {
+        Some(self.parked.get(&table)?.role)
+    }
+
+    pub(crate) fn parked(&self) -> impl Iterator<Item = (usize, Role)> {
+        self.parked.iter().map(|(table, parked)| (*table, parked.role))
+    }
+
+    pub(crate) fn has_parked(&self) -> bool {
+        !self.parked.is_empty()
+    }
+
+    pub(crate) fn follows_main(&self, table: usize) -> bool {
+        self.role(table).is_none_or(|role| role == Role::Rejoined)
+    }
+
+    /// Whether the active cursor reads a table.
+    pub(super) fn reads(&self, table: usize) -> bool {
+        if self.cursor.is_main() { self.follows_main(table) } else { self.role(table) == Some(Role::CatchingUp) }
+    }
+
+    pub(crate) fn targets_of_table(&self, table: usize) -> impl Iterator<Item = &OpenLoad> {
+        self.of_table(table).into_iter().filter_map(|index| self.target(index))
+    }
+
+    pub(crate) fn groups_of(&self, table: usize) -> Vec<GroupId> {
+        self.table(table).map_or_else(Vec::new, |t| t.groups.iter().map(|group| group.id).collect())
+    }
+
+    /// JSON Lines and an atomic database need their tables at one position.
+    pub(crate) fn may_park(&self, table: usize) -> bool {
+        !self.statements.writes_lines
+            && (self.role(table) == Some(Role::CatchingUp)
+                || self.targets_of_table(table).all(|target| target.staging.is_none()))
+    }
+
+    /// Whether a table has received part of a transaction. It can then be parked only by discarding its rows.
+    pub(crate) fn is_partly_changed(&self, table: usize) -> bool {
+        self.here(table).partial.is_some_and(|partial| partial.rows > 0)
+    }
+
+    /// The position of a table's earliest target at the end of the last closed epoch.
+    pub(crate) fn closed_offset(&self, table: usize) -> SourceOffset {
+        let offsets = self.targets_of_table(table).map(|t| &t.last.ahead.as_ref().unwrap_or(&self.closed_at).passed);
+        earliest(offsets).unwrap_or_else(|| self.closed_at.passed.clone())
+    }
+
+    /// The XA state from which a table can be read again, wherever a crash leaves it.
+    pub(crate) fn restart_point(&self, table: usize) -> XaCheckpoint {
+        let stored = self.table(table).and_then(|t| self.topology.parking(&QualifiedName::of(&t.schema)));
+        let (places, closed) = (&self.cursor_of(true).0.xa.places, self.closed_offset(table));
+        match stored {
+            Some(parking) => parking.xa.clone(),
+            None if self.is_durable(table) => places.at(&closed).anchored(&closed),
+            None => places.oldest(),
+        }
+    }
+
+    /// Whether a restart would find a table at its [`Self::closed_offset`].
+    fn is_durable(&self, table: usize) -> bool {
+        self.delivery.is_idle() && self.targets_of_table(table).all(|t| !self.delivery.is_unsettled(t.no))
+    }
+
+    pub(super) fn mark_dirty(&mut self, table: usize) {
+        for index in self.of_table(table) {
+            self.target_mut(index).into_iter().for_each(|target| target.dirty = true);
+        }
+    }
+
+    /// Whether a table's cursor has reached the position of its earliest target.
+    pub(super) fn has_reached(&self, table: usize) -> bool {
+        self.groups_of(table).into_iter().any(|group| self.merge.ahead(group).is_none())
+    }
+
+    /// Stops reading a table before its cursor's open transaction or pending statement. The rows that it has received
+    /// still commit. It must already be stored as parked.
+    pub(crate) fn park(&mut self, table: usize) {
+        if self.role(table) == Some(Role::Waiting) {
+            return;
+        }
+        self.on_cursor(self.follows_main(table), |this| {
+            let (here, groups) = (this.merge.judged().clone(), this.groups_of(table));
+            this.history.note(&TargetOffset::boundary(here.clone()));
+
+            let next = this.milestone().filter(|_| this.has_reached(table));
+            groups.iter().for_each(|group| this.merge.leave_stream(*group, &here));
+            let at =
+                earliest(groups.iter().filter_map(|group| Some(&this.merge.ahead(*group)?.passed))).unwrap_or(here);
+            this.cursor.release(table, "parked");
+            if let Some(held) = &mut this.cursor.statements.held {
+                held.tables.retain(|changed| this.names.tables.get(&changed.name.pair()) != Some(&table));
+            }
+            this.parked.insert(table, Parked { role: Role::Waiting, at, next, spent_epoch: None });
+        });
+        self.mark_dirty(table);
+    }
+
+    /// Parks a table for targets that are about to be attached or reset at `offset`. It must be on no cursor.
+    pub(crate) fn park_at(&mut self, table: usize, mut offset: SourceOffset) {
+        self.parked.get(&table).into_iter().for_each(|parked| offset.intersect(&parked.at));
+        let spent_epoch = Some(self.delivery.filling());
+        self.parked.insert(table, Parked { role: Role::Waiting, at: offset, next: None, spent_epoch });
+    }
+
+    /// Adds the tables that share a load of the open epoch with these. Their rows can be discarded only together.
+    pub(crate) fn with_shared_loads(&self, mut tables: BTreeSet<usize>) -> BTreeSet<usize> {
+        let loaded = || self.outputs.active().map(|(_, t)| t).filter(|t| t.loads > 0);
+        loop {
+            let lanes = BTreeSet::from_iter(loaded().filter(|t| tables.contains(&t.source)).map(OpenLoad::lane));
+            let before = tables.len();
+            tables.extend(loaded().filter(|t| lanes.contains(&t.lane())).map(|t| t.source));
+            if tables.len() == before {
+                return tables;
+            }
+        }
+    }
+
+    /// The active cursor's position. `None` while it does not know its prepared XA transactions.
+    pub(super) fn milestone(&self) -> Option<Milestone> {
+        let offset = self.merge.judged();
+        self.cursor.trail.as_ref().is_none_or(|trail| trail.reread.is_none()).then(|| Milestone {
+            offset: offset.clone(),
+            xa: self.cursor.xa.book.place(offset).anchored(offset),
+            time: self.cursor.activity.times().map(|(_, latest)| latest),
+        })
+    }
+
+    /// Takes the milestones that are committed. `None` stands for a table that is no longer parked.
+    pub(crate) fn take_reached(&mut self) -> Vec<(usize, Option<Milestone>)> {
+        let is_reached = |(table, parked): (&usize, &Parked)| {
+            let goal = if parked.role == Role::Rejoined { &parked.at } else { &parked.next.as_ref()?.offset };
+            let is_reached = self.is_durable(*table) && self.closed_offset(*table).is_superset(goal);
+            is_reached.then(|| (*table, parked.next.clone().filter(|_| parked.role != Role::Rejoined)))
+        };
+        let reached = Vec::from_iter(self.parked.iter().filter_map(is_reached));
+        for (table, milestone) in &reached {
+            match self.parked.get_mut(table).filter(|_| milestone.is_some()) {
+                Some(parked) => parked.next = None,
+                None => drop(self.parked.remove(table)),
+            }
+        }
+        reached
+    }
+
+    /// Whether a parked table can go on only after another checkpoint.
+    pub(crate) fn awaits_checkpoint(&self, table: usize) -> bool {
+        self.parked.get(&table).is_some_and(|parked| match parked.role {
+            Role::Waiting => {
+                parked.next.is_some()
+                    || parked.spent_epoch == Some(self.delivery.filling())
+                    || !self.is_committed(table)
+            }
+            Role::CatchingUp => self.statement_tables(false).any(|held| held == table),
+            Role::Rejoined => true,
+        })
+    }
+
+    /// The tables of the main or the catch-up cursor's pending statement.
+    pub(crate) fn statement_tables(&self, main: bool) -> impl Iterator<Item = usize> {
+        let held = self.cursor_of(main).0.statements.held.iter().filter(move |_| main || self.other.is_some());
+        held.flat_map(|held| &held.tables).filter_map(|changed| self.served(&changed.name))
+    }
+
+    /// The positions of parked tables that the state has or will get.
+    pub(super) fn parked_positions(&self) -> impl Iterator<Item = &SourceOffset> {
+        let next = self.parked.values().filter_map(|parked| Some(&parked.next.as_ref()?.xa));
+        let states = self.topology.parked().map(|(_, parking)| &parking.xa).chain(next);
+        states.filter_map(|xa| xa.read_from.as_ref()).chain(self.parked.values().map(|parked| &parked.at))
+    }
+
+    /// Where the stream can restart from `record` without the `waiting` tables.
+    pub(crate) fn floor(&self, record: &EpochRecord, waiting: &BTreeSet<usize>, as_of: u64) -> Floor {
+        let counts = |t: &OpenLoad| !waiting.contains(&t.source) && self.follows_main(t.source);
+        let changed = record.targets.iter().filter(|change| self.numbered(change.target).is_some_and(counts));
+        let others = self.outputs.active().filter(|(_, t)| counts(t));
+        let others = others.flat_map(|(_, t)| [t.last.ahead.as_ref(), self.delivery.late_place(t.no)]);
+        let mut offset = record.previous.passed.clone();
+        changed
+            .map(|change| change.previous.ahead.as_ref())
+            .chain(others)
+            .flatten()
+            .for_each(|at| offset.intersect(&at.passed));
+        Floor {
+            end: record.next.passed.clone(),
+            xa: self.cursor.xa.places.at(&offset).anchored(&offset),
+            offset,
+            as_of,
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Decides whether enough is committed to apply the pending statement.
+
+use crate::delivery::{SourceOffset, TargetNo};
+use crate::dispatch::Dispatcher;
+use crate::schema::ddl::Follow;
+use crate::schema::ident::QualifiedName;
+
+impl Dispatcher {
+    /// Whether Doris has finished a table's earlier schema changes, and has no postponed load for it.
+    pub(crate) fn is_ready(&self, table: &QualifiedName) -> bool {
+        let late = self.delivery.late_lanes();
+        let mut writers = self.topology.source(table).into_iter().flat_map(|source| self.topology.writers_of(source));
+        !writers.any(|(no, destination)| destination.is_held() || late.contains(&self.delivery.lane(no)))
+            && self
+                .topology
+                .upserts_of(table)
+                .iter()
+                .all(|(_, table, _)| self.topology.exclusive_shard(table).is_none())
+    }
+
+    /// Whether all tables of the pending statement are [ready](Self::is_ready). A table without running targets only
+    /// queues removals, so it always is.
+    pub(crate) fn is_ready_for_held(&self) -> bool {
+        self.held_tables().iter().all(|changed| self.served(&changed.name).is_none() || self.is_ready(&changed.name))
+    }
+
+    /// Whether every row that a table has received is committed, and no recovery can move it back.
+    pub(crate) fn is_committed(&self, table: usize) -> bool {
+        self.of_table(table).into_iter().all(|index| {
+            self.outputs.batch_bytes(index) == 0
+                && self.target(index).is_some_and(|t| t.loads == 0 && !self.delivery.is_unsettled(t.no))
+        })
+    }
+
+    /// Whether everything is committed except postponed loads. Their targets store their own positions, as do targets
+    /// that are being altered.
+    pub(crate) fn awaits_only_late(&self) -> bool {
+        if !self.delivery.has_late() || !self.delivery.is_idle() || self.is_inside() {
+            return false;
+        }
+        let lanes = self.delivery.late_lanes();
+        let is_late = |no: TargetNo| lanes.contains(&self.delivery.lane(no));
+        self.delivery.lingering().all(is_late)
+            && self.is_clean_but(|target| target.gate.holds_loads() || is_late(target.no))
+    }
+
+    /// Requests a checkpoint that no longer lists the committed loads, if a stuck commit keeps the last one unmarked.
+    pub(crate) fn supersede_checkpoint(&mut self) {
+        for index in Vec::from_iter(self.delivery.lingering().filter_map(|no| self.find_target(no))) {
+            self.target_mut(index).into_iter().for_each(|target| target.dirty = true);
+        }
+    }
+
+    /// Whether the pending statement only alters or truncates live tables whose changes are all committed. It then needs
+    /// no epoch: their targets store their own positions, and skip what a restart reads again.
+    pub(crate) fn holds_only_committed(&self) -> bool {
+        if !self.is_held() || self.statements.writes_lines || self.has_events() {
+            return false;
+        }
+        let is_live = |index| {
+            self.target(index).is_some_and(|t| {
+                !t.dirty
+                    && t.waiting_rows() == 0
+                    && t.staging.is_none()
+                    && t.last.ahead.is_none()
+                    && self.merge.is_live(t.group)
+                    && self.topology.destination(t.no).is_ok_and(|it| !it.is_changing())
+            })
+        };
+        self.held_tables().iter().all(|changed| {
+            // Prepared XA transactions and cascades are stored only with checkpoints.
+            !self.cursor.xa.has_prepared
+                && !self.cascades.has_suspects()
+                && matches!(changed.follow, Follow::Evolve(_))
+                && self
+                    .served(&changed.name)
+                    .is_some_and(|table| self.is_committed(table) && self.of_table(table).into_iter().all(is_live))
+        })
+    }
+
+    /// Whether the pending statement is among these transactions.
+    pub(crate) fn is_held_before(&self, offset: &SourceOffset) -> bool {
+        self.cursor.statements.held.as_ref().is_some_and(|held| offset.contains(held.txn()))
+    }
+}

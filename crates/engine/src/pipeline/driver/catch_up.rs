@@ -1,0 +1,243 @@
+//! Lets parked tables catch up over a second binlog connection.
+//!
+//! A *pass* reads for the tables that were ready when it began, from the earliest of their positions. It ends when each
+//! of them has rejoined the main cursor or was parked again.
+
+mod pass;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::Driver;
+use crate::dispatch::{Dispatcher, Role};
+use crate::error::RunError;
+use crate::pipeline::add_table::TablePreparer;
+use crate::pipeline::clock::unix_seconds;
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+use crate::source::identity::SourceFacts;
+use crate::status::Board;
+use crate::status::delay::Retrying;
+use crate::text::span;
+use crate::topology::{Cause, Failure, TableEvent};
+use pass::{Pass, PassInput};
+
+/// How long a list of the source's binlogs is trusted.
+const FRESH: Duration = Duration::from_secs(1);
+/// After this long, a pass gives way to the tables that wait for the next one.
+const TURN: Duration = Duration::from_secs(30);
+/// The longest pauses after a failed pass, and after a table's rows were discarded again.
+const PAUSES: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(300));
+
+#[derive(Default)]
+pub(super) struct CatchUp {
+    pass: Option<Box<Pass>>,
+    listing: JoinSet<Result<SourceFacts, String>>,
+    binlogs: Option<(Instant, SourceFacts)>,
+    /// Why the last attempts to read the binlog have failed, and when the next one is due.
+    failure: Option<(Retrying, Instant)>,
+    /// How often a table's rows were discarded since it was parked, and when it may catch up.
+    discards: BTreeMap<QualifiedName, (u32, Instant)>,
+    /// The last `retry --max-delay`.
+    max_delay: Option<Duration>,
+    /// Whether this cursor goes first if both have events.
+    pub(super) has_turn: bool,
+    /// Whether to look for tables that are ready.
+    pub(super) is_due: bool,
+}
+
+pub(super) enum Input {
+    Binlogs(Box<Result<SourceFacts, String>>),
+    Pass(PassInput),
+}
+
+fn later(time: Instant, by: Duration) -> Instant {
+    time.checked_add(by).unwrap_or(time)
+}
+
+impl CatchUp {
+    pub(super) const fn is_running(&self) -> bool {
+        self.pass.is_some()
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        self.is_running() || !self.listing.is_empty()
+    }
+
+    /// Whether the main cursor waits, so that the tables can rejoin it.
+    pub(super) fn pauses_main(&self) -> bool {
+        self.pass.as_ref().is_some_and(|pass| pass.main_waits_until.is_some())
+    }
+
+    pub(super) fn hindrance(&self) -> Option<&Retrying> {
+        self.failure.as_ref().map(|(retrying, _)| retrying)
+    }
+
+    /// Ends all pauses, for `millstream retry`.
+    pub(super) fn retry(&mut self, max_delay: Option<Duration>) {
+        (self.failure, self.discards, self.max_delay) = (None, BTreeMap::new(), max_delay.or(self.max_delay));
+    }
+
+    /// Cancel-safe.
+    pub(super) async fn next(&mut self, wants_batch: bool) -> Input {
+        tokio::select! {
+            biased;
+            Some(Ok(listed)) = self.listing.join_next() => Input::Binlogs(Box::new(listed)),
+            input = Pass::next(self.pass.as_deref_mut(), wants_batch) => Input::Pass(input),
+        }
+    }
+
+    /// The source's binlogs. Asks for them, unless the last answer is recent.
+    pub(super) fn binlogs(
+        &mut self,
+        preparer: &Arc<TablePreparer>,
+        dispatcher: &Dispatcher,
+        now: Instant,
+    ) -> Option<&SourceFacts> {
+        self.binlogs.take_if(|(time, _)| now.saturating_duration_since(*time) > FRESH);
+        if self.binlogs.is_none() && self.listing.is_empty() && self.failure.as_ref().is_none_or(|(_, due)| now >= *due)
+        {
+            let (preparer, kind) = (Arc::clone(preparer), dispatcher.merge().judged().kind());
+            self.listing.spawn(async move { preparer.binlogs(kind).await });
+        }
+        self.binlogs.as_ref().map(|(_, facts)| facts)
+    }
+
+    fn failed(&mut self, why: &str, now: Instant) {
+        let reason = format!("its second binlog connection has failed: {why}");
+        if self.hindrance().is_none_or(|earlier| earlier.reason != reason) {
+            tracing::warn!(reason = why, "parked tables cannot read the binlog; retrying");
+        }
+        let retrying = Retrying::after(self.hindrance(), reason, now);
+        let pause =
+            now.saturating_duration_since(retrying.since).div_f32(4.0).clamp(Duration::from_millis(200), PAUSES.0);
+        (self.failure, self.binlogs) = (Some((retrying, later(now, pause))), None);
+    }
+
+    pub(super) fn discarded(&mut self, dispatcher: &Dispatcher, tables: &BTreeSet<usize>, now: Instant) {
+        self.discards.retain(|name, _| dispatcher.topology().parking(name).is_some());
+        for name in tables.iter().filter_map(|table| dispatcher.qualified(*table).ok()) {
+            let (count, due) = self.discards.entry(name).or_insert((0, now));
+            *due = later(now, Duration::from_secs(2_u64.saturating_pow(*count)).min(PAUSES.1));
+            *count = count.saturating_add(1);
+        }
+    }
+
+    /// What `status` says of a parked table. `detail` is what it waits for in Doris.
+    pub(super) fn describe(
+        &self,
+        dispatcher: &Dispatcher,
+        board: &Board,
+        name: &QualifiedName,
+        detail: Option<&str>,
+    ) -> Option<String> {
+        let parking = dispatcher.topology().parking(name)?;
+        let state = match (dispatcher.role(dispatcher.served(name)?)?, detail, self.hindrance()) {
+            (Role::Waiting | Role::CatchingUp, None, Some(failure)) => &failure.reason,
+            (_, Some(detail), _) => detail,
+            (Role::Waiting, ..) => "it is about to catch up",
+            (Role::CatchingUp | Role::Rejoined, ..) => "it is catching up",
+        };
+        let age = unix_seconds().saturating_sub(parking.as_of);
+        let kept = match board.source_log(|log| log.retention_seconds).map(|kept| kept.saturating_sub(age)) {
+            Some(0) => "the source may purge its binlogs at any time".to_owned(),
+            Some(left) => format!("the source keeps its binlogs for another {}", span(left as f64)),
+            None => "the source reports no time limit for its binlogs".to_owned(),
+        };
+        Some(format!(
+            "it is parked, because {}; {state}. Its data is {} old, and {kept}",
+            parking.cause,
+            span(age as f64)
+        ))
+    }
+}
+
+impl Driver<'_> {
+    pub(super) fn on_catch_up_input(&mut self, input: Input) -> Result<(), RunError> {
+        match input {
+            Input::Pass(input) => return self.on_pass_input(input),
+            Input::Binlogs(listed) => match *listed {
+                Ok(facts) => (self.catch_up.binlogs, self.catch_up.is_due) = (Some((Instant::now(), facts)), true),
+                Err(why) => self.catch_up.failed(&why, Instant::now()),
+            },
+        }
+        Ok(())
+    }
+
+    /// Stores the progress of parked tables, and begins, continues or ends a pass.
+    pub(super) async fn advance_parked(&mut self, now: Instant) -> Result<(), RunError> {
+        if self.dispatcher.delivery().is_idle() {
+            self.lifecycle().store_progress()?;
+        }
+        self.advance_pass(now).await?;
+        let is_free = self
+            .catch_up
+            .pass
+            .as_ref()
+            .is_none_or(|pass| now.duration_since(pass.began) > TURN && !self.dispatcher.is_inside());
+        if !is_free || self.ending || self.reporter.paused().stream || !core::mem::take(&mut self.catch_up.is_due) {
+            return Ok(());
+        }
+        let (dispatcher, ready) = (&self.dispatcher, Vec::from_iter(self.ready_tables(now)));
+        if ready.is_empty() {
+            return Ok(());
+        }
+        let Some(binlogs) = self.catch_up.binlogs(&self.preparer, dispatcher, now) else { return Ok(()) };
+        let is_purged =
+            |table: &usize| dispatcher.restart_point(*table).read_from.is_some_and(|from| binlogs.has_purged(&from));
+        let (purged, mut ready): (Vec<usize>, Vec<usize>) = ready.into_iter().partition(is_purged);
+        self.fail_tables(&purged, &Failure::purged(&self.preparer.config))?;
+        self.end_pass()?;
+        ready.retain(|table| self.dispatcher.role(*table) == Some(Role::Waiting));
+        if !ready.is_empty() {
+            self.begin_pass(&ready, now);
+        }
+        Ok(())
+    }
+
+    /// The waiting tables whose steps have ended, and whose loads are settled.
+    fn ready_tables(&self, now: Instant) -> impl Iterator<Item = usize> {
+        let dispatcher = &self.dispatcher;
+        let waiting = dispatcher.parked().filter(|(_, role)| *role == Role::Waiting).map(|(table, _)| table);
+        waiting.filter(move |table| {
+            let is_ready = |name| {
+                dispatcher.is_ready(&name) && self.catch_up.discards.get(&name).is_none_or(|(_, due)| now >= *due)
+            };
+            dispatcher.qualified(*table).is_ok_and(is_ready)
+                && !dispatcher.awaits_checkpoint(*table)
+                && !dispatcher.targets_of_table(*table).any(|target| self.sink.is_sending(target))
+        })
+    }
+
+    fn fail_tables(&mut self, tables: &[usize], failure: &Failure) -> Result<(), RunError> {
+        for no in Vec::from_iter(tables.iter().flat_map(|table| self.dispatcher.numbers_of(*table))) {
+            if self.dispatcher.numbered(no).is_some() {
+                self.lifecycle().apply(TableEvent::Failed(no, failure.clone()))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles an event that the catch-up cursor cannot process. The main cursor has passed it, so only these tables
+    /// fail, unless the user has chosen to stop.
+    fn pass_failed(&mut self, error: RunError) -> Result<(), RunError> {
+        let Some(why) = error.reason() else { return Err(error) };
+        let tables = Vec::from_iter(self.dispatcher.catching_up());
+        self.end_pass()?;
+        if matches!(why, StopReason::UnreadableLog | StopReason::PreparedXa | StopReason::OtherSource)
+            && self.session.barrier.is_none()
+        {
+            let text = format!(
+                "it cannot catch up: {}",
+                error.to_string().replace(crate::error::REBUILD_HINT, "resync this table")
+            );
+            return self.fail_tables(&tables, &Failure { why, text, cause: Cause::Decision });
+        }
+        (self.stopped, self.ending) = (Some((error, Instant::now())), true);
+        Ok(())
+    }
+}

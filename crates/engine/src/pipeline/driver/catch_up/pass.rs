@@ -1,0 +1,292 @@
+//! One pass: its binlog connection, its events and statements, and the pause in which its tables rejoin.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
+
+use super::later;
+use crate::delivery::SourceOffset;
+use crate::dispatch::Flow;
+use crate::error::{RunError, chain};
+use crate::key::weight_cache::Weights;
+use crate::pipeline::add_table::PrepareError;
+use crate::pipeline::driver::questions::Questions;
+use crate::pipeline::driver::{Driver, EVENTS_PER_TURN, ask_for_weights, budget, source, stream_decoder};
+use crate::schema::ddl::Facts;
+use crate::snapshot::weights::{Answers, WeightFetcher};
+use crate::source::events::Events;
+use crate::source::unwanted::Unwanted;
+use crate::source::{ReadAhead, SourceReader, StreamEnd, StreamPlan};
+use crate::topology::AllCommitted;
+
+/// How long the main cursor first waits for the tables to rejoin. This doubles whenever it was too short.
+const FIRST_WAIT: Duration = Duration::from_secs(2);
+/// How often the position from which a restart reads is stored.
+const MILESTONES: Duration = Duration::from_secs(10);
+/// The pause between connections, while a table cannot rejoin.
+const POLL: Duration = Duration::from_secs(1);
+
+pub(super) struct Pass {
+    source: Option<SourceReader>,
+    /// Where the next connection reads from, and when it is opened.
+    reopen: Option<(SourceOffset, Instant)>,
+    backlog: Events,
+    memory: Option<OwnedSemaphorePermit>,
+    questions: Questions,
+    weights: WeightFetcher,
+    pub(super) began: Instant,
+    /// When it last had something to do.
+    active: Instant,
+    milestone: Instant,
+    /// Whether it has just reached the end of the binlog.
+    is_at_end: bool,
+    pub(super) main_waits_until: Option<Instant>,
+    /// The earliest time and the length of the main cursor's next wait.
+    next_wait: (Instant, Duration),
+}
+
+pub(crate) enum PassInput {
+    Batch(Option<Result<ReadAhead, StreamEnd>>),
+    Answer(Result<Facts, PrepareError>),
+    Weights(Answers),
+}
+
+impl Pass {
+    /// Cancel-safe.
+    pub(super) async fn next(pass: Option<&mut Self>, wants_batch: bool) -> PassInput {
+        let Some(pass) = pass else { return core::future::pending().await };
+        tokio::select! {
+            biased;
+            answer = pass.questions.next() => PassInput::Answer(answer),
+            answers = pass.weights.next(), if pass.weights.is_busy() => PassInput::Weights(answers),
+            batch = source::next_batch(&mut pass.source), if wants_batch => PassInput::Batch(batch),
+        }
+    }
+
+    /// Begins or ends the main cursor's wait.
+    fn hold_main(&mut self, (is_close, is_level): (bool, bool), limit: Duration, now: Instant) {
+        let (due, length) = self.next_wait;
+        if self.main_waits_until.take_if(|until| is_level || now >= *until).is_some() {
+            self.next_wait = if is_level {
+                (later(now, POLL), length)
+            } else {
+                (later(now, length.saturating_mul(5)), length.saturating_mul(2).min(limit))
+            };
+        } else if is_close && !is_level && self.main_waits_until.is_none() && now >= due {
+            self.main_waits_until = Some(later(now, length.min(limit)));
+        }
+    }
+}
+
+impl Driver<'_> {
+    pub(super) fn begin_pass(&mut self, tables: &[usize], now: Instant) {
+        let from = self.dispatcher.begin_catch_up(tables, stream_decoder(), Weights::new(self.limits.weights));
+        tracing::info!(tables = tables.len(), %from, "parked tables are catching up");
+        self.catch_up.pass = Some(Box::new(Pass {
+            source: None,
+            reopen: Some((from, now)),
+            backlog: Events::default(),
+            memory: None,
+            questions: Questions::default(),
+            weights: WeightFetcher::start(
+                self.workers.sessions(),
+                self.collations.clone(),
+                self.hooks.clone(),
+                self.limits.failover_after,
+            ),
+            began: now,
+            active: now,
+            milestone: now,
+            is_at_end: false,
+            main_waits_until: None,
+            next_wait: (now, FIRST_WAIT),
+        }));
+    }
+
+    /// Parks the tables that are left, and closes the connection.
+    pub(super) fn end_pass(&mut self) -> Result<(), RunError> {
+        let partly = BTreeSet::from_iter(self.dispatcher.partly_caught_up());
+        self.catch_up.discarded(&self.dispatcher, &partly, Instant::now());
+        self.lifecycle().rewind(partly, None)?;
+        let rest = self.dispatcher.catching_up().collect();
+        self.lifecycle().park(&rest, None)?;
+        self.dispatcher.end_catch_up();
+        self.catch_up.pass = None;
+        Ok(())
+    }
+
+    fn connection_failed(&mut self, why: &str) -> Result<(), RunError> {
+        self.catch_up.failed(why, Instant::now());
+        self.end_pass()
+    }
+
+    /// Whether the pass needs its next batch, and whether it has events that may be processed now.
+    pub(crate) fn catch_up_wants(&self) -> (bool, bool) {
+        let Some(pass) = &self.catch_up.pass else { return (false, false) };
+        let (is_free, is_paused) = self.dispatcher.catch_up_state();
+        let has_backlog = is_paused || !pass.backlog.is_empty();
+        // A quarter of the memory is left for the main cursor's next transactions.
+        let may_begin = || !self.is_closing() && self.output_bytes() < (self.limits.output / 4).saturating_mul(3);
+        let may_read =
+            !self.dispatcher.is_cursor_inside() && (self.dispatcher.is_inside() || may_begin()) && self.has_room();
+        (is_free && !has_backlog, is_free && has_backlog && may_read)
+    }
+
+    pub(super) async fn advance_pass(&mut self, now: Instant) -> Result<(), RunError> {
+        if !self.catch_up.is_running() {
+            return Ok(());
+        }
+        if !self.dispatcher.catch_up_state().0 && !self.dispatcher.is_inside() && !self.ending {
+            self.lifecycle().settle_output()?;
+            self.dispatcher.switch();
+            let applied = self.apply_past_statement().await;
+            self.dispatcher.switch();
+            applied?;
+        }
+
+        let (is_close, is_level) = (self.dispatcher.follow_main(), self.dispatcher.rejoin());
+        if self.dispatcher.catching_up().next().is_none() || self.ending && !self.dispatcher.is_inside() {
+            self.catch_up.failure = None;
+            return self.end_pass();
+        }
+        let limit = self.catch_up.max_delay.unwrap_or_else(|| self.preparer.config.recovery().retry_max_delay);
+        let discards = self
+            .dispatcher
+            .partly_caught_up()
+            .map(|table| self.catch_up.discards.get(&self.dispatcher.qualified(table).ok()?).map(|(count, _)| *count))
+            .max();
+        let (is_free, is_paused) = self.dispatcher.catch_up_state();
+        let Some(pass) = &mut self.catch_up.pass else { return Ok(()) };
+        if is_free && (is_paused || !pass.backlog.is_empty()) {
+            pass.active = now;
+        }
+        // No epoch can close while a table has half of a transaction.
+        let patience = discards.map(|count| {
+            budget::PER_MINUTE
+                .saturating_mul(2_u32.saturating_pow(count.unwrap_or(0)))
+                .min(limit.max(budget::PER_MINUTE))
+        });
+        if patience.is_some_and(|patience| now.saturating_duration_since(pass.active) > patience) {
+            return self.connection_failed("the source has stopped sending in the middle of a transaction");
+        }
+        let is_close = core::mem::take(&mut pass.is_at_end) || is_close;
+        pass.hold_main((is_close, is_level), limit, now);
+        if now.duration_since(pass.milestone) > MILESTONES {
+            pass.milestone = now;
+            self.dispatcher.set_milestones();
+        }
+        if let Some((from, _)) =
+            pass.reopen.take_if(|(_, due)| !is_level && (now >= *due || pass.main_waits_until.is_some()))
+        {
+            // A dump ends another one that has the same server ID or UUID. Server ID 0 is exempt.
+            let replica_uuid = format!("00000000-0000-4000-8001-{:012x}", fastrand::u64(..1 << 48));
+            let plan = StreamPlan { server_id: 0, replica_uuid, ..self.plan.clone() };
+            let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case);
+            pass.source = Some(SourceReader::open_without(
+                plan,
+                (from, self.dispatcher.history()),
+                self.limits.packets,
+                Some(unwanted),
+                None,
+            ));
+        }
+        Ok(())
+    }
+
+    /// Applies the catch-up cursor's pending statement, if its tables are committed. It needs no epoch, provided that a
+    /// restart does not take the main cursor back before it.
+    async fn apply_past_statement(&mut self) -> Result<(), RunError> {
+        let dispatcher = &self.dispatcher;
+        let is_committed = dispatcher.is_ready_for_held()
+            && dispatcher.statement_tables(false).all(|table| dispatcher.is_committed(table));
+        let is_passed = dispatcher.is_held_before(self.reporter.freshness.settled())
+            || dispatcher.is_held() && dispatcher.held_tables().is_empty();
+        let Some(proof) = AllCommitted::when(is_committed && is_passed) else { return Ok(()) };
+        self.verifier.note_late_statement(dispatcher);
+        self.apply_held(proof).await
+    }
+
+    pub(super) fn on_pass_input(&mut self, input: PassInput) -> Result<(), RunError> {
+        let Some(pass) = &mut self.catch_up.pass else { return Ok(()) };
+        pass.active = Instant::now();
+        let result = match input {
+            PassInput::Batch(Some(Ok((events, memory)))) => {
+                (pass.backlog, pass.memory) = (events, Some(memory));
+                self.catch_up.failure.take_if(|_| pass.began.elapsed() > MILESTONES);
+                Ok(())
+            }
+            PassInput::Batch(None) => {
+                (pass.source, pass.is_at_end) = (None, true);
+                pass.reopen =
+                    self.dispatcher.catch_up_again(stream_decoder()).map(|from| (from, later(pass.active, POLL)));
+                pass.reopen.as_ref().map(drop).ok_or_else(|| "the source has closed it".to_owned())
+            }
+            PassInput::Batch(Some(Err(end))) => Err(match end {
+                StreamEnd::Wire(e) => chain(&e),
+                StreamEnd::Read(e) => chain(&e),
+                StreamEnd::OtherServer(server) => format!("the source is now a different server ({server})"),
+                StreamEnd::BinlogChanged(how) => how,
+            }),
+            PassInput::Answer(answer) => {
+                self.on_catch_up_cursor(|this| this.answered(answer)).map_err(|e| e.to_string())
+            }
+            PassInput::Weights(answers) => {
+                self.on_catch_up_cursor(|this| this.on_weights(answers)).map_err(|e| e.to_string())
+            }
+        };
+        result.or_else(|why| self.connection_failed(&why))
+    }
+
+    fn on_catch_up_cursor<T>(&mut self, act: impl FnOnce(&mut Self) -> T) -> T {
+        self.dispatcher.switch();
+        let result = act(self);
+        self.dispatcher.switch();
+        result
+    }
+
+    /// Processes buffered events until other work is due.
+    pub(crate) fn catch_up_events(&mut self) -> Result<(), RunError> {
+        let (yields, Some(mut pass)) = (self.dispatcher.is_inside(), self.catch_up.pass.take()) else { return Ok(()) };
+        let processed = self.on_catch_up_cursor(|this| {
+            this.process_past_events(&mut pass, yields)?;
+            this.dispatcher.collect_encoded()
+        });
+        if pass.backlog.is_empty() && !self.dispatcher.catch_up_state().1 {
+            (pass.backlog, pass.memory) = Default::default();
+        }
+        pass.active = Instant::now();
+        (self.catch_up.pass, self.catch_up.has_turn) = (Some(pass), false);
+        processed.or_else(|error| self.pass_failed(error))?;
+        self.on_catch_up_cursor(|this| this.lifecycle().apply_found())
+    }
+
+    fn process_past_events(&mut self, pass: &mut Pass, yields: bool) -> Result<(), RunError> {
+        for _ in 0..EVENTS_PER_TURN {
+            let flow = if self.dispatcher.is_paused() {
+                self.dispatcher.resume()?
+            } else {
+                let Some(raw) = pass.backlog.pop() else { break };
+                self.dispatcher.handle_event(raw)?
+            };
+            if let Some(changed) = self.dispatcher.take_proposed() {
+                let is_applied = self.lifecycle().evolve_in_place(&changed)?;
+                self.dispatcher.proposed(is_applied);
+                continue;
+            }
+            let dispatcher = &mut self.dispatcher;
+            if let Some(question) = dispatcher.take_question() {
+                pass.questions.ask(&self.preparer, question);
+            } else if dispatcher.weights_wanted() > 0 {
+                ask_for_weights(dispatcher, &pass.backlog, &mut pass.weights);
+            }
+            let ends_turn =
+                flow == Flow::Boundary && (yields || dispatcher.is_held() || dispatcher.outputs().wants_close());
+            if ends_turn || dispatcher.is_waiting() || dispatcher.outputs().has_uploads() || dispatcher.has_events() {
+                break;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,56 @@
+//! Restarts a pipeline whose source has turned GTIDs on, so that the start converts the stored positions.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Driver;
+use crate::error::RunError;
+use crate::status::Time;
+
+/// How long the restart waits for the last epoch to commit. If it takes longer, recovery finishes it.
+const FLUSH_TIME: Duration = Duration::from_secs(10);
+/// The lag in seconds below which the pipeline restarts.
+const CURRENT: f64 = 10.0;
+
+impl Driver<'_> {
+    pub(super) fn consider_gtids(&mut self, now: Instant) -> Result<(), RunError> {
+        if let Some(since) = self.switching {
+            let is_overdue = now.duration_since(since) > FLUSH_TIME && !self.dispatcher.is_inside();
+            return if is_overdue && !self.postpone_switch() { self.restart_for_gtids() } else { Ok(()) };
+        }
+        if self.session.gtid_switch.is_offered
+            && self.dispatcher.merge().judged().place().is_some()
+            && !self.ending
+            // A restart would discard the rows of full table scans.
+            && self.chunks.in_one_piece.count() == 0
+            && self.read_as_of().is_some_and(|as_of| Time::now().since(as_of) < CURRENT)
+            && self.sink.unpublished().is_empty()
+            && !self.dispatcher.has_parked()
+            && self.dispatcher.topology().all_resumable().next().is_none()
+            && self.session.gtid_switch.attempt()
+        {
+            (self.ending, self.switching) = (true, Some(now));
+        }
+        Ok(())
+    }
+
+    fn is_switching(&self) -> bool {
+        self.switching.is_some() && !*self.stop.borrow() && self.stopped.is_none()
+    }
+
+    /// Cancels the restart if a load has meanwhile failed to become visible, because a start may wait for it.
+    pub(super) fn postpone_switch(&mut self) -> bool {
+        let postpones = self.is_switching() && !self.sink.unpublished().is_empty();
+        if postpones {
+            (self.ending, self.switching) = (false, None);
+        }
+        postpones
+    }
+
+    /// If the loop is ending for the switch, returns the error that triggers the restart.
+    pub(super) fn restart_for_gtids(&mut self) -> Result<(), RunError> {
+        self.session.is_switching_to_gtids = self.is_switching();
+        if self.is_switching() { Err(RunError::away("the pipeline is switching to GTIDs")) } else { Ok(()) }
+    }
+}

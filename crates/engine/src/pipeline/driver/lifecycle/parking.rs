@@ -1,0 +1,166 @@
+//! Carries out the parking of tables: stores it, and discards their open rows if that is needed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::Lifecycle;
+use crate::checkpoint::parking::Parking;
+use crate::delivery::{TargetNo, TargetState};
+use crate::error::RunError;
+use crate::pipeline::clock::unix_seconds;
+use crate::sink::Sink;
+use crate::status::Reached;
+use crate::status::Time;
+use crate::topology::{TableEvent, impossible};
+
+impl Lifecycle<'_> {
+    /// Parks tables that have received no part of the open transaction.
+    pub(crate) fn park(&mut self, tables: &BTreeSet<usize>, cause: Option<&str>) -> Result<(), RunError> {
+        self.settle_output()?;
+        let tables = Vec::from_iter(tables.iter().copied().filter(|table| self.dispatcher.table(*table).is_some()));
+        let mut records = Vec::new();
+        for &table in &tables {
+            let name = self.dispatcher.qualified(table)?;
+            let stored = self.dispatcher.topology().parking(&name);
+            let mut parking = stored.cloned().unwrap_or_else(|| {
+                tracing::info!(table = %name, reason = cause, "table parked: it will catch up from the binlog, and the others continue");
+                let as_of = self.dispatcher.numbers_of(table).into_iter().filter_map(|no| self.reporter.as_of(no)).min();
+                Parking { xa: self.dispatcher.restart_point(table), as_of: as_of.unwrap_or_else(unix_seconds), ..Parking::default() }
+            });
+            cause.into_iter().for_each(|cause| cause.clone_into(&mut parking.cause));
+            let own = self.dispatcher.held_tables().iter().filter(|changed| changed.name == name);
+            parking.successors.extend(own.filter_map(|changed| Some(changed.renamed.as_ref()?.pair())));
+            records.extend((stored != Some(&parking)).then_some((name, Some(parking))));
+        }
+        self.apply_one(TableEvent::Parked(records))?;
+        for table in tables {
+            if self.dispatcher.follows_main(table) {
+                self.interrupt_scans(&self.full_scans_of(table), "the table was parked")?;
+            }
+            for group in self.dispatcher.groups_of(table) {
+                self.chunks.abandon_all(group).into_iter().for_each(|chunk| self.dispatcher.abandon_chunk(chunk));
+                self.chunks.altered.remove(&group);
+            }
+            self.dispatcher.park(table);
+        }
+        self.dispatcher.check_taps();
+        Ok(())
+    }
+
+    /// Moves all encoded rows into their batches, and all sealed loads into the sink.
+    pub(crate) fn settle_output(&mut self) -> Result<(), RunError> {
+        self.dispatcher.drain_encoders()?;
+        self.apply_found()?;
+        // With at-least-once delivery, these loads may overwrite the only copy of a parent key.
+        if self.sink.is_visible_before_checkpoint()
+            && self.dispatcher.outputs().has_uploads()
+            && let Some(suspects) = self.dispatcher.cascades_mut().take_unsaved()
+        {
+            self.store.set_suspects(self.era, &suspects, true)?;
+        }
+        self.commits.send_uploads(self.dispatcher, self.sink, self.verifier)
+    }
+
+    /// Parks tables at the end of their last closed epoch, and discards their later rows.
+    pub(crate) fn rewind(&mut self, tables: BTreeSet<usize>, cause: Option<&str>) -> Result<(), RunError> {
+        self.settle_output()?;
+        let mut tables = self.dispatcher.with_shared_loads(tables);
+        tables.retain(|table| self.dispatcher.table(*table).is_some());
+        self.park(&tables, cause)?;
+        tables.into_iter().try_for_each(|table| self.discard(table))
+    }
+
+    fn discard(&mut self, table: usize) -> Result<(), RunError> {
+        let (name, offset) = (self.dispatcher.qualified(table)?, self.dispatcher.closed_offset(table));
+        let is_scanned = self.dispatcher.table(table).is_some_and(|table| table.access.is_whole());
+        let mut states = Vec::new();
+        for no in self.dispatcher.numbers_of(table) {
+            let (labels, open) = self.dispatcher.delivery_mut().discard_open(no);
+            let (Some(target), delivery) = (self.dispatcher.numbered(no), self.dispatcher.delivery()) else { continue };
+            if let Sink::Doris(doris) = &mut *self.sink {
+                doris.forget(labels.iter().map(String::as_str));
+                doris.abort_loads(target, open, |id| delivery.has(id));
+            }
+            self.commits.forget_loads(delivery);
+            let mut state = target.last.clone();
+            state.ahead.get_or_insert_with(|| self.dispatcher.closed_at().clone());
+            state.may_hold_more |= self.sink.is_visible_before_checkpoint() && target.loads > 0 && !is_scanned;
+            if is_scanned && state.done.is_empty() && self.dispatcher.merge().is_live(target.group) {
+                self.apply_one(TableEvent::ScanInterrupted(no))?;
+            }
+            states.push((no, state));
+        }
+        if self.store.undo_after(self.era, &name, &offset)? {
+            let (spec, notes) = self.stored(&name)?;
+            let version =
+                spec.version(&self.preparer.config, self.preparer.case, self.collations).map_err(impossible)?;
+            self.dispatcher.evolve(table, version);
+            self.apply_one(TableEvent::ChangedInPlace { schema: spec.schema, notes: Box::new(notes) })?;
+        }
+        self.dispatcher.park_at(table, offset);
+        self.reconfigure(states, false)?;
+        let targets = self.dispatcher.of_table(table);
+        targets.iter().for_each(|index| self.dispatcher.outputs_mut().write_off(*index));
+        let gone = self.dispatcher.regroup(table, &targets);
+        self.forget_groups(gone);
+        Ok(())
+    }
+
+    /// Lets a quarantined target catch up from `state`. Call this between transactions.
+    pub(crate) fn resume(&mut self, no: TargetNo, state: Box<TargetState>) -> Result<(), RunError> {
+        let name = self.dispatcher.topology().source_of(no)?.clone();
+        // A table has one schema, so its other targets follow the same cursor.
+        self.park(&BTreeSet::from_iter(self.dispatcher.served(&name)), Some("one of its targets resumes"))?;
+        self.apply(TableEvent::Resumed(no, state))?;
+        self.background.detached_in.remove(&no);
+        if let Some(table) = self.dispatcher.served(&name)
+            && self
+                .store
+                .as_of(&name, &self.dispatcher.here(table).passed)?
+                .is_some_and(|earlier| earlier.table.is_some())
+        {
+            self.rewind([table].into(), None)?;
+        }
+        Ok(())
+    }
+
+    /// Stores how far parked tables have committed.
+    pub(crate) fn store_progress(&mut self) -> Result<(), RunError> {
+        let (reached, mut records) = (self.dispatcher.take_reached(), Vec::new());
+        for (table, milestone) in reached.iter().cloned() {
+            let name = self.dispatcher.qualified(table)?;
+            let parking = milestone.zip(self.dispatcher.topology().parking(&name)).map(|(milestone, stored)| {
+                let as_of = milestone
+                    .time
+                    .map_or(stored.as_of, |micros| (micros / 1_000_000).min(unix_seconds()).max(stored.as_of));
+                Parking { xa: milestone.xa, as_of, ..stored.clone() }
+            });
+            if parking.is_none() {
+                tracing::info!(table = %name, "table has caught up");
+            }
+            records.push((name, parking));
+        }
+        if !records.is_empty() {
+            self.apply(TableEvent::Parked(records))?;
+        }
+        reached.into_iter().for_each(|(table, _)| self.report_parked(table));
+        Ok(())
+    }
+
+    /// Lets the lag show a parked table's stored progress.
+    pub(super) fn report_parked(&mut self, table: usize) {
+        let name = self.dispatcher.qualified(table).ok();
+        let Some(Parking { xa, as_of, .. }) = name.and_then(|name| self.dispatcher.topology().parking(&name)) else {
+            return;
+        };
+        let passed = Arc::new(xa.read_from.clone().unwrap_or_default());
+        let reached = Reached {
+            position: passed.place().map(|at| at.position.clone()),
+            passed,
+            as_of: Some(Time(*as_of as f64)),
+        };
+        for no in self.dispatcher.numbers_of(table) {
+            self.reporter.freshness.set_behind(no, reached.clone());
+        }
+    }
+}

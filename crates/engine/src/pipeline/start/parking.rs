@@ -1,0 +1,163 @@
+//! Keeps the tables that are behind from deciding where the stream restarts, or whether it can.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::continuity::{Candidate, Continuation, Stored, check};
+use super::executor::Executor;
+use super::identify::Known;
+use super::layout::Layout;
+use crate::checkpoint::parking::Parking;
+use crate::checkpoint::resume::ReplayHead;
+use crate::checkpoint::{DynStore, MetadataKey, Relocation, StoredState};
+use crate::config::Config;
+use crate::delivery::{TargetNo, TargetState, resume};
+use crate::error::RunError;
+use crate::offset::{SourceOffset, TargetOffset, XaCheckpoint};
+use crate::pipeline::clock::unix_seconds;
+use crate::schema::ident::QualifiedName;
+use crate::source::identity::SourceFacts;
+use crate::topology::{Failure, TableEvent, Topology};
+
+/// Parks the tables that have waited long, or that were being replayed in format 4. Returns where the stream restarts,
+/// and makes the positions of the other `targets` relative to that.
+pub(super) fn begin(
+    state: &StoredState,
+    targets: &mut BTreeMap<TargetNo, TargetState>,
+    executor: &mut Executor,
+    store: &mut DynStore<'_>,
+) -> Result<SourceOffset, RunError> {
+    let (floor, head) = (store.floor(state)?, store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?);
+    let (topology, mut behind) = (executor.topology(), BTreeMap::<QualifiedName, Parking>::new());
+    for (no, target) in &mut *targets {
+        let at = &target.ahead.get_or_insert_with(|| state.stream.clone()).passed;
+        let Some(name) = topology.source_of(*no).ok().filter(|name| topology.parking(name).is_none()) else { continue };
+        let (cause, as_of) = match (&head, &floor) {
+            (Some(head), _) if head.targets.contains(no) && !at.is_superset(&head.offset) => {
+                let stopped = topology.source(name)?.notes.stops.iter().filter_map(|stop| stop.point.as_of).min();
+                ("it resumes after a quarantine", stopped.unwrap_or_else(unix_seconds))
+            }
+            (None, Some(floor)) if !at.is_superset(&floor.offset) => {
+                ("it was behind the other tables at a restart", floor.as_of)
+            }
+            _ => continue,
+        };
+        let parking = behind.entry(name.clone()).or_insert_with(|| Parking {
+            cause: cause.to_owned(),
+            as_of,
+            ..Parking::default()
+        });
+        parking.xa.join(&state.xa_at(at).clone().anchored(at));
+    }
+    executor.apply(TableEvent::Parked(behind.into_iter().map(|(name, parking)| (name, Some(parking))).collect()))?;
+    executor.persist(store)?;
+    let topology = executor.topology();
+    let parked = Vec::from_iter(
+        targets.extract_if(.., |no, _| topology.source_of(*no).is_ok_and(|name| topology.parking(name).is_some())),
+    );
+    let begin = resume(&state.stream, targets).passed;
+    targets.extend(parked);
+    Ok(begin)
+}
+
+/// Moves a stream that an earlier release has rewound back to its head. Returns whether startup must be repeated.
+pub(super) fn end_replay(
+    known: &Known,
+    layout: &Layout,
+    store: &mut DynStore<'_>,
+    begin: &SourceOffset,
+) -> Result<bool, RunError> {
+    let Some(mut head) = store.metadata::<ReplayHead>(MetadataKey::ReplayHead)? else { return Ok(false) };
+    if !begin.is_superset(&head.offset) || !known.state.stream.passed.is_superset(&head.offset) {
+        let Stored { positions: mut to, parked, .. } = Stored::read(store, &known.state, begin, &layout.recovered)?;
+        // Targets that were added during the replay have no position of their own, and start at the head.
+        to.targets.values_mut().for_each(|state| drop(state.ahead.take_if(|at| !at.passed.is_superset(&head.offset))));
+        to.targets.extend(parked);
+        to.stream = TargetOffset::boundary(begin.clone());
+        to.stream.passed.union(&head.offset);
+        head.history.gtids.append(&mut to.history.gtids);
+        let read_from = head.xa.read_from.or_else(|| (!head.offset.is_superset(begin)).then_some(head.offset));
+        (to.xa, to.history, to.notes) = (XaCheckpoint { read_from, ..head.xa }, head.history, BTreeMap::new());
+        store.relocate(layout.era, &to)?;
+    }
+    store.end_replay(layout.era)?;
+    Ok(true)
+}
+
+fn targets_of(topology: &Topology, tables: &[QualifiedName]) -> BTreeSet<TargetNo> {
+    let sources = tables.iter().filter_map(|name| topology.source(name).ok());
+    sources.flat_map(|source| topology.writers_of(source)).map(|(no, _)| no).collect()
+}
+
+fn stop(tables: &[QualifiedName], failure: &Failure, executor: &mut Executor) -> Result<(), RunError> {
+    targets_of(executor.topology(), tables)
+        .into_iter()
+        .try_for_each(|no| executor.apply(TableEvent::Failed(no, failure.clone())))
+}
+
+/// Quarantines the parked tables whose binlogs the source has purged.
+pub(super) fn stop_purged((config, facts): (&Config, &SourceFacts), executor: &mut Executor) -> Result<(), RunError> {
+    let purged = executor
+        .topology()
+        .parked()
+        .filter(|(_, parking)| parking.xa.read_from.iter().any(|from| facts.has_purged(from)));
+    stop(&Vec::from_iter(purged.map(|(name, _)| name.clone())), &Failure::purged(config), executor)
+}
+
+/// Adds the positions of the parked tables on this server to `to`. Quarantines a table whose position it lacks.
+pub(super) async fn relocate(
+    server: &mut Candidate<'_>,
+    stored: &Stored,
+    to: &mut Relocation,
+    executor: &mut Executor,
+) -> Result<(), RunError> {
+    // Each search reads binlogs, so the tables are tried together first.
+    let mut batches = vec![Vec::from_iter(executor.topology().parked().map(|(name, _)| name.clone()))];
+    while let Some(mut tables) = batches.pop().filter(|tables| !tables.is_empty()) {
+        let (topology, mut from) = (executor.topology(), stored.positions.clone());
+        (from.xa, from.targets) = (XaCheckpoint::default(), stored.parked.clone());
+        let own = targets_of(topology, &tables);
+        from.targets.retain(|no, _| own.contains(no));
+        tables.iter().filter_map(|name| topology.parking(name)).for_each(|parking| from.xa.join(&parking.xa));
+        let found = match check(server, &stored.with(from.clone())).await? {
+            Ok(Continuation::Same(_)) => from,
+            Ok(Continuation::Relocated(found)) => *found,
+            Err(_) if tables.len() > 1 => {
+                batches.extend([tables.split_off(tables.len() / 2), tables]);
+                continue;
+            }
+            Err(_) => {
+                let text =
+                    "this target was behind the others, and its position is not in the source's binlogs".to_owned();
+                stop(&tables, &Failure { text, ..Failure::purged(server.config) }, executor)?;
+                continue;
+            }
+        };
+        for name in &tables {
+            to.notes
+                .get_mut(&name.pair())
+                .into_iter()
+                .flat_map(|notes| &mut notes.parked)
+                .for_each(|parking| parking.xa.clone_from(&found.xa));
+        }
+        to.targets.extend(found.targets);
+        to.history.gtids.splice(..0, found.history.gtids);
+    }
+    Ok(())
+}
+
+/// Discards resume points that precede a schema change which needed no DDL in Doris. They would need the earlier
+/// schema, which is deleted during this startup.
+pub(super) fn forget_outdated_points(layout: &mut Layout, store: &DynStore<'_>) -> Result<(), RunError> {
+    let points = layout.executor.topology().all_resumable().map(|stop| (stop.target, stop.point.progress.offset()));
+    for (no, at) in Vec::from_iter(points) {
+        if store
+            .as_of(layout.executor.topology().source_of(no)?, &at.passed)?
+            .is_some_and(|rewind| rewind.table.is_some())
+        {
+            layout
+                .executor
+                .apply(TableEvent::CannotResume(no, "its table was altered while its loads were waiting".to_owned()))?;
+        }
+    }
+    Ok(())
+}

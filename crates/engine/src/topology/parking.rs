@@ -1,0 +1,81 @@
+//! Tracks the tables that are behind the main stream. They keep their steps, rebuilds and sweeps.
+//!
+//! | Rule | Without it |
+//! |---|---|
+//! | A table is stored as parked before a checkpoint leaves it behind | a restart rewinds all tables, and misses XA rows |
+//! | It stays so until it has committed up to where it rejoined | the same |
+//! | A resync waits until then, unless it truncates | a history misses changes |
+//! | A table that will take its place in Doris waits too | rows show twice, or kept rows are lost |
+//! | When it is dropped, the catalog is asked for its name | a table that was created again goes unnoticed |
+
+use super::{Description, Topology};
+use crate::checkpoint::TableWrite;
+use crate::checkpoint::parking::Parking;
+use crate::error::RunError;
+use crate::schema::ident::QualifiedName;
+
+impl Topology {
+    pub(crate) fn parking(&self, name: &QualifiedName) -> Option<&Parking> {
+        self.sources.get(name)?.notes.parked.as_deref()
+    }
+
+    pub(crate) fn parked(&self) -> impl Iterator<Item = (&QualifiedName, &Parking)> {
+        self.parked.iter().filter_map(|name| Some((name, self.parking(name)?)))
+    }
+
+    /// Stores or removes the parking records of these tables in one write.
+    pub(super) fn set_parking(&mut self, tables: Vec<(QualifiedName, Option<Parking>)>) -> Result<(), RunError> {
+        let mut updates = Vec::new();
+        for (name, parking) in tables {
+            self.unseen.remove(&name);
+            self.source_mut(&name)?.notes.parked = parking.map(Box::new);
+            updates.push(self.update(&name, [])?);
+        }
+        if !updates.is_empty() {
+            self.persist(TableWrite::Updates(updates));
+        }
+        Ok(())
+    }
+
+    /// Forgets that a table is parked, because none of its targets will catch up. Returns whether it was.
+    pub(super) fn abandon_parking(&mut self, name: &QualifiedName) -> Result<bool, RunError> {
+        let Some(parking) = self.source_mut(name)?.notes.parked.take() else { return Ok(false) };
+        self.unseen.extend(parking.successors.iter().map(QualifiedName::from).chain([name.clone()]));
+        Ok(true)
+    }
+
+    pub(super) fn reindex_parking(&mut self, name: &QualifiedName) {
+        if self.parking(name).is_some() {
+            self.parked.insert(name.clone());
+        } else if self.parked.remove(name) {
+            self.lower_format();
+        }
+    }
+
+    pub(super) fn renamed(&mut self, from: &QualifiedName, to: &QualifiedName) -> Result<(), RunError> {
+        let follow = |(name, parking): (&QualifiedName, &Parking)| {
+            let mut parking = (self.find(from) == Some(name) || parking.successors.contains(&from.pair()))
+                .then(|| parking.clone())?;
+            parking.successors.insert(to.pair());
+            Some((name.clone(), Some(parking)))
+        };
+        self.set_parking(self.parked().filter_map(follow).collect())
+    }
+
+    /// Whether a new table may join this Doris table only after a parked table has left it.
+    pub(super) fn awaits_parked(&self, table: &QualifiedName, (name, joining): (&QualifiedName, &Description)) -> bool {
+        self.parked().any(|(parked, parking)| {
+            let is_successor = parking.successors.iter().any(|new| self.find(&new.into()) == Some(name));
+            let mut targets = self.sources.get(parked).into_iter().flat_map(|source| self.targets_of(source));
+            targets.any(|(_, it)| {
+                it.name == *table
+                    && (is_successor || it.shard.as_deref() == joining.notes.shard((&table.database, &table.table)))
+            })
+        })
+    }
+
+    /// Whether a table may have uncommitted changes at a barrier.
+    pub(crate) fn misses_barriers(&self, name: &QualifiedName) -> bool {
+        self.parked.contains(name) || self.stuck.contains(name)
+    }
+}
