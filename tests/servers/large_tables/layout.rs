@@ -125,18 +125,18 @@ fn a_column_rename_during_the_copy_is_applied() {
 }
 
 #[test]
-fn a_long_copy_is_given_up_for_a_schema_change() {
-    let Some(mut rig) = big_table(3000) else { return };
+fn a_failing_copy_is_given_up_for_a_schema_change() {
+    let Some(mut rig) = big_table(60) else { return };
     rig.appends = false;
-    let (from, to) = ("OFFSET 999999".to_owned(), "OFFSET 0".to_owned());
     rig.run_counting_rows();
     rig.configure("buckets = 7");
-    rig.sim().set(Knob::always(Fault::Misread { part: Part::Statement, from, to }));
+    let message = "[MEM_LIMIT_EXCEEDED] memory limit exceeded".to_owned();
+    rig.sim().set(Knob::always(Fault::StatementFails { message }).table("`__DORIS_SEQUENCE_COL__`) SELECT"));
     request(&rig);
     let mut engine = rig.spawn();
     engine.wait_until("the copy", || rig.sim().knobs_fired() > 0);
     rig.source_sql(&format!("{CHANGES}; ALTER TABLE big ADD extra INT; UPDATE big SET extra = 4 LIMIT 5"));
-    engine.logs("got a schema change during the copy");
+    engine.logs("keeps its layout");
     rig.wait_until_equal(&mut engine, "big");
     engine.wait_until("the removal of the copy", || copies(&rig, &rig.up).is_empty());
     assert_eq!((rig.snapshot_rows(), rig.buckets(&rig.up)), (0, Some(3)));

@@ -1,5 +1,4 @@
-//! Interrupts the binlog replay of a quarantined target: by its time limit (`retry_max_delay`), a kill, a takeover or a
-//! failover.
+//! Interrupts the catch-up of a resumed target: by a stalled connection, a kill, a takeover or a failover.
 
 use millstream_tests::doris::Fault;
 use millstream_tests::engine::Home;
@@ -12,8 +11,6 @@ use super::two_tables::{
 };
 use crate::support::gate::Gate;
 use redb::{ReadableDatabase as _, TableDefinition};
-
-const SHORT_SLICES: &str = "retry_max_delay = \"1s\"";
 
 fn keep_state_in(rig: &mut Rig, store: &Store) {
     rig.tail = format!(
@@ -29,7 +26,7 @@ pub(super) fn stored_format(rig: &Rig) -> String {
     values.get("format").unwrap().unwrap().value().to_owned()
 }
 
-/// Quarantines and resumes `a`, and stalls the pipeline midway through replaying the changes that `a` missed.
+/// Quarantines and resumes `a`, and stalls the second connection midway through replaying the changes that `a` missed.
 pub(super) fn stall_in_a_replay(rig: &mut Rig) {
     let gate = Gate::insert(rig);
     rig.go_live();
@@ -44,12 +41,12 @@ pub(super) fn stall_in_a_replay(rig: &mut Rig) {
 }
 
 #[test]
-fn state_of_format_4_opens_and_continues() {
+fn state_with_a_parked_table_opens_and_continues() {
     let Some(mut rig) = on_mysql() else { return };
     stall_in_a_replay(&mut rig);
-    rig.assert_blocked("$db.a", "the binlog has not been read that far");
+    rig.assert_blocked("$db.a", "it is parked");
     rig.kill();
-    assert_eq!(stored_format(&rig), "4");
+    assert_eq!(stored_format(&rig), "5");
     assert!(rig.table_status("a").is_object());
     rig.expect("check", 0, "");
     rig.create_tables(&["added"]);
@@ -70,16 +67,15 @@ fn settings_that_change_during_a_replay_are_applied_on_mariadb_10_11() {
             .to_owned();
     rig.launch();
     rig.assert_exact_after_wait(&["a", "b"]);
-    assert_eq!(rig.query("SELECT twice FROM up_$db.b WHERE id = 2"), ["4"]);
+    assert_eq!(rig.query("SELECT twice FROM up_$db.b WHERE id = 2"), ["5"]);
     assert_eq!(rig.query("SELECT id, n FROM up_$db.copy"), rig.query("SELECT id, n FROM up_$db.a"));
 }
 
 /// Tests XA transactions that are prepared in one part of the binlog and committed in a later one, for each pair of
 /// parts.
 ///
-/// The four parts are: before the replayed range, the two time slices of the replay, and after the replayed range.
+/// The four parts are: before the replayed range, its halves before and after a kill, and after the replayed range.
 fn xa_transactions_arrive_once(mut rig: Rig) {
-    rig.sink = SHORT_SLICES.to_owned();
     let gate = Gate::insert(&mut rig);
     let stage = |now: u32| {
         for earlier in 1..now {
@@ -101,51 +97,50 @@ fn xa_transactions_arrive_once(mut rig: Rig) {
     stage(3);
     rig.catch_up(&["b"]);
     rig.retry();
-    rig.logs("is paused, so that the other tables can catch up");
+    rig.until("the stall", || gate.remaining() == 0 && rig.query("SELECT id FROM log_$db.a WHERE id = 12").len() == 1);
+    rig.go_live();
     stage(4);
     rig.assert_resumed();
 }
 
 #[test]
-fn xa_transactions_span_the_resume_point_a_slice_and_the_head() {
+fn xa_transactions_span_the_resume_point_a_kill_and_the_rejoining() {
     let Some(rig) = on_mysql() else { return };
     xa_transactions_arrive_once(rig);
 }
 
 #[test]
-fn xa_transactions_span_the_resume_point_a_slice_and_the_head_on_mariadb_10_11() {
+fn xa_transactions_span_the_resume_point_a_kill_and_the_rejoining_on_mariadb_10_11() {
     let Some(rig) = on_mariadb() else { return };
     xa_transactions_arrive_once(rig);
 }
 
 #[test]
-fn five_slices_let_other_tables_advance_and_survive_a_takeover_and_a_failover() {
+fn catch_up_lets_other_tables_advance_and_survives_a_takeover_and_a_failover() {
     let (Some(primary), Some(replica)) = (own_server(server::mysql()), own_server(server::mysql())) else { return };
     replicate(&replica, primary.port());
     let (Some(mut rig), store) = (two_tables(&primary), Store::start()) else { return };
     let gate = Gate::insert(&mut rig);
     rig.source_url += &format!(",127.0.0.1:{}", replica.port());
-    rig.sink = SHORT_SLICES.to_owned();
     keep_state_in(&mut rig, &store);
     rig.go_live();
     rig.quarantine(&["a"]);
-    for _ in 0..4 {
+    for _ in 0..2 {
         gate.stall_replay_here(&rig);
         rig.write(&["a", "b"]);
     }
     rig.catch_up(&["b"]);
     rig.retry();
-    rig.until("the first slice", || gate.remaining() < 4);
+    rig.until("the first stall", || gate.remaining() < 2);
     rig.write(&["a", "b"]);
-    rig.until("the new row of b", || rig.query("SELECT id FROM up_$db.b WHERE id = 1005") == ["1005"]);
-    assert_ne!(rig.query("SELECT id FROM up_$db.a WHERE id = 1004"), ["1004"], "b has waited for the whole replay");
+    rig.until("the new row of b", || rig.query("SELECT id FROM up_$db.b WHERE id = 1003") == ["1003"]);
+    assert_ne!(rig.query("SELECT id FROM up_$db.a WHERE id = 1002"), ["1002"], "b has waited for the whole replay");
 
-    rig.until("the second slice", || gate.remaining() < 3);
     rig.kill();
     rig.home = Home::new().unwrap();
     rig.launch();
     wait_for_replica(&replica, &primary);
-    rig.until("the fourth slice", || gate.remaining() == 0);
+    rig.until("the second stall", || gate.remaining() == 0);
     primary.kill().unwrap();
     replica.sql("STOP REPLICA; RESET REPLICA ALL");
     rig.server = (&replica).into();
@@ -153,26 +148,10 @@ fn five_slices_let_other_tables_advance_and_survive_a_takeover_and_a_failover() 
 }
 
 #[test]
-fn advised_longer_delay_is_accepted_during_a_slice() {
-    let Some(mut rig) = on_mysql() else { return };
-    let gate = Gate::insert(&mut rig);
-    rig.go_live();
-    rig.quarantine(&["a"]);
-    (0..3).for_each(|_| gate.stall_replay_here(&rig));
-    // The replay runs for `--max-delay` at a time, and then pauses for as long, rounded down.
-    rig.expect("retry --max-delay 2s $db.a", 0, "resumes");
-    let advice = rig.advice("a", "--max-delay");
-    rig.until("the next slice", || gate.remaining() < 2 && rig.table_status("a")["state"] == "live");
-    let answer = rig.follow(&advice, "retry");
-    assert!(!answer.contains("No target"), "{answer}");
-}
-
-#[test]
-fn cascade_in_the_gap_is_repaired_after_the_last_slice_on_mariadb_10_11() {
-    for (has_sibling, slices) in variants([(true, 2), (false, 2), (true, 1), (false, 1)]) {
+fn cascade_in_the_gap_is_repaired_after_the_catch_up_on_mariadb_10_11() {
+    for has_sibling in variants([true, false]) {
         let Some(mut rig) = on_mariadb() else { return };
-        (rig.appends, rig.sink) = (has_sibling, SHORT_SLICES.to_owned());
-        let gate = Gate::insert(&mut rig);
+        rig.appends = has_sibling;
         rig.source_sql("ALTER TABLE a ADD parent INT, ADD FOREIGN KEY (parent) REFERENCES b (id) ON DELETE CASCADE");
         rig.source_sql("UPDATE a SET parent = id");
         rig.go_live();
@@ -181,7 +160,7 @@ fn cascade_in_the_gap_is_repaired_after_the_last_slice_on_mariadb_10_11() {
         rig.quarantined("a", 1);
         rig.clear_faults();
         rig.launch();
-        (1..slices).for_each(|_| gate.stall_replay_here(&rig));
+
         rig.source_sql("DELETE FROM b WHERE id = 1");
         rig.catch_up(&["b"]);
         // A run with `--until` processes all pending cascades before it exits, so none is left for the retry.
@@ -194,12 +173,12 @@ fn cascade_in_the_gap_is_repaired_after_the_last_slice_on_mariadb_10_11() {
 }
 
 #[test]
-fn schema_changes_in_the_gap_span_slices_and_a_kill() {
+fn schema_changes_in_the_gap_span_two_kills() {
     for change in
         variants(["RENAME COLUMN v TO u", "MODIFY id BIGINT", "DROP v", "MODIFY n BIGINT", "MODIFY v MEDIUMTEXT"])
     {
         let Some(mut rig) = on_mysql() else { return };
-        rig.sink = SHORT_SLICES.to_owned();
+
         let gate = Gate::insert(&mut rig);
         rig.go_live();
         rig.quarantine(&["a"]);
@@ -214,15 +193,17 @@ fn schema_changes_in_the_gap_span_slices_and_a_kill() {
         rig.write(&["a", "b"]);
         rig.catch_up(&["b"]);
         rig.retry();
-        rig.until("the second slice", || gate.remaining() == 0);
-        rig.launch();
+        for stalls in [1, 0] {
+            rig.until("the stall", || gate.remaining() <= stalls);
+            rig.launch();
+        }
         rig.write(&["a", "b"]);
         rig.assert_exact_after_wait(&["a", "b"]);
     }
 }
 
 #[test]
-fn state_keeps_format_4_through_other_writes_until_the_replay_ends() {
+fn state_keeps_format_5_through_other_writes_until_the_replay_ends() {
     let Some(mut rig) = on_mysql() else { return };
     let gate = Gate::insert(&mut rig);
     rig.go_live();
@@ -236,31 +217,28 @@ fn state_keeps_format_4_through_other_writes_until_the_replay_ends() {
     rig.kill();
     gate.stall_after("second stall".to_owned());
     rig.expect("retry --max-delay 1h $db.a", 0, "resumes");
-    assert_ne!(stored_format(&rig), "4");
+    assert_ne!(stored_format(&rig), "5");
     for (stalls, rows) in [(1, 6), (0, 10)] {
         rig.launch();
         rig.until("the stall", || gate.remaining() == stalls && rig.query("SELECT id FROM log_$db.a").len() == rows);
         rig.kill();
-        assert_eq!(stored_format(&rig), "4");
+        assert_eq!(stored_format(&rig), "5");
         rig.expect("resync --rebuild $db.b", 0, "");
-        assert_eq!(stored_format(&rig), "4");
+        assert_eq!(stored_format(&rig), "5");
     }
     rig.expect("run --until current", 0, "");
     assert_eq!(stored_format(&rig), "3");
     rig.assert_tables_exact(&["a", "b"]);
 }
 
-/// Checks that a replay pauses after `max_delay` despite `fault`.
-///
-/// The stream is stalled at several positions, because the pipeline reconnects after a long silence and so gets past
-/// one stall.
-fn slice_ends_despite(mut rig: Rig, fault: Fault, max_delay: &str) {
+/// Checks that `b` continues while the catch-up of `a` is stalled and meets `fault`.
+fn other_table_continues_despite(mut rig: Rig, fault: Fault) {
     let gate = Gate::insert(&mut rig);
     rig.go_live();
     rig.quarantine(&["a"]);
     (0..5).for_each(|_| gate.stall_replay_here(&rig));
     rig.fault("$db.a", fault);
-    rig.expect(&format!("retry --max-delay {max_delay} $db.a"), 0, "resumes");
+    rig.expect("retry $db.a", 0, "resumes");
     rig.until("the first stall", || gate.remaining() < 5);
     rig.write(&["a", "b"]);
     rig.assert_exact_after_wait(&["b"]);
@@ -272,21 +250,21 @@ fn slice_ends_despite(mut rig: Rig, fault: Fault, max_delay: &str) {
 }
 
 #[test(long)]
-fn rejected_load_ends_a_slice_early() {
+fn rejected_load_ends_a_catch_up() {
     let Some(rig) = on_mysql() else { return };
-    slice_ends_despite(rig, REJECTED, "1h");
+    other_table_continues_despite(rig, REJECTED);
 }
 
 #[test(long)]
-fn slice_ends_although_its_load_is_stuck() {
+fn catch_up_delays_nobody_although_its_load_is_stuck() {
     let Some(rig) = on_mysql() else { return };
-    slice_ends_despite(rig, Fault::TabletError { err: -235, above_rows: 0 }, "1s");
+    other_table_continues_despite(rig, Fault::TabletError { err: -235, above_rows: 0 });
 }
 
 #[test(long)]
-fn slice_ends_although_its_load_is_not_published() {
+fn catch_up_delays_nobody_although_its_load_is_not_published() {
     let Some(rig) = on_mysql() else { return };
-    slice_ends_despite(rig, Fault::PublishDelay { ms: None }, "1s");
+    other_table_continues_despite(rig, Fault::PublishDelay { ms: None });
 }
 
 #[test(long)]

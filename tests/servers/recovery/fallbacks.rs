@@ -5,7 +5,7 @@ use millstream_tests::doris::Fault;
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{Flavor, REPL_PASSWORD, Server, ServerOptions, or_skip};
 
-use super::slices::stall_in_a_replay;
+use super::catching_up::stall_in_a_replay;
 use super::two_tables::{REJECTED, Recovery as _, gtids, on_mysql, own_server, two_tables};
 use redb::{ReadableTable as _, TableDefinition};
 
@@ -232,8 +232,8 @@ fn quarantine_without_a_stored_resume_point_needs_a_resync() {
 }
 
 #[test(long)]
-fn failover_before_or_during_a_replay_needs_a_resync_on_mariadb_10_11() {
-    for (is_replaying, why) in [(false, "failover"), (true, "no longer has those binlogs")] {
+fn failover_needs_a_resync_before_a_catch_up_but_not_during_one_on_mariadb_10_11() {
+    for is_replaying in [true, false] {
         let Some(primary) = own_server(Flavor::Mariadb1011) else { return };
         let options = ServerOptions::new().flavor(Flavor::Mariadb1011).flag("--log-slave-updates");
         let (Some(replica), Some(mut rig)) = (or_skip(Server::start(options)), two_tables(&primary)) else { return };
@@ -254,7 +254,7 @@ fn failover_before_or_during_a_replay_needs_a_resync_on_mariadb_10_11() {
         replica.sql("STOP SLAVE; RESET SLAVE ALL");
         (rig.server, rig.source_url) = ((&replica).into(), replica.url("repl"));
         rig.launch();
-        assert_only_a_needs_resync(&rig, why);
+        if is_replaying { rig.assert_resumed() } else { assert_only_a_needs_resync(&rig, "failover") }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Unattended recovery, as `docs/recovery.md` describes it.
 
 mod bad_values;
+mod catching_up;
 mod certificates;
 mod crashes;
 mod each_request;
@@ -8,11 +9,11 @@ mod fallbacks;
 mod freshness;
 mod isolation;
 mod lossless;
+mod parking;
 mod passwords;
 mod postponed;
 mod purged;
 mod rebuilds;
 mod resuming;
-mod slices;
 mod statement_proxy;
 mod two_tables;

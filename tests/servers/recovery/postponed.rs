@@ -25,7 +25,7 @@ fn quarantine_and_hold_a_publish(rig: &Rig) {
 }
 
 fn assert_b_continues(rig: &Rig) {
-    // Write several times, because the first change may arrive before the pipeline restarts internally.
+    // Write several times, because the first change may arrive before the target resumes.
     for _ in 0..3 {
         rig.write(&["a", "b"]);
         rig.assert_exact_after_wait(&["b"]);
@@ -33,15 +33,13 @@ fn assert_b_continues(rig: &Rig) {
 }
 
 #[test(long)]
-fn replay_starts_only_after_a_stuck_publish_has_ended() {
+fn catch_up_does_not_wait_for_the_stuck_publish_of_another_table() {
     let Some(rig) = on_mysql() else { return };
     quarantine_and_hold_a_publish(&rig);
     rig.until("the reported delay", || rig.table_status("stuck").to_string().contains("has not made it visible"));
     rig.retry();
-    assert_b_continues(&rig);
-    assert_eq!(rig.query("SELECT id FROM log_$db.a"), ["1", "2"]);
-    rig.clear_faults();
     rig.assert_resumed();
+    rig.clear_faults();
     rig.assert_exact_after_wait(&["stuck"]);
 }
 

@@ -6,12 +6,12 @@ use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Flavor, Server};
 use millstream_tests::wait;
 
+use super::catching_up::stall_in_a_replay;
 use super::fallbacks::assert_needs_resync;
-use super::slices::stall_in_a_replay;
 use super::two_tables::{Recovery as _, on_mariadb, on_mysql, own_server, two_tables};
 
 /// Retries, because a server keeps a file that a dump reads or that crash recovery needs.
-fn purge_older_files(server: &Server) {
+pub(super) fn purge_older_files(server: &Server) {
     wait::until("the purge", || {
         server.sql(&format!("PURGE BINARY LOGS TO '{}'", server.position().0));
         server.sql("SHOW BINARY LOGS").len() == 1

@@ -31,8 +31,7 @@ impl Advice {
 
     /// Whether `status` promises that the target recovers automatically.
     pub(crate) fn is_automatic(&self) -> bool {
-        let promises =
-            ["rebuilds this target automatically", "also does this automatically", "Wait: the replay continues"];
+        let promises = ["rebuilds this target automatically", "also does this automatically"];
         promises.iter().any(|promise| self.text.contains(promise))
     }
 

@@ -36,10 +36,19 @@ pub(super) struct Engines<'r> {
 impl<'r> Engines<'r> {
     /// Creates one host, or two if the state is in an object store. [`supervise`](Self::supervise) starts the
     /// processes.
-    pub(super) fn new(name: &'static str, config: &str, store: Option<Store>, trace: &'r Trace) -> Self {
+    pub(super) fn new(
+        name: &'static str,
+        (config, parking): (&str, &str),
+        store: Option<Store>,
+        trace: &'r Trace,
+    ) -> Self {
         let host = |_| {
             let (key, secret) = Seaweed::KEYS;
-            let home = Home::new().unwrap().env("AWS_ACCESS_KEY_ID", key).env("AWS_SECRET_ACCESS_KEY", secret);
+            let home = Home::new()
+                .unwrap()
+                .env("AWS_ACCESS_KEY_ID", key)
+                .env("AWS_SECRET_ACCESS_KEY", secret)
+                .env("MILLSTREAM_PARK_SEED", parking);
             let file = home.path().join("millstream.toml");
             fs::write(&file, config).unwrap();
             fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();

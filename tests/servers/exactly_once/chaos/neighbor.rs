@@ -42,7 +42,7 @@ impl<'r> Neighbor<'r> {
         if has_history {
             config += &route("log", "append");
         }
-        let (engines, rng) = (Engines::new("neighbor", &config, None, trace), Rng::with_seed(seed));
+        let (engines, rng) = (Engines::new("neighbor", (&config, "off"), None, trace), Rng::with_seed(seed));
         Self { engines, server, trace, rng, has_history, last_id: 0, next_step: Instant::now() }
     }
 

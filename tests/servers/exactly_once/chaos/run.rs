@@ -133,7 +133,7 @@ impl<'r> Run<'r> {
             .chain(cascades::VICTIMS.map(|table| (format!("{DATABASE}.{table}"), false)))
             .chain(std::iter::repeat_n((heartbeat::TABLE.to_owned(), has_histories), 2))
             .collect();
-        let engines = Engines::new("engine", &config, store, trace);
+        let engines = Engines::new("engine", (&config, settings.get("parking")), store, trace);
         let neighbor =
             Neighbor::new(server, &settings.config(server.port(), &passwords, &rig.cluster, None, tables), seed, trace);
         let (timers, commands, resynced, verifications) = Default::default();

@@ -45,6 +45,8 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     ("on_purged", &["stop", "stop", "rebuild"]),
     // `CHAOS_SET` can choose `init` instead.
     ("config", &["random"]),
+    // The engine also parks tables at random points, with this seed. It then discards their rows half of the time.
+    ("parking", &["1", "2", "3", "off"]),
 ];
 
 /// The settings for `config=init`. Only `retry` differs from what `init` writes, so that a run does not wait for

@@ -1,0 +1,233 @@
+//! A table that blocks the stream waits alone, and catches up without a snapshot, a command or a restart.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_engine::failpoint::{Action, Point};
+use millstream_engine::pipeline::RunOptions;
+use millstream_tests::doris::{Fault, Op};
+use millstream_tests::rig::{PATIENCE, Rig};
+
+use super::fallbacks::assert_needs_resync;
+use super::two_tables::{Recovery as _, on_mariadb, on_mysql, variants};
+use crate::support::script::{Run, Script};
+
+const SLOW_JOB: Fault = Fault::HeavyJob { ms: 600_000 };
+const TOO_MANY_VERSIONS: Fault = Fault::TabletError { err: -235, above_rows: 0 };
+
+/// Alters `table` twice, with changes in between. Doris does not finish the first job.
+fn alter_twice(rig: &Rig, table: &str) {
+    rig.fault("$db", SLOW_JOB);
+    rig.source_sql(&format!("ALTER TABLE {table} MODIFY n BIGINT"));
+    rig.write(&[table, "b"]);
+    rig.source_sql(&format!("ALTER TABLE {table} ADD w INT FIRST"));
+    rig.write(&[table]);
+    assert_b_continues(rig);
+}
+
+#[track_caller]
+fn assert_b_continues(rig: &Rig) {
+    rig.write(&["b"]);
+    rig.assert_exact_after_wait(&["b"]);
+}
+
+fn end_jobs(rig: &Rig) {
+    rig.clear_faults();
+    rig.sim().advance(Duration::from_secs(600));
+}
+
+#[track_caller]
+fn assert_caught_up(rig: &Rig) {
+    rig.assert_resumed();
+    rig.expect("verify", 0, "");
+    assert!(!rig.engine_log().contains("restarting"), "{}", rig.engine_log());
+}
+
+#[test(quick)]
+fn second_alter_parks_its_table() {
+    for rig in variants([on_mariadb, on_mysql]).filter_map(|new| new()) {
+        rig.go_live();
+        alter_twice(&rig, "a");
+        let reason = rig.table_status("a")["reason"].to_string();
+        millstream_tests::rig::assert_says(&reason, &["it is parked", "MODIFY n BIGINT", "old", "binlogs"]);
+        rig.assert_blocked("$db.a", "its table is being changed");
+        rig.server.leased().prepare_xa(
+            &rig.expand("XA START 'x'; INSERT INTO $db.a (id, w) VALUES (7, 7); XA END 'x'; XA PREPARE 'x'"),
+        );
+        end_jobs(&rig);
+        rig.logs("table has caught up");
+        rig.source_sql("XA COMMIT 'x'");
+        assert_caught_up(&rig);
+    }
+}
+
+#[test(long)]
+fn crash_at_each_point_of_the_catch_up_repeats_no_row() {
+    for point in [
+        Point::BeforeSchemaChange,
+        Point::AfterSchemaChange,
+        Point::AfterLoad,
+        Point::AfterRecord,
+        Point::AfterCommit,
+        Point::AfterMark,
+    ] {
+        let Some(rig) = on_mariadb() else { return };
+        rig.go_live();
+        alter_twice(&rig, "a");
+        rig.kill();
+        end_jobs(&rig);
+        let script = Arc::<Script>::default();
+        let has_loaded = std::cell::Cell::new(false);
+        let gate = script.gate(move |seen| {
+            has_loaded.update(|before| before || seen.point == Point::BeforeLoad);
+            has_loaded.get() && seen.point == point
+        });
+        let run = Run::scripted(&rig, RunOptions::default(), script);
+        run.script.reached(gate);
+        run.script.open(gate, Action::Die);
+        assert!(run.finish_within(PATIENCE).unwrap().is_err());
+        rig.launch();
+        assert_caught_up(&rig);
+    }
+}
+
+#[test]
+fn partial_rows_that_fill_the_memory_are_read_again_with_their_schema() {
+    let Some(mut rig) = on_mariadb() else { return };
+    (rig.appends, rig.top) = (false, "memory = '16MiB'".to_owned());
+    rig.source_sql("SET GLOBAL binlog_row_image = MINIMAL; INSERT INTO a SELECT seq, 0, '' FROM seq_3_to_200; ALTER TABLE a ADD e ENUM('p', 'q')");
+    rig.go_live();
+    rig.fault("$db.a", SLOW_JOB);
+    rig.source_sql(
+        "ALTER TABLE a MODIFY n BIGINT; INSERT INTO a (id) VALUES (0); ALTER TABLE a ALTER e SET DEFAULT 'q'",
+    );
+    (0..8).for_each(|part| drop(rig.source_sql(&format!("UPDATE a SET v = REPEAT('x', 50000) WHERE id % 8 = {part}"))));
+    rig.source_sql("INSERT INTO b VALUES (3, 0, '')");
+    rig.catch_up(&["b"]);
+    rig.logs("table parked");
+    end_jobs(&rig);
+    rig.catch_up(&[]);
+    rig.assert_tables_equal(&["a", "b"]);
+    assert_eq!(rig.status()["counters"]["snapshot_rows"], 202);
+}
+
+/// The other table gets changes, a statement and a resync, and a new table is added.
+#[test]
+fn stuck_loads_of_a_large_transaction_delay_nothing_else() {
+    let hangs = |op| ("exactly-once", Fault::SlowReply { op, ms: 600_000 });
+    for (delivery, fault) in variants([
+        ("exactly-once", TOO_MANY_VERSIONS),
+        ("label", TOO_MANY_VERSIONS),
+        hangs(Op::Load),
+        hangs(Op::Commit),
+    ]) {
+        let Some(mut rig) = on_mariadb() else { return };
+        (rig.top, rig.sink) = ("memory = '16MiB'".to_owned(), format!("delivery = '{delivery}'"));
+        rig.go_live();
+        rig.fault("log_$db.a", fault);
+        rig.source_sql("INSERT INTO a SELECT seq, 0, REPEAT('x', 30000) FROM seq_3_to_250; ALTER TABLE a ADD w INT");
+        rig.write(&["a", "b"]);
+        rig.source_sql("ALTER TABLE b ADD w INT");
+        rig.create_tables(&["c"]);
+        rig.expect("resync $db.b", 0, "");
+        assert_b_continues(&rig);
+        rig.assert_exact_after_wait(&["c"]);
+        end_jobs(&rig);
+        assert_caught_up(&rig);
+    }
+}
+
+#[test]
+fn purge_behind_a_parked_table_stops_only_that_one() {
+    let Some(rig) = on_mariadb() else { return };
+    rig.go_live();
+    alter_twice(&rig, "a");
+    rig.source_sql("FLUSH BINARY LOGS");
+    assert_b_continues(&rig);
+    super::purged::purge_older_files(rig.server.leased());
+    end_jobs(&rig);
+    rig.quarantined("a", 2);
+    assert_eq!(rig.query("SELECT id FROM log_$db.a").len(), 6, "its buffered changes are committed first");
+    assert_b_continues(&rig);
+    assert_needs_resync(&rig, "a", "no longer has those binlogs");
+    rig.assert_exact_after_wait(&["a"]);
+}
+
+#[test]
+fn parked_shard_that_is_renamed_and_created_again_shows_no_row_twice() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.create_tables(&["shard_1"]);
+    rig.merge_shards();
+    rig.go_live();
+    alter_twice(&rig, "shard_1");
+    rig.source_sql(
+        "RENAME TABLE shard_1 TO shard_2; CREATE TABLE shard_1 LIKE shard_2; INSERT INTO shard_1 (id) VALUES (9)",
+    );
+    assert_b_continues(&rig);
+    rig.launch();
+    assert_b_continues(&rig);
+    end_jobs(&rig);
+    rig.catch_up(&[]);
+    assert_eq!(
+        rig.query("SELECT _ms_shard, id FROM up_$db.merged").join(", "),
+        "shard_1 9, shard_2 1, shard_2 1000, shard_2 1001, shard_2 2"
+    );
+}
+
+#[test(long)]
+fn online_migration_of_a_parked_table_needs_no_snapshot() {
+    let Some(rig) = on_mysql() else { return };
+    rig.go_live();
+    rig.source_sql("CREATE TABLE _a_gho LIKE a; ALTER TABLE _a_gho ADD w INT");
+    rig.fault("$db.a", TOO_MANY_VERSIONS);
+    rig.write(&["a"]);
+    rig.source_sql(
+        "INSERT INTO _a_gho SELECT *, NULL FROM a; RENAME TABLE a TO _a_del, _a_gho TO a; DROP TABLE _a_del",
+    );
+    assert_b_continues(&rig);
+    rig.launch();
+    rig.clear_faults();
+    assert_caught_up(&rig);
+}
+
+#[test(long)]
+fn restart_parks_a_table_that_has_waited_long() {
+    let Some(rig) = on_mysql() else { return };
+    rig.go_live();
+    rig.fault("$db.a", SLOW_JOB);
+    rig.source_sql("ALTER TABLE a MODIFY n BIGINT");
+    rig.write(&["a"]);
+    rig.until("the delay", || rig.table_status("a")["delayed"].is_object());
+    (0..2).for_each(|_| assert_b_continues(&rig));
+    rig.launch();
+    assert_b_continues(&rig);
+    assert!(rig.table_status("a").to_string().contains("behind the other tables at a restart"));
+    end_jobs(&rig);
+    assert_caught_up(&rig);
+}
+
+#[test(long)]
+fn altering_busy_tables_twice_needs_fewer_epochs_than_tables() {
+    let Some(mut rig) = on_mariadb() else { return };
+    let tables = Vec::from_iter((0..1000).map(|n| format!("t{n}")));
+    let tables = Vec::from_iter(tables.iter().map(String::as_str));
+    (rig.appends, rig.flush, rig.sink) = (false, "{ interval = '2s' }".to_owned(), "loads_per_minute = 0".to_owned());
+    rig.timeout = Duration::from_secs(900);
+    tables.chunks(100).for_each(|some| rig.create_tables(some));
+    rig.go_live();
+    rig.expect("pause", 0, "");
+    for column in ["w", "x"] {
+        for some in tables.chunks(100) {
+            rig.source_sql(&String::from_iter(
+                some.iter().map(|t| format!("UPDATE {t} SET n = n + 1; ALTER TABLE {t} ADD {column} INT;")),
+            ));
+        }
+    }
+    let epochs = || rig.status()["counters"]["epochs"].as_u64().unwrap();
+    let before = epochs();
+    rig.expect("resume", 0, "");
+    rig.until("all changes", || rig.control(&["wait", "--timeout", "20s"]).exit.success());
+    println!("{} epochs", epochs() - before);
+    assert!(epochs() - before < 1000);
+    assert!(tables.iter().all(|t| rig.query(&format!("SELECT n, w, x FROM up_$db.{t}")) == ["2 NULL NULL"; 2]));
+}
