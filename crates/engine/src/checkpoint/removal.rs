@@ -13,10 +13,13 @@ pub(crate) struct Removal {
     /// The deletion time that `keep_deleted` writes to the rows.
     pub(crate) mark: String,
     pub(crate) kept_up_to: Option<i64>,
+    /// Whether all rows of a renamed shard must be kept, because the source may remove them before they are read again.
+    #[serde(default)]
+    pub(crate) keeps_all: bool,
     pub(crate) cause: RemovalCause,
     /// Whether `schema.drops` removes the rows. If not, they are loaded again under the table's new name.
     pub(crate) empties: bool,
-    /// The new table name and shard name of a renamed shard. Rows that only Doris has are copied there.
+    /// The new table name and shard name of a renamed shard. The rows that must be kept are copied there.
     pub(crate) heir: Option<((String, String), String)>,
     /// The table that gets those rows otherwise.
     pub(crate) dated: String,

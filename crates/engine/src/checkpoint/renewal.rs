@@ -149,6 +149,11 @@ impl DetachedTable {
         TableNotes { last: Some(format!("{cause}: the table needed a new snapshot")), ..self.notes.clone() }
     }
 
+    /// Whether the table was never captured, and only has the rows of the shard that was renamed to it.
+    pub(crate) const fn is_heir(&self) -> bool {
+        self.columns.is_empty() && !self.detached.is_empty()
+    }
+
     pub(crate) fn add(&mut self, target: DetachedTarget) {
         self.targets.retain(|sink| *sink != target.sink);
         self.targets.push(target.sink.clone());

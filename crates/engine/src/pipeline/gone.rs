@@ -57,8 +57,9 @@ impl Departure {
         let keeps_any = notes.is_some_and(|notes| {
             notes.keeps_rows || notes.keeps_deleted || notes.kept_columns.iter().any(|name| name == DELETED_AT)
         });
-        let follows = config.table_rules.schema(&source.database, &source.table, case).drops == Drops::Follow;
-        let empties = !matches!(fate, Fate::Renamed(_)) && follows;
+        let follows =
+            |name: &QualifiedName| config.table_rules.schema(&name.database, &name.table, case).drops == Drops::Follow;
+        let empties = !matches!(fate, Fate::Renamed(_)) && follows(source);
         let shard_of = |new: &TableKey, table: &QualifiedName| {
             config.routes.shard_of((&new.0, &new.1), (&table.database, &table.table), case)
         };
@@ -72,7 +73,10 @@ impl Departure {
             Fate::Renamed(new) => (RemovalCause::Renamed, new),
             Fate::Unknown(new) => (RemovalCause::Unknown { has_new_tables: !new.is_empty() }, None),
         };
-        let heir = heir.filter(|new| keeps_any && !topology.source(new).is_ok_and(SourceTable::is_captured));
+        let keeps_all =
+            heir.is_some_and(|new| !follows(new) || config.keeps_deleted((&new.database, &new.table), case));
+        let heir =
+            heir.filter(|new| (keeps_all || keeps_any) && !topology.source(new).is_ok_and(SourceTable::is_captured));
         let settings = config.expression_settings((&source.database, &source.table), case);
         let targets = topology.upserts_of(source).into_iter().filter(|_| matches!(config.sink, Sink::Doris(_)));
         let targets = targets.filter(|(_, table, shard)| empties || shard.is_some() && moves_within(table));
@@ -83,6 +87,7 @@ impl Departure {
             last: last_load(no, &table).map(|label| label.to_string()),
             mark: deletion_mark(&settings, now()).unwrap_or_default(),
             kept_up_to: notes.and_then(TableNotes::kept_up_to),
+            keeps_all,
             cause,
             empties,
             heir: heir.and_then(|heir| Some((heir.pair(), shard_of(&heir.pair(), &table)?))),
@@ -92,7 +97,7 @@ impl Departure {
         Self { removals: removals.collect(), empties }
     }
 
-    /// Returns the event that assigns a renamed shard's retained rows, which exist only in Doris, to its new name.
+    /// Returns the event that assigns a renamed shard's kept rows to its new name.
     /// Store the event before the removals.
     pub(super) fn inheritance(
         &mut self,
@@ -109,6 +114,8 @@ impl Departure {
             self.removals.iter_mut().for_each(|removal| removal.heir = None);
             return Ok(None);
         }
+        let source = self.removals.first().map(|it| store.renewal(&it.source.0, &it.source.1)).transpose()?.flatten();
+        renewal.altered |= source.is_some_and(|source| source.altered);
         kept_up_to.iter().for_each(|up_to| renewal.notes.keep_rows(*up_to));
         renewal.notes.keeps_deleted = config.keeps_deleted((&heir.0, &heir.1), case);
         for Removal { table, heir, .. } in &self.removals {
@@ -142,7 +149,7 @@ pub(super) async fn advance(preparer: &TablePreparer, removal: Removal) -> Resul
             return Ok(Some(Removal { heir: None, copied: None, ..removal }));
         }
     }
-    // Reset the table's freshness unless the binlog shows a DROP. After a rename, the rows are missing until they are
+    // Reset the table's freshness unless the binlog shows a DROP. After a rename, the rows are incomplete until they are
     // loaded again under the new name.
     if removal.cause != RemovalCause::Dropped {
         Box::pin(reset_freshness(config, &table.to_string())).await.map_err(|e| chain(&e))?;
@@ -176,8 +183,11 @@ async fn remove(client: &DorisClient, removal: &Removal) -> Result<Option<i64>, 
     let mut archive = Archive { has_marks, mark: has_marks.then_some(&removal.mark), kept_up_to, ..Archive::MIRROR };
     let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", kept_up_to.unwrap_or(-1));
     let is_live = format!("{DELETED_AT} IS NULL");
-    // Another table may reuse the old name, and overwrite the rows that `keep_deleted` has marked as deleted.
-    let kept = if has_marks && *cause == RemovalCause::Renamed {
+    let kept = if removal.keeps_all {
+        archive = Archive::MIRROR;
+        Some(rows)
+    } else if has_marks && *cause == RemovalCause::Renamed {
+        // Another table may reuse the old name, and overwrite the rows that `keep_deleted` has marked as deleted.
         archive = Archive::MIRROR;
         Some(rows.matching(&is_kept))
     } else if grant(reason, archive).is_none_or(|permit| permit.spared().is_some()) {

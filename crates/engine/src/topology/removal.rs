@@ -33,7 +33,7 @@ impl Topology {
     ) -> bool {
         let shard = joining.notes.shard((&table.database, &table.table));
         // A new name may be that of a renamed shard, whose rows would show twice.
-        let is_new = renewal.is_none_or(|it| it.gone || !it.altered);
+        let is_new = renewal.is_none_or(|it| it.gone || !it.altered || it.is_heir());
         self.removals.values().filter(|it| it.table == table.pair()).any(|it| {
             it.shard.as_deref().zip(shard).is_none_or(|(removed, own)| removed == own)
                 || is_new && it.cause != RemovalCause::Dropped

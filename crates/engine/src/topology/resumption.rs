@@ -60,7 +60,7 @@ impl Topology {
                     Some(("it was loaded in a different mode before", "--rebuild "))
                 }
 
-                _ => (must_ask && !request.is_any()).then_some((MUST_ASK, "")),
+                _ => (must_ask && !request.is_any() && !renewal.is_heir()).then_some((MUST_ASK, "")),
             };
         let old = description.routes.iter().filter(|(route, _)| renewal.owns(route));
         let (route, (why, flag)) =

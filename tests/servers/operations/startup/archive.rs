@@ -193,7 +193,7 @@ fn rotated_shards_keep_their_marked_rows() {
     rig.succeeds(&["run", "--until", "current", "--verify"]);
     let conditions = ["_ms_shard = 't_0'", "_ms_shard = 't_1'", "_ms_shard = 't_2'", "_ms_deleted_at IS NOT NULL"];
     assert_eq!(conditions.map(|condition| ids(&rig, "merged", condition)), ["1", "", "1 2", "1"]);
-    assert_eq!(ids(&rig, &rig.old_tables(&rig.up, "merged")[0], "_ms_shard = 't_1'"), "2");
+    assert_eq!(ids(&rig, &rig.old_tables(&rig.up, "merged")[0], "_ms_shard = 't_1'"), "1 2");
 }
 
 #[test]
