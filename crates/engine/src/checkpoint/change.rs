@@ -194,9 +194,6 @@ pub(crate) struct Rebuild {
     /// If the old table has been fed: the first sequence number that both tables may have.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fed_from: Option<i64>,
-    /// Whether changed settings have ended the feed. A new history then also gets the changes of unread rows.
-    #[serde(default)]
-    pub(crate) takes_every_change: bool,
 }
 
 /// A stored target that has no route. It keeps the old table of a [`Rebuild`] current.

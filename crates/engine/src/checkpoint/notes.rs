@@ -104,6 +104,9 @@ pub(crate) struct TableNotes {
     pub(crate) retries: Vec<Retry>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) stops: Vec<Stop>,
+    /// Quarantined targets that have resumed while a resync was pending. It still rebuilds them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) resumed_for_resync: Vec<TargetNo>,
     /// The upsert targets that the pipeline has emptied, each with the next sequence number at that time.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) emptied_at: Vec<(TargetNo, i64)>,

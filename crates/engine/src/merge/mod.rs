@@ -245,6 +245,13 @@ impl<R> Merge<R> {
         self.reindex(table);
     }
 
+    /// From now on, also emits the changes of keys whose snapshot is not complete.
+    pub(crate) fn keep_emitting(&mut self, table: GroupId) {
+        if let Some(t) = self.tables.get_mut(table) {
+            t.keep_emitting = !t.ranges.is_live();
+        }
+    }
+
     /// Returns the transactions processed so far, including all before the start of the stream.
     #[must_use]
     pub const fn judged(&self) -> &SourceOffset {

@@ -11,6 +11,7 @@ use crate::delivery::TableMode;
 use crate::delivery::{TargetNo, TargetState, sink_mode};
 use crate::dispatch::TableVersion;
 use crate::error::RunError;
+use crate::key::KeyRange;
 use crate::key::{Collations, UnsupportedKey};
 use crate::merge::GroupId;
 use crate::planner::{TableSpec, name};
@@ -98,12 +99,7 @@ pub(crate) fn output(
         && at.done.is_empty()
         && !table.is_whole()
         && (keeps_deleted || topology.source(topology.source_of(no)?)?.notes.keeps_rows);
-    let replaces_feed =
-        mode == TableMode::Append && destination.rebuild.as_ref().is_some_and(|it| it.takes_every_change);
-    // A shard is read again in the table that readers see, so it needs no feed to stay current.
-    let stays_current = at.done.is_empty()
-        && !table.is_whole()
-        && (replaces_feed || destination.sweep.is_some_and(|sweep| !sweep.has_gap));
+    let stays_current = at.done != [KeyRange::default()] && topology.takes_every_change(no)?;
     let mut staging = None;
     let (writer, columns) = match &config.sink {
         config::Sink::Jsonl(_) => {

@@ -191,10 +191,8 @@ fn plan_target(
     let old = old.and_then(|old| form(configs[0], old, sink, mode).map_err(|e| e.to_string()));
     let new = form(configs[1], table, sink, mode);
     let steps = pending.altering.get(&no).map_or(&[][..], |change| &change.steps);
-    let is_emptied = target.emptying
-        || steps.contains(&Step::Reset)
-        || notes.must_replace(target)
-        || pending.requests.get(&QualifiedName::from(&target.source)).is_some_and(|request| request.truncate);
+    let request = pending.requests.get(&QualifiedName::from(&target.source)).copied().unwrap_or_default();
+    let is_emptied = target.emptying || steps.contains(&Step::Reset) || notes.must_replace(target) || request.truncate;
     let mut reshaped = Reshaped {
         no,
         name: QualifiedName::new(sink.0, sink.1),
@@ -259,7 +257,14 @@ fn plan_target(
         _ if tables.is_rekeyed && mode == TableMode::Append && is_partly_read => {
             Some(Err("its key has changed during its snapshot".to_owned()))
         }
-        Ok(old) => reshape::plan([&old, &new], &situation).transpose(),
+        Ok(old) => match reshape::plan([&old, &new], &situation) {
+            // The resync that this history needs is requested already. A quarantine would skip the changes until then.
+            Err(_) if mode == TableMode::Append && request.is_any() && !request.discard => {
+                reshaped.fits = false;
+                reshape::plan([&old, &new], &Situation { is_rebuilding: true, ..situation }).transpose()
+            }
+            plan => plan.transpose(),
+        },
         Err(e) => Some(Err(format!("its earlier shape is not known: {e}"))),
     };
     if is_shard {

@@ -263,6 +263,7 @@ impl Topology {
     ) -> Result<(), RunError> {
         let Description { table, mut notes, routes, excluded, .. } = description;
         let request = self.requests.remove(name).unwrap_or_default();
+        notes.resumed_for_resync.clear();
         // A target that is being altered lags behind, so a restart may read the binlog from an earlier position. Record
         // from which position this table's schema is valid.
         notes.since = self.is_altering().then(|| barrier.offset.passed.clone());
@@ -279,7 +280,7 @@ impl Topology {
         if renewal.is_none() && table.schema.key.is_empty() {
             notes.keyless_since = Some(context.now);
         }
-        let (mut lasts, mut kept_modes) = (Vec::new(), Vec::new());
+        let (mut lasts, mut kept_modes, mut continued) = (Vec::new(), Vec::new(), Vec::new());
         for (route, mode) in routes {
             let old = renewal.as_deref().filter(|renewal| renewal.owns(&route));
             let detached = old.and_then(|renewal| renewal.detached(&route));
@@ -292,8 +293,8 @@ impl Topology {
                     Resumption::Rebuild { requested } if destination.shard.is_some() => {
                         destination.refill_shard(
                             (table.whole, barrier.sequence.1),
-                            // The heir of a renamed shard has no columns yet, and holds only kept rows.
-                            (true, !renewal.columns.is_empty()),
+                            // An heir has missed the deletes since the rename, so only earlier kept rows stay in it.
+                            (true, !(renewal.is_heir() && notes.keeps_rows) || renewal.altered),
                             (requested, &renewal.statement),
                         );
                         lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
@@ -312,6 +313,7 @@ impl Topology {
                         };
                         let steps = marks.then_some(Step::Mark(marker)).into_iter().chain([Step::Adopt]);
                         destination.alter(steps.collect(), &renewal.statement);
+                        continued.extend((!table.whole).then_some(no));
                         notes.history_end = table.whole.then_some(barrier.sequence);
                         lasts.push((
                             no,
@@ -356,14 +358,19 @@ impl Topology {
         let is_filled = |d: &Destination| d.is_replaced() || d.is_reset();
 
         let live = barrier.skips_snapshot && is_preexisting && !self.targets_of(source).any(|(_, d)| is_filled(d));
-        let state = TargetState { done: Vec::from_iter(live.then(KeyRange::default)), ..TargetState::default() };
-        let mut update = self.update(name, source.targets.iter().map(|no| (*no, Some(state.clone()))))?;
+        // A history that continues also gets the changes of rows that the snapshot has not read yet.
+        let state = |no| TargetState {
+            done: Vec::from_iter(live.then(KeyRange::default)),
+            may_hold_more: continued.contains(&no),
+            ahead: None,
+        };
+        let mut update = self.update(name, source.targets.iter().map(|no| (*no, Some(state(*no)))))?;
         for target in &mut update.targets {
             target.last = lasts.iter().find(|(no, _)| *no == target.no).and_then(|(_, last)| *last);
             target.altering.take_if(|_| request.truncate && !self.policy.rules.hold(Broken::TruncateIntent));
         }
         let served = self.targets_of(source).filter(|(_, d)| !d.is_quarantined());
-        let targets: Vec<_> = served.map(|(no, _)| (no, state.clone())).collect();
+        let targets: Vec<_> = served.map(|(no, _)| (no, state(no))).collect();
         self.commit(TableUpdate { table: Some(table), ..update });
         if was_refused {
             self.persist_refusals();

@@ -92,7 +92,6 @@ impl Topology {
             // The new table of a target with kept rows gets every delete, also for keys that are not read yet.
             rebuild.has_gap = feed.is_none() && !(is_open && earlier.is_none() && keeps_rows);
             (rebuild.feed, rebuild.fed_from) = (feed, feed.map(|_| context.sequence));
-            rebuild.takes_every_change = earlier.as_ref().is_some_and(|earlier| earlier.takes_every_change);
             rebuild.last_own = earlier.and_then(|earlier| earlier.last_own);
         }
         *self.destination_mut(no)? = destination;
@@ -162,7 +161,8 @@ impl Topology {
             }
             if plan.steps.first() == Some(&Step::Create) {
                 let feeding = plan.fits.then(|| Feeding { at: plan.state.ahead.clone(), is_exact: false });
-                leftovers.extend(self.rebuild(*no, (plan.gains_key, statement), feeding, context)?);
+                let requested = plan.gains_key || !self.started && self.request(&name).is_any();
+                leftovers.extend(self.rebuild(*no, (requested, statement), feeding, context)?);
                 if plan.gains_key {
                     self.destination_mut(*no)?.mode = TableMode::Upsert;
                 }

@@ -8,6 +8,7 @@
 //! | The write that begins the rebuild stores the feed, at the same position | the old table misses a change |
 //! | Only a table that has missed nothing, and whose columns fit, gets a feed | readers see wrong rows |
 //! | A feed that fails or no longer fits is removed, and the old table freezes | the old table blocks its own repair |
+//! | Without a feed, the target also gets the changes of unread rows | a change is in neither table |
 //! | Both are committed at one position before the swap | a change is in neither history |
 //! | After the swap, the dated table loses the changes that the new history has | a change is in both |
 
@@ -45,6 +46,16 @@ impl Destination {
 impl Topology {
     pub(crate) fn is_feed(&self, no: TargetNo) -> bool {
         self.feeds.contains_key(&no)
+    }
+
+    /// Whether a target that is read again needs the changes of unread rows, because no feed gets them.
+    ///
+    /// A takeover is a first snapshot. The rows of a full table scan cannot follow changes, which have higher numbers.
+    pub(crate) fn takes_every_change(&self, no: TargetNo) -> Result<bool, RunError> {
+        let (source, destination) = (self.source(self.source_of(no)?)?, self.destination(no)?);
+        let sink = destination.name.pair();
+        let is_takeover = source.notes.replaces.contains(&sink) || source.notes.taken_over.contains(&sink);
+        Ok(destination.has_last_step() && destination.feed().is_none() && !is_takeover && !source.is_scanned())
     }
 
     /// Like [`Self::targets_of`], with the feeds.
@@ -122,8 +133,6 @@ impl Topology {
     pub(super) fn freeze(&mut self, feed: TargetNo, reason: &str, context: &Context<'_>) -> Result<(), RunError> {
         let Some(&of) = self.feeds.get(&feed) else { return Ok(()) };
         tracing::warn!(table = %self.destination(of)?.name, reason, "the old table gets no more changes until its rebuild is complete");
-        let is_start = !self.started;
-        self.destination_mut(of)?.rebuild.iter_mut().for_each(|rebuild| rebuild.takes_every_change = is_start);
         self.end_feed(of, context).map(drop)
     }
 

@@ -163,7 +163,7 @@ impl Topology {
                 self.describe(&name);
             }
         }
-        if self.requests.values().any(|request| request.sweep) {
+        if self.requests.iter().any(|(name, request)| self.awaits_log_end(name, *request)) {
             self.actions.push(self.sweep_fence.renew());
         }
         while let Some(no) = self.due_retry(context.now) {

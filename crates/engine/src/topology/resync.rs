@@ -35,7 +35,7 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         self.persist(TableWrite::Requests(requests.clone()));
-        if requests.iter().any(|(_, request)| request.sweep) {
+        if requests.iter().any(|(name, request)| self.awaits_log_end(name, *request)) {
             self.actions.push(self.sweep_fence.renew());
         }
         for (name, request) in requests {
@@ -52,6 +52,17 @@ impl Topology {
             self.recover_if_unserved(&name, context)?;
         }
         Ok(())
+    }
+
+    /// Whether a resync starts only after the stream has passed its request. A rebuild gets every later change, and the
+    /// earlier ones may still have the values that caused a quarantine.
+    pub(super) fn awaits_log_end(&self, name: &QualifiedName, request: Request) -> bool {
+        let recovers = |source| self.is_served(source) && self.targets_of(source).any(|(_, it)| it.is_quarantined());
+        request.sweep
+            || request.is_any()
+                && !request.starts_over()
+                && !request.discard
+                && self.sources.get(name).is_some_and(recovers)
     }
 
     /// Starts a resync or retry immediately if it need not wait for the stream to pause.
@@ -121,7 +132,7 @@ impl Topology {
                 CaptureState::Prepared { .. } => may_add,
                 _ if self.replay_before_rebuild(name).is_some() => false,
                 CaptureState::Captured { .. }
-                    if request.sweep && !request.truncate && !self.sweep_fence.is_passed(here) =>
+                    if self.awaits_log_end(name, request) && !request.truncate && !self.sweep_fence.is_passed(here) =>
                 {
                     false
                 }
@@ -162,6 +173,7 @@ impl Topology {
     /// Refills, recovers or rescans the targets of a table that stays captured.
     fn read_again(&mut self, name: &QualifiedName, barrier: &Barrier, context: &Context<'_>) -> Result<(), RunError> {
         let request = self.requests.remove(name).unwrap_or_default();
+        let resumed = core::mem::take(&mut self.source_mut(name)?.notes.resumed_for_resync);
         let retried = self.begin_retries(name, context.now)?;
         let source = self.source(name)?;
         let CaptureState::Captured { schema, whole } = source.state.clone() else {
@@ -174,6 +186,7 @@ impl Topology {
         let (mut leftovers, mut copied) = (Vec::new(), Vec::new());
         for no in source.targets.clone() {
             let cannot_be_swept = self.cannot_be_swept(no)?;
+            let rebuilds = request.rebuild || resumed.contains(&no);
             let sweeps = request.sweep || request.refill && barrier.always_swept.contains(&no);
             let destination = self.destination_mut(no)?;
             let (table, mode) = (destination.name.clone(), destination.mode);
@@ -189,12 +202,10 @@ impl Topology {
                 }
                 tracing::info!(%table, "target released from quarantine");
                 recovered.push((no, TargetState { ahead: sibling.clone(), ..TargetState::default() }));
-            } else if request.rebuild
-                || sweeps && mode == TableMode::Upsert && cannot_be_swept && !destination.interrupted
-            {
+            } else if rebuilds || sweeps && mode == TableMode::Upsert && cannot_be_swept && !destination.interrupted {
                 let state = restarted(mode, &(context.committed)(no), true);
-                let feeding = Feeding { at: state.ahead.clone(), is_exact: request.rebuild };
-                let statement = if request.rebuild { "resync" } else { "resync --sweep" };
+                let feeding = Feeding { at: state.ahead.clone(), is_exact: rebuilds };
+                let statement = if rebuilds { "resync" } else { "resync --sweep" };
                 leftovers.extend(self.rebuild(no, (true, statement), Some(feeding), context)?);
                 rescanned.push((no, state));
             } else if core::mem::take(&mut destination.interrupted) {

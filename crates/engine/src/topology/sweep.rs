@@ -20,7 +20,7 @@ use crate::error::RunError;
 
 const STATEMENT: &str = "the removal of its stale rows";
 
-/// The end of the binlog after the latest sweep request. The refill starts only after the stream has passed it. Not
+/// The end of the binlog after the latest request that [waits for it](Topology::awaits_log_end). Not
 /// stored, because a restart queries it again.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Fence {
@@ -41,7 +41,7 @@ impl Fence {
     }
 
     pub(super) fn is_passed(&self, here: Option<&Position>) -> bool {
-        self.end.as_ref().zip(here).is_some_and(|(end, here)| here >= end)
+        self.ticket == 0 || self.end.as_ref().zip(here).is_some_and(|(end, here)| here >= end)
     }
 }
 

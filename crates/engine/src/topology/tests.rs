@@ -343,6 +343,8 @@ fn the_advice_rebuilds_a_target_with_kept_rows_and_spares_the_history() {
     for (discard, steps) in [(false, Some(vec![Step::Create])), (true, Some(vec![Step::Reset]))] {
         bench.apply(TableEvent::Failed(UPSERT, failure(Cause::Destination)));
         bench.apply(TableEvent::ResyncRequested(vec![(t(), Request::recover(discard))]));
+        bench.apply(TableEvent::LogEnd { ticket: 1, end: position(10) });
+        assert_eq!(bench.topology.wants_barrier(Some(&position(9)), true), discard);
         bench.apply(barrier(10));
         assert_eq!(bench.topology.destination(UPSERT).unwrap().altering().map(|change| change.steps.clone()), steps);
         assert_eq!(bench.topology.destination(HISTORY).unwrap().state, DestinationState::Open);
@@ -391,6 +393,7 @@ fn a_sweep_starts_after_the_stream_has_passed_the_latest_request() {
 fn a_removal_is_stored_once_delays_a_successor_and_never_hits_a_captured_table() {
     let removal = Removal {
         source: t().pair(),
+        keeps_all: false,
         table: Bench::in_state("open").topology.destination(UPSERT).unwrap().name.pair(),
         shard: None,
         last: None,

@@ -186,8 +186,8 @@ fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>)
     );
 
     let mut state: BTreeMap<u64, Row> = BTreeMap::new();
-    let (overlaps, mut met, mut read) =
-        (target.shard.is_some() && table.was_resynced, BTreeSet::new(), BTreeSet::new());
+    // A history that is read again can have changes of a row before its snapshot row.
+    let (overlaps, mut met, mut read) = (table.was_resynced || table.generation > 0, BTreeSet::new(), BTreeSet::new());
     for row in history.into_iter().filter(|row| number(row, "gen") == table.generation) {
         let (uid, ver, op) = (number(&row, "uid"), number(&row, "ver"), row["_ms_op"].as_str());
         let before = state.remove(&uid).map(|before| number(&before, "ver"));

@@ -33,7 +33,7 @@ pub(crate) struct Standing<'a> {
     pub(crate) mode: TableMode,
     /// The target's planned Doris table before and after the statement. `None` for JSON Lines.
     pub(crate) shapes: Option<[Shape<'a>; 2]>,
-    /// Whether the snapshot has read only some of the target's key ranges.
+    /// Whether the snapshot has read only some of the target's key ranges, or a full table scan would follow changes.
     pub(crate) partly_read: bool,
     /// Whether the stream is still dropping changes that snapshot chunks already contain.
     pub(crate) has_watermarks: bool,
@@ -167,7 +167,14 @@ impl Change<'_> {
     /// An append target needs a new snapshot only if the key order changes during its snapshot, since it is then
     /// unknown which rows are still unread.
     const fn read_of_append(&self, target: &Standing<'_>) -> Read {
-        if self.evolution.reordered && target.partly_read { Read::Refill } else { Read::No }
+        if !(self.evolution.reordered && target.partly_read) {
+            Read::No
+        } else if self.whole && target.rebuilding && !self.before.key.is_empty() {
+            // The rows of a full table scan would sort before the changes that the new table has already.
+            Read::Rebuild
+        } else {
+            Read::Refill
+        }
     }
 
     fn note(&self, target: &Standing<'_>, columns: &ColumnChanges, read: Read, notes: &mut TableNotes) {

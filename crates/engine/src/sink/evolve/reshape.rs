@@ -138,7 +138,7 @@ pub(crate) fn unfit_for_shards([old, new]: [&Form; 2], mode: TableMode) -> Optio
 impl Reshape {
     /// Adapts the plan to a merged table, whose columns are never renamed or dropped.
     pub(crate) fn for_shard(self, target: &Situation<'_>) -> Result<Self, String> {
-        if self.steps.is_empty() {
+        if self.steps.is_empty() || target.mode == TableMode::Append && self.read == Read::Rebuild {
             return Ok(self);
         }
         if target.mode == TableMode::Append {
