@@ -99,7 +99,7 @@ impl Work {
     }
 }
 
-/// The stored form of the pending checks. A table may appear twice: for its running repair round, and for the next one.
+/// The stored form of the pending checks. A table may appear several times: as running, pending and postponed.
 pub(crate) type Stored = Vec<((String, String), Work)>;
 
 #[derive(Debug, Default)]
@@ -108,6 +108,8 @@ pub(super) struct Suspects {
     pending: BTreeMap<QualifiedName, Work>,
     /// What the running repair rounds are checking. An entry is removed when its repairs are visible in Doris.
     running: BTreeMap<QualifiedName, Work>,
+    /// What rounds have checked only in some targets, because the others were in their snapshot.
+    postponed: BTreeMap<QualifiedName, Work>,
     /// Tables whose descendants were already scheduled for a full comparison since the last parent change.
     untraced: BTreeSet<QualifiedName>,
     /// An upper bound on the size of `pending`.
@@ -126,11 +128,16 @@ impl Suspects {
     }
 
     pub(super) fn stored(&self) -> Stored {
-        self.running.iter().chain(&self.pending).map(|(table, work)| (table.pair(), work.clone())).collect()
+        self.running
+            .iter()
+            .chain(&self.pending)
+            .chain(&self.postponed)
+            .map(|(table, work)| (table.pair(), work.clone()))
+            .collect()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.pending.is_empty() && self.running.is_empty()
+        self.pending.is_empty() && self.running.is_empty() && self.postponed.is_empty()
     }
 
     pub(super) fn tables(&self) -> BTreeSet<&QualifiedName> {
@@ -231,7 +238,13 @@ impl Suspects {
     /// Replaces the table's pending lookups by foreign key value by a full comparison, because its column names or
     /// types may change.
     pub(super) fn forget_values(&mut self, table: &QualifiedName) {
-        for work in self.pending.get_mut(table).into_iter().chain(self.running.get_mut(table)) {
+        for work in self
+            .pending
+            .get_mut(table)
+            .into_iter()
+            .chain(self.running.get_mut(table))
+            .chain(self.postponed.get_mut(table))
+        {
             work.make_whole();
             self.is_unsaved = true;
         }
@@ -255,6 +268,25 @@ impl Suspects {
         let work = self.pending.remove(table)?;
         self.running.insert(table.clone(), work.clone());
         Some(work)
+    }
+
+    /// Keeps the work of a running round for the targets that it omits.
+    pub(super) fn postpone(&mut self, table: &QualifiedName) {
+        let Some(work) = self.running.get(table) else { return };
+        let bytes = self.postponed.values().map(|work| work.bytes).fold(work.bytes, usize::saturating_add);
+        let postponed = self.postponed.entry(table.clone()).or_default();
+        postponed.join(work.clone());
+        if bytes > MAX_BYTES {
+            postponed.make_whole();
+        }
+    }
+
+    /// Requeues the postponed work of the tables that no longer have a target in its snapshot.
+    pub(super) fn requeue(&mut self, is_in_snapshot: impl Fn(&QualifiedName) -> bool) {
+        for (table, work) in self.postponed.extract_if(.., |table, _| !is_in_snapshot(table)) {
+            self.bytes = self.bytes.saturating_add(work.bytes);
+            self.pending.entry(table).or_default().join(work);
+        }
     }
 
     /// Requeues the work of a failed round. With `whole`, the next round compares the whole table.

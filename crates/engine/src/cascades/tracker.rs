@@ -374,6 +374,14 @@ impl Cascades {
         Some(work)
     }
 
+    pub(crate) fn postpone(&mut self, table: &QualifiedName) {
+        self.suspects.postpone(table);
+    }
+
+    pub(crate) fn requeue(&mut self, is_in_snapshot: impl Fn(&QualifiedName) -> bool) {
+        self.suspects.requeue(is_in_snapshot);
+    }
+
     pub(crate) fn abort(&mut self, table: &QualifiedName) {
         self.suspects.abort(table, false);
     }

@@ -48,9 +48,10 @@ impl Context {
     /// changed.
     pub(crate) async fn describe(&mut self, report: &TargetReport) -> Result<Described, Halt> {
         let (setup, source, target) = (Arc::clone(&self.link.setup), report.table.clone(), report.target.clone());
-        let found = self
-            .link
-            .call(move |stream, _| Ok(stream.at_boundary.then(|| Subject::find(stream, &setup, &source, &target))));
+        let lane = self.link.lane;
+        let found = self.link.call(move |stream, _| {
+            Ok(stream.at_boundary.then(|| Subject::find(stream, &setup, (&source, &target), lane)))
+        });
         let subject = Arc::new(found.await?);
         let found = self.link.setup.client.describe_table(&subject.plan.database, &subject.plan.table).await?;
         let found = found.ok_or_else(|| Halt::Failed("the table no longer exists in Doris".to_owned()))?;

@@ -189,7 +189,8 @@ impl Rounds {
         let text = format!(
             "cannot apply foreign key cascades to {table}, because its rows cannot be compared ({cause}); {advice}, or set cascades = \"ignore\" for it"
         );
-        for target in upsert_targets(dispatcher, table).into_iter().map(|(index, _)| index).collect::<Vec<_>>() {
+        let repaired = upsert_targets(dispatcher, table).into_iter().filter(|(_, it)| !is_in_snapshot(dispatcher, it));
+        for target in repaired.map(|(index, _)| index).collect::<Vec<_>>() {
             // `Cause::Destination` triggers an automatic rebuild of the target, which also removes the stale rows.
             let failure = Failure { why: StopReason::Statement, text: text.clone(), cause: Cause::Destination };
             dispatcher.outputs_mut().fail(target, failure, None);
@@ -207,8 +208,13 @@ fn upsert_targets<'d>(dispatcher: &'d Dispatcher, table: &QualifiedName) -> Vec<
     all.filter(|(_, target)| target.mode == TableMode::Upsert).collect()
 }
 
+fn is_in_snapshot(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
+    !dispatcher.merge().is_live(target.group)
+}
+
 fn is_ready(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
-    !subject::is_being_read(dispatcher, target) && dispatcher.is_steady(target)
+    (dispatcher.topology().is_feed(target.no) || !subject::is_being_read(dispatcher, target))
+        && dispatcher.is_steady(target)
 }
 
 /// Whether an upsert target contains, or is about to receive, every row that the source table had at the stream's
@@ -333,7 +339,11 @@ impl Verifier {
             self.rounds.paces.remove(&table);
             return dispatcher.cascades_mut().discard(&table);
         };
-        if !targets.iter().all(|(_, target)| is_ready(dispatcher, target)) {
+        // A snapshot can take hours. The other targets, and the old table of a rebuild, do not wait for it.
+        let (omitted, targets): (Vec<_>, Vec<_>) =
+            targets.into_iter().partition(|(_, it)| is_in_snapshot(dispatcher, it));
+        let omits_any = !omitted.is_empty();
+        if targets.is_empty() || !targets.iter().all(|(_, target)| is_ready(dispatcher, target)) {
             return;
         }
         let report = |(_, target): &(usize, &OpenLoad)| TargetReport {
@@ -345,6 +355,9 @@ impl Verifier {
         let targets = targets.iter().map(report).collect();
         let Some(lane) = self.rounds.free_lane(dispatcher, now) else { return };
         let Some(work) = dispatcher.cascades_mut().begin(&table) else { return };
+        if omits_any {
+            dispatcher.cascades_mut().postpone(&table);
+        }
         tracing::debug!(%table, whole = work.whole, "a cascade round begins");
         dispatcher.overtake_tap(source);
         let (sender, calls) = mpsc::unbounded_channel();
@@ -356,6 +369,7 @@ impl Verifier {
 
 fn check_traces(dispatcher: &mut Dispatcher, setup: &Setup) {
     let mut cascades = core::mem::take(dispatcher.cascades_mut());
+    cascades.requeue(|table| upsert_targets(dispatcher, table).iter().any(|(_, it)| is_in_snapshot(dispatcher, it)));
     cascades.check_traces(|table| is_traceable(dispatcher, setup, table));
     cascades.withhold(|table, column| is_withheld(dispatcher, table, column));
     *dispatcher.cascades_mut() = cascades;

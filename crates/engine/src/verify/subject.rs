@@ -9,6 +9,7 @@ use millstream_doris_sink::ValueRules;
 use crate::config::selection::{Selected, select};
 use crate::config::{Delivery, Sink};
 use crate::delivery::{TableMode, TargetNo};
+use crate::dispatch::verify::Lane;
 use crate::dispatch::{Dispatcher, TableVersion};
 use crate::key::Collations;
 use crate::merge::GroupId;
@@ -106,8 +107,14 @@ pub(crate) struct Subject {
 }
 
 impl Subject {
-    /// Looks up the target named `wanted` among the targets of the source table `source`.
-    pub(crate) fn find(stream: &Stream<'_>, setup: &Setup, source: &str, wanted: &str) -> Result<Self, Halt> {
+    /// Looks up the target named `wanted` among the targets of the source table `source`. During a rebuild, a cascade
+    /// round gets the feed.
+    pub(crate) fn find(
+        stream: &Stream<'_>,
+        setup: &Setup,
+        (source, wanted): (&str, &str),
+        lane: Lane,
+    ) -> Result<Self, Halt> {
         let dispatcher = &*stream.dispatcher;
         let is_of_source = |t: &OpenLoad| {
             let schema = dispatcher.table(t.source).map(|table| &table.schema);
@@ -116,6 +123,10 @@ impl Subject {
         };
         let found =
             dispatcher.targets().find(|t| wanted.ends_with(&t.visible) && is_of_source(t) && t.name() == wanted);
+        let found = found.map(|target| {
+            let feed = dispatcher.topology().destination(target.no).ok().and_then(Destination::feed);
+            feed.and_then(|feed| dispatcher.numbered(feed)).unwrap_or(target)
+        });
         let Some((index, target)) = found.and_then(|target| Some((dispatcher.find_target(target.no)?, target))) else {
             let known = dispatcher.topology().sources().find(|(name, _)| setup.case.same(&name.to_string(), source));
             let mut targets = known.into_iter().flat_map(|(_, source)| dispatcher.topology().targets_of(source));
@@ -129,7 +140,7 @@ impl Subject {
                 None => Halt::Failed("the source table was dropped".to_owned()),
             });
         };
-        if is_being_read(dispatcher, target) {
+        if is_being_read(dispatcher, target) && (lane == Lane::Verify || !dispatcher.topology().is_feed(target.no)) {
             return Err(Halt::Changed("the table is being resynced".to_owned()));
         }
         match (dispatcher.table(target.source), &target.writer) {
