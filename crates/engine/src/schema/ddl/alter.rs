@@ -106,6 +106,16 @@ impl AlterTable {
         })
     }
 
+    /// Whether the statement may complete a unique index on `NOT NULL` columns.
+    pub(crate) fn may_add_unique_key(&self) -> bool {
+        self.clauses.iter().any(|clause| match clause {
+            Clause::AddsIndex { unique } => *unique,
+            Clause::Adds { columns, .. } => columns.iter().any(|column| column.unique),
+            Clause::Defines { definition, .. } => definition.unique || definition.nullable == Some(false),
+            _ => false,
+        })
+    }
+
     /// Whether the statement leaves columns and rows unchanged, whatever the table's schema is.
     pub(crate) fn is_harmless(&self) -> bool {
         let ignore = self.ignore;

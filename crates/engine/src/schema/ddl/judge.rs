@@ -1,6 +1,8 @@
 //! Decides how a statement affects the captured tables. It does no I/O: if it needs catalog information, it returns a
 //! request, and the caller calls it again with the result.
 
+use millstream_binlog::TableSchema;
+
 use crate::config::NameCase;
 use crate::schema::ddl::alter::{AlterTable, Clause};
 use crate::schema::ddl::column::{Definition, Place};
@@ -215,7 +217,12 @@ impl<'a> Judge<'a> {
                             self.harm(known, what, follow);
                         }
                     }
-                    _ => {}
+                    (Some(known), None) => {
+                        if let Some(follow) = self.gained_key(known, &[], known.schema) {
+                            self.harm(known, of_captured("CREATE INDEX", known), follow);
+                        }
+                    }
+                    (None, _) => {}
                 }
             }
             Statement::Alter(alter) => self.alter(alter),
@@ -273,6 +280,16 @@ impl<'a> Judge<'a> {
         Follow::Evolve(Box::new(Evolution::seen(&known, now, clauses, rows)))
     }
 
+    /// Adopts the catalog's key if a table has none after a statement, because the stored schema lacks its unique indexes.
+    /// If the catalog has other columns than `after`, the table stays without a key, which loses no change.
+    fn gained_key(&mut self, known: Known<'_>, clauses: &[Clause], after: &TableSchema) -> Option<Follow> {
+        if !known.schema.key.is_empty() || !after.key.is_empty() {
+            return None;
+        }
+        let Follow::Evolve(seen) = self.seen(known, clauses, Rows::Same) else { return None };
+        (!seen.schema.key.is_empty() && seen.schema.columns == after.columns).then_some(Follow::Evolve(seen))
+    }
+
     fn alter(&mut self, alter: &AlterTable) {
         for other in alter.renamed().into_iter().chain(alter.others()) {
             self.name_lost("ALTER TABLE", other, Follow::Replace);
@@ -293,6 +310,17 @@ impl<'a> Judge<'a> {
 
     /// What an ALTER TABLE does to its table.
     fn altered(&mut self, known: Known<'_>, alter: &AlterTable, session: Session<'_>) -> Altered {
+        let altered = self.altered_by_clauses(known, alter, session);
+        if let Altered::Defaults(after) | Altered::Table(_, Follow::Evolve(after)) = &altered
+            && alter.may_add_unique_key()
+            && let Some(follow) = self.gained_key(known, &alter.clauses, &after.schema)
+        {
+            return Altered::Table(of_captured("ALTER TABLE", known), follow);
+        }
+        altered
+    }
+
+    fn altered_by_clauses(&mut self, known: Known<'_>, alter: &AlterTable, session: Session<'_>) -> Altered {
         self.effect.rule = SkipRule::IndexOnly;
         let needs_facts = |c: &Clause| {
             matches!(c, Clause::Adds { .. } | Clause::Defines { .. } | Clause::Converts(_) | Clause::Collates(_))
