@@ -1,6 +1,7 @@
 //! Keeps a copy in Doris of what masks, exclusions and filters have followed, so that a lost state does not lift them.
 //!
-//! Each protected table has a released row in `ms_claims` that belongs to no pipeline. It holds only names.
+//! Each protected table has a released row in `ms_claims` that belongs to no pipeline. It holds only names. Each entry
+//! of the lineage has another one, because its table may not be captured yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,8 +16,9 @@ use crate::checkpoint::TableNotes;
 use crate::checkpoint::exposure::Exposure;
 use crate::config::{Config, NameCase};
 use crate::error::{RunError, chain};
-use crate::planner::name;
+use crate::pipeline::add_table::TablePreparer;
 use crate::planner::protection::inherited_protection;
+use crate::planner::{TableKey, name};
 use crate::reason::StopReason;
 use crate::schema::catalog::Catalog;
 use crate::schema::ident::QualifiedName;
@@ -26,6 +28,7 @@ use crate::topology::names::name_hash;
 
 /// The `target` and the `pipeline` of these rows.
 const TARGET: &str = "ms_masks";
+const LINEAGE_TARGET: &str = "ms_lineage";
 const NO_PIPELINE: u64 = 0;
 const RETRY: Duration = Duration::from_secs(10);
 
@@ -39,6 +42,7 @@ pub(crate) struct MaskCopier {
     /// Returns the rows that must be written again.
     writing: JoinSet<Rows>,
     failed_at: Option<Instant>,
+    queued_lineage: Lineage,
 }
 
 impl MaskCopier {
@@ -60,15 +64,41 @@ impl MaskCopier {
         (ancestry.before_gap, ancestry.needs_consent) = (columns, false);
         let is_exposed = exposures.iter().any(|exposure| exposure.source == source.pair());
         ancestry.clean = protection.hidden().into_iter().filter(|_| !is_exposed).collect();
+        let targets = config.routes.targets(table.0, table.1, case);
+        self.queue(config, (TARGET, source), &ancestry, targets.into_iter().map(|target| target.database));
+    }
+
+    /// Queues the rows of the changed entries, in the Doris databases of each table and its origins.
+    pub(crate) fn add_lineage(&mut self, preparer: &TablePreparer, lineage: &Lineage) {
+        let TablePreparer { config, case, claims: Some(_), .. } = preparer else { return };
+        let earlier = core::mem::replace(&mut self.queued_lineage, lineage.clone());
+        for (table, ancestry) in lineage.changed_since(&earlier).filter(|(_, it)| !it.origins.is_empty()) {
+            let tables = ancestry.origins.iter().map(|(database, table)| (&**database, &**table)).chain([table]);
+            let captured = tables.filter(|(database, table)| config.source.tables.captures(database, table, *case));
+            let targets = captured.flat_map(|(database, table)| config.routes.targets(database, table, *case));
+            let mut ancestry = ancestry.clone();
+            (ancestry.before_gap, ancestry.clean, ancestry.needs_consent) = (Vec::new(), Vec::new(), false);
+            let source = QualifiedName::new(table.0, table.1);
+            self.queue(config, (LINEAGE_TARGET, &source), &(table, ancestry), targets.map(|target| target.database));
+        }
+    }
+
+    fn queue(
+        &mut self,
+        config: &Config,
+        (target, source): (&str, &QualifiedName),
+        content: &impl serde::Serialize,
+        databases: impl Iterator<Item = String>,
+    ) {
         let mut row = Claim::default();
-        (row.target, row.pipeline, row.state) = (TARGET.to_owned(), NO_PIPELINE, ClaimState::Released);
+        (row.target, row.pipeline, row.state) = (target.to_owned(), NO_PIPELINE, ClaimState::Released);
         (row.name, row.source) = (config.name.clone(), source.to_string());
         row.shard = format!("{:016x}{:016x}", name_hash(&row.name), name_hash(&row.source));
-        row.fingerprint = serde_json::to_string(&ancestry).unwrap_or_default();
+        row.fingerprint = serde_json::to_string(content).unwrap_or_default();
         row.version = i64::try_from(crate::sink::shaper::now()).unwrap_or(i64::MAX);
-        for target in config.routes.targets(table.0, table.1, case) {
-            let rows = self.waiting.entry(target.database).or_default();
-            rows.retain(|other| other.shard != row.shard);
+        for database in databases {
+            let rows = self.waiting.entry(database).or_default();
+            rows.retain(|other| (&other.target, &other.shard) != (&row.target, &row.shard));
             rows.push(row.clone());
         }
     }
@@ -115,7 +145,9 @@ pub(super) async fn restore(config: &Config, catalog: &Catalog, lineage: &mut Li
     let targets = tables.values().flat_map(|(database, table)| config.routes.targets(database, table, catalog.case));
     let databases = BTreeSet::from_iter(targets.map(|target| target.database));
     for row in read(&client, databases).await.map_err(unanswered)? {
-        if let (Some(table), Ok(ancestry)) =
+        if let Ok(((database, table), ancestry)) = serde_json::from_str::<(TableKey, Ancestry)>(&row.fingerprint) {
+            lineage.add((config, catalog.case), (&database, &table), ancestry);
+        } else if let (Some(table), Ok(ancestry)) =
             (tables.get(&row.source), serde_json::from_str::<Ancestry>(&row.fingerprint))
         {
             lineage.add((config, catalog.case), *table, ancestry);

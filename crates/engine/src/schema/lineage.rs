@@ -74,6 +74,15 @@ impl Lineage {
         self.0.get(&key(table, case)).cloned().unwrap_or_default()
     }
 
+    /// The tables whose ancestry differs from that in `earlier`.
+    pub(crate) fn changed_since<'l>(
+        &'l self,
+        earlier: &'l Self,
+    ) -> impl Iterator<Item = ((&'l str, &'l str), &'l Ancestry)> {
+        let changed = self.0.iter().filter(|(key, ancestry)| earlier.0.get(*key) != Some(ancestry));
+        changed.filter_map(|(key, ancestry)| Some((key.split_once('\0')?, ancestry)))
+    }
+
     /// Merges `more` into a table's ancestry, skipping origin tables with no settings to inherit. Returns whether the
     /// ancestry changed.
     pub(crate) fn add(&mut self, (config, case): (&Config, NameCase), table: (&str, &str), more: Ancestry) -> bool {
