@@ -27,13 +27,13 @@ fn a_second_statement_during_a_rebuild_neither_loses_nor_revives_rows() {
     rig.source_sql(&format!("ALTER TABLE b {PARTITIONS}"));
     rig.go_live();
     rig.expect("pause snapshots", 0, "");
-    rig.source_sql("ALTER TABLE b MODIFY id BIGINT; DELETE FROM b WHERE id = 2; ALTER TABLE b DROP PARTITION p");
+    rig.source_sql("ALTER TABLE b MODIFY id BIGINT; DELETE FROM b WHERE id = 2; INSERT INTO b (id) VALUES (0); ALTER TABLE b DROP PARTITION p");
     rig.source_sql("ALTER TABLE a MODIFY id BIGINT; INSERT INTO a (id) VALUES (7); DELETE FROM a WHERE id = 7");
     rig.source_sql("ALTER TABLE a MODIFY id BIGINT UNSIGNED");
     rig.until("the abandoned table", || dated(&rig, "a", "id") == ["7"]);
     rig.expect("resume", 0, "");
     rig.catch_up(&[]);
-    assert_eq!(rig.row_count(&rig.up, "b"), 0);
+    assert_eq!(rig.query("SELECT id FROM up_$db.b"), ["0"]);
     assert_eq!(dated(&rig, "b", "id"), ["1", "2"]);
     rig.expect("status", 0, "a_until_");
 }
@@ -53,6 +53,22 @@ fn a_lost_state_keeps_partitions_columns_and_masks() {
     assert!(rig.row_count(&rig.up, "c") == 2 && !rig.query("SELECT * FROM up_$db.c").concat().contains("secret"));
     assert_eq!(dated(&rig, "a", "id, n"), ["1 0", "2 0"]);
     assert!(!rig.status_text().contains("clear text"));
+}
+
+#[test]
+fn after_a_lost_state_an_uncaptured_copy_inherits_its_mask() {
+    let Some(mut rig) = upserts("[[table]]\nmatch = '*.a'\ncolumns.v = 'mask(v, 1, 1)'") else { return };
+    rig.tables.push("!$db.copy".to_owned());
+    rig.run_well();
+    rig.source_sql(
+        "CREATE TABLE copy LIKE a; INSERT INTO copy VALUES (1, 0, 'secret'); ALTER TABLE copy RENAME COLUMN v TO w",
+    );
+    rig.run_well();
+    std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
+    rig.expect("run --until current --on-existing replace", 0, "");
+    rig.source_sql("RENAME TABLE copy TO c");
+    rig.run_well();
+    assert_eq!(rig.query("SELECT w FROM up_$db.c"), ["s****t"]);
 }
 
 #[test]
@@ -122,4 +138,43 @@ fn a_key_turns_a_history_into_a_mirror_only_on_its_first_day() {
     rig.follow(rig.table_status("b")["reason"].as_str().unwrap(), "resync");
     rig.ends_equal(&["b"]);
     assert!(rig.columns("b") == "id n v" && !rig.status_text().contains("stays a history"));
+}
+
+#[test]
+fn a_unique_index_on_not_null_columns_is_a_late_key() {
+    let Some(mut rig) = upserts("") else { return };
+    rig.sink = "keyless = 'append'".to_owned();
+    rig.create_tables(&["c", "nullable", "dropped"]);
+    rig.source_sql(&rig.expand("GRANT LOCK TABLES ON $db.* TO repl"));
+    rig.source_sql(
+        &["a", "b", "c", "nullable", "dropped"].map(|it| format!("ALTER TABLE {it} DROP PRIMARY KEY")).join(";"),
+    );
+    rig.run_well();
+    rig.source_sql(
+        "ALTER TABLE a ADD UNIQUE (id); CREATE UNIQUE INDEX u ON b (id); ALTER TABLE c DROP v, ADD UNIQUE (id);
+         ALTER TABLE nullable ADD UNIQUE (id, n); ALTER TABLE dropped ADD UNIQUE (id); DELETE FROM dropped;
+         DROP TABLE dropped; DELETE FROM a WHERE id = 1",
+    );
+    rig.run_well();
+    assert_eq!(["a", "b", "c"].map(|table| rig.columns(table)), ["id n v", "id n v", "id n"]);
+    assert_eq!(rig.query("SELECT id FROM up_$db.a"), ["2"]);
+    assert!(rig.columns("nullable").contains("_ms_op") && rig.row_count(&rig.up, "dropped") == 4);
+}
+
+#[test]
+fn a_renamed_shard_keeps_the_rows_that_are_dropped_before_it_is_read_again() {
+    let Some(mut rig) = upserts("[schema]\nreread = 'ask'") else { return };
+    rig.shard = "{table}".to_owned();
+    rig.create_tables(&["t_1", "t_2", "t_3", "t_4"]);
+    rig.source_sql(&format!("ALTER TABLE t_2 {PARTITIONS}"));
+    rig.run_well();
+    rig.source_sql(
+        "RENAME TABLE t_1 TO t_5; DROP TABLE t_5; RENAME TABLE t_2 TO t_6; ALTER TABLE t_6 DROP PARTITION p;
+         RENAME TABLE t_3 TO t_7; DELETE FROM t_7 WHERE id = 1; RENAME TABLE t_4 TO t_1; DROP TABLE t_1",
+    );
+    rig.run_well();
+    assert_eq!(rig.query("SELECT _ms_shard, id FROM up_$db.t"), ["t_5 1", "t_5 2", "t_6 2", "t_7 2"]);
+    let mut kept = dated(&rig, "t", "_ms_shard, id");
+    kept.sort();
+    assert_eq!(kept, ["t_4 1", "t_4 2", "t_6 1"]);
 }

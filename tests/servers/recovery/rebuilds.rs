@@ -190,3 +190,128 @@ fn rebuilding_everything_skips_a_damaged_event_but_no_later_purge() {
     rig.purge_binlogs();
     assert!(rig.run().stderr.contains("E0103"));
 }
+
+#[test]
+fn a_history_without_a_current_old_table_gets_the_changes_of_unread_rows() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.run_well();
+    rig.snapshot = "throttle_query = 'SELECT COUNT(*) FROM $db.b WHERE n = 0'".to_owned();
+    let mut expected = Vec::new();
+    let mut write_during_snapshot = |rig: &Rig, id: u32| {
+        rig.until("the snapshot", || {
+            rig.table_status("a")["state"] == "snapshot"
+                && rig.sim().tables(&rig.up).iter().any(|it| it.starts_with("ms_new_"))
+        });
+        rig.source_sql(&format!("INSERT INTO a (id) VALUES ({id})"));
+        rig.launch();
+        rig.source_sql(&format!("DELETE FROM a WHERE id = {id}; UPDATE b SET n = 1"));
+        // `wait` fails for a history with a gap.
+        rig.until("the swaps", || ["a", "b"].iter().all(|it| rig.table_status(it)["state"] == "live"));
+        expected.extend([format!("c {id}"), format!("d {id}")]);
+        expected.sort();
+        rig.until("each change once", || changes(rig) == expected);
+        rig.expect("verify", 0, "");
+        rig.kill();
+        rig.source_sql("UPDATE b SET n = 0");
+    };
+    rig.write(&["b"]);
+    rig.purge_binlogs();
+    rig.expect("resync --all --rebuild", 0, "");
+    rig.launch();
+    rig.until("both rebuilds", || rig.engine_log().matches("resync started").count() == 2);
+    write_during_snapshot(&rig, 3);
+
+    rig.source_sql("CREATE TABLE c LIKE a; DROP TABLE a; RENAME TABLE c TO a");
+    rig.launch();
+    write_during_snapshot(&rig, 4);
+
+    rig.source_sql("SET binlog_format = STATEMENT; UPDATE a SET n = 2");
+    rig.launch();
+    rig.quarantined("a", 2);
+    rig.expect("resync $db.a", 0, "");
+    write_during_snapshot(&rig, 5);
+}
+
+#[test]
+fn a_resync_skips_no_change_after_a_rejected_load_or_with_a_new_mask() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.go_live();
+    rig.fault("log_$db.a", REJECTED);
+    rig.source_sql("UPDATE a SET n = 1 WHERE id = 1");
+    rig.quarantined("a", 1);
+    rig.clear_faults();
+    rig.expect("resync $db.a", 0, "");
+    finish(&rig);
+    assert_eq!(changes(&rig), ["u 1"]);
+    assert_eq!(rig.history("a"), "r1 r2");
+    rig.kill();
+
+    rig.tail = "[[table]]\nmatch = '*.a'\ncolumns.v = 'mask(v, 1, 1)'".to_owned();
+    rig.source_sql("UPDATE a SET v = 'secret' WHERE id = 2");
+    rig.succeeds(&["resync", &rig.expand("$db.a")]);
+    rig.run_well();
+    assert_eq!(changes(&rig), ["u 1", "u 2"]);
+    assert_eq!(rig.query("SELECT v FROM log_$db.a WHERE id = 2"), ["s****t"; 2]);
+
+    rig.tail += "\ncolumns.n = 'n * 0'";
+    rig.source_sql("DELETE FROM a WHERE id = 1");
+    rig.expect("resync --rebuild $db.a", 0, "");
+    rig.run_well();
+    assert_eq!(changes(&rig), ["d 1", "u 1", "u 2"]);
+}
+
+#[test]
+fn the_new_table_gets_every_change_once_the_old_one_freezes() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.go_live();
+    rig.expect("pause snapshots", 0, "");
+    rebuild(&rig);
+    rig.fault("up_$db.a", REJECTED);
+    rig.write(&["a"]);
+    rig.logs("gets no more changes");
+    rig.clear_faults();
+    rig.write(&["a"]);
+    let has_rows = |table: &String| table.starts_with("ms_new_") && rig.row_count(&rig.up, table) > 0;
+    rig.until("the unread row", || rig.sim().tables(&rig.up).iter().any(has_rows));
+}
+
+#[test]
+fn cascades_reach_the_old_table_during_a_rebuild_and_then_the_new_one() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.source_sql(
+        "UPDATE a SET n = id; INSERT INTO a (id, n) SELECT seq, 2 FROM seq_3_to_900;
+         ALTER TABLE a ADD FOREIGN KEY (n) REFERENCES b (id) ON DELETE CASCADE",
+    );
+    rig.run_well();
+    rig.snapshot = "rows_per_second = 5\nchunk_rows = 5\nworkers = 1".to_owned();
+    rig.go_live();
+    rebuild(&rig);
+    let has_rows = |table: &String| table.starts_with("ms_new_") && rig.row_count(&rig.up, table) > 0;
+    rig.until("a first chunk", || rig.sim().tables(&rig.up).iter().any(has_rows));
+    rig.source_sql("DELETE FROM b WHERE id = 1");
+    rig.until("the cascade", || rig.differences("a").is_empty());
+    assert!(!rig.engine_log().contains("rebuild done"));
+    rig.expect("set rows_per_second=0", 0, "");
+    finish(&rig);
+    rig.assert_tables_equal(&["a"]);
+}
+
+#[test]
+fn a_rebuild_that_has_changes_starts_again_for_a_full_table_scan() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.tail = "[[table]]\nmatch = '*.a'\nallow_read_lock = true".to_owned();
+    rig.source_sql(&rig.expand("GRANT LOCK TABLES ON $db.* TO repl"));
+    rig.go_live();
+    rig.expect("pause snapshots", 0, "");
+    rig.source_sql("SET binlog_format = STATEMENT; UPDATE a SET n = 2");
+    rig.quarantined("a", 2);
+    rig.expect("resync $db.a", 0, "");
+    rig.logs("resync started");
+    rig.source_sql("UPDATE a SET n = 3 WHERE id = 1; ALTER TABLE a ENGINE = MyISAM; UPDATE a SET n = 4");
+    rig.until("the abandoned history", || changes(&rig) == ["u 1"]);
+    rig.expect("resume", 0, "");
+    finish(&rig);
+    rig.assert_tables_exact(&["a"]);
+}
