@@ -35,7 +35,7 @@ pub(crate) struct Stop {
     pub(crate) missed_cascades: bool,
     /// Set while a replay is paused between two time slices. The value is the length of both a slice and a pause.
     pub(crate) slice: Option<Duration>,
-    /// Whether the target failed after `resync --rebuild` was requested, so that the rebuild does not wait for a replay.
+    /// Whether the target failed after a resync was requested, so that the rebuild does not wait for a replay.
     #[serde(default)]
     pub(crate) is_after_request: bool,
 }

@@ -38,7 +38,7 @@ pub fn stored_status(state: &StoredState) -> Status {
         let requested = state.resync.iter().any(|r| r.database == schema.database && r.table == schema.table);
         TableStatus {
             table: format!("{}.{}", schema.database, schema.table),
-            state: match (live, targets().any(|t| t.state.may_hold_more)) {
+            state: match (live, targets().any(|t| t.state.may_hold_more && !t.sink.1.starts_with("ms_new_"))) {
                 _ if requested => TableState::Requested,
                 (true, _) => TableState::Live,
                 (false, true) => TableState::Resync,

@@ -234,7 +234,8 @@ impl Asking<'_> {
                 Request { recover: true, .. } => {
                     "The quarantined targets are rebuilt, and show their old rows until that is complete. The \
                      old table is kept under a dated name if it is an append target, or has values in columns \
-                     that the source does not have. An append target loses the single changes since its quarantine."
+                     that the source does not have. An append target first catches up if it can, and otherwise \
+                     loses the single changes since its quarantine."
                 }
                 _ if k.waits => "Existing upsert targets are rebuilt.",
                 Request { sweep: true, .. } => {

@@ -117,6 +117,14 @@ impl Dispatcher {
         let index = self.outputs.index_of(no)?;
         let group = self.leave_group(index);
         let target = self.outputs.remove_target(index)?;
+        for other in self.of_table(target.source).into_iter().filter_map(|index| self.outputs.target(index)) {
+            // A rebuild may continue without its feed.
+            if self.topology.destination(other.no).is_ok_and(|it| it.loads_into() == other.table)
+                && matches!(self.topology.takes_every_change(other.no), Ok(true))
+            {
+                self.merge.keep_emitting(other.group);
+            }
+        }
         let table = Some(target.source).filter(|table| self.tables.get(*table).is_some_and(|t| t.groups.is_empty()));
         if let Some(Captured { version, .. }) = table.and_then(|table| self.tables.remove(table)) {
             self.names.tables.remove(&(version.schema.database.clone(), version.schema.table.clone()));

@@ -44,12 +44,12 @@ impl Topology {
         retried.chain(self.pending.iter().filter_map(|name| self.replay_before_rebuild(name)))
     }
 
-    /// A quarantined history that gets one more replay before `resync --rebuild`, which would skip its missing changes.
+    /// A quarantined history that gets one more replay before a resync, which would skip its missing changes.
     pub(super) fn replay_before_rebuild(&self, name: &QualifiedName) -> Option<&Stop> {
         let request = self.request(name);
         let is_history = |no| self.destination(no).is_ok_and(|it| it.mode == TableMode::Append);
         let stop = self.resumable_of(name).find(|stop| !stop.is_after_request && is_history(stop.target));
-        stop.filter(|_| request.rebuild && !request.truncate && !request.recover)
+        stop.filter(|_| request.is_any() && !request.truncate && !request.discard)
     }
 
     /// Whether a new process tries to resume a quarantined target at once.
@@ -81,7 +81,7 @@ impl Topology {
         let mut point = point.unwrap_or_default();
         let last_sequence = point.progress.loads.iter().map(|load| load.seq.1).max().unwrap_or(0);
         point.progress.loads.truncate(if obstacle.is_some() { 0 } else { MAX_LOADS });
-        let is_requested = self.request(&name).rebuild;
+        let is_requested = self.request(&name).is_any();
         let stops = &mut self.source_mut(&name)?.notes.stops;
         let earlier = stops.extract_if(.., |stop| stop.target == no).last();
         let repeated = earlier.filter(|stop| stop.point.progress.offset() == point.progress.offset());
@@ -154,7 +154,9 @@ impl Topology {
         self.destination_mut(no)?.state = DestinationState::Open;
         let name = self.source_of(no)?.clone();
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
+        let is_resynced = self.request(&name).is_any();
         let notes = &mut self.source_mut(&name)?.notes;
+        notes.resumed_for_resync.extend(is_resynced.then_some(no));
         // Restarts may have advanced the position from which the schema is valid. Move it back to the resume point.
         notes.since.iter_mut().for_each(|since| since.intersect(&stop.point.progress.offset().passed));
         notes.frozen_columns.retain(|_| !is_last);

@@ -50,6 +50,7 @@ impl Driver<'_> {
     pub(super) fn consider_pause(&mut self) -> Result<(), RunError> {
         if let Some(lineage) = self.dispatcher.take_lineage() {
             self.store.set_lineage(self.era, lineage)?;
+            self.background.claims.masks.add_lineage(&self.preparer, lineage);
         }
         if let Some(migrations) = self.dispatcher.take_migrations() {
             self.store.set_migrations(self.era, migrations)?;

@@ -146,7 +146,7 @@ impl Driver<'_> {
         let is_visible = targets().all(|target| self.sink.shows_snapshot(target, self.dispatcher.delivery()));
         let state = match (
             groups().all(|g| merge.is_live(g.id)) && !is_rebuilt && is_visible,
-            groups().any(|g| merge.keeps_emitting(g.id)),
+            groups().any(|g| merge.keeps_emitting(g.id)) && !is_rebuilt,
         ) {
             _ if topology.request(name).is_any() => TableState::Requested,
             _ if is_swept => TableState::Resync,

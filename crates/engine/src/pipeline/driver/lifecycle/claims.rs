@@ -38,7 +38,7 @@ pub(crate) struct ClaimKeeper {
     is_tidy: bool,
     releasing: JoinSet<()>,
     pruner: Pruner,
-    pub(super) masks: MaskCopier,
+    pub(crate) masks: MaskCopier,
     /// The task that reads the claims again. It returns the waiting tables whose targets no other pipeline claims any
     /// more.
     refreshing: JoinSet<Result<Vec<QualifiedName>, RunError>>,

@@ -143,7 +143,9 @@ impl Lifecycle<'_> {
                 state: plan.state(target.mode, now),
                 reread: plan.read != Read::No,
                 fits: plan.fits,
-                gains_key: target.mode == TableMode::Append && plan.read == Read::Rebuild,
+                gains_key: target.mode == TableMode::Append
+                    && plan.read == Read::Rebuild
+                    && before.schema.key.is_empty(),
                 steps: plan.steps,
                 sweep: None,
             };
@@ -300,7 +302,9 @@ impl Lifecycle<'_> {
         let standing = Standing {
             mode: target.mode,
             shapes,
-            partly_read: !merge.is_live(target.group) && !merge.durable_ranges(target.group).is_empty(),
+            partly_read: !merge.is_live(target.group)
+                && (!merge.durable_ranges(target.group).is_empty()
+                    || change.whole && merge.keeps_emitting(target.group)),
             has_watermarks: merge.has_watermarks(target.group),
             rebuilding: target.table != target.visible,
         };
