@@ -1,16 +1,14 @@
-//! Says what the next start does with each target, for `check`.
+//! Puts into words what a dry run of the next start has done with each target, for `check`. It decides nothing.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::Serialize;
 
-use super::reshape::Reshaped;
 use super::start::StartPlan;
-use crate::checkpoint::{PendingChanges, Request};
-
-use crate::delivery::{TableMode, TargetNo};
+use crate::checkpoint::Altering;
+use crate::delivery::{TargetNo, TargetState};
+use crate::key::KeyRange;
 use crate::schema::ident::QualifiedName;
-use crate::sink::evolve::plan::Read;
 use crate::text::count;
 use crate::topology::{Destination, Topology};
 
@@ -63,8 +61,6 @@ pub(crate) struct Prediction<'p> {
 pub(crate) struct Predictions {
     /// The prediction for each target, keyed by Doris table and source table.
     fates: BTreeMap<(QualifiedName, QualifiedName), Fate>,
-    /// Captured tables whose present schema does not fit the configuration, each with the reason.
-    pub(crate) unfit: HashMap<QualifiedName, String>,
     /// The estimated rows of each source table.
     pub(crate) rows: HashMap<QualifiedName, u64>,
 }
@@ -120,122 +116,108 @@ impl Predictions {
         (!parts.is_empty()).then(|| format!("targets  {}", parts.join(", ")))
     }
 
-    /// Adds the stored targets. `topology` must not contain the new targets yet.
-    pub(crate) fn add_stored(&mut self, topology: &Topology, resumed: &Resumed<'_>) {
-        let Resumed { plan, pending, .. } = resumed;
-        for (name, source) in topology.sources() {
-            let request = topology.request(name);
-            for (no, destination) in topology.targets_of(source) {
-                let fate = match self.unfit.get(name).filter(|_| resumed.rebuilds_all) {
-                    Some(why) => fate(Action::Rejected, format!("is rejected: {why}")),
-                    None => resumed.captured((name, request), (no, destination), topology),
-                };
-                self.fates.insert((destination.name.clone(), name.clone()), fate);
-            }
-        }
-        for renewal in &pending.renewals {
-            let name = QualifiedName::new(&renewal.database, &renewal.table);
-            let source = topology.source(&name).ok();
-            if source.is_none() && !plan.appeared.contains(&name.pair()) {
-                continue;
-            }
-            let refusal =
-                source.and_then(|source| source.refusal.as_ref()).filter(|_| !topology.request(&name).is_any());
-            for target in renewal.targets.iter().map(QualifiedName::from) {
-                let stopped = renewal
-                    .detached(&target)
-                    .filter(|t| t.mode == TableMode::Append && !topology.request(&name).is_any());
-                let fate = match refusal.or_else(|| Some(&stopped?.quarantine.as_ref()?.reason)) {
-                    Some(why) => fate(Action::Rejected, format!("stays stopped unless this is fixed: {why}")),
-                    None => fate(Action::ReadAgain, format!("is read again, because of {:?}", renewal.statement)),
-                };
-                self.fates.insert((target, name.clone()), fate);
-            }
-        }
-        for target in plan.routing.ended(pending) {
-            let source = QualifiedName::from(&target.source);
-            let phrase = format!("is released: it keeps its rows, and gets no more from {source}");
-            self.fates.insert((QualifiedName::from(&pending.visible(target)), source), fate(Action::Released, phrase));
-        }
-        for target in plan.routing.targets.iter().filter(|t| plan.routing.remoded.contains(&t.target)) {
-            let phrase =
-                "is read again into a new table (changed: the mode), and the old table is kept under a dated name";
-            self.fates.insert(((&target.sink).into(), (&target.source).into()), fate(Action::ReadAgain, phrase));
+    /// Why a target of this source table is rejected, if one is.
+    pub(crate) fn rejection(&self, source: &QualifiedName, target: &QualifiedName) -> Option<&str> {
+        let (action, phrase) = self.fates.get(&(target.clone(), source.clone()))?;
+        Some(phrase.as_deref().filter(|_| *action == Action::Rejected)?.trim_start_matches(REJECTED))
+    }
+
+    pub(crate) fn reject(&mut self, names: (QualifiedName, QualifiedName), why: &str) {
+        self.set(names, Action::Rejected, Some(format!("{REJECTED}{why}")));
+    }
+
+    /// Adds the targets that were in the state. `topology` is the result of the dry run.
+    pub(crate) fn add_stored(&mut self, plan: &StartPlan, trace: &Trace, topology: &Topology) {
+        for ((target, source), was_quarantined) in &trace.stored {
+            let fate = trace.fate(plan, topology, (source, target), *was_quarantined);
+            self.fates.insert((target.clone(), source.clone()), fate);
         }
     }
 }
 
-/// The startup plan for a pipeline that has run before.
-pub(crate) struct Resumed<'r> {
-    pub(crate) plan: &'r StartPlan,
-    pub(crate) pending: &'r PendingChanges,
-    pub(crate) reshaped: HashMap<TargetNo, Reshaped>,
-    /// The targets whose snapshot is not complete.
-    pub(crate) in_snapshot: HashSet<TargetNo>,
-    /// Whether the stream skips to the current binlog position, so that all targets must be rebuilt.
-    pub(crate) rebuilds_all: bool,
-    /// Whether `source.on_purged`, rather than a resync, causes the skip to the current binlog position. If so, targets
-    /// that need a user's decision are stopped.
-    pub(crate) is_automatic: bool,
+const REJECTED: &str = "is rejected: ";
+
+/// What happened during a dry run, as far as the final topology does not show it.
+#[derive(Default)]
+pub(crate) struct Trace {
+    /// The stored targets by Doris table and source table, each with whether it was quarantined.
+    pub(crate) stored: BTreeMap<(QualifiedName, QualifiedName), bool>,
+    /// The source tables that had a resync request.
+    pub(crate) requested: BTreeSet<QualifiedName>,
+    /// The targets that were quarantined when the main loop began. Without a request, only a retry ends that.
+    pub(crate) retried: BTreeSet<TargetNo>,
+    /// The planner's description of each target's changed settings.
+    pub(crate) reshaped: HashMap<TargetNo, String>,
+    /// The position and the copied ranges with which each target was last attached.
+    pub(crate) states: BTreeMap<TargetNo, TargetState>,
+    /// The cause of the last steps that each target was given.
+    pub(crate) statements: HashMap<TargetNo, String>,
 }
 
-impl Resumed<'_> {
-    fn captured(
+impl Trace {
+    fn fate(
         &self,
-        (name, request): (&QualifiedName, Request),
-        (no, destination): (TargetNo, &Destination),
+        plan: &StartPlan,
         topology: &Topology,
+        (name, target): (&QualifiedName, &QualifiedName),
+        was_quarantined: bool,
     ) -> Fate {
-        let is_upsert = destination.mode == TableMode::Upsert;
-        if self.plan.missing.contains(&name.pair()) {
+        if plan.missing.contains(&name.pair()) {
             return fate(Action::Released, format!("is released, because the source no longer has {name}"));
         }
-        if request.truncate {
-            return fate(Action::ReadAgain, "is emptied and read again, as `resync --truncate` has asked");
-        }
-        if self.is_automatic && !request.is_any() {
-            return match self.reshaped.get(&no).and_then(|target| target.plan.as_ref()) {
-                _ if !is_upsert || topology.must_ask(name) => {
-                    fate(Action::Rejected, "stops until you resync it: the binlog was purged")
-                }
-                Some(Err(why)) => fate(Action::Rejected, format!("stops until you resync it: {why}")),
-                _ => fate(Action::ReadAgain, "is read again, because the binlog was purged"),
+        let source = topology.source(name).ok();
+        if let Some(source) = source.filter(|source| !source.is_captured()) {
+            return match &source.refusal {
+                Some(why) => fate(Action::Rejected, format!("stays stopped unless this is fixed: {why}")),
+                None => fate(Action::ReadAgain, format!("is read again, once {name} can be added")),
             };
         }
-        if self.rebuilds_all || request.rebuild || destination.is_quarantined() && request.is_any() {
-            return fate(Action::ReadAgain, "is read again, as `resync` has asked");
-        }
-        if let Some(why) = destination.quarantine() {
-            let (action, until) = match topology.resumable(no) {
-                _ if self.reshaped.contains_key(&no) => (Action::Rejected, "you resync it"),
-                _ if topology.resumes_at_start(no) => {
-                    (Action::Retried, "it resumes from the binlog, which the next start tries")
-                }
-                Some(_) => (Action::Rejected, "`millstream retry` resumes it from the binlog"),
-                None if topology.is_rebuilt_automatically(no) => (Action::Rejected, "it is rebuilt"),
-                None => (Action::Rejected, "you resync it"),
-            };
-            return fate(action, format!("is quarantined until {until}: {}", why.reason));
-        }
-        let reshaped = self.reshaped.get(&no).and_then(|target| target.plan.as_ref());
-        match reshaped {
-            Some(Err(why)) => fate(Action::Rejected, format!("stops until you resync it: {why}")),
-            Some(Ok(plan)) if plan.read != Read::No || !(request.refill && is_upsert) => {
-                let is_read = plan.read != Read::No || self.in_snapshot.contains(&no);
-                let action = if is_read { Action::ReadAgain } else { Action::Altered };
-                fate(action, format!("{} (changed: {})", plan.action, plan.changed))
+        let found = source.and_then(|source| topology.targets_of(source).find(|(_, it)| it.name == *target));
+        let Some((no, destination)) = found else {
+            return fate(Action::Released, format!("is released: it keeps its rows, and gets no more from {name}"));
+        };
+        let Some(why) = destination.quarantine() else { return self.served(plan, name, no, destination) };
+        let (action, until) = match topology.resumable(no) {
+            _ if topology.resumes_at_start(no) => {
+                (Action::Retried, "it resumes from the binlog, which the next start tries")
             }
-            _ if request.refill && is_upsert => fate(Action::ReadAgain, "is read again, as `resync` has asked"),
-            _ if self.plan.altered.contains(&name.pair()) => fate(
-                Action::Altered,
-                format!("gets the schema change of {name} that is in the binlog, and is read again if that needs it"),
-            ),
-            _ if destination.has_last_step() || destination.is_reset() => {
-                fate(Action::ReadAgain, "continues to be read again")
+            Some(_) => (Action::Rejected, "`millstream retry` resumes it from the binlog"),
+            None if topology.is_rebuilt_automatically(no) => (Action::Rejected, "it is rebuilt"),
+            None => (Action::Rejected, "you resync it"),
+        };
+        let verb = if was_quarantined { "is quarantined" } else { "stops" };
+        fate(action, format!("{verb} until {until}: {}", why.reason))
+    }
+
+    fn served(&self, plan: &StartPlan, name: &QualifiedName, no: TargetNo, destination: &Destination) -> Fate {
+        let is_read = destination.has_last_step()
+            || self.states.get(&no).is_some_and(|state| state.done != [KeyRange::default()]);
+        let action = if is_read { Action::ReadAgain } else { Action::Altered };
+        let how = match destination.rebuild {
+            Some(_) => "is read again into a new table",
+            None if is_read => "is read again",
+            None => "is changed inside Doris",
+        };
+        let phrase = match (self.statements.get(&no), self.reshaped.get(&no)) {
+            (Some(statement), _) if statement == Altering::TRUNCATE => {
+                "is emptied and read again, as `resync --truncate` has asked".to_owned()
             }
-            _ if self.in_snapshot.contains(&no) => fate(Action::ReadAgain, "continues its snapshot"),
-            _ if destination.altering().is_some() => fate(Action::Altered, "finishes its schema change"),
-            _ => (Action::Unchanged, None),
-        }
+            (Some(_), _) if is_read && self.requested.contains(name) => format!("{how}, as `resync` has asked"),
+            _ if self.retried.contains(&no) => {
+                return fate(Action::Retried, "is quarantined until it is rebuilt, which the next start tries");
+            }
+            _ if plan.routing.remoded.contains(&no) => {
+                format!("{how} (changed: the mode), and the old table is kept under a dated name")
+            }
+            (_, Some(change)) => change.clone(),
+            (Some(statement), _) => format!("{how}, because of {statement:?}"),
+            _ if destination.has_last_step() => "continues to be read again".to_owned(),
+            _ if is_read => "continues its snapshot".to_owned(),
+            _ if plan.altered.contains(&name.pair()) => {
+                format!("gets the schema change of {name} that is in the binlog, and is read again if that needs it")
+            }
+            _ => return (Action::Unchanged, None),
+        };
+        fate(action, phrase)
     }
 }

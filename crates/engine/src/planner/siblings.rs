@@ -8,8 +8,10 @@ use millstream_binlog::TableSchema;
 use crate::checkpoint::TableNotes;
 use crate::config::{Config, NameCase};
 use crate::schema::hidden::{is_among, renamed_after_gap};
+use crate::schema::ident::QualifiedName;
 use crate::schema::lineage::Ancestry;
 use crate::schema::shape::ColumnHistory;
+use crate::topology::{CaptureState, Topology};
 
 #[derive(PartialEq)]
 struct Sibling {
@@ -29,6 +31,20 @@ pub(crate) fn merged_targets(config: &Config, case: NameCase, table: (&str, &str
 }
 
 impl Siblings {
+    /// The captured shards of the merged tables that `table` is routed to.
+    pub(crate) fn of(config: &Config, case: NameCase, topology: &Topology, table: &QualifiedName) -> Self {
+        let merged = merged_targets(config, case, (&table.database, &table.table));
+        let mut siblings = Self::default();
+        for (_, source) in topology.sources().take_while(|_| !merged.is_empty()) {
+            if let CaptureState::Captured { schema, .. } = &source.state
+                && source.notes.shards.iter().any(|(sink, _)| merged.contains(sink))
+            {
+                siblings.add(schema, &source.notes);
+            }
+        }
+        siblings
+    }
+
     pub(crate) fn add(&mut self, schema: &TableSchema, notes: &TableNotes) {
         let names = || schema.columns.iter().map(|column| &column.name);
         let is_same = |other: &Sibling| {

@@ -372,7 +372,6 @@ impl Findings {
     fn shape_problem(&mut self, database: &str, table: &str, problem: String) {
         if self.known.is_some() && self.is_known(database, table) {
             self.warnings.push(format!("{problem} (the other tables continue)"));
-            self.predictions.unfit.insert(QualifiedName::new(database, table), problem);
         } else {
             self.table_problem(database, table, problem);
         }

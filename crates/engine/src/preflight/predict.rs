@@ -22,7 +22,7 @@ pub(super) fn new_targets(config: &Config, catalog: &Catalog, plans: &[Plan], fo
     for (source, why) in &found.rejected {
         for target in config.routes.targets(&source.database, &source.table, catalog.case) {
             let names = (source.clone(), QualifiedName::new(&target.database, &target.table));
-            found.predictions.set(names, Action::Rejected, Some(format!("is rejected: {why}")));
+            found.predictions.reject(names, why);
         }
     }
 }

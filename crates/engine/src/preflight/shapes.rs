@@ -9,7 +9,6 @@ use super::{Findings, Plan};
 use crate::config::{Config, NameCase, ShapeSection, TableMode, Target};
 use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::hidden::{self, is_among};
-use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{self, Origin, Shape, SourceTable};
 use crate::sink::mapping::RowMapping;
 use crate::sink::values;
@@ -58,7 +57,6 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
             // The mismatch may come from an ALTER that the stream has not reached yet. A run uses the stored schema.
             Err(problem) if is_altered(table, found) => {
                 found.warnings.push(format!("{problem} (the table's columns have changed; the other tables continue)"));
-                found.predictions.unfit.insert(QualifiedName::new(database, name), problem);
                 continue;
             }
             Err(problem) => {

@@ -109,3 +109,22 @@ fn check_predicts_resyncs_and_tables_that_were_changed_in_doris() {
     );
     assert_says(&rig.succeeds(&["check"]).stdout, &["has asked; about ", "targets  1 unchanged, 2 created"]);
 }
+
+#[test]
+fn check_predicts_what_each_request_leads_to_and_carries_none_out() {
+    let Some(mut rig) = fixture(&["t", "u", "x"]) else { return };
+    rig.run_well();
+    rig.source_sql("ALTER TABLE u DROP PRIMARY KEY");
+    for request in ["--layout $db.t", "--rebuild $db.u", "--sweep $db.x"] {
+        rig.expect(&format!("resync {request}"), 0, "");
+    }
+    rig.sink = "[[table]]\nmatch = '*.x'\nexclude = ['w']".to_owned();
+    let before = rig.status()["tables"].clone();
+    assert_eq!(
+        predicted(&rig, &rig.config()),
+        ["log.t altered", "log.u rejected", "log.x altered", "up.t altered", "up.u rejected", "up.x read_again"]
+    );
+    assert_eq!((&rig.status()["tables"], &*rig.columns("x")), (&before, "id v w"));
+    assert_eq!(report(&rig.run())["snapshot_rows"], 2);
+    assert_eq!(rig.table_status("u")["quarantine"].as_array().unwrap().len(), 2);
+}

@@ -1,27 +1,40 @@
-//! Implements `millstream check`: the preflight checks, then the startup steps that change nothing.
+//! Implements `millstream check`: the preflight checks, then the steps of a start on an in-memory copy of the state.
 
-use millstream_wire::{ConnectOptions, Connection};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use tracing::instrument::WithSubscriber as _;
+use tracing::subscriber::NoSubscriber;
 
 use super::continuity::{self, Candidate, Stored};
 use super::executor::Executor;
+use super::identify::Known;
+use super::layout::Layout;
+use super::offset::Offset;
+use super::persist::store_tables;
+use super::rebuild::rebuild_all;
+use super::rehearsal::Rehearsal;
 use super::survey::Survey;
 use super::{gap, swaps};
-use crate::checkpoint::{MemoryBackend, MetadataKey, RebuildWhen, Store, StoredState};
+use crate::checkpoint::{DetachedTable, MemoryBackend, MetadataKey, RebuildWhen, SourceState, Store, StoredState};
 use crate::config::{Config, Shaping, SnapshotMode};
 use crate::control::command::{Answer, Command};
 use crate::control::exchange;
-use crate::delivery::resume;
+use crate::delivery::{TargetOffset, resume};
 use crate::error::RunError;
-use crate::key::KeyRange;
 use crate::mutants::Rules;
+use crate::pipeline::add_table::TablePreparer;
 use crate::planner::StartMode;
-use crate::planner::prediction::{Predictions, Resumed};
+use crate::planner::prediction::{Predictions, Trace};
 use crate::preflight::{self, Checked, Refused};
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+use crate::snapshot::dialect::ChunkReadMode;
+use crate::snapshot::watermark::dialect_facts;
 use crate::source::failover::Hosts;
-use crate::source::identity::{self, SourceFacts, Unfit};
+use crate::source::identity::{self, Unfit, unavailable, unread};
+use crate::source::upstream::Upstream;
 use crate::standby::blocking;
-use crate::topology::Cause;
 
 /// Reports what a run would do. In addition to [`preflight::check`], it checks the state against the routes and the
 /// source's binlog.
@@ -30,8 +43,9 @@ use crate::topology::Cause;
 /// The problems that would prevent a run from starting.
 pub async fn check(config: &Config) -> Result<Checked, Refused> {
     let (mut checked, store) = Box::pin(preflight::check_with_state(config)).await?;
-    let result = if let Some(mut store) = store {
-        Box::pin(dry_run(config, &mut store, &mut checked)).await
+    let result = if let Some(store) = store {
+        // The steps log what they do, and none of that really happens.
+        Box::pin(dry_run(config, store, &mut checked)).with_subscriber(NoSubscriber::new()).await
     } else {
         let config = config.clone();
         blocking(move || describe_restart(&config)).await.flatten().map(|lines| checked.extend(lines))
@@ -54,92 +68,177 @@ fn describe_restart(config: &Config) -> Result<Vec<String>, RunError> {
     })
 }
 
-/// Simulates a start. `store` is an in-memory copy of the state, so writes to it have no lasting effect.
-async fn dry_run(config: &Config, store: &mut Store<MemoryBackend>, checked: &mut Checked) -> Result<(), RunError> {
+async fn dry_run(config: &Config, store: Store<MemoryBackend>, checked: &mut Checked) -> Result<(), RunError> {
     let config = &config.clone().with_default_hash_version(store.semantics()?.1);
-    let mut hosts = Hosts::new(&config.source);
-    let (mut control, connect) = hosts.connect().await?;
-    let stored = store.read()?;
-    let past = |case| StartMode::of(config, stored.as_ref(), case);
-    let rebuild = store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?;
-    let is_continued = |case| past(case) == StartMode::Kept && rebuild.is_none_or(|when| when == RebuildWhen::Purged);
-    let kind = |case| stored.as_ref().filter(|_| is_continued(case)).map(|state| state.stream.passed.kind());
-    let mut facts = identity::source_facts(&mut control, kind).await?;
-    let past = past(facts.case);
-    if past == StartMode::New && config.snapshot.mode == SnapshotMode::Never && !checked.is_running {
+    // A binlog dump would disconnect a running process.
+    let (hosts, checks_binlog) = (Hosts::new(&config.source), !checked.is_running);
+    let mut run = DryRun { config, store, hosts, checks_binlog, trace: Trace::default() };
+    while let Some(state) = run.store.read()?.filter(|state| state.source.is_some()) {
+        match Box::pin(run.attempt(state, &mut checked.predictions)).await {
+            Ok(true) => return Ok(()),
+            Err(error) if !gap::skip_on_request(&error, &mut run.store)? => return Err(error),
+            Ok(false) | Err(_) => {}
+        }
+    }
+    let (mut control, connect) = run.hosts.connect().await?;
+    let facts = identity::source_facts(&mut control, |_| None).await?;
+    if config.snapshot.mode == SnapshotMode::Never && checks_binlog {
         identity::first_position(config, &config.source.start, &connect, &facts).await?;
         identity::check_xa(&mut control).await?;
-    }
-    if let Some(state) = stored.as_ref().filter(|_| past != StartMode::New) {
-        // A binlog dump would disconnect a running process.
-        let checks_binlog = is_continued(facts.case) && !checked.is_running;
-        let source = (&mut control, checks_binlog.then_some((&connect, &mut hosts)), &mut facts);
-        predict(config, source, (store, state, past), &mut checked.predictions).await?;
     }
     control.close().await;
     Ok(())
 }
 
-/// Runs the read-only startup steps, and fills `predictions`. If `connect` is given, also checks the source's binlog.
-async fn predict(
-    config: &Config,
-    (control, connect, facts): (&mut Connection, Option<(&ConnectOptions, &mut Hosts)>, &mut SourceFacts),
-    (store, state, past): (&mut Store<MemoryBackend>, &StoredState, StartMode),
-    predictions: &mut Predictions,
-) -> Result<(), RunError> {
-    let client = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
-    let mut executor = Executor::restore(config, facts.case, Rules::NONE_BROKEN, (state, &store.pending_changes()?));
-    if let Some(client) = &client {
-        swaps::complete(client, &mut executor).await?;
-    }
-    executor.persist(store)?;
-    let state = &store.read()?.unwrap_or_else(|| state.clone());
-    let survey = Survey::new(config, (control, facts), (store, state, past), executor.topology()).await?;
-    survey.unroute(&mut executor)?;
-    survey.stop_unfit(&mut executor)?;
-    if let Some(client) = &client {
-        survey.stop_changed((config, client), (state, &|_| false), &mut executor).await?;
-    }
-    executor.persist(store)?;
-    let reshaped = survey.reshaped(config, store)?.into_iter().flat_map(|(_, targets)| targets);
-    let rebuild = store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?;
-    let mut resumed = Resumed {
-        plan: &survey.plan,
-        pending: &survey.pending,
-        reshaped: reshaped.map(|target| (target.no, target)).collect(),
+/// A start of a pipeline that has run before, without the steps that write to Doris or to files.
+struct DryRun<'c> {
+    config: &'c Config,
+    store: Store<MemoryBackend>,
+    hosts: Hosts,
+    checks_binlog: bool,
+    trace: Trace,
+}
 
-        in_snapshot: state.targets.iter().filter(|t| t.state.done != [KeyRange::default()]).map(|t| t.target).collect(),
-        rebuilds_all: rebuild.is_some_and(|when| when != RebuildWhen::Purged),
-        is_automatic: false,
-    };
-    for (no, why) in resumed.reshaped.values().filter_map(|t| Some((t.no, t.plan.as_ref()?.as_ref().err()?))) {
-        if !executor.topology().may_quarantine(&[no], Cause::Decision) {
-            let name = &executor.topology().destination(no)?.name;
-            return Err(StopReason::Statement.refused(format!("{name} would stop the pipeline: {why}")));
+impl DryRun<'_> {
+    /// Returns `false` if the state has changed so that the start must be repeated.
+    async fn attempt(&mut self, state: StoredState, predictions: &mut Predictions) -> Result<bool, RunError> {
+        let skips_binlog = self.store.metadata(MetadataKey::Rebuild)? == Some(RebuildWhen::Always);
+        let mut known = self.identify(state, skips_binlog).await?;
+        let mut layout = self.lay_out(&mut known).await?;
+        let is_ready = if known.past != StartMode::Kept {
+            true
+        } else if skips_binlog {
+            rebuild_all(&mut known, &mut layout, &mut self.store).await?;
+            false
+        } else {
+            (!self.checks_binlog || self.check_binlog(&mut known, &mut layout).await?)
+                && !gap::request_each(layout.executor.topology(), layout.era, &mut self.store)?
+        };
+        self.checks_binlog = false;
+        if is_ready {
+            Box::pin(self.start(&mut known, layout, predictions)).await?;
         }
+        known.control.close().await;
+        Ok(is_ready)
     }
-    if let Some((connect, hosts)) = connect {
-        let served = state.targets.iter().filter(|t| !executor.is_out(t.target));
-        let mut places = served.map(|t| (t.target, t.state.clone())).collect();
-        let stored = Stored::read(store, state, &resume(&state.stream, &mut places).passed, &places)?;
-        match continuity::check(&mut Candidate { control, connect, facts, config }, &stored).await? {
-            // With several hosts, a run selects a suitable one.
-            Err(_) if hosts.are_several() && !Box::pin(is_purged_everywhere(config, hosts, &stored)).await => {}
-            Err(Unfit::Other(e)) if e.reason() == Some(StopReason::LogPurged) => {
-                let positions = (&state.stream, &stored.positions);
-                if gap::stop_late_targets((config, facts), positions, &mut executor)?.is_none() {
-                    if rebuild.is_none() && !gap::skips_automatically(config, (control, facts), positions).await? {
-                        return Err(e);
-                    }
-                    (resumed.rebuilds_all, resumed.is_automatic) = (true, rebuild.is_none());
-                }
+
+    async fn identify(&mut self, state: StoredState, skips_binlog: bool) -> Result<Known, RunError> {
+        let (config, (mut control, connect)) = (self.config.clone(), self.hosts.connect().await?);
+        let past = |case| StartMode::of(&config, Some(&state), case);
+        let kind = |case| (past(case) == StartMode::Kept && !skips_binlog).then(|| state.stream.passed.kind());
+        let facts = identity::source_facts(&mut control, kind).await?;
+        let (past, fence) = (past(facts.case), facts.end.clone());
+        let upstream = Upstream::read(&mut control).await.map_err(unavailable)?;
+        let doris = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))?.map(Arc::new);
+        Ok(Known { control, connect, facts, upstream, fence, partial_row_images: false, past, state, doris, config })
+    }
+
+    /// Plans the tables and targets. The last epoch is assumed to commit.
+    async fn lay_out(
+        &mut self,
+        Known { control, facts, state, doris, past, .. }: &mut Known,
+    ) -> Result<Layout, RunError> {
+        let Self { config, store, trace, .. } = self;
+        if store.adopt_orphans(state)? {
+            *state = store.read()?.unwrap_or_else(|| state.clone());
+        }
+        let mut executor =
+            Executor::restore(config, facts.case, Rules::NONE_BROKEN, (state, &store.pending_changes()?));
+        if let Some(client) = doris {
+            swaps::complete(client, &mut executor).await?;
+        }
+        if executor.persist(store)? {
+            *state = store.read()?.unwrap_or_else(|| state.clone());
+        }
+        for (name, source) in executor.topology().sources() {
+            for (_, target) in executor.topology().targets_of(source) {
+                trace.stored.entry((target.name.clone(), name.clone())).or_insert_with(|| target.is_quarantined());
             }
-            Err(Unfit::Behind(e) | Unfit::Other(e)) => return Err(e),
-            Ok(_) => {}
         }
+        let survey = Survey::new(config, (control, facts), (store, state, *past), executor.topology()).await?;
+        let removal = survey.unroute(&mut executor)?;
+        survey.stop_unfit(&mut executor)?;
+        if let Some(client) = doris {
+            survey.stop_changed((config, client), (state, &|_| false), &mut executor).await?;
+        }
+        executor.persist(store)?;
+        let served =
+            state.targets.iter().filter(|t| survey.continued.contains(&t.target) && !executor.is_out(t.target));
+        let recovered = served.map(|t| (t.target, t.state.clone())).collect();
+        let (marks, claims, unfit, last_loads) = Default::default();
+        Ok(Layout { era: state.era, marks, claims, survey, executor, removal, recovered, unfit, last_loads })
     }
-    predictions.add_stored(executor.topology(), &resumed);
-    Ok(())
+
+    /// Returns whether the stream continues, rather than skipping the binlog because of `source.on_purged`.
+    async fn check_binlog(&mut self, known: &mut Known, layout: &mut Layout) -> Result<bool, RunError> {
+        let (Self { config, store, hosts, .. }, Known { control, connect, facts, state, .. }) = (self, known);
+        let mut places = layout.recovered.clone();
+        let stored = Stored::read(store, state, &resume(&state.stream, &mut places).passed, &places)?;
+        let error = match continuity::check(&mut Candidate { control, connect, facts, config }, &stored).await? {
+            Ok(_) => return Ok(true),
+            // With several hosts, a run selects a suitable one.
+            Err(_) if hosts.are_several() && !Box::pin(is_purged_everywhere(config, hosts, &stored)).await => {
+                return Ok(true);
+            }
+            Err(Unfit::Other(e)) if e.reason() == Some(StopReason::LogPurged) => e,
+            Err(Unfit::Behind(e) | Unfit::Other(e)) => return Err(e),
+        };
+        let positions = (&state.stream, &stored.positions);
+        if gap::stop_late_targets((config, facts), positions, &mut layout.executor)?.is_some() {
+            return layout.executor.persist(store).map(|_| true);
+        }
+        if gap::skip_automatically(config, (control, facts), positions, store).await? { Ok(false) } else { Err(error) }
+    }
+
+    /// Applies the plan and the stored requests to the topology, and reads the predictions from it.
+    async fn start(
+        &mut self,
+        known: &mut Known,
+        mut layout: Layout,
+        predictions: &mut Predictions,
+    ) -> Result<(), RunError> {
+        let (Self { config, store, trace, .. }, Known { control, facts, state, past, .. }) = (self, &mut *known);
+        for target in layout.survey.reshaped(config, store)?.into_iter().flat_map(|(_, targets)| targets) {
+            let phrase = target.plan.and_then(Result::ok).map(|it| format!("{} (changed: {})", it.action, it.changed));
+            trace.reshaped.extend(phrase.map(|phrase| (target.no, phrase)));
+        }
+        let new = layout.survey.new_targets().map(|target| target.target).collect();
+        let begin =
+            if *past == StartMode::Kept { resume(&state.stream, &mut layout.recovered).passed } else { facts.now() };
+        let (source, (xa, history)) = (SourceState::followed(None, &facts.server_uuid, &facts.end), Default::default());
+        let stream = TargetOffset::boundary(begin.clone());
+        store_tables((config, *past), &mut layout, &Offset { begin, source, xa, history }, store, || ())?;
+        let Layout { era, survey: Survey { plan, pending, .. }, mut executor, recovered, .. } = layout;
+        trace.requested.extend(pending.requests.keys().cloned());
+        if *past == StartMode::Dropped {
+            executor.apply(plan.resync_begun(&pending))?;
+            executor.persist(store)?;
+        }
+        let (topology, mut returned) = (executor.into_topology(), Vec::new());
+        let appeared = BTreeSet::from_iter(plan.appeared.iter().map(QualifiedName::from));
+        for renewal @ DetachedTable { database, table, .. } in &pending.renewals {
+            let name = QualifiedName::new(database, table);
+            let is_known = topology.find(&name).is_some();
+            for target in renewal.targets.iter().filter(|_| is_known || appeared.contains(&name)) {
+                trace.stored.entry((target.into(), name.clone())).or_insert(true);
+            }
+            returned.extend((!is_known && appeared.contains(&name)).then_some(name));
+        }
+        let preparer = TablePreparer {
+            dialect: ChunkReadMode::choose(&dialect_facts(control, facts.kind).await.map_err(unread)?),
+            config: config.clone(),
+            client: known.doris.clone(),
+            claims: None,
+            connect: known.connect.clone(),
+            server_uuid: known.facts.server_uuid.clone(),
+            case: plan.case,
+        };
+        let (lineage, new_targets, end) = (&pending.lineage, &*predictions, known.fence.clone());
+        let rehearsal = Rehearsal { topology, trace, store, preparer, lineage, new_targets, era, stream, end };
+        let topology = rehearsal.run((recovered, new), returned).await?;
+        predictions.add_stored(&plan, trace, &topology);
+        Ok(())
+    }
 }
 
 async fn is_purged_everywhere(config: &Config, hosts: &mut Hosts, stored: &Stored) -> bool {

@@ -103,9 +103,27 @@ pub(super) fn stop_late_targets(
     Ok(Some(to))
 }
 
+/// Makes the next start skip a purged binlog if `source.on_purged` applies, and no resync does. Returns whether it did.
+pub(super) async fn skip_automatically(
+    config: &Config,
+    source: (&mut Connection, &SourceFacts),
+    positions: (&TargetOffset, &Relocation),
+    store: &mut DynStore<'_>,
+) -> Result<bool, RunError> {
+    if store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?.is_some() || !may_skip(config, source, positions).await? {
+        return Ok(false);
+    }
+    tracing::error!(
+        "the source has purged binlogs that this pipeline still needs; rebuilding the upsert targets (source.on_purged)"
+    );
+    store.set_metadata(MetadataKey::RebuildIsAutomatic, &true)?;
+    store.set_metadata(MetadataKey::Rebuild, &RebuildWhen::Always)?;
+    Ok(true)
+}
+
 /// Whether `source.on_purged` applies. It does not if the missing GTIDs were only added to `gtid_purged`, as by a dump:
 /// the binlog can then still be read, and `millstream accept` loses nothing.
-pub(super) async fn skips_automatically(
+async fn may_skip(
     config: &Config,
     (control, facts): (&mut Connection, &SourceFacts),
     (stream, at): (&TargetOffset, &Relocation),

@@ -18,6 +18,7 @@ mod owner;
 mod persist;
 mod rebuild;
 mod recover;
+mod rehearsal;
 mod replay;
 mod reshape;
 mod selection;

@@ -117,16 +117,9 @@ pub(crate) async fn find_offset(
                     store.relocate(era, &to)?;
                     return layout.executor.persist(store).map(|_| None);
                 }
-                if store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?.is_some()
-                    || !gap::skips_automatically(config, (control, facts), positions).await?
-                {
+                if !gap::skip_automatically(config, (control, facts), positions, store).await? {
                     return Err(e);
                 }
-                tracing::error!(
-                    "the source has purged binlogs that this pipeline still needs; rebuilding the upsert targets (source.on_purged)"
-                );
-                store.set_metadata(MetadataKey::RebuildIsAutomatic, &true)?;
-                store.set_metadata(MetadataKey::Rebuild, &RebuildWhen::Always)?;
                 return Ok(None);
             }
         }

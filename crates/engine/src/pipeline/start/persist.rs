@@ -42,7 +42,7 @@ pub(crate) async fn persist(
         check_xa(&mut known.control).await?;
     }
     store.set_lineage(era, &layout.survey.pending.lineage)?;
-    store_tables((config, past), layout, offset, store)?;
+    store_tables((config, past), layout, offset, store, || delete_repairs(config))?;
     store.begin_new()?;
     if let Some(marks) = &layout.marks {
         store.accept(era, is_early(config), &marks.left())?;
@@ -108,12 +108,24 @@ fn is_early(config: &Config) -> bool {
     matches!(&config.sink, config::Sink::Doris(doris) if doris.delivery == config::Delivery::AtLeastOnce)
 }
 
-/// Passes the plan to the topology, and stores the result.
-fn store_tables(
+fn delete_repairs(config: &Config) {
+    let why = "which may contain the clear text of a column that is now hidden";
+    match std::fs::remove_file(config.state_dir.join(REPAIRS)) {
+        Ok(()) => tracing::warn!("deleted {REPAIRS}, {why}"),
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
+        Err(e) => tracing::warn!(reason = %e, "cannot delete {REPAIRS}, {why}; delete it manually"),
+    }
+}
+
+/// Passes the plan to the topology, and stores the result. Calls `on_hidden` if a column is hidden from now on.
+///
+/// `check` runs this on a copy of the state, so it must change nothing else.
+pub(super) fn store_tables(
     (config, past): (&Config, StartMode),
     layout: &mut Layout,
     offset: &Offset,
     store: &mut DynStore<'_>,
+    on_hidden: impl FnOnce(),
 ) -> Result<(), RunError> {
     let Layout { era, survey, executor, removal, recovered, unfit, .. } = layout;
     let Survey { plan, pending, former, .. } = &*survey;
@@ -152,12 +164,7 @@ fn store_tables(
         if !exposures.is_empty() && matches!(config.sink, config::Sink::Doris(_)) {
             exposures.extend(store.metadata::<Vec<Exposure>>(MetadataKey::Exposures)?.unwrap_or_default());
             store.set_metadata(MetadataKey::Exposures, &exposures)?;
-            let why = "which may contain the clear text of a column that is now hidden";
-            match std::fs::remove_file(config.state_dir.join(REPAIRS)) {
-                Ok(()) => tracing::warn!("deleted {REPAIRS}, {why}"),
-                Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
-                Err(e) => tracing::warn!(reason = %e, "cannot delete {REPAIRS}, {why}; delete it manually"),
-            }
+            on_hidden();
         }
         reshape::apply(reshaped, *era, executor, recovered)?;
         let case = plan.case;

@@ -17,7 +17,7 @@ use crate::source::identity::unavailable;
 use crate::topology::TableEvent;
 
 /// Skips to the current position. It is safe to interrupt: each step is idempotent, and only the last write
-/// clears the request.
+/// clears the request. `check` runs this on a copy of the state, so it must change nothing else.
 pub(super) async fn rebuild_all(
     known: &mut Known,
     layout: &mut Layout,

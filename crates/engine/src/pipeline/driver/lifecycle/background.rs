@@ -20,7 +20,7 @@ use crate::pipeline::add_table::PrepareError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::gone;
 use crate::pipeline::memory_tables;
-use crate::planner::siblings::{Siblings, merged_targets};
+use crate::planner::siblings::Siblings;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
 use crate::sink::evolve::leftover::{dispose, remove_overlap};
@@ -256,7 +256,7 @@ impl Lifecycle<'_> {
                     .map(Box::new),
             );
             let (request, ancestry) = (self.dispatcher.topology().request(&table), self.dispatcher.ancestry(&table));
-            let siblings = self.siblings(&table);
+            let siblings = Siblings::of(&preparer.config, preparer.case, self.dispatcher.topology(), &table);
             self.background.describing.spawn(async move {
                 let found = preparer.describe(&table, renewal.as_deref(), request, (&siblings, &ancestry)).await;
                 let found = preparer.with_advice(&table, found).await;
@@ -264,19 +264,6 @@ impl Lifecycle<'_> {
             });
         }
         Ok(())
-    }
-
-    fn siblings(&self, table: &QualifiedName) -> Siblings {
-        let merged = merged_targets(&self.preparer.config, self.preparer.case, (&table.database, &table.table));
-        let mut siblings = Siblings::default();
-        for (_, source) in self.dispatcher.topology().sources().take_while(|_| !merged.is_empty()) {
-            if let CaptureState::Captured { schema, .. } = &source.state
-                && source.notes.shards.iter().any(|(sink, _)| merged.contains(sink))
-            {
-                siblings.add(schema, &source.notes);
-            }
-        }
-        siblings
     }
 
     pub(crate) fn finished(&mut self, finished: Finished) -> Result<(), RunError> {
