@@ -1,8 +1,12 @@
 //! Opens connections to the source, and suggests a fix when the source denies access.
 
-use millstream_wire::{ConnectOptions, Connection, Error};
+use millstream_wire::{ConnectOptions, Connection, Error, Flavor};
 
-/// Connects, reads the server's own version, and overrides its `sql_select_limit` so that results are never cut short.
+/// How many seconds a statement waits for a metadata lock. The servers' default is a day or more.
+const LOCK_WAIT: u32 = 5;
+const ER_LOCK_WAIT_TIMEOUT: u16 = 1205;
+
+/// Connects, reads the server's own version, limits lock waits, and ensures that results are never cut short.
 ///
 /// # Errors
 /// As [`Connection::connect`].
@@ -13,7 +17,13 @@ pub(crate) async fn connect(options: &ConnectOptions) -> Result<Connection, Erro
 /// Performs the session setup of [`connect`] on an open connection.
 pub(crate) async fn prepare(mut connection: Connection) -> Result<Connection, Error> {
     connection.refresh_version().await?;
-    connection.execute("SET SESSION sql_select_limit = 18446744073709551615").await?;
+    // After a lock timeout, `information_schema` omits the table with only a warning, which others must not displace.
+    // MySQL 8.0 omits no table, and may demand a privilege for this setting.
+    let has_dictionary = connection.version().is_at_least(Flavor::MySql, (8, 0, 0));
+    let warnings = if has_dictionary { "" } else { ", max_error_count = 65535" };
+    let limits = format!("SET SESSION sql_select_limit = {}, lock_wait_timeout = {LOCK_WAIT}{warnings}", u64::MAX);
+    connection.execute(&limits).await?;
+    connection.set_fatal_warnings(&[ER_LOCK_WAIT_TIMEOUT]);
     Ok(connection)
 }
 

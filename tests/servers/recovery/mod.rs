@@ -13,6 +13,7 @@ mod postponed;
 mod purged;
 mod rebuilds;
 mod resuming;
+mod shared_waits;
 mod slices;
 mod statement_proxy;
 mod two_tables;

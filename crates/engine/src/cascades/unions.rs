@@ -7,6 +7,7 @@ use millstream_wire::{Connection, Error};
 
 use super::scope::Scope;
 use crate::schema::ddl::{Statement, TableName, union_members};
+use crate::schema::exact::is_locked;
 use crate::schema::ident::{QualifiedName, quoted};
 
 /// The underlying tables of each MERGE table.
@@ -31,7 +32,7 @@ impl Unions {
                     (answer.value(0, "Create Table").unwrap_or_default(), 0),
                 ),
                 // Skip a MERGE table that was dropped meanwhile or cannot be opened.
-                Err(e) if e.server_error().is_some() && !e.is_retryable() => {}
+                Err(e) if e.server_error().is_some() && !e.is_retryable() && !is_locked(&e) => {}
                 Err(e) => return Err(e),
             }
         }

@@ -5,6 +5,7 @@ use millstream_wire::{Connection, Error};
 use crate::preflight::Findings;
 use crate::preflight::account::Account;
 use crate::schema::catalog::Catalog;
+use crate::schema::lock_wait;
 use crate::schema::storage::{self, Storage};
 use crate::snapshot::sql::quoted;
 
@@ -22,8 +23,8 @@ pub(crate) async fn look(
         if found.known.as_ref().is_some_and(|_| found.is_known(database, name)) {
             continue;
         }
-        connection.execute("SET SESSION lock_wait_timeout = 1").await?;
-        let locked = connection.execute(&format!("LOCK TABLES {}.{} READ", quoted(database), quoted(name))).await;
+        let locked =
+            lock_wait::query(connection, &format!("LOCK TABLES {}.{} READ", quoted(database), quoted(name))).await;
         match locked {
             Ok(_) => drop(connection.execute("UNLOCK TABLES").await?),
             Err(e) if e.is_access_denied() => {

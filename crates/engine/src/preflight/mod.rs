@@ -51,6 +51,7 @@ use crate::error::chain;
 use crate::planner::prediction::Predictions;
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog};
+use crate::schema::exact::is_locked;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::checked::FEW_TARGETS;
 use crate::snapshot::dialect::ChunkReadMode;
@@ -496,7 +497,7 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
                 catalog
             }
             Err(e) => {
-                let problem = format!("the source {address} returned an error: {}", chain(&e));
+                let problem = format!("the source {address} returned an error: {}", explained(&e));
                 found.failed(Side::Source, found.is_outage(&e), problem);
                 None
             }
@@ -517,6 +518,12 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
         found.login_failed(Side::Source, is_outage(&problem), problem);
     }
     None
+}
+
+/// An error of the source, with advice if it is a lock timeout.
+fn explained(e: &Error) -> String {
+    let advice = ". Another session holds a metadata lock on a table; SHOW PROCESSLIST shows its DDL statement";
+    format!("{}{}", chain(e), if is_locked(e) { advice } else { "" })
 }
 
 async fn examine(
@@ -615,7 +622,7 @@ async fn read_catalog(
                     found.failed(
                         Side::Source,
                         found.is_outage(connection),
-                        format!("cannot read the table definitions from the source: {}", chain(connection)),
+                        format!("cannot read the table definitions from the source: {}", explained(connection)),
                     );
                 }
                 None if e.problems().is_empty() => found.problems.push(e.to_string()),
@@ -735,7 +742,7 @@ async fn probe_dump(config: &Config, address: &Address, end: Option<(String, u64
 impl Findings {
     /// Whether an error is an outage to wait for. A new pipeline waits only for errors that are known to be temporary.
     fn is_outage(&self, e: &Error) -> bool {
-        !is_permanent(e) && (self.has_run || e.is_retryable() || e.is_connect())
+        !is_permanent(e) && (self.has_run || e.is_retryable() || e.is_connect() || is_locked(e))
     }
 }
 

@@ -1,7 +1,4 @@
-//! Limits how long a statement that opens a table waits for its metadata lock. The servers' default is a day or more.
-//!
-//! The limit is not set for the sessions that read table definitions, because `information_schema` silently omits a
-//! table when it expires.
+//! Shortens the lock wait of statements that open one table. There may be many, and `LOCK TABLES` blocks them too.
 
 use millstream_wire::{Connection, Error, ResultSet};
 

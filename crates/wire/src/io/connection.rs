@@ -13,7 +13,7 @@ use crate::auth::CLIENT_NONCE_LEN;
 use crate::command;
 use crate::compress::Compression;
 use crate::connect::{Action, Connect, Identity, Session};
-use crate::error::{CONNECT, CONNECT_ALL, Error, Kind};
+use crate::error::{CONNECT, CONNECT_ALL, Error, Kind, ServerError, escape};
 use crate::options::{ConnectOptions, Endpoint};
 use crate::prepare::PrepareReader;
 use crate::query::{QueryEvent, ResultReader};
@@ -57,6 +57,8 @@ pub struct Connection {
     pub(super) answer: Option<Answer>,
     /// Whether to ignore values after a row's last column.
     pub(super) allow_extra_values: bool,
+    /// The codes of the warnings that make `query_all` fail.
+    fatal_warnings: &'static [u16],
 }
 
 /// The parser for the current response.
@@ -198,7 +200,7 @@ impl Connection {
         channel.timeout = options.read_timeout;
         channel.large.clone_from(&options.large_packets);
         let allow_extra_values = options.allow_extra_values;
-        let mut connection = Self { channel, session, answer: None, allow_extra_values };
+        let mut connection = Self { channel, session, answer: None, allow_extra_values, fatal_warnings: &[] };
         // The login packet has room for one byte of collation id; this also sets the results' character set.
         connection.execute("SET NAMES utf8mb4").await?;
         Ok(connection)
@@ -303,6 +305,28 @@ impl Connection {
     /// # Errors
     /// Fails on a server error, a result over the limit, or a broken connection.
     pub async fn query_all(&mut self, sql: &str) -> Result<ResultSet, Error> {
+        let (result, has_warnings) = self.buffer(sql).await?;
+        if has_warnings && !self.fatal_warnings.is_empty() {
+            let (warnings, _) = self.buffer("SHOW WARNINGS").await?;
+            for row in 0..warnings.len() {
+                let code = warnings.text(row, "Code").and_then(|code| code.parse().ok());
+                if let Some(code) = code.filter(|code| self.fatal_warnings.contains(code)) {
+                    let message = escape(warnings.value(row, "Message").unwrap_or_default(), 512);
+                    return Err(Error::server("reading a result", ServerError { code, sqlstate: *b"HY000", message }));
+                }
+            }
+        }
+        Ok(result)
+    }
+
+    /// Makes [`query_all`](Self::query_all) return a warning with one of these codes as a server error. For example, a
+    /// query of `information_schema` only warns if it omits a table. The server lists at most `max_error_count` warnings.
+    pub const fn set_fatal_warnings(&mut self, codes: &'static [u16]) {
+        self.fatal_warnings = codes;
+    }
+
+    /// Returns a query's first result, and whether it came with warnings.
+    async fn buffer(&mut self, sql: &str) -> Result<(ResultSet, bool), Error> {
         let mut rows = self.query(sql).await?;
         let mut result = ResultSet::new(rows.columns().iter().map(|c| c.name.clone()).collect());
         let mut size = 0usize;
@@ -313,8 +337,9 @@ impl Connection {
             }
             result.push(&row)?;
         }
+        let has_warnings = rows.end().is_some_and(|end| end.warnings > 0);
         while rows.next_result().await? {}
-        Ok(result)
+        Ok((result, has_warnings))
     }
 
     /// Checks that the server responds.
