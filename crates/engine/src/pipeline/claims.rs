@@ -1,4 +1,4 @@
-//! Finds the claims that a pipeline's targets need, and acquires them at startup.
+//! Finds the claims that a pipeline's targets need, and acquires them, for the start and for the main loop.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::error::{RunError, RunErrorKind};
 use crate::pipeline::clock::unix_seconds;
 use crate::planner::StartMode;
 use crate::schema::ident::QualifiedName;
-use crate::sink::doris::claims::{Claimant, History, Ledger, Obstacle, Slot, Wanted, retire};
+use crate::sink::doris::claims::{Acquired, Claimant, History, Ledger, Obstacle, Slot, Wanted, retire};
 use crate::sink::evolve::leftover::dispose;
 use crate::source::liveness;
 use crate::topology::Topology;
@@ -39,9 +39,36 @@ pub(super) fn routes(
     }))
 }
 
+/// Claims on new targets whose databases are recorded in the state. Nothing else acquires such claims.
+pub(super) struct NewClaims {
+    ledger: Arc<Ledger>,
+    wanted: Vec<Wanted>,
+}
+
+impl NewClaims {
+    pub(super) fn record(
+        store: &mut DynStore<'_>,
+        ledger: &Arc<Ledger>,
+        wanted: Vec<Wanted>,
+    ) -> Result<Self, RunError> {
+        remember(store, &wanted)?;
+        Ok(Self { ledger: Arc::clone(ledger), wanted })
+    }
+
+    pub(super) fn wanted(&self) -> &[Wanted] {
+        &self.wanted
+    }
+
+    /// Acquires those that the pipeline does not hold yet. It needs no access to the state, so a task can call it.
+    pub(super) async fn acquire(&self) -> Result<Acquired, RunError> {
+        let missing = Vec::from_iter(self.wanted.iter().filter(|it| !self.ledger.has_won(it)).cloned());
+        Box::pin(self.ledger.acquire(&missing)).await
+    }
+}
+
 /// Saves the names of the databases in which claims are about to be written, so that a later start can find and release
 /// these claims. Returns all saved names.
-pub(super) fn remember(store: &mut DynStore<'_>, wanted: &[Wanted]) -> Result<BTreeSet<String>, RunError> {
+fn remember(store: &mut DynStore<'_>, wanted: &[Wanted]) -> Result<BTreeSet<String>, RunError> {
     let mut databases: BTreeSet<String> = store.metadata(MetadataKey::ClaimDatabases)?.unwrap_or_default();
     let before = databases.len();
     databases.extend(wanted.iter().map(|wanted| wanted.sink.database.to_string()));
@@ -58,7 +85,7 @@ pub(super) struct StartClaims {
     least_era: u32,
     client: Arc<DorisClient>,
     /// The claims for targets that are created or emptied during this startup.
-    new: Vec<Wanted>,
+    new: NewClaims,
     /// The new targets that are not in the state yet.
     unstored: BTreeSet<Slot>,
 }
@@ -91,6 +118,7 @@ impl StartClaims {
         let databases = databases.into_iter().filter(|database| !read_later.contains(&**database)).collect();
 
         let ledger = Arc::new(Ledger::new(Arc::clone(client), claimant, era));
+        let new = NewClaims { ledger: Arc::clone(&ledger), wanted: new };
         let least_era = ledger.resume(loaded, databases).await?;
         Ok(Self { ledger, least_era, client: Arc::clone(client), new, unstored })
     }
@@ -98,8 +126,7 @@ impl StartClaims {
     /// Claims the new targets. Returns the predecessors that still own some of them. A predecessor is a pipeline with
     /// the same name, server and source table, whose state was lost.
     async fn acquire(&mut self) -> Result<BTreeSet<u64>, RunError> {
-        self.new.retain(|wanted| !self.ledger.has_won(wanted));
-        let mut acquired = self.ledger.acquire(&self.new).await?;
+        let mut acquired = self.new.acquire().await?;
         self.least_era = self.least_era.max(acquired.least_era);
         let predecessor = |(wanted, obstacle): &(Wanted, Obstacle)| match obstacle {
             Obstacle::Owner(other) if wanted.succeeds(other) => Some(other.pipeline),
@@ -112,12 +139,12 @@ impl StartClaims {
 
     /// Gives dated names to the tables of the rebuilds that a predecessor has not finished.
     async fn keep_unfinished(&self, pipeline: u64) -> Result<(), RunError> {
-        for database in BTreeSet::from_iter(self.new.iter().map(|wanted| &wanted.sink.database)) {
+        for database in BTreeSet::from_iter(self.new.wanted.iter().map(|wanted| &wanted.sink.database)) {
             for table in self.client.tables(database, "ms_new_").await.map_err(crate::sink::unanswered)? {
                 let is_its = |it: &&Wanted| {
                     it.sink.database == *database && table.starts_with(&rebuild_prefix(pipeline, &it.sink.table))
                 };
-                let Some(Wanted { source, sink, .. }) = self.new.iter().find(is_its) else { continue };
+                let Some(Wanted { source, sink, .. }) = self.new.wanted.iter().find(is_its) else { continue };
                 let dated = dated_name(&sink.table, unix_seconds(), &mut fastrand::Rng::new());
                 let leftover = Leftover {
                     table: QualifiedName::new(database, &table),

@@ -19,7 +19,7 @@ use crate::config::Writers;
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
-use crate::pipeline::claims::remember;
+use crate::pipeline::claims::NewClaims;
 use crate::pipeline::unused::UnusedTables;
 use crate::reason::StopReason;
 use crate::schema::annotations::Annotations;
@@ -113,7 +113,7 @@ fn restart_in(store: &mut DynStore<'_>, era: u32, why: &str) -> RunError {
 
 async fn claim(
     preparer: &TablePreparer,
-    wanted: &[Wanted],
+    claims: &NewClaims,
     (mut marks, mut unmarked, eras): (Marks, BTreeSet<String>, Claims),
 ) -> Result<Claimed, RunError> {
     let (Some(ledger), Some(client)) = (&preparer.claims, &preparer.client) else { return Ok(Claimed::default()) };
@@ -124,7 +124,7 @@ async fn claim(
             return Err(StopReason::DorisRefuses.refused(advice));
         }
     }
-    let acquired = Box::pin(ledger.acquire(wanted)).await?;
+    let (acquired, wanted) = (claims.acquire().await?, claims.wanted());
     // `millstream retire` stops a pipeline through its marker tables, so each database with a claim needs one.
     unmarked.retain(|database| ledger.has_claims_in(database));
     marks.add_databases(&eras, &unmarked).await?;
@@ -196,13 +196,13 @@ impl Lifecycle<'_> {
             let routes =
                 tables.iter().filter_map(|name| Some((name, &*creations.running.get(name)?.description.routes)));
             let wanted = Vec::from_iter(routes.flat_map(|routes| unclaimed(&preparer.config, ledger, routes)));
-            remember(self.store, &wanted)?;
+            let claims = NewClaims::record(self.store, ledger, wanted)?;
             let (marks, unmarked) = sink.marks().unmarked(&databases);
             let marks = (marks, unmarked, self.store.claims()?);
             creations.claiming.extend(databases.iter().cloned());
             creations
                 .tasks
-                .spawn(async move { Progress::Claimed(tables, databases, claim(&preparer, &wanted, marks).await) });
+                .spawn(async move { Progress::Claimed(tables, databases, claim(&preparer, &claims, marks).await) });
         }
         Ok(())
     }
