@@ -38,10 +38,10 @@ impl Driver<'_> {
 
     /// Applies the table events found at startup, then adds and resyncs the tables that are ready. No pause is needed,
     /// because no binlog event has been read yet.
-    pub(crate) async fn begin(&mut self, events: Vec<TableEvent>) -> Result<(), RunError> {
+    pub(crate) fn begin(&mut self, events: Vec<TableEvent>) -> Result<(), RunError> {
         events.into_iter().try_for_each(|event| self.lifecycle().apply(event))?;
         match AllCommitted::when(self.dispatcher.delivery().is_at_rest()) {
-            Some(proof) => self.lifecycle().barrier(proof).await,
+            Some(proof) => self.lifecycle().barrier(proof),
             None => Ok(()),
         }
     }
@@ -101,7 +101,7 @@ impl Driver<'_> {
                 // Move the stream past the DDL statement. Its transaction may contain further events.
                 self.dispatcher.pass(held)?;
             } else {
-                self.lifecycle().barrier(proof).await?;
+                self.lifecycle().barrier(proof)?;
             }
             self.pausing = self.dispatcher.topology().is_altering_atomic();
         }

@@ -152,7 +152,7 @@ pub(crate) async fn build<'r>(
     });
     let mut events = vec![TableEvent::Preexisting(older), TableEvent::Started { states: recovered, new }];
     events.extend(appeared.iter().map(|table| TableEvent::Appeared(table.into())));
-    driver.begin(events).await?;
+    driver.begin(events)?;
     Ok(driver)
 }
 

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Lifecycle;
+use super::renames::RenameCheck;
 use crate::checkpoint::Step;
 use crate::config::{Config, TableMode};
 use crate::error::RunError;
@@ -38,6 +39,7 @@ pub(crate) struct ClaimKeeper {
     is_tidy: bool,
     releasing: JoinSet<()>,
     pruner: Pruner,
+    pub(super) renames: RenameCheck,
     pub(super) masks: MaskCopier,
     /// The task that reads the claims again. It returns the waiting tables whose targets no other pipeline claims any
     /// more.
@@ -98,18 +100,6 @@ async fn other_writer(
     ledger.sharer(&ledger.claimant.slot(&preparer.config, source, target)).await
 }
 
-/// Returns the merged `tables` into which other pipelines also load.
-pub(super) async fn shared(
-    preparer: &TablePreparer,
-    tables: Vec<QualifiedName>,
-) -> Result<BTreeSet<QualifiedName>, RunError> {
-    let Some(ledger) = &preparer.claims else { return Ok(BTreeSet::new()) };
-    for table in &tables {
-        ledger.look(&table.database, Some(&table.table.to_lowercase())).await?;
-    }
-    Ok(tables.into_iter().filter(|table| ledger.is_shared(table)).collect())
-}
-
 /// Returns the outcome that rejects a schema change step if it would remove another pipeline's data. `None` if the step
 /// may run.
 pub(super) async fn forbidden(
@@ -154,6 +144,7 @@ impl Lifecycle<'_> {
             return Ok(());
         };
         ledger.is_active()?;
+        self.background.claims.renames.tick(&ledger, self.dispatcher.topology(), now);
         self.preparer.client.iter().for_each(|client| self.background.claims.masks.tick(client, now));
         if let Some(Ok(free)) = self.background.claims.refreshing.try_join_next() {
             self.background.claims.touch();

@@ -6,6 +6,7 @@ mod claims;
 mod comments;
 mod creations;
 mod protection;
+mod renames;
 mod statements;
 mod steps;
 
@@ -145,6 +146,8 @@ impl Lifecycle<'_> {
     pub(super) fn wants_barrier(&self) -> bool {
         !self.dispatcher.is_replaying()
             && self.dispatcher.topology().wants_barrier(self.dispatcher.merge().position(), self.may_add())
+            && !(self.preparer.claims.is_some()
+                && self.background.claims.renames.is_awaited(self.dispatcher.topology()))
     }
 
     fn skips_snapshot(&self) -> bool {
@@ -156,14 +159,13 @@ impl Lifecycle<'_> {
     }
 
     /// Adds and resyncs all tables that are ready for it.
-    pub(super) async fn barrier(&mut self, proof: AllCommitted) -> Result<(), RunError> {
+    pub(super) fn barrier(&mut self, proof: AllCommitted) -> Result<(), RunError> {
         let places_rows = |target: &&OpenLoad| {
             target.mapping.shape().is_some_and(|shape| shape.filter.is_some() || !shape.extra_key.is_empty())
         };
         let always_swept = Arc::new(self.dispatcher.targets().filter(places_rows).map(|target| target.no).collect());
         while self.wants_barrier() {
-            let renamable = self.dispatcher.topology().renamable().cloned().collect();
-            let shared = Arc::new(claims::shared(self.preparer, renamable).await?);
+            let shared = Arc::new(self.background.claims.renames.take_shared());
             // Reserve a sequence number for the row that records a truncation in an append target.
             self.dispatcher.outputs_mut().next_seq()?;
             let barrier = Barrier {

@@ -112,7 +112,7 @@ impl View<'_> {
                 !is_rebuilt,
                 if has_rows { Activity::Rereading } else { Activity::Filling },
             )
-        } else if destination.is_changing() {
+        } else if destination.is_changing() || dispatcher.topology().renamable().any(|it| *it == destination.name) {
             ("its table is being changed", false, Activity::Streaming)
         } else if request.is_any() {
             ("a resync is requested", request.truncate, Activity::Rereading)
