@@ -40,7 +40,6 @@ pub(crate) use doris::{CommitStrategy, DorisSink};
 pub(crate) use event::{Failed, SinkEvent};
 pub(crate) use jsonl::JsonlSink;
 
-use crate::checkpoint::DynStore;
 use crate::delivery::{CommitPermit, LoadId, TargetNo};
 use crate::error::RunError;
 use crate::status::Time;
@@ -283,11 +282,5 @@ impl Sink {
     /// Waits until the last committed load of every target can be read.
     pub(crate) async fn wait_visible(&mut self) -> Result<(), RunError> {
         if let Self::Doris(doris) = self { doris.wait_visible().await } else { Ok(()) }
-    }
-
-    /// Writes a new process identifier to the marker tables, so that older copies of the state are detected. Call it
-    /// once the decision to empty a target is durable.
-    pub(crate) async fn will_empty(&mut self, store: &mut DynStore<'_>) -> Result<(), RunError> {
-        if let Self::Doris(doris) = self { doris.will_empty(store).await } else { Ok(()) }
     }
 }

@@ -107,7 +107,7 @@ impl Driver<'_> {
         }
         if self.background.is_due {
             let settled = self.settled();
-            self.lifecycle().begin_work(settled).await?;
+            self.lifecycle().begin_work(settled)?;
         }
         Ok(())
     }

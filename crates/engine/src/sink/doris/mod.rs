@@ -434,10 +434,9 @@ impl DorisSink {
     }
 
     /// See [`Marks::join`].
-    pub(crate) fn add_marks(&mut self, written: Marks) -> bool {
-        let is_current = self.marks.join(written);
+    pub(crate) fn add_marks(&mut self, written: Marks) {
+        self.marks.join(written);
         self.owned = Arc::new(self.marks.owned());
-        is_current
     }
 
     /// The last load of each target that may not be visible yet, with its database.
@@ -445,11 +444,8 @@ impl DorisSink {
         self.publishing.unseen()
     }
 
-    /// Writes a new process identifier to the marker tables, so that older copies of the state are detected. Call it
-    /// once the decision to empty a target is durable.
-    pub(crate) async fn will_empty(&mut self, store: &mut DynStore<'_>) -> Result<(), RunError> {
-        self.marks.renew(store).await?;
-        self.owned = Arc::new(self.marks.owned());
-        Ok(())
+    /// See [`Marks::renew`].
+    pub(crate) fn renew_marks(&mut self, store: &mut DynStore<'_>) -> Result<Marks, RunError> {
+        self.marks.renew(store)
     }
 }

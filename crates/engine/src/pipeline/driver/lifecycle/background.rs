@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::Lifecycle;
 use super::creations::{Creations, Progress};
+use super::markers::{MarkRenewal, Written};
 use crate::checkpoint::DetachedTable;
 use crate::checkpoint::DynStore;
 use crate::checkpoint::{Leftover, Overlap, Removal};
@@ -46,6 +47,7 @@ pub(crate) enum Finished {
     Step(TargetNo, StepResult),
     Creation(Box<Progress>),
     Removal(u32, Result<Option<Box<Removal>>, String>),
+    Marked(Box<Written>),
     Event(Box<TableEvent>),
 }
 
@@ -79,9 +81,7 @@ pub(crate) struct Background {
     pub(crate) clear_text: crate::pipeline::clear_text::ClearTextSearch,
     /// Whether background work may be ready to start.
     pub(crate) is_due: bool,
-    /// Whether a table is about to be emptied, and the marker tables in Doris (`ms_mark_*`) have not been updated for
-    /// that yet.
-    pub(super) will_empty: bool,
+    pub(super) markers: MarkRenewal,
 }
 
 async fn next_of<T: 'static>(tasks: &mut JoinSet<T>) -> T {
@@ -95,7 +95,7 @@ async fn next_of<T: 'static>(tasks: &mut JoinSet<T>) -> T {
 impl Background {
     /// Whether a task is running that can finish even while no table change is pending.
     pub(crate) fn is_watching(&self) -> bool {
-        !self.watching.is_empty() || self.creations.is_busy()
+        !self.watching.is_empty() || self.creations.is_busy() || !self.markers.task.is_empty()
     }
 
     /// Waits for the next task to finish. Never completes if nothing runs. Cancel-safe.
@@ -106,6 +106,7 @@ impl Background {
             finished = next_of(&mut self.describing) => finished,
             (id, result) = self.removals.next() => Finished::Removal(id, result.map(|rest| rest.map(Box::new))),
             progress = next_of(&mut self.creations.tasks) => Finished::Creation(Box::new(progress)),
+            written = next_of(&mut self.markers.task) => Finished::Marked(written),
             finished = next_of(&mut self.watching) => finished,
             finished = next_of(&mut self.others) => finished,
         }
@@ -284,6 +285,9 @@ impl Lifecycle<'_> {
                     tracing::warn!("{reason}; retrying");
                 }
                 Ok(())
+            }
+            Finished::Marked(written) => {
+                self.background.markers.ended(*written, self.sink, self.store, &mut self.background.steps)
             }
             Finished::Event(event) => self.apply(*event),
         }

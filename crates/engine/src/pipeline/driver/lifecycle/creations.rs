@@ -209,7 +209,7 @@ impl Lifecycle<'_> {
 
     /// Starts the task of each table in a batch.
     fn claimed(&mut self, tables: Vec<QualifiedName>, result: Result<Claimed, RunError>) -> Result<(), RunError> {
-        let (Claimed { acquired, marks, annotations, mut absent }, mut failure) = match result {
+        let (Claimed { acquired, marks, annotations, mut absent }, failure) = match result {
             Ok(claimed) => (claimed, None),
             Err(e) if matches!(e.reason(), Some(StopReason::TakenOver | StopReason::Retired)) => return Err(e),
             Err(e) if e.reason().is_some() => (Claimed::default(), Some(PrepareError::Denied(e.to_string()))),
@@ -218,10 +218,8 @@ impl Lifecycle<'_> {
         if acquired.least_era > self.era {
             return Err(restart_in(self.store, acquired.least_era, "a new target had another owner"));
         }
-        if let (Sink::Doris(sink), Some(marks)) = (&mut *self.sink, marks)
-            && !sink.add_marks(marks)
-        {
-            failure = Some(PrepareError::Later("the marker table of its database must be written again".to_owned()));
+        if let (Sink::Doris(sink), Some(marks)) = (&mut *self.sink, marks) {
+            sink.add_marks(marks);
         }
         let unused = UnusedTables::read(self.store)?;
         absent.retain(|it| {

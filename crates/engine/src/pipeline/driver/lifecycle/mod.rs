@@ -5,6 +5,7 @@ mod background;
 mod claims;
 mod comments;
 mod creations;
+mod markers;
 mod protection;
 mod renames;
 mod statements;

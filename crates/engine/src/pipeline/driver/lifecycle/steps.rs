@@ -40,10 +40,13 @@ impl Lifecycle<'_> {
     pub(super) fn advance(&mut self, no: TargetNo) -> Result<(), RunError> {
         let (index, topology) = (self.index_of(no)?, self.dispatcher.topology());
         let (gate, destination) = (topology.gate(no), topology.destination(no)?);
+        self.background.markers.cancel(no);
         if destination.altering().is_some() {
             self.background.steps.add(no, Instant::now());
             self.background.is_due = true;
-            self.background.will_empty |= empties(destination);
+            if empties(destination) {
+                self.background.markers.request(no);
+            }
         } else {
             self.background.steps.remove(no);
             self.background.comments.add(no);
@@ -131,7 +134,7 @@ impl Lifecycle<'_> {
     }
 
     /// Starts the catalog queries and schema change steps that are due.
-    pub(crate) async fn begin_work(&mut self, settled: Option<AllCommitted>) -> Result<(), RunError> {
+    pub(crate) fn begin_work(&mut self, settled: Option<AllCommitted>) -> Result<(), RunError> {
         let now = Instant::now();
         self.background.is_due = false;
         self.begin_descriptions(now)?;
@@ -142,13 +145,8 @@ impl Lifecycle<'_> {
             self.inherited.may_skip_binlog = false;
         }
         self.background.begin_removals(self.dispatcher.topology(), self.preparer, self.store);
-        // Update the marker tables (`ms_mark_*`) before a table is emptied. Wait until no epoch is in flight, because
-        // its commit expects them to be unchanged.
-        if self.background.will_empty && self.dispatcher.delivery().is_idle() {
-            self.sink.will_empty(self.store).await?;
-            self.background.will_empty = false;
-        }
-        let waits = |no| self.background.will_empty && self.dispatcher.topology().destination(no).is_ok_and(empties);
+        self.background.markers.begin(self.sink, self.store)?;
+        let waits = |no| self.background.markers.holds(no);
         let topology = self.dispatcher.topology();
         let has_turn = |no| {
             let Ok(Destination { name, .. }) = topology.destination(no) else { return true };
@@ -163,7 +161,6 @@ impl Lifecycle<'_> {
             })
         };
         let due = self.background.steps.due(now, |no| self.rests(no, settled) && !waits(no) && has_turn(no));
-        self.background.is_due |= self.background.will_empty;
         for no in due {
             let (work, hooks, preparer) = (self.work(no)?, self.hooks.clone(), Arc::clone(self.preparer));
             let source = self.dispatcher.topology().source_of(no)?.clone();

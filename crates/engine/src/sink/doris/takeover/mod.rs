@@ -31,6 +31,7 @@ use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::txn::TxnStatus;
 use tokio::time::Instant;
 
+use owned::OwnMarks;
 pub(crate) use owned::Owned;
 pub(crate) use unknown_rows::{Found, Search, nothing_is_lost};
 
@@ -77,6 +78,7 @@ pub(crate) struct Marks {
     beside: BTreeSet<u32>,
     /// The ownership mark that this process writes to the marker tables.
     own: Option<Mark>,
+    chosen: OwnMarks,
 }
 
 /// The pipeline's last era, if its ownership mark shows that it was retired.
@@ -143,8 +145,8 @@ impl Marks {
     ) -> Result<Self, RunError> {
         let table = format!("{PREFIX}{pipeline:016x}");
         let client = Arc::clone(client);
-        let mut marks =
-            Self { client, table, seen: BTreeMap::new(), refused: BTreeSet::new(), beside: BTreeSet::new(), own: None };
+        let (seen, refused, beside, chosen) = Default::default();
+        let mut marks = Self { client, table, seen, refused, beside, own: None, chosen };
         for database in databases {
             marks.read(database).await?;
             let others = marks.client.other_marks(database, PREFIX, &marks.table).await.map_err(unanswered)?;
@@ -267,6 +269,7 @@ impl Marks {
         let mark = Mark { era, bits: random()? };
         store.claim(mark, behind)?;
         self.own = Some(mark);
+        self.chosen.add(mark);
         Ok(())
     }
 
@@ -302,11 +305,16 @@ impl Marks {
     /// Returns those of `databases` that lack this process' mark, and a copy with which a task can
     /// [add](Self::add_databases) them. Nothing else may write their marker tables until it is [joined](Self::join).
     pub(crate) fn unmarked(&self, databases: &BTreeSet<String>) -> (Self, BTreeSet<String>) {
-        let unmarked = BTreeSet::from_iter(databases.difference(&self.owned().databases).cloned());
+        let marked = self.owned().databases;
+        let unmarked = BTreeSet::from_iter(databases.iter().filter(|it| !marked.contains_key(*it)).cloned());
+        (self.copy_for(&unmarked), unmarked)
+    }
+
+    fn copy_for(&self, databases: &BTreeSet<String>) -> Self {
         let mut seen = self.seen.clone();
-        seen.retain(|database, _| unmarked.contains(database));
-        let (client, table) = (Arc::clone(&self.client), self.table.clone());
-        (Self { client, table, seen, refused: BTreeSet::new(), beside: BTreeSet::new(), own: self.own }, unmarked)
+        seen.retain(|database, _| databases.contains(database));
+        let (client, table, chosen) = (Arc::clone(&self.client), self.table.clone(), self.chosen.clone());
+        Self { client, table, seen, refused: BTreeSet::new(), beside: BTreeSet::new(), own: self.own, chosen }
     }
 
     pub(crate) async fn add_databases(
@@ -318,22 +326,24 @@ impl Marks {
         self.leave(claims, databases).await
     }
 
-    /// Takes over what a copy has written. Returns `false` if the mark was [renewed](Self::renew) in the meantime.
-    pub(crate) fn join(&mut self, copy: Self) -> bool {
-        let is_current = copy.seen.is_empty() || copy.own == self.own;
+    /// Takes over what a copy has written.
+    pub(crate) fn join(&mut self, copy: Self) {
         self.refused.retain(|database| !copy.seen.contains_key(database));
         self.refused.extend(copy.refused);
         self.seen.extend(copy.seen);
-        is_current
     }
 
-    /// Writes a new ownership mark to the marker tables. Call it after the intent to empty a target is durable and
-    /// before emptying it. Otherwise an older copy of the state would assume that the target still has its rows.
-    pub(crate) async fn renew(&mut self, store: &mut DynStore<'_>) -> Result<(), RunError> {
-        let Some(own) = self.own else { return Ok(()) };
-        let marked = self.owned().databases;
-        self.claim(store, own.era, false)?;
-        self.leave(&store.claims()?, &marked).await
+    /// Stores a new ownership mark, and returns a copy with which a task can [write](Self::write) it to the marker
+    /// tables. That copy must be [joined](Self::join) before the next call.
+    pub(crate) fn renew(&mut self, store: &mut DynStore<'_>) -> Result<Self, RunError> {
+        if let Some(own) = self.own {
+            self.claim(store, own.era, false)?;
+        }
+        Ok(self.copy_for(&self.owned().databases.into_keys().collect()))
+    }
+
+    pub(crate) async fn write(&mut self, claims: &Claims) -> Result<(), RunError> {
+        self.leave(claims, &self.seen.keys().cloned().collect()).await
     }
 
     /// Writes this process' ownership mark to each database's marker table, unless it is already there.
@@ -360,12 +370,13 @@ impl Marks {
         self.seen.values().copied().flatten().filter(|mark| Some(*mark) != self.own).collect()
     }
 
-    /// Returns this process' ownership mark and the databases whose marker table contains it.
+    /// Returns this process' ownership marks and the databases whose marker table contains one.
     pub(crate) fn owned(&self) -> Owned {
-        let Some(own) = self.own else { return Owned::default() };
-        let has = |(database, mark): (&String, &Option<Mark>)| (*mark == Some(own)).then(|| database.clone());
-        let databases = self.seen.iter().filter_map(has).collect();
-        Owned { table: self.table.clone(), mark: own.to_string(), databases, looked: Arc::default() }
+        let own = |(database, mark): (&String, &Option<Mark>)| {
+            Some((database.clone(), mark.filter(|mark| self.chosen.contains(mark))?))
+        };
+        let databases = self.seen.iter().filter_map(own).collect();
+        Owned { table: self.table.clone(), marks: self.chosen.clone(), databases, looked: Arc::default() }
     }
 
     /// Writes an ownership mark to a database's marker table. Returns whether the table contains it now.

@@ -1,39 +1,63 @@
 //! Checks during a run that this process still owns the pipeline.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use millstream_doris_sink::client::{DorisClient, NameSum, mark_columns};
 use millstream_doris_sink::table::ExistingTable;
 use tokio::time::Instant;
 
+use crate::checkpoint::Mark;
 use crate::error::RunError;
 use crate::sink::doris::schema_check::{TableRole, Watched};
 use crate::sink::doris::takeover::{MAX_CHECK_AGE, superseded};
 use crate::sink::doris::txn::unanswered;
 
+/// The latest ownership marks that this process has chosen in its era. Tasks share them, because a mark can be renewed
+/// while they read it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct OwnMarks(Arc<Mutex<VecDeque<Mark>>>);
+
+impl OwnMarks {
+    const REMEMBERED: usize = 1024;
+
+    pub(super) fn add(&self, mark: Mark) {
+        let mut marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        marks.retain(|earlier| earlier.era == mark.era);
+        marks.push_front(mark);
+        marks.truncate(Self::REMEMBERED);
+    }
+
+    pub(super) fn contains(&self, mark: &Mark) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(mark)
+    }
+}
+
 /// Checks before commits that no other process has taken over the pipeline.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Owned {
     pub(crate) table: String,
-    pub(crate) mark: String,
-    /// The databases whose marker table identifies this process.
-    pub(crate) databases: BTreeSet<String>,
+    pub(super) marks: OwnMarks,
+    /// The databases whose marker table identifies this process, each with the mark that was last seen there.
+    pub(super) databases: BTreeMap<String, Mark>,
     /// When a marker table last confirmed that this process is the active one.
     pub(crate) looked: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Owned {
+    fn is_own(&self, mark: &str) -> bool {
+        mark.parse().is_ok_and(|mark| self.marks.contains(&mark))
+    }
+
     /// The marker tables to check together with `targets`.
     pub(crate) fn watched(&self, targets: &[Watched]) -> Vec<Watched> {
         let databases: BTreeSet<&String> = targets.iter().map(|target| &target.database).collect();
-        let marked = databases.into_iter().filter(|database| self.databases.contains(*database));
-        let names = NameSum::of(mark_columns(&self.mark));
-        let of = |database: &String| Watched {
+        let marked = databases.into_iter().filter_map(|database| self.databases.get_key_value(database));
+        let of = |(database, mark): (&String, &Mark)| Watched {
             matter: TableRole::Mark,
             database: database.clone(),
             table: self.table.clone(),
-            names,
+            names: NameSum::of(mark_columns(&mark.to_string())),
         };
         marked.map(of).collect()
     }
@@ -41,7 +65,7 @@ impl Owned {
     /// Fails if a changed marker table identifies another process. A dropped marker table is not an error; it is
     /// recreated at the next startup.
     pub(crate) fn is_in(&self, mark: Option<&ExistingTable>) -> Result<(), RunError> {
-        let Some(column) = mark.and_then(|mark| mark.columns.last()).filter(|column| column.name != self.mark) else {
+        let Some(column) = mark.and_then(|mark| mark.columns.last()).filter(|column| !self.is_own(&column.name)) else {
             return Ok(());
         };
         Err(superseded(&self.table, column.name.parse().ok().as_ref()))
@@ -63,11 +87,11 @@ impl Owned {
 
     /// Confirms ownership in one database, after opening a transaction that a successor would abort.
     pub(crate) async fn holds(&self, client: &DorisClient, database: &str) -> Result<(), RunError> {
-        if !self.databases.contains(database) {
+        if !self.databases.contains_key(database) {
             return Ok(());
         }
         match client.mark(database, &self.table).await.map_err(unanswered)? {
-            Some(mark) if mark != self.mark => Err(superseded(database, mark.parse().ok().as_ref())),
+            Some(mark) if !self.is_own(&mark) => Err(superseded(database, mark.parse().ok().as_ref())),
             _ => Ok(()),
         }
     }
