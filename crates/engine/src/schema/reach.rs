@@ -80,7 +80,7 @@ async fn view(connection: &mut Connection, name: &Name) -> Result<View, Error> {
                 while rows.next().await?.is_some() {}
             }
             // The view may refer to a dropped table.
-            Err(e) if e.server_error().is_some() => {}
+            Err(e) if e.server_error().is_some() && !super::exact::is_locked(&e) => {}
             Err(e) => return Err(e),
         }
         databases.sort();

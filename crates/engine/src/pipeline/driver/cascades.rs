@@ -16,6 +16,7 @@ use crate::cascades::{Cascades, Scope, Stored, Unfollowed};
 use crate::error::{RunError, chain};
 use crate::pipeline::add_table::PrepareError;
 use crate::pipeline::driver::Driver;
+use crate::schema::exact::is_locked;
 use crate::schema::ident::QualifiedName;
 use crate::snapshot::reader;
 use crate::status::CascadeStatus;
@@ -74,7 +75,15 @@ async fn read(
     known: &BTreeSet<QualifiedName>,
 ) -> Answer {
     let is_captured = |name: &QualifiedName| scope.captures(name);
-    let tables = catalog::read(connection, (scope.case(), is_captured), tables, known).await.map_err(unread)?;
+    let tables = loop {
+        match catalog::read(connection, (scope.case(), is_captured), tables.clone(), known).await {
+            // A restart would only meet the same lock.
+            Err(e) if e.connection().is_some_and(is_locked) => {
+                tracing::warn!("cannot read the foreign keys of a table that DDL has locked; retrying")
+            }
+            result => break result.map_err(unread)?,
+        }
+    };
     let end = reader::high_watermark(connection).await.map_err(unread)?;
     let native =
         connection.query_all("SHOW GLOBAL VARIABLES LIKE 'innodb_native_foreign_keys'").await.map_err(unread)?;
