@@ -1,5 +1,6 @@
 //! What somebody on call sees and does: status, the log, metrics, pauses and stops.
 
+mod commands;
 mod counters;
 mod health;
 mod http;

@@ -481,6 +481,15 @@ impl Config {
         kept && self.table_rules.key(database, table, case).is_none()
     }
 
+    /// The privileges that the Doris user needs on a database with targets.
+    pub(crate) fn doris_rights(&self, database: &str) -> &'static [millstream_doris_sink::client::Right] {
+        use millstream_doris_sink::client::Right::{Alter, Create, Drop, Load, Select};
+        // Staging tables are dropped, and so are the tables that the previous process left after a takeover.
+        let drops =
+            self.remote_state().is_some() || matches!(&self.sink, Sink::Doris(doris) if doris.is_atomic(database));
+        if drops { &[Select, Load, Create, Alter, Drop] } else { &[Select, Load, Create, Alter] }
+    }
+
     /// Whether `sink.keyless` gives this table append targets if it has no key. `[[table]] mode` takes precedence.
     pub(crate) fn appends_keyless(&self, database: &str, table: &str, case: NameCase) -> bool {
         self.table_rules.capture().keyless == Keyless::Append && self.table_rules.mode(database, table, case).is_none()

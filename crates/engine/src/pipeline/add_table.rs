@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use millstream_binlog::{Position, TableSchema};
 use millstream_doris_sink::SinkError;
-use millstream_doris_sink::client::{DorisClient, Right};
+use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::merged::SHARD;
 use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
@@ -371,8 +371,7 @@ impl TablePreparer {
     pub(crate) async fn missing_privileges(&self, databases: BTreeSet<String>) -> Option<String> {
         let (client, mut grants) = (self.client.as_ref()?, Vec::new());
         for database in databases {
-            let needed = [Right::Select, Right::Load, Right::Create, Right::Alter];
-            grants.extend(client.missing_grant(&database, &needed).await.ok()?);
+            grants.extend(client.missing_grant(&database, self.config.doris_rights(&database)).await.ok()?);
         }
         (!grants.is_empty()).then(|| format!("the Doris user (sink.user) lacks privileges. Run: {}", grants.join("; ")))
     }

@@ -10,6 +10,7 @@ mod effects;
 mod environment;
 mod files;
 mod full_scan;
+pub(crate) mod future_tables;
 pub(crate) mod generated;
 mod images;
 mod keys;
@@ -560,6 +561,9 @@ async fn examine(
     if matches!(config.sink, Sink::Doris(_)) && found.is_check {
         found.annotations = annotations::read(connection, &to_try, true).await?;
         partitions::count(connection, config, &catalog, found).await?;
+    }
+    if found.is_check {
+        found.warnings.extend(future_tables::source(connection, &account, config, catalog.case).await?);
     }
     found.warnings.extend(generated::warnings(facts.number(), &config.table_rules, &catalog));
     found.warnings.extend(values::zone_warning(config, &facts, &catalog));

@@ -79,6 +79,10 @@ pub(crate) async fn doris(
     if found.is_check {
         found.warnings.extend(client.warnings_about_additions(&databases).await);
     }
+    if let Some(catalog) = catalog.filter(|_| found.is_check) {
+        let used = databases.keys().copied().collect();
+        found.warnings.extend(super::future_tables::doris(&client, config, catalog.case, &used).await);
+    }
     let mut closed = BTreeSet::new();
     for (database, mut tables) in databases {
         // A new table needs more privileges than the others, but does not stop them.
@@ -87,7 +91,7 @@ pub(crate) async fn doris(
             .filter(|t| t.target.database == database && found.is_known(&t.schema.database, &t.schema.table));
         let known = BTreeSet::from_iter(known.map(|t| &*t.target.table));
         tables.retain(|table| known.is_empty() || known.contains(table));
-        match rights(&client, database, &tables, doris.is_atomic(database) || config.remote_state().is_some()).await {
+        match rights(&client, database, &tables, config.doris_rights(database)).await {
             Ok(warning) => found.warnings.extend(warning),
             Err((passes, problem)) => {
                 let sources = targets.iter().filter(|t| t.target.database == database);
@@ -270,18 +274,13 @@ async fn rights(
     client: &DorisClient,
     database: &str,
     tables: &[&str],
-    drops: bool,
+    all: &[Right],
 ) -> Result<Option<String>, (bool, String)> {
     let failed = |e: SinkError| (e.is_retryable(), chain(&e));
     let missing = async |rights: &[Right]| client.missing_grant(database, rights).await.map_err(failed);
-    let mut all = vec![Right::Select, Right::Load, Right::Create, Right::Alter];
-    if drops {
-        // Needed to drop staging tables, including those that the previous process left after a takeover.
-        all.push(Right::Drop);
-    }
     let load = client.may_load(database, tables.first().unwrap_or(&"")).await;
-    let Some(grant) = missing(&all).await? else { return load.map(|()| None).map_err(failed) };
-    let mut must_create = drops || missing(&[Right::Select, Right::Load]).await?.is_some();
+    let Some(grant) = missing(all).await? else { return load.map(|()| None).map_err(failed) };
+    let mut must_create = all.contains(&Right::Drop) || missing(&[Right::Select, Right::Load]).await?.is_some();
     for table in tables {
         must_create = must_create || client.describe_table(database, table).await.map_err(failed)?.is_none();
     }
@@ -294,7 +293,8 @@ async fn rights(
     }
     load.map_err(failed)?;
     Ok(Some(format!(
-        "the Doris user (sink.user) lacks privileges to create or alter tables in database {database}, so millstream \
-         may not detect that an old copy of the state directory was restored. Run: {grant}"
+        "the Doris user (sink.user) lacks privileges to create or alter tables in database {database}, so new \
+         tables, schema changes and rebuilds fail, and millstream may not detect that an old copy of the state \
+         directory was restored. Run: {grant}"
     )))
 }

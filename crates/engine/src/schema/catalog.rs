@@ -15,7 +15,7 @@ use crate::schema::described::{AT_ONCE, Described, among, describe};
 use crate::schema::exact;
 use crate::schema::format;
 use crate::schema::hidden::Denied;
-use crate::schema::ident::{quoted, text_literal};
+use crate::schema::ident::{grant_scope, quoted, text_literal};
 use crate::schema::storage;
 use crate::schema::trusted_key::NO_INDEX;
 use crate::schema::versioned::Period;
@@ -539,10 +539,18 @@ fn select<'a>(patterns: &TablePatterns, case: NameCase, listed: &'a [Listed], be
     }
     if chosen.is_empty() && problems.is_empty() {
         let doubts: BTreeSet<String> = patterns.include().iter().map(doubt).collect();
+        let all = Vec::from_iter(patterns.include().iter().map(|pattern| format!("\"{pattern}\""))).join(", ");
+        let is_unmatched = |it: &&Pattern| !listed.iter().any(|l| it.matches(&l.database, &l.table, case));
+        let unmatched = patterns.include().iter().filter(is_unmatched).filter(|it| it.doubt().is_none());
+        let grants = BTreeSet::from_iter(
+            unmatched.map(|it| format!("GRANT SELECT ON {} TO the user", grant_scope(it.database()))),
+        );
         problems.push(format!(
-            "source.tables: no table to capture: no pattern matches a table that this user may see, or \
-             exclusions remove all matches{}",
-            doubts.into_iter().collect::<String>()
+            "source.tables: no table to capture: no pattern ({all}) matches a table that this user may see, or \
+             exclusions remove all matches{}{}{}",
+            doubts.into_iter().collect::<String>(),
+            if grants.is_empty() { "" } else { ". If the tables exist, run: " },
+            Vec::from_iter(grants).join("; ")
         ));
     }
     Selection { chosen, problems, warnings }

@@ -104,7 +104,13 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
         format!(" -c {}", shell_word(path).unwrap_or_else(|| "FILE".to_owned()))
     };
     match &checked {
-        Ok(checked) => lines.extend(checked.warnings().iter().map(|warning| format!("warning: {warning}"))),
+        Ok(checked) => lines.extend(
+            checked
+                .warnings()
+                .iter()
+                .filter(|it| !draft.notes.contains(it))
+                .map(|warning| format!("warning: {warning}")),
+        ),
         Err(refused) => {
             // Print each suggested SQL fix only once, even if many tables need it.
             let mut statements = std::collections::BTreeSet::new();

@@ -11,8 +11,10 @@ use super::servers::is_pattern;
 use super::time_zone;
 use crate::config::{Config, Pattern};
 use crate::error::chain;
+use crate::preflight::future_tables::source_grant;
 use crate::preflight::{self, Account, generated, login};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
+use crate::schema::ident::grant_scope;
 use crate::schema::ident::quoted;
 use crate::schema::storage::{self, Storage};
 use crate::source::throttle::threads_running;
@@ -81,28 +83,11 @@ fn no_tables(database: &str, account: &Account) -> String {
     format!("{problem}, or {}", account.lacks("SELECT", &grant_scope(database)))
 }
 
-/// All tables of a database name or pattern, as GRANT writes them.
-fn grant_scope(database: &str) -> String {
-    let like = database.replace('_', r"\_").replace('%', r"\%").replace('*', "%").replace('?', "_");
-    format!("{}.*", quoted(if is_pattern(database) { &like } else { database }))
-}
-
 /// Names the privilege that `keyless = "append"` needs once a table without a key is created.
 async fn suggest_lock_grants(connection: &mut Connection, draft: &mut Draft) -> Result<(), Error> {
     let account = Account::read(connection).await?;
     for database in &draft.servers.databases {
-        // The server checks the privilege before it looks for the table, so this locks nothing.
-        let probe =
-            format!("LOCK TABLES {}.`millstream: no such table` READ", quoted(&database.replace(['*', '?'], "0")));
-        match connection.execute(&probe).await {
-            Ok(_) => drop(connection.execute("UNLOCK TABLES").await?),
-            Err(e) if e.is_access_denied() => draft.notes.push(format!(
-                "a new table without a key, as from CREATE TABLE ... AS SELECT, cannot be copied while {}",
-                account.lacks("LOCK TABLES", &grant_scope(database))
-            )),
-            Err(e) if e.server_error().is_some() => {}
-            Err(e) => return Err(e),
-        }
+        draft.notes.extend(source_grant(connection, &account, database, true).await?);
     }
     Ok(())
 }
