@@ -13,7 +13,7 @@ use crate::control::command::Answer;
 pub(super) use crate::control::command::Command;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status};
 use crate::control::resync::Asking;
-use crate::control::resync::Options;
+use crate::control::resync::Kind;
 use crate::control::{exchange, full_status, store_request, stored_tables};
 use crate::standby;
 use crate::status::{Overview, Ownership, Phase, Role, Time, View};
@@ -247,18 +247,18 @@ pub(super) fn set_speed(pipeline: &Locator, settings: &[Setting]) -> Result<Stri
 /// # Errors
 /// Says which table cannot be resynced, and why. No table is resynced in that case.
 pub fn resync(config: &Config, resync: Resync) -> Result<String, String> {
-    ask_for_resync(&config.into(), resync, Options::default())
+    ask_for_resync(&config.into(), resync, Kind::Plain)
 }
 
-/// Like [`resync`], with more options.
-pub(super) fn ask_for_resync(pipeline: &Locator, resync: Resync, options: Options) -> Result<String, String> {
-    let asking = Asking { resync: &resync.clone(), options, running: false };
-    let holder = match options {
-        Options { only_quarantined: true, .. } => hold(pipeline, &Command::Recover(resync)),
-        Options { rebuild: true, .. } => hold(pipeline, &Command::Rebuild(resync)),
-        Options { layout: true, .. } => hold(pipeline, &Command::Layout(resync)),
-        Options { sweep: true, .. } => hold(pipeline, &Command::Sweep(resync)),
-        _ => hold(pipeline, &Request::Resync(resync)),
+/// Like [`resync`], for any kind of resync.
+pub(super) fn ask_for_resync(pipeline: &Locator, resync: Resync, kind: Kind) -> Result<String, String> {
+    let asking = Asking { resync: &resync.clone(), kind, running: false };
+    let holder = match kind {
+        Kind::Quarantined => hold(pipeline, &Command::Recover(resync)),
+        Kind::Rebuild => hold(pipeline, &Command::Rebuild(resync)),
+        Kind::Layout => hold(pipeline, &Command::Layout(resync)),
+        Kind::Sweep => hold(pipeline, &Command::Sweep(resync)),
+        Kind::Plain => hold(pipeline, &Request::Resync(resync)),
     };
     match holder? {
         Holder::Engine(Reply::Done(text)) => Ok(text),

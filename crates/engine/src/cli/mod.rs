@@ -27,7 +27,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use crate::config::Until;
 use crate::config::on_existing::ExistingRows;
 use crate::control::protocol::Resync;
-use crate::control::resync::Options as ResyncOptions;
+use crate::control::resync::Kind;
 use crate::reason::StopReason;
 use crate::status::Paused;
 use crate::text::advice::with_file;
@@ -201,7 +201,16 @@ impl Program {
                 if args.truncate && locate(&args.config)?.is_doris {
                     confirm::truncation("--truncate", "--rebuild", yes).map_err(Failure::refused)?;
                 }
-                return resync(&args, ResyncOptions { only_quarantined: quarantined, sweep, rebuild, layout });
+                let flags = [
+                    (quarantined, Kind::Quarantined),
+                    (sweep, Kind::Sweep),
+                    (rebuild, Kind::Rebuild),
+                    (layout, Kind::Layout),
+                ];
+                return resync(
+                    &args,
+                    flags.into_iter().find(|(is_set, _)| *is_set).map_or(Kind::Plain, |(_, kind)| kind),
+                );
             }
 
             Commands::Accept(args) => return print_reply(recovery::accept(&locate(&args.config)?, &args.gtids)),
@@ -428,14 +437,14 @@ pub fn execute(cli: &Cli) -> Result<(), Failure> {
         Command::Check(args) => check::check(args, check::Options::default()),
         Command::Status(args) => status::show(args, &status::Options::default()),
         Command::Set(args) => print_reply(control::set_speed(&locate(&args.config)?, &args.settings)),
-        Command::Resync(args) => resync(args, ResyncOptions::default()),
+        Command::Resync(args) => resync(args, Kind::Plain),
         Command::Binlog(args) => binlog(args),
     }
 }
 
-fn resync(args: &ResyncArgs, options: ResyncOptions) -> Result<(), Failure> {
+fn resync(args: &ResyncArgs, kind: Kind) -> Result<(), Failure> {
     let resync = Resync { tables: args.tables.clone(), all: args.all, truncate: args.truncate };
-    print_reply(control::ask_for_resync(&locate(&args.config)?, resync, options))
+    print_reply(control::ask_for_resync(&locate(&args.config)?, resync, kind))
 }
 
 /// Prints the result of a request.

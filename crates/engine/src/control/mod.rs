@@ -55,7 +55,7 @@ pub(crate) enum Asked {
     /// status there.
     Refresh(oneshot::Sender<()>),
     /// A resync with options that [`Request::Resync`] does not have.
-    Resync(protocol::Resync, resync::Options, oneshot::Sender<Result<String, String>>),
+    Resync(protocol::Resync, resync::Kind, oneshot::Sender<Result<String, String>>),
     Retry(retry::Retry, oneshot::Sender<Result<String, String>>),
     Wait(wait::Wait, oneshot::Sender<wait::WaitReply>),
     Accept(String, oneshot::Sender<Result<String, String>>),
@@ -213,18 +213,10 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
         Command::Verify { request } => {
             ask_loop(observer, |reply| Asked::Verify(request, reply)).await.map_or_else(Answer::Error, Answer::Verify)
         }
-        Command::Recover(resync) => {
-            ask_for_resync(observer, resync, resync::Options { only_quarantined: true, ..Default::default() }).await
-        }
-        Command::Rebuild(resync) => {
-            ask_for_resync(observer, resync, resync::Options { rebuild: true, ..Default::default() }).await
-        }
-        Command::Layout(resync) => {
-            ask_for_resync(observer, resync, resync::Options { layout: true, ..Default::default() }).await
-        }
-        Command::Sweep(resync) => {
-            ask_for_resync(observer, resync, resync::Options { sweep: true, ..Default::default() }).await
-        }
+        Command::Recover(resync) => ask_for_resync(observer, resync, resync::Kind::Quarantined).await,
+        Command::Rebuild(resync) => ask_for_resync(observer, resync, resync::Kind::Rebuild).await,
+        Command::Layout(resync) => ask_for_resync(observer, resync, resync::Kind::Layout).await,
+        Command::Sweep(resync) => ask_for_resync(observer, resync, resync::Kind::Sweep).await,
         Command::Retry(retry) => ask_loop(observer, |reply| Asked::Retry(retry, reply))
             .await
             .flatten()
@@ -241,8 +233,8 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
     }
 }
 
-async fn ask_for_resync(observer: &Observer, resync: protocol::Resync, options: resync::Options) -> Answer {
-    let answer = ask_loop(observer, |reply| Asked::Resync(resync, options, reply)).await;
+async fn ask_for_resync(observer: &Observer, resync: protocol::Resync, kind: resync::Kind) -> Answer {
+    let answer = ask_loop(observer, |reply| Asked::Resync(resync, kind, reply)).await;
     answer.flatten().map_or_else(Answer::Error, Answer::Done)
 }
 

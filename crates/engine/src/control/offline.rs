@@ -198,7 +198,7 @@ pub fn request_when_stopped<B: Backend>(
     resync: &Resync,
 ) -> Result<String, String> {
     let is_doris = matches!(config.sink, Sink::Doris(_));
-    store_request(is_doris, store, state, Asking { resync, options: resync::Options::default(), running: false })
+    store_request(is_doris, store, state, Asking { resync, kind: resync::Kind::Plain, running: false })
 }
 
 pub(crate) fn store_request(
@@ -215,7 +215,7 @@ pub(crate) fn store_request(
         let (database, table) = name.pair();
         ResyncRequest { database, table, truncate: true }
     };
-    if asking.options.sweep && asking.resync.all {
+    if asking.kind == resync::Kind::Sweep && asking.resync.all {
         store.set_metadata(MetadataKey::Rebuild, &RebuildWhen::Purged).map_err(|e| e.to_string())?;
     }
     if is_doris {

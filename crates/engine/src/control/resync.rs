@@ -81,24 +81,21 @@ pub(crate) fn known(topology: &Topology, renewals: &[DetachedTable]) -> Vec<Know
     topology.sources().map(|(name, source)| Known::of(topology, name, source)).chain(gone).collect()
 }
 
-/// The options of `millstream resync` that [`Resync`] does not have.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Options {
-    /// `--quarantined`.
-    pub(crate) only_quarantined: bool,
-    /// `--layout`.
-    pub(crate) layout: bool,
-    /// `--sweep`.
-    pub(crate) sweep: bool,
-    /// `--rebuild`, with the names of tables.
-    pub(crate) rebuild: bool,
+/// The flag of `millstream resync` that [`Resync`] does not have. These flags exclude each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Plain,
+    Quarantined,
+    Layout,
+    Sweep,
+    Rebuild,
 }
 
 /// A resync request that is not validated yet, and whether the pipeline is running.
 #[derive(Clone, Copy)]
 pub(crate) struct Asking<'r> {
     pub(crate) resync: &'r Resync,
-    pub(crate) options: Options,
+    pub(crate) kind: Kind,
     pub(crate) running: bool,
 }
 
@@ -124,8 +121,8 @@ impl Asking<'_> {
         let names: Vec<String> = known.iter().map(|k| k.name.to_string()).collect();
         let (selected, unmatched) = select(tables, &Vec::from_iter(names.iter().map(|name| [name.as_str()])), case);
         let applies = |k: &Known| {
-            let Options { only_quarantined, sweep, .. } = self.options;
-            let is_skipped = only_quarantined && k.quarantined.is_empty() || sweep && k.has_only_histories();
+            let is_skipped = self.kind == Kind::Quarantined && k.quarantined.is_empty()
+                || self.kind == Kind::Sweep && k.has_only_histories();
             (!k.gone || *truncate) && !is_skipped
         };
         let is_meant = |(k, how): &(&Known, Selected)| {
@@ -146,8 +143,8 @@ impl Asking<'_> {
             }
         }
         if problems.is_empty() && requests.is_empty() {
-            let problem = match (self.options.only_quarantined, all) {
-                _ if self.options.sweep && known.iter().any(Known::has_only_histories) => {
+            let problem = match (self.kind == Kind::Quarantined, all) {
+                _ if self.kind == Kind::Sweep && known.iter().any(Known::has_only_histories) => {
                     "--sweep applies to upsert targets, and none is selected"
                 }
                 (true, true) => "no target is quarantined",
@@ -166,7 +163,7 @@ impl Asking<'_> {
 
     /// A file sink can be resynced only as a whole, and only while the pipeline is stopped.
     fn check_sink(self, is_doris: bool) -> Result<(), String> {
-        let is_whole = self.resync.all && self.resync.truncate && !self.options.only_quarantined;
+        let is_whole = self.resync.all && self.resync.truncate && self.kind != Kind::Quarantined;
         if is_doris || is_whole && !self.running {
             return Ok(());
         }
@@ -178,24 +175,24 @@ impl Asking<'_> {
 
     fn request(self, k: &Known) -> Result<Request, String> {
         let (name, truncate) = (&k.name, self.resync.truncate);
-        match (k.quarantined.is_empty(), self.options.only_quarantined) {
-            _ if self.options.layout && (k.waits || !k.quarantined.is_empty()) => Err(format!(
+        match (k.quarantined.is_empty(), self.kind == Kind::Quarantined) {
+            _ if self.kind == Kind::Layout && (k.waits || !k.quarantined.is_empty()) => Err(format!(
                 "{name} is not fully replicated at present. Run `millstream status -c FILE` and follow its advice first"
             )),
-            _ if self.options.layout => Ok(Request { layout: true, ..Request::default() }),
+            _ if self.kind == Kind::Layout => Ok(Request { layout: true, ..Request::default() }),
             (_, false) if truncate => Ok(Request::TRUNCATE),
             (true, true) => Err(format!("{name} has no quarantined target")),
-            _ if self.options.rebuild => Ok(Request::REBUILD),
-            _ if self.options.sweep && k.keeps_rows && k.quarantined.is_empty() => Err(format!(
+            _ if self.kind == Kind::Rebuild => Ok(Request::REBUILD),
+            _ if self.kind == Kind::Sweep && k.keeps_rows && k.quarantined.is_empty() => Err(format!(
                 "{name}: its target keeps rows that the source no longer has (dropped partitions, sink.on_existing), and \
                  --sweep cannot tell them from stale rows. Resync without --sweep"
             )),
-            _ if self.options.sweep && k.has_only_histories() => Err(format!(
+            _ if self.kind == Kind::Sweep && k.has_only_histories() => Err(format!(
                 "{name}: --sweep applies to upsert targets, and {} is an append target; give --rebuild instead to start \
                  a new history",
                 k.append.join(", ")
             )),
-            _ if self.options.sweep => Ok(Request::SWEEP),
+            _ if self.kind == Kind::Sweep => Ok(Request::SWEEP),
             (false, _) => Ok(Request::recover(truncate)),
             _ if k.is_recovering && (!k.append.is_empty() || k.whole) => Ok(Request::recover(false)),
             _ if !k.append.is_empty() => Err(format!(
@@ -281,9 +278,12 @@ mod tests {
         ];
         let resync =
             Resync { tables: tables.iter().map(ToString::to_string).collect(), all: tables.is_empty(), truncate };
-        let (requests, _) =
-            Asking { resync: &resync, options: Options { only_quarantined, ..Options::default() }, running: true }
-                .requests(&captured, case)?;
+        let (requests, _) = Asking {
+            resync: &resync,
+            kind: if only_quarantined { Kind::Quarantined } else { Kind::Plain },
+            running: true,
+        }
+        .requests(&captured, case)?;
         Ok(requests.into_iter().map(|(name, request)| (name.to_string(), request)).collect())
     }
 
@@ -336,7 +336,7 @@ mod tests {
             (false, true, false, false),
         ] {
             let resync = &Resync { tables: Vec::new(), all, truncate };
-            let suits = Asking { resync, options: Options::default(), running }.check_sink(false);
+            let suits = Asking { resync, kind: Kind::Plain, running }.check_sink(false);
             assert_eq!(suits.is_ok(), may, "{all} {truncate} {running}: {suits:?}");
         }
     }

@@ -5,7 +5,7 @@ use tokio::time::Instant;
 use crate::checkpoint::MetadataKey;
 use crate::checkpoint::resume::ResumeRequest;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status, TableState, TableStatus};
-use crate::control::resync::Options;
+use crate::control::resync::Kind;
 use crate::control::resync::{self, Asking};
 use crate::control::retry::Retry;
 use crate::control::{Asked, left_out, uncaptured};
@@ -27,9 +27,9 @@ impl Driver<'_> {
                 }
                 return Ok(());
             }
-            Asked::Resync(resync, options, reply) => {
+            Asked::Resync(resync, kind, reply) => {
                 if !reply.is_closed() {
-                    reply.send(self.request_resync(&resync, options)?).ok();
+                    reply.send(self.request_resync(&resync, kind)?).ok();
                 }
                 return Ok(());
             }
@@ -73,7 +73,7 @@ impl Driver<'_> {
             Request::Status => Reply::Status(Box::new(self.status())),
             Request::Set(speed) => self.set_speed(speed),
             Request::Resync(resync) => {
-                self.request_resync(&resync, Options::default())?.map_or_else(Reply::Error, Reply::Done)
+                self.request_resync(&resync, Kind::Plain)?.map_or_else(Reply::Error, Reply::Done)
             }
         };
         // The client may have disconnected.
@@ -104,11 +104,11 @@ impl Driver<'_> {
     }
 
     /// Stores a resync request. It is carried out once the stream has been paused and all loads are committed.
-    fn request_resync(&mut self, resync: &Resync, options: Options) -> Result<Result<String, String>, RunError> {
+    fn request_resync(&mut self, resync: &Resync, kind: Kind) -> Result<Result<String, String>, RunError> {
         if self.ending && self.replay.restarting.is_none() {
             return Ok(Err("millstream is stopping; try again after it has stopped".to_owned()));
         }
-        let asked = Asking { resync, options, running: true };
+        let asked = Asking { resync, kind, running: true };
         let known = resync::known(self.dispatcher.topology(), &[]);
         let is_doris = matches!(self.preparer.config.sink, crate::config::Sink::Doris(_));
         let (requests, answer) = match asked.accept(is_doris, &known, self.preparer.case) {
