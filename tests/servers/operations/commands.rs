@@ -34,3 +34,42 @@ fn the_grants_that_check_advises_suffice_for_a_table_that_is_created_later() {
     rig.run_well();
     assert_eq!(rig.row_count("other", "later"), 2);
 }
+
+#[test]
+fn a_rebuild_of_all_tables_passes_a_purge_whether_or_not_the_process_ran() {
+    let Some(rig) = fixture(&["t"]) else { return };
+    for (id, is_running) in [(1, true), (2, false)] {
+        rig.go_live();
+        if is_running {
+            drop(rig.expect("pause", 0, ""))
+        } else {
+            rig.kill()
+        }
+        rig.source_sql(&format!("DELETE FROM t WHERE id = {id}"));
+        rig.expect("resync --all --rebuild", 0, "Only if the binlog cannot be read");
+        if is_running {
+            rig.kill()
+        }
+        rig.server.purge_binlogs();
+        rig.expect("check", 0, "targets  2 read again");
+        rig.run_well();
+        assert_eq!(rig.row_count(&rig.up, "t"), 2 - id);
+        // A later request does not cancel a rebuild.
+        rig.expect("resync --all --rebuild", 0, "");
+        rig.expect("resync --all --sweep", 0, "");
+        rig.run_well();
+        assert_eq!(rig.status()["gaps"], serde_json::Value::Null);
+    }
+}
+
+#[test]
+fn a_layout_that_the_process_does_not_know_is_rejected() {
+    let Some(mut rig) = fixture(&["t"]) else { return };
+    rig.go_live();
+    let request = ["resync", "--layout", "--all"];
+    rig.tail = "[[table]]\nmatch = '*.t'\nbuckets = 7".to_owned();
+    rig.command(&request).expect(2, &["Restart it"]);
+    rig.go_live();
+    rig.snapshot = "rows_per_second = 5".to_owned();
+    rig.command(&request).expect(0, &["will get the configured layout now"]);
+}

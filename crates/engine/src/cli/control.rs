@@ -250,13 +250,25 @@ pub fn resync(config: &Config, resync: Resync) -> Result<String, String> {
     ask_for_resync(&config.into(), resync, Kind::Plain)
 }
 
+/// Fails if a process runs that would apply other layout settings than those in the file.
+fn require_same_layout(pipeline: &Locator) -> Result<(), String> {
+    match exchange(&engine_dir(pipeline), &Command::LayoutSettings)? {
+        Some(Answer::Done(settings)) if settings != pipeline.layout_settings => {
+            Err("the running process was started with other layout settings than the configuration file has now. \
+                 Restart it, and run this command again"
+                .to_owned())
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Like [`resync`], for any kind of resync.
 pub(super) fn ask_for_resync(pipeline: &Locator, resync: Resync, kind: Kind) -> Result<String, String> {
     let asking = Asking { resync: &resync.clone(), kind, running: false };
     let holder = match kind {
         Kind::Quarantined => hold(pipeline, &Command::Recover(resync)),
         Kind::Rebuild => hold(pipeline, &Command::Rebuild(resync)),
-        Kind::Layout => hold(pipeline, &Command::Layout(resync)),
+        Kind::Layout => require_same_layout(pipeline).and_then(|()| hold(pipeline, &Command::Layout(resync))),
         Kind::Sweep => hold(pipeline, &Command::Sweep(resync)),
         Kind::Plain => hold(pipeline, &Request::Resync(resync)),
     };

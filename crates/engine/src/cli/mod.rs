@@ -135,11 +135,11 @@ enum Commands {
         #[arg(long)]
         quarantined: bool,
         /// Write all rows of the upsert targets again, then remove the rows that exist only in Doris. The targets stay
-        /// complete meanwhile. Append targets are not changed
+        /// complete meanwhile. Append targets are not changed. With --all, it acts like --rebuild if binlogs were purged
         #[arg(long, conflicts_with_all = ["truncate", "quarantined"])]
         sweep: bool,
         /// Fill new tables and swap them in. Rows that only Doris has are carried over, or kept in a dated table.
-        /// With --all, a stopped pipeline also skips binlogs that were purged or cannot be read
+        /// With --all, binlogs are skipped if they were purged or cannot be read
         #[arg(long, conflicts_with_all = ["truncate", "quarantined", "sweep"])]
         rebuild: bool,
         /// Apply the configured buckets, partitions, indexes and replicas by copying the targets inside Doris. Reads nothing
@@ -194,9 +194,6 @@ impl Program {
                 return check::check(&args, check::Options { ddl, json, on_existing });
             }
             Commands::Set(args) => Command::Set(args),
-            Commands::Resync { args, rebuild: true, .. } if args.all => {
-                return print_reply(recovery::rebuild_all(&locate(&args.config)?));
-            }
             Commands::Resync { args, quarantined, sweep, rebuild, layout, yes } => {
                 if args.truncate && locate(&args.config)?.is_doris {
                     confirm::truncation("--truncate", "--rebuild", yes).map_err(Failure::refused)?;
@@ -344,8 +341,7 @@ pub struct ResyncArgs {
     /// incomplete until the snapshot finishes. --rebuild loses nothing
     #[arg(long)]
     pub truncate: bool,
-    /// Resync all captured tables. With --truncate on a stopped pipeline, the next run starts from the
-    /// current binlog position
+    /// Resync all captured tables. With --truncate, no earlier binlogs are needed
     #[arg(long, conflicts_with = "tables")]
     pub all: bool,
     /// Source tables to resync, as names or as patterns like those of source.tables. Quote patterns for the shell

@@ -1,4 +1,4 @@
-//! Implements `millstream accept`, `millstream retry` and `millstream resync --all --rebuild`.
+//! Implements `millstream accept` and `millstream retry`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use crate::checkpoint::{DynStore, Store};
 use crate::cli::control::{Command, Holder, copy, hold, stored, unexpected};
 use crate::cli::file::DEFAULT;
 use crate::config::Locator;
-use crate::control::protocol::{Reply, Resync};
+use crate::control::protocol::Reply;
 use crate::control::recovery;
 use crate::control::retry::Retry;
 use crate::standby;
@@ -54,17 +54,6 @@ fn done(reply: Reply) -> Result<String, String> {
 pub(super) fn accept(pipeline: &Locator, gtids: &str) -> Result<String, String> {
     let holder = hold(pipeline, &Command::Accept { gtids: gtids.to_owned() })?;
     when_stopped(pipeline, holder, |store| recovery::accept(store, gtids), done)
-}
-
-pub(super) fn rebuild_all(pipeline: &Locator) -> Result<String, String> {
-    if !pipeline.is_doris {
-        return Err(
-            "JSON Lines output cannot be rebuilt. Run `millstream resync -c FILE --all --truncate`, which empties it"
-                .to_owned(),
-        );
-    }
-    let holder = hold(pipeline, &Command::Rebuild(Resync { tables: Vec::new(), all: true, truncate: false }))?;
-    when_stopped(pipeline, holder, recovery::request_rebuild, done)
 }
 
 /// `millstream retry`.

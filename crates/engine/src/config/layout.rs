@@ -31,10 +31,24 @@ pub(super) struct Settings {
 /// The sections that have layout settings, in the order written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Layouts {
+    /// See [`as_written`].
+    pub(super) written: String,
     pub(super) sink_has_buckets: bool,
     pub(super) tables: Vec<(Pattern, Settings)>,
     pub(super) routes: Vec<(Route, Settings)>,
     pub(super) sink_properties: Vec<(String, String)>,
+}
+
+const KEYS: [&str; 5] = ["partition", "distribute", "buckets", "indexes", "properties"];
+
+/// The layout settings of a file, for comparison. Variables are not expanded, because a command may lack them.
+pub(super) fn as_written(file: &toml::Table) -> String {
+    let lists = ["table", "route"].into_iter().filter_map(|key| file.get(key)?.as_array());
+    let sections = file.get("sink").into_iter().chain(lists.flatten()).filter_map(|section| {
+        let settings = (KEYS.map(|key| section.get(key)), section.get("replication_num"));
+        (settings != Default::default()).then(|| serde_json::json!([section.get("match"), section.get("to"), settings]))
+    });
+    serde_json::Value::from_iter(sections).to_string()
 }
 
 pub(super) fn properties(r: &mut Reading<'_>, s: &mut Section) -> Vec<(String, String)> {
@@ -62,11 +76,7 @@ fn partition(r: &mut Reading<'_>, parent: &mut Section) -> Option<Partition> {
 /// Reads the layout settings of a `[[table]]` or `[[route]]` section, if any. They are errors unless `is_doris`.
 pub(super) fn read(r: &mut Reading<'_>, s: &mut Section, is_doris: bool) -> Option<Settings> {
     if !is_doris {
-        s.elsewhere(
-            r,
-            &["partition", "distribute", "buckets", "indexes", "properties"],
-            "is only valid with sink.type = \"doris\"",
-        );
+        s.elsewhere(r, &KEYS, "is only valid with sink.type = \"doris\"");
         return None;
     }
     let distribute = s.strings(r, "distribute", Context::Plain);
@@ -101,6 +111,11 @@ impl Layouts {
 }
 
 impl Config {
+    /// See [`as_written`].
+    pub(crate) fn layout_settings(&self) -> &str {
+        &self.routes.added.layouts.written
+    }
+
     /// Every `partition` setting, with the pattern of its section.
     pub(crate) fn all_partitions(&self) -> impl Iterator<Item = (&Pattern, &Partition)> {
         let all = &self.routes.added.layouts;

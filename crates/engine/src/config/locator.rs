@@ -7,7 +7,7 @@ use crate::config::error::{ConfigError, Problems};
 use crate::config::remote::{self, RemoteState};
 use crate::config::section::{Reading, Section};
 use crate::config::state_dir::{self, FILE, SEAT};
-use crate::config::{Config, Sink, file, resolve, syntax, text_file};
+use crate::config::{Config, Sink, file, layout, resolve, syntax, text_file};
 
 /// The settings needed to find a pipeline's process and its state.
 #[derive(Clone, Debug)]
@@ -18,6 +18,7 @@ pub(crate) struct Locator {
     /// The parsed `state.url`, or its error. The error matters only if no process answers on this host.
     pub(crate) remote: Option<Result<RemoteState, String>>,
     pub(crate) is_doris: bool,
+    pub(crate) layout_settings: String,
 }
 
 impl From<&Config> for Locator {
@@ -28,6 +29,7 @@ impl From<&Config> for Locator {
             state_dir: config.state_dir.clone(),
             remote: config.remote_state().cloned().map(Ok),
             is_doris: matches!(config.sink, Sink::Doris(_)),
+            layout_settings: config.layout_settings().to_owned(),
         }
     }
 }
@@ -39,7 +41,9 @@ impl Locator {
     }
 
     fn parse(path: &Path, text: &str, env: &dyn Fn(&str) -> Option<String>) -> Result<Self, ConfigError> {
-        let mut top = Section::new("", syntax::parse(path, text)?);
+        let table = syntax::parse(path, text)?;
+        let layout_settings = layout::as_written(&table);
+        let mut top = Section::new("", table);
         let mut r = Reading { env, problems: Problems::default() };
         let name = top.string(&mut r, "name");
         let is_doris = top.section(&mut r, "sink").choice(&mut r, "type", &[("doris", true), ("jsonl", false)]);
@@ -56,7 +60,7 @@ impl Locator {
             let remote = remote::read(&mut r, &mut state).filter(|_| r.problems.is_empty());
             remote.ok_or_else(|| ConfigError::new(path, r.problems.into_vec()).to_string())
         });
-        Ok(Self { file: path.to_owned(), name, state_dir, remote, is_doris })
+        Ok(Self { file: path.to_owned(), name, state_dir, remote, is_doris, layout_settings })
     }
 
     /// Where the state is, for messages.

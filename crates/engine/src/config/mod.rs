@@ -540,6 +540,7 @@ impl Config {
         let exposed = login::exposed(path, &table);
         let mut typed = file::read(&mut reading, table.clone());
         typed.added.shaping = Shaping::of(&table, &typed.added, &reading);
+        typed.added.layouts.written = layout::as_written(&table);
         typed.added.warnings.extend(exposed);
         resolve::resolve(path, typed, reading.problems)
     }

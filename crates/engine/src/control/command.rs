@@ -25,6 +25,8 @@ pub(crate) enum Command {
     Rebuild(Resync),
     /// `resync --layout`.
     Layout(Resync),
+    /// Requests the layout settings with which the process was started.
+    LayoutSettings,
     Wait(super::wait::Wait),
     Retry(super::retry::Retry),
     /// Requests the tables named in the running process's `exclude` rules. `check` cannot read them while the state is

@@ -208,6 +208,7 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
     match command {
         Command::Overview => Answer::Overview(Box::new(observer.overview().await)),
         Command::Protected => Answer::Protected(observer.board.protected_tables()),
+        Command::LayoutSettings => Answer::Done(observer.board.layout_settings()),
         Command::State => ask_loop(observer, Asked::State).await.flatten().map_or_else(Answer::Error, Answer::State),
         Command::Reshape { .. } => Answer::Error("use the same version as the running process".to_owned()),
         Command::Verify { request } => {

@@ -215,8 +215,12 @@ pub(crate) fn store_request(
         let (database, table) = name.pair();
         ResyncRequest { database, table, truncate: true }
     };
-    if asking.kind == resync::Kind::Sweep && asking.resync.all {
-        store.set_metadata(MetadataKey::Rebuild, &RebuildWhen::Purged).map_err(|e| e.to_string())?;
+    if let Some(when) = asking.permission() {
+        super::recovery::permit_skipping(store, when).map_err(|e| e.to_string())?;
+        // The start requests the rebuild of each table, once it knows that the stream continues.
+        if when == RebuildWhen::Requested {
+            return Ok(answer);
+        }
     }
     if is_doris {
         store.write_table(state.era, &TableWrite::Requests(requests))

@@ -3,7 +3,7 @@
 
 use millstream_binlog::{GtidSet, MariaGtidList};
 
-use crate::checkpoint::{DynStore, MetadataKey, RebuildWhen};
+use crate::checkpoint::{DynStore, MetadataKey, RebuildWhen, StoreError};
 use crate::status::gaps::Gap;
 
 /// How many accepted GTID sets `status` lists.
@@ -34,15 +34,12 @@ pub(crate) fn accept(store: &mut DynStore<'_>, gtids: &str) -> Result<String, St
     ))
 }
 
-/// Stores a request that the next run rebuild all targets. Returns the reply for the user.
-pub(crate) fn request_rebuild(store: &mut DynStore<'_>) -> Result<String, String> {
-    store.clear_metadata(MetadataKey::RebuildIsAutomatic).map_err(|e| e.to_string())?;
-    store
-        .set_metadata(MetadataKey::Rebuild, &RebuildWhen::Requested)
-        .and_then(|()| store.flush())
-        .map_err(|e| e.to_string())?;
-    Ok("the next start rebuilds all targets, and keeps each history under a dated name. Only if the binlog cannot be read \
-        any further, it continues from the current binlog position. Append targets then keep their rows and get a new \
-        snapshot; `millstream status` shows their gap"
-        .to_owned())
+/// Stores the permission to skip the binlog that comes with a resync of all tables.
+pub(crate) fn permit_skipping(store: &mut DynStore<'_>, when: RebuildWhen) -> Result<(), StoreError> {
+    // A sweep's permission is the narrowest, and must not replace that of an earlier request.
+    if when == RebuildWhen::Purged && store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?.is_some() {
+        return Ok(());
+    }
+    store.clear_metadata(MetadataKey::RebuildIsAutomatic)?;
+    store.set_metadata(MetadataKey::Rebuild, &when).and_then(|()| store.flush())
 }

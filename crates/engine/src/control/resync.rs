@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::checkpoint::{DetachedTable, Request};
+use crate::checkpoint::{DetachedTable, RebuildWhen, Request};
 use crate::config::NameCase;
 use crate::config::selection::{Selected, select};
 use crate::control::protocol::Resync;
@@ -116,6 +116,17 @@ impl Asking<'_> {
         self.requests(known, case)
     }
 
+    /// When this request lets the stream skip the binlog.
+    pub(crate) const fn permission(self) -> Option<RebuildWhen> {
+        match (self.resync.all, self.kind, self.running) {
+            (true, Kind::Rebuild, true) => Some(RebuildWhen::Blocked),
+            (true, Kind::Rebuild, false) => Some(RebuildWhen::Requested),
+            // This one ends when the stream has found its binlog, which a running pipeline has.
+            (true, Kind::Sweep, false) => Some(RebuildWhen::Purged),
+            _ => None,
+        }
+    }
+
     fn requests(self, known: &[Known], case: NameCase) -> Result<(Vec<(QualifiedName, Request)>, String), String> {
         let Resync { tables, all, truncate } = self.resync;
         let names: Vec<String> = known.iter().map(|k| k.name.to_string()).collect();
@@ -142,7 +153,8 @@ impl Asking<'_> {
                 Err(problem) => problems.push(problem),
             }
         }
-        if problems.is_empty() && requests.is_empty() {
+        // Even a pipeline whose tables are all gone may have to skip a purged binlog.
+        if problems.is_empty() && requests.is_empty() && self.permission() != Some(RebuildWhen::Requested) {
             let problem = match (self.kind == Kind::Quarantined, all) {
                 _ if self.kind == Kind::Sweep && known.iter().any(Known::has_only_histories) => {
                     "--sweep applies to upsert targets, and none is selected"
@@ -218,7 +230,7 @@ impl Asking<'_> {
                 }
                 Request { layout: true, .. } => {
                     "A target with another layout is copied inside Doris. It stays readable, and its changes wait until the \
-                     copy is complete. A running pipeline uses the configuration that it was started with."
+                     copy is complete."
                 }
                 Request { truncate: true, .. } => "The targets are emptied first.",
                 Request { rebuild: true, .. } => {
@@ -250,10 +262,17 @@ impl Asking<'_> {
         } else {
             "at the next start (the pipeline is not running)"
         };
-        let sentences = kinds
-            .into_iter()
-            .map(|(how, names)| format!("{} will be resynced {when}. {how}", some_of(names.into_iter())));
-        sentences.collect::<Vec<_>>().join(" ")
+        let verb = if self.kind == Kind::Layout { "get the configured layout" } else { "be resynced" };
+        let sentences =
+            kinds.into_iter().map(|(how, names)| format!("{} will {verb} {when}. {how}", some_of(names.into_iter())));
+        let skipping = self.permission().map(|when| {
+            let cause = if when == RebuildWhen::Purged { "was purged" } else { "cannot be read any further" };
+            format!(
+                "Only if the binlog {cause}, the pipeline continues from the current binlog position. Append targets \
+                 then keep their rows and get a new snapshot; `millstream status` shows their gap."
+            )
+        });
+        sentences.chain(skipping).collect::<Vec<_>>().join(" ")
     }
 }
 

@@ -105,6 +105,7 @@ struct Notes {
     detail: Tables,
     state_dir: PathBuf,
     protected_tables: Vec<String>,
+    layout_settings: String,
     table_metrics: usize,
     pulse: Pulse,
     log: SourceLog,
@@ -195,6 +196,7 @@ impl Board {
         board.notes().overview.config_file = config.file.to_str().map(str::to_owned);
         board.notes().table_metrics = config.operation().table_metrics;
         board.notes().protected_tables = config.table_rules.protected_tables();
+        config.layout_settings().clone_into(&mut board.notes().layout_settings);
         board
     }
 
@@ -214,6 +216,7 @@ impl Board {
             detail: Tables::default(),
             state_dir,
             protected_tables: Vec::new(),
+            layout_settings: String::new(),
             table_metrics: usize::MAX,
             pulse: Pulse::default(),
             log: SourceLog::default(),
@@ -235,6 +238,11 @@ impl Board {
     /// The tables that are named in the `exclude` rules of this process's configuration.
     pub(crate) fn protected_tables(&self) -> Vec<String> {
         self.notes().protected_tables.clone()
+    }
+
+    /// The layout settings with which this process was started.
+    pub(crate) fn layout_settings(&self) -> String {
+        self.notes().layout_settings.clone()
     }
 
     /// The maximum number of tables with per-table metrics (`http.table_metrics`).

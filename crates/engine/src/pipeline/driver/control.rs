@@ -119,6 +119,10 @@ impl Driver<'_> {
             tracing::info!(%table, truncate = request.truncate || request.discard, "resync requested");
         }
         self.lifecycle().apply(TableEvent::ResyncRequested(requests))?;
+        if let Some(when) = asked.permission() {
+            crate::control::recovery::permit_skipping(self.store, when)?;
+            self.inherited.may_skip_binlog = true;
+        }
         Ok(Ok(answer))
     }
 
