@@ -1,6 +1,6 @@
 //! Commands do what they say, and their advice is complete.
 
-use millstream_tests::doris::SimOptions;
+use millstream_tests::doris::{Fault, Knob, SimOptions};
 use millstream_tests::rig::{Rig, plain};
 use millstream_tests::server::{self, Flavor};
 
@@ -72,4 +72,33 @@ fn a_layout_that_the_process_does_not_know_is_rejected() {
     rig.go_live();
     rig.snapshot = "rows_per_second = 5".to_owned();
     rig.command(&request).expect(0, &["will get the configured layout now"]);
+}
+
+#[test]
+fn set_lifts_the_throttle_and_wait_needs_no_timeout_for_complete_data() {
+    let Some(mut rig) = fixture(&["t"]) else { return };
+    rig.snapshot = "throttle_query = 'SELECT 1'".to_owned();
+    rig.launch();
+    rig.until("the throttle", || rig.status()["throttled"].is_string());
+    rig.expect("wait --timeout 0s", 1, "not complete");
+    rig.expect("set throttle=off workers=1", 0, "are ignored");
+    rig.until("complete data", || rig.control(&["wait", "--timeout", "0s"]).exit.success());
+    rig.expect("set throttle=on", 0, "as configured");
+    rig.expect("set rows_per_second=1", 0, "");
+    rig.source_sql("CREATE TABLE u (id INT PRIMARY KEY) SELECT seq AS id FROM seq_1_to_9999");
+    rig.until("the throttle again", || rig.status()["throttled"].is_string());
+    rig.expect("run --until 2026-12-01T00:00:00Z", 2, "millstream wait --until TIME");
+}
+
+#[test]
+fn retry_covers_all_tables() {
+    let Some(rig) = fixture(&["t", "u"]) else { return };
+    rig.go_live();
+    rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table(&rig.up));
+    rig.source_sql("UPDATE t, u SET t.v = 0, u.v = 0");
+    rig.until("the quarantines", || ["t", "u"].iter().all(|it| rig.table_status(it)["quarantine"].is_array()));
+    rig.sim().clear_knobs();
+    rig.expect("retry --all", 0, "resumes");
+    rig.catch_up(&[]);
+    rig.assert_tables_exact(&["t", "u"]);
 }

@@ -14,6 +14,7 @@ mod retire;
 mod run;
 mod runtime;
 mod selftest;
+mod set;
 mod state;
 mod status;
 mod verify;
@@ -119,9 +120,10 @@ enum Commands {
     /// Continue after `pause`
     Resume(PauseArgs),
     /// Change the snapshot speed of a running pipeline. The change lasts until the process exits
-    #[command(after_help = "Example:
-  millstream set rows_per_second=20000 workers=2")]
-    Set(SetArgs),
+    #[command(after_help = "Examples:
+  millstream set rows_per_second=20000 workers=2
+  millstream set throttle=off")]
+    Set(set::Arguments),
     /// Take a new snapshot of tables. If the pipeline is not running, the next run does it
     #[command(after_help = "Examples:
   millstream resync shop.orders
@@ -151,6 +153,9 @@ enum Commands {
         yes: bool,
     },
     /// Resume the quarantined targets of tables from the binlog, without reading the tables again
+    #[command(after_help = "The command only makes the request. `wait` succeeds once the targets have caught up:
+  millstream retry shop.orders
+  millstream wait --timeout 5m shop.orders")]
     Retry(recovery::RetryArgs),
     /// Wait until the targets of a running pipeline show every change up to a point
     Wait(wait::WaitArgs),
@@ -193,7 +198,7 @@ impl Program {
             Commands::Check { args, ddl, json, on_existing } => {
                 return check::check(&args, check::Options { ddl, json, on_existing });
             }
-            Commands::Set(args) => Command::Set(args),
+            Commands::Set(args) => return set::set(&args),
             Commands::Resync { args, quarantined, sweep, rebuild, layout, yes } => {
                 if args.truncate && locate(&args.config)?.is_doris {
                     confirm::truncation("--truncate", "--rebuild", yes).map_err(Failure::refused)?;

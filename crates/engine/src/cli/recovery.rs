@@ -65,14 +65,17 @@ pub(super) struct RetryArgs {
     /// How long the replay may delay the other tables at a time, such as 10m. The default is sink.retry_max_delay
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     max_delay: Option<Duration>,
+    /// Retry all quarantined targets
+    #[arg(long, conflicts_with = "tables")]
+    all: bool,
     /// Source tables, as names or as patterns like those of source.tables
-    #[arg(required = true, value_name = "DB.TABLE")]
+    #[arg(required_unless_present = "all", value_name = "DB.TABLE")]
     tables: Vec<String>,
 }
 
 pub(super) fn retry(pipeline: &Locator, args: &RetryArgs) -> Result<String, String> {
-    let retry =
-        Retry { tables: args.tables.clone(), max_delay: args.max_delay.map(|delay| delay.max(Duration::from_secs(1))) };
+    let tables = if args.all { vec!["*.*".to_owned()] } else { args.tables.clone() };
+    let retry = Retry { tables, max_delay: args.max_delay.map(|delay| delay.max(Duration::from_secs(1))) };
     let holder = hold(pipeline, &Command::Retry(retry.clone()))?;
     when_stopped(pipeline, holder, |store| crate::control::store_retry(store, &retry), done)
 }

@@ -17,6 +17,8 @@ use crate::control::wait::{Goal, Wait};
 use crate::status::Time;
 
 const POLL: Duration = Duration::from_millis(200);
+/// The time that `--timeout 0s` leaves for the proof, which needs a query in the source and one in Doris.
+const ONE_CHECK: Duration = Duration::from_secs(3);
 
 /// `millstream wait`.
 #[derive(Debug, Args)]
@@ -30,7 +32,7 @@ pub(super) struct WaitArgs {
     /// current, GTIDs, a binlog FILE:POS, or a time such as 2026-12-01T00:00:00+08:00
     #[arg(long, value_name = "GOAL", default_value = "current")]
     until: String,
-    /// How long to wait at most
+    /// How long to wait at most. 0s only checks, which takes up to 3 s
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
     timeout: Duration,
     /// Source or target tables, as names or patterns. The default is all tables
@@ -58,7 +60,8 @@ pub(super) fn wait(pipeline: Locator, args: &WaitArgs) -> Result<(), Failure> {
         }
     });
     let mut causes = vec!["the pipeline has not answered".to_owned()];
-    while let Ok(answer) = answers.recv_timeout(args.timeout.saturating_sub(began.elapsed())) {
+    let timeout = if args.timeout.is_zero() { ONE_CHECK } else { args.timeout };
+    while let Ok(answer) = answers.recv_timeout(timeout.saturating_sub(began.elapsed())) {
         causes = match answer {
             Ok(Some(Answer::Wait(reply))) => match reply.invalid {
                 Some(why) => return Err(Failure::refused(why)),
@@ -74,6 +77,6 @@ pub(super) fn wait(pipeline: Locator, args: &WaitArgs) -> Result<(), Failure> {
             Ok(_) => vec!["the pipeline is not running on this host".to_owned()],
         };
     }
-    causes.insert(0, format!("not complete after {}", humantime::format_duration(args.timeout)));
+    causes.insert(0, format!("not complete after {}", humantime::format_duration(timeout)));
     Err(Failure::new(FAILED, &std::io::Error::other(crate::text::lines(&causes))))
 }

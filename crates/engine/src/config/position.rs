@@ -56,6 +56,11 @@ impl FromStr for Until {
             other => match place(other) {
                 Some(Place::Gtids(set)) => Ok(Self::Gtids(set)),
                 Some(Place::Position(at)) => Ok(Self::Position(at)),
+                None if start_time(other).is_some() => Err(
+                    "a run cannot end at a time. For a past time, use --until current. For a future one, leave the \
+                     pipeline running and use `millstream wait --until TIME`"
+                        .to_owned(),
+                ),
                 None => Err(format!("\"{other}\" is not allowed: current | a GTID set | FILE:POS")),
             },
         }

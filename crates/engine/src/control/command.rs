@@ -13,6 +13,10 @@ pub(crate) enum Command {
     Overview,
     Pause(Paused),
     Resume(Paused),
+    /// `set throttle=on` and `off`.
+    Throttle {
+        is_on: bool,
+    },
     /// `millstream accept`.
     Accept {
         gtids: String,

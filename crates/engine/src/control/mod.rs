@@ -229,6 +229,13 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
             .await
             .flatten()
             .map_or_else(Answer::Error, Answer::Done),
+        Command::Throttle { is_on } => {
+            observer.board.set_throttle(is_on);
+            let effect = if is_on { "apply as configured" } else { "are ignored until `set throttle=on` or a restart" };
+            let text = format!("snapshot.throttle_query and max_threads_running {effect}");
+            tracing::info!("{text}");
+            Answer::Done(text)
+        }
         Command::Pause(what) => Answer::Done(observer.pause(what, true).await),
         Command::Resume(what) => Answer::Done(observer.pause(what, false).await),
     }

@@ -14,6 +14,7 @@ use crate::config::throttle::ReadLimits;
 use crate::connect::connect;
 use crate::error::chain;
 use crate::snapshot::sessions::Sessions;
+use crate::status::Board;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The time limit of a poll, and the time without readers after which polling ends.
@@ -72,10 +73,10 @@ impl Shared {
 pub(crate) struct ReadThrottle(Option<(Arc<Shared>, Arc<JoinSet<()>>)>);
 
 impl ReadThrottle {
-    pub(crate) fn start(sessions: Sessions, limits: &ReadLimits) -> Self {
+    pub(crate) fn start(sessions: Sessions, limits: &ReadLimits, board: Board) -> Self {
         Self((*limits != ReadLimits::default()).then(|| {
             let (shared, mut task) = (Arc::default(), JoinSet::new());
-            task.spawn(poll(sessions, limits.clone(), Arc::clone(&shared)));
+            task.spawn(poll(sessions, limits.clone(), board, Arc::clone(&shared)));
             (shared, Arc::new(task))
         }))
     }
@@ -150,14 +151,15 @@ async fn poll_shared(sessions: &Sessions, limits: &ReadLimits) -> Answer {
     reason
 }
 
-async fn poll(sessions: Sessions, limits: ReadLimits, shared: Arc<Shared>) {
+async fn poll(sessions: Sessions, limits: ReadLimits, board: Board, shared: Arc<Shared>) {
     let mut logged = None::<Instant>;
     loop {
         if timeout(TIMEOUT, shared.wanted.notified()).await.is_err() {
             *shared.last() = None;
             shared.wanted.notified().await;
         }
-        let answer = in_time(Box::pin(poll_shared(&sessions, &limits))).await;
+        let answer =
+            if board.is_throttle_on() { in_time(Box::pin(poll_shared(&sessions, &limits))).await } else { Ok(None) };
         let (pause, reason) = answer.clone().map_or_else(|error| (TIMEOUT, Some(error)), |reason| (INTERVAL, reason));
         if reason.is_some() && logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
             logged = Some(Instant::now());

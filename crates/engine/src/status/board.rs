@@ -106,6 +106,7 @@ struct Notes {
     state_dir: PathBuf,
     protected_tables: Vec<String>,
     layout_settings: String,
+    is_throttle_on: bool,
     table_metrics: usize,
     pulse: Pulse,
     log: SourceLog,
@@ -217,6 +218,7 @@ impl Board {
             state_dir,
             protected_tables: Vec::new(),
             layout_settings: String::new(),
+            is_throttle_on: true,
             table_metrics: usize::MAX,
             pulse: Pulse::default(),
             log: SourceLog::default(),
@@ -238,6 +240,15 @@ impl Board {
     /// The tables that are named in the `exclude` rules of this process's configuration.
     pub(crate) fn protected_tables(&self) -> Vec<String> {
         self.notes().protected_tables.clone()
+    }
+
+    /// Whether the configured throttle of table reads applies. `millstream set` changes this.
+    pub(crate) fn is_throttle_on(&self) -> bool {
+        self.notes().is_throttle_on
+    }
+
+    pub(crate) fn set_throttle(&self, is_on: bool) {
+        self.notes().is_throttle_on = is_on;
     }
 
     /// The layout settings with which this process was started.

@@ -228,7 +228,7 @@ impl<'r> Driver<'r> {
             dispatcher.outputs_mut().accepts_flexible =
                 Box::new(move |database, table| client.accepts_flexible_updates(database, table));
         }
-        let throttle = ReadThrottle::start(workers.sessions(), &config.routes.added.read_limits);
+        let throttle = ReadThrottle::start(workers.sessions(), &config.routes.added.read_limits, session.board.clone());
         let stream = StreamState::new(now, config.shortest_interval());
         let schedule = Schedule::new(millis(config.shortest_interval()), config.loads_per_minute());
         Self {
