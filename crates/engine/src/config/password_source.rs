@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
 use millstream_wire::{LoginGuard, PasswordSource, PendingPassword};
@@ -104,15 +104,47 @@ impl Shared {
     }
 }
 
+/// Finds a common cause in a command's standard error. That may contain secrets, so it is never quoted.
+fn known_cause(mut stderr: impl Read) -> Option<&'static str> {
+    const CAUSES: [&str; 12] = [
+        "permission denied",
+        "operation not permitted",
+        "read-only file system",
+        "no new privileges",
+        "no such file or directory",
+        "connection refused",
+        "no such host",
+        "could not resolve",
+        "timed out",
+        "expired",
+        "access denied",
+        "not found",
+    ];
+    let mut text = Zeroizing::new(Vec::new());
+    stderr
+        .by_ref()
+        .take(MAX_OUTPUT)
+        .read_to_end(&mut text)
+        .and_then(|_| io::copy(&mut stderr, &mut io::sink()))
+        .ok()?;
+    CAUSES.into_iter().find(|cause| text.windows(cause.len()).any(|it| it.eq_ignore_ascii_case(cause.as_bytes())))
+}
+
 /// Errors quote neither the arguments nor the output, which may contain secrets.
 fn run(command: &[String], timeout: Duration) -> Fetched {
     let (program, arguments) = command.split_first().ok_or("is empty")?;
-    let spawned =
-        Command::new(program).args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
+    let spawned = Command::new(program)
+        .args(arguments)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn();
     let mut child =
         spawned.map_err(|e| format!("cannot be started: {e}. Its first entry must be a program, without arguments"))?;
     let (stdout, began) = (child.stdout.take().ok_or("has no output")?, Instant::now());
     let reader = std::thread::spawn(move || io::read_to_string(stdout.take(MAX_OUTPUT)).map(Zeroizing::new));
+    let (stderr, (sender, causes)) = (child.stderr.take(), mpsc::channel());
+    std::thread::spawn(move || sender.send(stderr.and_then(known_cause)));
     let status = loop {
         match child.try_wait() {
             Ok(Some(status)) if reader.is_finished() => break status,
@@ -124,7 +156,13 @@ fn run(command: &[String], timeout: Duration) -> Fetched {
         }
     };
     if !status.success() {
-        return Err(format!("failed ({status}). Run it by hand to see its error"));
+        // A process that the command has left behind may keep the pipe open.
+        let cause = causes.recv_timeout(Duration::from_secs(1)).ok().flatten();
+        let cause = cause.map_or_else(String::new, |cause| format!(" with \"{cause}\""));
+        return Err(format!(
+            "failed ({status}){cause}. To see its whole error, redirect its standard error to a file; a service has \
+             another user, environment and sandbox than your shell"
+        ));
     }
     let output = reader.join().ok().and_then(Result::ok).ok_or("printed text that is not UTF-8")?;
     match output.trim_end_matches(['\r', '\n']) {
@@ -146,6 +184,9 @@ mod tests {
         assert_eq!(output(&["echo", "$HOME; x "], COMMAND_TIMEOUT).unwrap(), "$HOME; x ");
         let error = output(&["sh", "-c", "echo hunter2; echo hunter2 >&2; exit 3"], COMMAND_TIMEOUT).unwrap_err();
         assert!(error.contains("exit status: 3") && !error.contains("hunter2"), "{error}");
+        let denied = "echo 'hunter2: Permission denied' >&2; head -c 999999 /dev/zero >&2 && exit 4";
+        let error = output(&["sh", "-c", denied], COMMAND_TIMEOUT).unwrap_err();
+        assert!(error.contains("4) with \"permission denied\"") && !error.contains("hunter2"), "{error}");
         assert_eq!(output(&["true"], COMMAND_TIMEOUT).unwrap_err(), "printed no password");
         assert_eq!(output(&["sleep", "600"], Duration::from_millis(20)).unwrap_err(), "did not finish within 20ms");
     }
