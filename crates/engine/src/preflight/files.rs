@@ -9,6 +9,8 @@ use rustix::fs::{Access, access, statvfs};
 use crate::checkpoint::StoredState;
 use crate::config::{Config, Jsonl, Sink, state_dir};
 use crate::error::RESYNC_HINT;
+use crate::sink::bulk::Bulk;
+use crate::sink::spill::SpillFile;
 
 /// Checks that the state directory is writable. `dir` is absolute and need not exist.
 pub(super) fn state_directory(dir: &Path) -> Result<(), String> {
@@ -19,6 +21,21 @@ pub(super) fn state_directory(dir: &Path) -> Result<(), String> {
              writable by this user",
             dir.display(),
             there.display()
+        )
+    })
+}
+
+/// Warns if the state directory, which need not exist, has too little space for bulk loads of this size.
+pub(super) fn bulk_space(dir: &Path, bulk_bytes: usize) -> Option<String> {
+    let dir = std::path::absolute(dir).ok()?;
+    let free = dir.ancestors().find_map(|path| SpillFile::new(path.to_owned()).free_bytes())?;
+    let needed = Bulk::new(bulk_bytes).disk_bytes() as u64;
+    (free < needed).then(|| {
+        format!(
+            "state.dir has {} MiB free, and bulk loads need {} MiB. Large tables would get many small loads. Add disk \
+             space, or lower sink.flush.bulk_bytes",
+            free >> 20,
+            needed >> 20
         )
     })
 }
@@ -68,4 +85,16 @@ fn has_room(path: &Path) -> io::Result<()> {
     let Ok(disk) = statvfs(path) else { return Ok(()) };
     let free = if state_dir::user() == 0 { disk.f_bfree } else { disk.f_bavail };
     if disk.f_blocks > 0 && free == 0 { Err(rustix::io::Errno::NOSPC.into()) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_volume_is_measured_before_its_state_directory_exists() {
+        let dir = Path::new("no/such/directory");
+        assert!(bulk_space(dir, 1 << 55).unwrap().contains("lower sink.flush.bulk_bytes"));
+        assert_eq!(bulk_space(dir, 1), None);
+    }
 }

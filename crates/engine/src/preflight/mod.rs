@@ -402,6 +402,7 @@ pub async fn check(config: &Config) -> Result<Checked, Refused> {
 pub(crate) async fn check_with_state(config: &Config) -> Result<(Checked, Option<Store<MemoryBackend>>), Refused> {
     let (mut found, store) = state::look(config).await;
     found.is_check = true;
+    found.warnings.extend(files::bulk_space(&config.state_dir, config.bulk_bytes()));
     Ok((look(config, found).await?, store))
 }
 
