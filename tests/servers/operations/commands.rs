@@ -50,7 +50,7 @@ fn a_rebuild_of_all_tables_passes_a_purge_whether_or_not_the_process_ran() {
         if is_running {
             rig.kill()
         }
-        rig.server.purge_binlogs();
+        rig.purge_binlogs();
         rig.expect("check", 0, "targets  2 read again");
         rig.run_well();
         assert_eq!(rig.row_count(&rig.up, "t"), 2 - id);
@@ -101,4 +101,21 @@ fn retry_covers_all_tables() {
     rig.expect("retry --all", 0, "resumes");
     rig.catch_up(&[]);
     rig.assert_tables_exact(&["t", "u"]);
+}
+
+#[test]
+fn the_summary_counts_a_merged_table_once_and_a_corrected_quarantine_is_no_error() {
+    let Some(mut rig) = fixture(&["t_1", "t_2", "u"]) else { return };
+    let run = ["run", "--until", "current"];
+    (rig.appends, rig.shard) = (false, "{table}".to_owned());
+    rig.sink = "bulk_bytes = '1MiB'".to_owned();
+    rig.command(&run).expect(2, &["flush.bulk_bytes"]);
+    rig.sink = "retry_quarantined = '1h'".to_owned();
+    rig.source_sql("ALTER TABLE u ADD d DATE");
+    rig.command(&run).expect(0, &["loaded into 2 tables."]);
+    rig.source_sql("SET sql_mode = ''; UPDATE u SET d = '2020-02-00'");
+    rig.command(&run).expect(1, &["ERROR"]);
+    rig.sink += "\non_bad_value = 'null'";
+    let log = rig.succeeds(&run).stderr;
+    assert!(!log.contains("ERROR"), "{log}");
 }

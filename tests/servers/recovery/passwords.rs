@@ -51,6 +51,8 @@ fn survives_rotation(mut rig: Rig, setting: &str) {
         rig.until("a denied login", || {
             (rig.engine_log().split_off(logged) + &rig.status().to_string()).contains("Access denied")
         });
+        rig.until("the advice", || rig.status_text().contains("Update the password"));
+        assert!(!rig.engine_log().contains("logging in: logging in"));
         publish(side, &new);
         rig.assert_exact_after_wait(&["a", "b"]);
     }

@@ -1,6 +1,7 @@
 //! Implements `millstream run`: runs the pipeline, prints a summary and chooses the exit code.
 
 use core::error::Error as _;
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
@@ -36,7 +37,11 @@ struct Skipped {
 fn read_state(config: &Config) -> (Vec<Skipped>, Option<usize>) {
     fn read(store: &Store<impl Backend>) -> (Vec<NotFollowed>, Option<usize>) {
         let state = store.read().ok().flatten();
-        let targets = state.map(|state| state.targets.iter().filter(|target| target.quarantine.is_none()).count());
+        let pending = store.pending_changes().unwrap_or_default();
+        let targets = state.map(|state| {
+            let served = state.targets.iter().filter(|target| target.quarantine.is_none());
+            BTreeSet::from_iter(served.map(|target| pending.visible(target))).len()
+        });
         (store.not_followed().unwrap_or_default(), targets)
     }
     let dir = &config.state_dir;
@@ -79,7 +84,9 @@ pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRo
     let text = if args.json {
         serde_json::to_string(&ended).map_err(|e| Failure::new(FAILED, &e))?
     } else {
+        let has_filter = config.shapes().sections.iter().any(|section| section.filter.is_some());
         summary(&report, targets)
+            + if has_filter { " These counts include rows that a filter has excluded." } else { "" }
     };
     let written = if args.json && !stdout_is_sink {
         writeln!(io::stdout().lock(), "{text}")

@@ -100,7 +100,8 @@ impl Connection {
         };
         drop(turn);
         tokio::time::sleep(pause).await;
-        Err(outage(std::io::Error::other(text)))
+        let cause = text.strip_prefix(crate::error::LOGIN).and_then(|rest| rest.strip_prefix(": "));
+        Err(outage(std::io::Error::other(cause.unwrap_or(&text))))
     }
 
     async fn connect_in_time(options: &ConnectOptions) -> Result<Self, Error> {
@@ -228,7 +229,7 @@ impl Connection {
         // MariaDB may put a prefix before its version in the greeting.
         if let Some(text) = answer.scalar().filter(|text| !self.session.server_version.ends_with(text)) {
             self.session.version = ServerVersion::parse(text);
-            self.session.server_version = crate::error::escape(text.as_bytes(), 128);
+            self.session.server_version = escape(text.as_bytes(), 128);
         }
         Ok(())
     }

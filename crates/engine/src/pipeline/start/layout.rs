@@ -30,7 +30,6 @@ use crate::sink::doris::last_loads::LastLoads;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
 use crate::sink::unanswered;
-use crate::topology::QuarantinedTarget;
 
 /// The tables and targets of a run, with their recovered positions.
 pub(crate) struct Layout {
@@ -78,7 +77,14 @@ pub(crate) async fn lay_out(
     executor.read_positions(state);
     let removal = survey.unroute(&mut executor)?;
     if *past != StartMode::Dropped {
-        executor.topology().quarantined().iter().for_each(QuarantinedTarget::log);
+        for stopped in executor.topology().quarantined() {
+            if stopped.can_resume && config.retry_quarantined().is_some() {
+                let (table, reason) = (stopped.target.target, stopped.target.reason);
+                tracing::info!(table, reason, "this target was quarantined earlier, and will be retried");
+            } else {
+                stopped.log();
+            }
+        }
     }
     survey.stop_unfit(&mut executor)?;
     let stored = state.targets.iter().filter(|t| survey.continued.contains(&t.target));
