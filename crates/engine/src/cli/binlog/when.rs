@@ -87,10 +87,8 @@ fn part<'a>(
 }
 
 fn rfc3339(text: &str) -> Option<u64> {
-    let (year, rest) = part(text, "", 4, 1970..=9999)?;
-    let (month, rest) = part(rest, "-", 2, 1..=12)?;
-    let (day, rest) = part(rest, "-", 2, 1..=days_in(year, month))?;
-    let days = days_since_1970(year, month, day)?;
+    let (date, rest) = text.split_at_checked(10)?;
+    let days = crate::expr::days(date.as_bytes()).filter(|days| *days >= 0)?;
     let (mut clock, mut fraction) = (0i64, 0);
     if !rest.is_empty() {
         let rest = rest.strip_prefix(['T', 't', ' '])?;
@@ -121,25 +119,6 @@ fn offset(text: &str) -> Option<i64> {
     let (minutes, rest) = part(rest, ":", 2, 0..=59)?;
     rest.is_empty().then_some(())?;
     hours.checked_mul(3600)?.checked_add(minutes.checked_mul(60)?)?.checked_mul(sign)
-}
-
-const fn is_leap(year: i64) -> bool {
-    year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
-}
-
-const fn days_in(year: i64, month: i64) -> i64 {
-    match month {
-        2 if is_leap(year) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-fn days_since_1970(year: i64, month: i64, day: i64) -> Option<i64> {
-    let years = (1970..year).map(|y| if is_leap(y) { 366 } else { 365 }).sum::<i64>();
-    let months = (1..month).map(|m| days_in(year, m)).sum::<i64>();
-    years.checked_add(months)?.checked_add(day)?.checked_sub(1)
 }
 
 #[cfg(test)]
