@@ -15,5 +15,7 @@ mod postponed;
 mod purged;
 mod rebuilds;
 mod resuming;
+mod shared_waits;
+
 mod statement_proxy;
 mod two_tables;

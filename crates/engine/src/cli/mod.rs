@@ -14,6 +14,7 @@ mod retire;
 mod run;
 mod runtime;
 mod selftest;
+mod set;
 mod state;
 mod status;
 mod verify;
@@ -27,7 +28,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use crate::config::Until;
 use crate::config::on_existing::ExistingRows;
 use crate::control::protocol::Resync;
-use crate::control::resync::Options as ResyncOptions;
+use crate::control::resync::Kind;
 use crate::reason::StopReason;
 use crate::status::Paused;
 use crate::text::advice::with_file;
@@ -119,9 +120,10 @@ enum Commands {
     /// Continue after `pause`
     Resume(PauseArgs),
     /// Change the snapshot speed of a running pipeline. The change lasts until the process exits
-    #[command(after_help = "Example:
-  millstream set rows_per_second=20000 workers=2")]
-    Set(SetArgs),
+    #[command(after_help = "Examples:
+  millstream set rows_per_second=20000 workers=2
+  millstream set throttle=off")]
+    Set(set::Arguments),
     /// Take a new snapshot of tables. If the pipeline is not running, the next run does it
     #[command(after_help = "Examples:
   millstream resync shop.orders
@@ -135,11 +137,11 @@ enum Commands {
         #[arg(long)]
         quarantined: bool,
         /// Write all rows of the upsert targets again, then remove the rows that exist only in Doris. The targets stay
-        /// complete meanwhile. Append targets are not changed
+        /// complete meanwhile. Append targets are not changed. With --all, it acts like --rebuild if binlogs were purged
         #[arg(long, conflicts_with_all = ["truncate", "quarantined"])]
         sweep: bool,
         /// Fill new tables and swap them in. Rows that only Doris has are carried over, or kept in a dated table.
-        /// With --all, a stopped pipeline also skips binlogs that were purged or cannot be read
+        /// With --all, binlogs are skipped if they were purged or cannot be read
         #[arg(long, conflicts_with_all = ["truncate", "quarantined", "sweep"])]
         rebuild: bool,
         /// Apply the configured buckets, partitions, indexes and replicas by copying the targets inside Doris. Reads nothing
@@ -151,6 +153,9 @@ enum Commands {
         yes: bool,
     },
     /// Resume the quarantined targets of tables from the binlog, without reading the tables again
+    #[command(after_help = "The command only makes the request. `wait` succeeds once the targets have caught up:
+  millstream retry shop.orders
+  millstream wait --timeout 5m shop.orders")]
     Retry(recovery::RetryArgs),
     /// Wait until the targets of a running pipeline show every change up to a point
     Wait(wait::WaitArgs),
@@ -193,15 +198,21 @@ impl Program {
             Commands::Check { args, ddl, json, on_existing } => {
                 return check::check(&args, check::Options { ddl, json, on_existing });
             }
-            Commands::Set(args) => Command::Set(args),
-            Commands::Resync { args, rebuild: true, .. } if args.all => {
-                return print_reply(recovery::rebuild_all(&locate(&args.config)?));
-            }
+            Commands::Set(args) => return set::set(&args),
             Commands::Resync { args, quarantined, sweep, rebuild, layout, yes } => {
                 if args.truncate && locate(&args.config)?.is_doris {
                     confirm::truncation("--truncate", "--rebuild", yes).map_err(Failure::refused)?;
                 }
-                return resync(&args, ResyncOptions { only_quarantined: quarantined, sweep, rebuild, layout });
+                let flags = [
+                    (quarantined, Kind::Quarantined),
+                    (sweep, Kind::Sweep),
+                    (rebuild, Kind::Rebuild),
+                    (layout, Kind::Layout),
+                ];
+                return resync(
+                    &args,
+                    flags.into_iter().find(|(is_set, _)| *is_set).map_or(Kind::Plain, |(_, kind)| kind),
+                );
             }
 
             Commands::Accept(args) => return print_reply(recovery::accept(&locate(&args.config)?, &args.gtids)),
@@ -335,8 +346,7 @@ pub struct ResyncArgs {
     /// incomplete until the snapshot finishes. --rebuild loses nothing
     #[arg(long)]
     pub truncate: bool,
-    /// Resync all captured tables. With --truncate on a stopped pipeline, the next run starts from the
-    /// current binlog position
+    /// Resync all captured tables. With --truncate, no earlier binlogs are needed
     #[arg(long, conflicts_with = "tables")]
     pub all: bool,
     /// Source tables to resync, as names or as patterns like those of source.tables. Quote patterns for the shell
@@ -428,14 +438,14 @@ pub fn execute(cli: &Cli) -> Result<(), Failure> {
         Command::Check(args) => check::check(args, check::Options::default()),
         Command::Status(args) => status::show(args, &status::Options::default()),
         Command::Set(args) => print_reply(control::set_speed(&locate(&args.config)?, &args.settings)),
-        Command::Resync(args) => resync(args, ResyncOptions::default()),
+        Command::Resync(args) => resync(args, Kind::Plain),
         Command::Binlog(args) => binlog(args),
     }
 }
 
-fn resync(args: &ResyncArgs, options: ResyncOptions) -> Result<(), Failure> {
+fn resync(args: &ResyncArgs, kind: Kind) -> Result<(), Failure> {
     let resync = Resync { tables: args.tables.clone(), all: args.all, truncate: args.truncate };
-    print_reply(control::ask_for_resync(&locate(&args.config)?, resync, options))
+    print_reply(control::ask_for_resync(&locate(&args.config)?, resync, kind))
 }
 
 /// Prints the result of a request.

@@ -1,4 +1,4 @@
-//! Implements `millstream accept`, `millstream retry` and `millstream resync --all --rebuild`.
+//! Implements `millstream accept` and `millstream retry`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use crate::checkpoint::{DynStore, Store};
 use crate::cli::control::{Command, Holder, copy, hold, stored, unexpected};
 use crate::cli::file::DEFAULT;
 use crate::config::Locator;
-use crate::control::protocol::{Reply, Resync};
+use crate::control::protocol::Reply;
 use crate::control::recovery;
 use crate::control::retry::Retry;
 use crate::standby;
@@ -56,17 +56,6 @@ pub(super) fn accept(pipeline: &Locator, gtids: &str) -> Result<String, String> 
     when_stopped(pipeline, holder, |store| recovery::accept(store, gtids), done)
 }
 
-pub(super) fn rebuild_all(pipeline: &Locator) -> Result<String, String> {
-    if !pipeline.is_doris {
-        return Err(
-            "JSON Lines output cannot be rebuilt. Run `millstream resync -c FILE --all --truncate`, which empties it"
-                .to_owned(),
-        );
-    }
-    let holder = hold(pipeline, &Command::Rebuild(Resync { tables: Vec::new(), all: true, truncate: false }))?;
-    when_stopped(pipeline, holder, recovery::request_rebuild, done)
-}
-
 /// `millstream retry`.
 #[derive(Debug, Args)]
 pub(super) struct RetryArgs {
@@ -76,14 +65,17 @@ pub(super) struct RetryArgs {
     /// The longest pause of the other tables while these rejoin them, such as 10s. The default is sink.retry_max_delay
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     max_delay: Option<Duration>,
+    /// Retry all quarantined targets
+    #[arg(long, conflicts_with = "tables")]
+    all: bool,
     /// Source tables, as names or as patterns like those of source.tables
-    #[arg(required = true, value_name = "DB.TABLE")]
+    #[arg(required_unless_present = "all", value_name = "DB.TABLE")]
     tables: Vec<String>,
 }
 
 pub(super) fn retry(pipeline: &Locator, args: &RetryArgs) -> Result<String, String> {
-    let retry =
-        Retry { tables: args.tables.clone(), max_delay: args.max_delay.map(|delay| delay.max(Duration::from_secs(1))) };
+    let tables = if args.all { vec!["*.*".to_owned()] } else { args.tables.clone() };
+    let retry = Retry { tables, max_delay: args.max_delay.map(|delay| delay.max(Duration::from_secs(1))) };
     let holder = hold(pipeline, &Command::Retry(retry.clone()))?;
     when_stopped(pipeline, holder, |store| crate::control::store_retry(store, &retry), done)
 }

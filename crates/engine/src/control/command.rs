@@ -13,6 +13,10 @@ pub(crate) enum Command {
     Overview,
     Pause(Paused),
     Resume(Paused),
+    /// `set throttle=on` and `off`.
+    Throttle {
+        is_on: bool,
+    },
     /// `millstream accept`.
     Accept {
         gtids: String,
@@ -25,6 +29,8 @@ pub(crate) enum Command {
     Rebuild(Resync),
     /// `resync --layout`.
     Layout(Resync),
+    /// Requests the layout settings with which the process was started.
+    LayoutSettings,
     Wait(super::wait::Wait),
     Retry(super::retry::Retry),
     /// Requests the tables named in the running process's `exclude` rules. `check` cannot read them while the state is

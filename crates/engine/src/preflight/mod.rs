@@ -10,6 +10,7 @@ mod effects;
 mod environment;
 mod files;
 mod full_scan;
+pub(crate) mod future_tables;
 pub(crate) mod generated;
 mod images;
 mod keys;
@@ -51,6 +52,7 @@ use crate::error::chain;
 use crate::planner::prediction::Predictions;
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog};
+use crate::schema::exact::is_locked;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::checked::FEW_TARGETS;
 use crate::snapshot::dialect::ChunkReadMode;
@@ -372,7 +374,6 @@ impl Findings {
     fn shape_problem(&mut self, database: &str, table: &str, problem: String) {
         if self.known.is_some() && self.is_known(database, table) {
             self.warnings.push(format!("{problem} (the other tables continue)"));
-            self.predictions.unfit.insert(QualifiedName::new(database, table), problem);
         } else {
             self.table_problem(database, table, problem);
         }
@@ -401,6 +402,7 @@ pub async fn check(config: &Config) -> Result<Checked, Refused> {
 pub(crate) async fn check_with_state(config: &Config) -> Result<(Checked, Option<Store<MemoryBackend>>), Refused> {
     let (mut found, store) = state::look(config).await;
     found.is_check = true;
+    found.warnings.extend(files::bulk_space(&config.state_dir, config.bulk_bytes()));
     Ok((look(config, found).await?, store))
 }
 
@@ -497,7 +499,7 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
                 catalog
             }
             Err(e) => {
-                let problem = format!("the source {address} returned an error: {}", chain(&e));
+                let problem = format!("the source {address} returned an error: {}", explained(&e));
                 found.failed(Side::Source, found.is_outage(&e), problem);
                 None
             }
@@ -518,6 +520,12 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
         found.login_failed(Side::Source, is_outage(&problem), problem);
     }
     None
+}
+
+/// An error of the source, with advice if it is a lock timeout.
+fn explained(e: &Error) -> String {
+    let advice = ". Another session holds a metadata lock on a table; SHOW PROCESSLIST shows its DDL statement";
+    format!("{}{}", chain(e), if is_locked(e) { advice } else { "" })
 }
 
 async fn examine(
@@ -554,6 +562,9 @@ async fn examine(
     if matches!(config.sink, Sink::Doris(_)) && found.is_check {
         found.annotations = annotations::read(connection, &to_try, true).await?;
         partitions::count(connection, config, &catalog, found).await?;
+    }
+    if found.is_check {
+        found.warnings.extend(future_tables::source(connection, &account, config, catalog.case).await?);
     }
     found.warnings.extend(generated::warnings(facts.number(), &config.table_rules, &catalog));
     found.warnings.extend(values::zone_warning(config, &facts, &catalog));
@@ -616,7 +627,7 @@ async fn read_catalog(
                     found.failed(
                         Side::Source,
                         found.is_outage(connection),
-                        format!("cannot read the table definitions from the source: {}", chain(connection)),
+                        format!("cannot read the table definitions from the source: {}", explained(connection)),
                     );
                 }
                 None if e.problems().is_empty() => found.problems.push(e.to_string()),
@@ -736,7 +747,7 @@ async fn probe_dump(config: &Config, address: &Address, end: Option<(String, u64
 impl Findings {
     /// Whether an error is an outage to wait for. A new pipeline waits only for errors that are known to be temporary.
     fn is_outage(&self, e: &Error) -> bool {
-        !is_permanent(e) && (self.has_run || e.is_retryable() || e.is_connect())
+        !is_permanent(e) && (self.has_run || e.is_retryable() || e.is_connect() || is_locked(e))
     }
 }
 

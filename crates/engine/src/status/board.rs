@@ -105,6 +105,8 @@ struct Notes {
     detail: Tables,
     state_dir: PathBuf,
     protected_tables: Vec<String>,
+    layout_settings: String,
+    is_throttle_on: bool,
     table_metrics: usize,
     pulse: Pulse,
     log: SourceLog,
@@ -195,6 +197,7 @@ impl Board {
         board.notes().overview.config_file = config.file.to_str().map(str::to_owned);
         board.notes().table_metrics = config.operation().table_metrics;
         board.notes().protected_tables = config.table_rules.protected_tables();
+        config.layout_settings().clone_into(&mut board.notes().layout_settings);
         board
     }
 
@@ -214,6 +217,8 @@ impl Board {
             detail: Tables::default(),
             state_dir,
             protected_tables: Vec::new(),
+            layout_settings: String::new(),
+            is_throttle_on: true,
             table_metrics: usize::MAX,
             pulse: Pulse::default(),
             log: SourceLog::default(),
@@ -235,6 +240,20 @@ impl Board {
     /// The tables that are named in the `exclude` rules of this process's configuration.
     pub(crate) fn protected_tables(&self) -> Vec<String> {
         self.notes().protected_tables.clone()
+    }
+
+    /// Whether the configured throttle of table reads applies. `millstream set` changes this.
+    pub(crate) fn is_throttle_on(&self) -> bool {
+        self.notes().is_throttle_on
+    }
+
+    pub(crate) fn set_throttle(&self, is_on: bool) {
+        self.notes().is_throttle_on = is_on;
+    }
+
+    /// The layout settings with which this process was started.
+    pub(crate) fn layout_settings(&self) -> String {
+        self.notes().layout_settings.clone()
     }
 
     /// The maximum number of tables with per-table metrics (`http.table_metrics`).

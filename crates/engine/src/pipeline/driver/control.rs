@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status, TableState, TableStatus};
-use crate::control::resync::Options;
+use crate::control::resync::Kind;
 use crate::control::resync::{self, Asking};
 use crate::control::{Asked, left_out, uncaptured};
 use crate::error::RunError;
@@ -24,9 +24,9 @@ impl Driver<'_> {
                 }
                 return Ok(());
             }
-            Asked::Resync(resync, options, reply) => {
+            Asked::Resync(resync, kind, reply) => {
                 if !reply.is_closed() {
-                    reply.send(self.request_resync(&resync, options)?).ok();
+                    reply.send(self.request_resync(&resync, kind)?).ok();
                 }
                 return Ok(());
             }
@@ -67,7 +67,7 @@ impl Driver<'_> {
             Request::Status => Reply::Status(Box::new(self.status())),
             Request::Set(speed) => self.set_speed(speed),
             Request::Resync(resync) => {
-                self.request_resync(&resync, Options::default())?.map_or_else(Reply::Error, Reply::Done)
+                self.request_resync(&resync, Kind::Plain)?.map_or_else(Reply::Error, Reply::Done)
             }
         };
         // The client may have disconnected.
@@ -98,11 +98,11 @@ impl Driver<'_> {
     }
 
     /// Stores a resync request. It is carried out once the stream has been paused and all loads are committed.
-    fn request_resync(&mut self, resync: &Resync, options: Options) -> Result<Result<String, String>, RunError> {
+    fn request_resync(&mut self, resync: &Resync, kind: Kind) -> Result<Result<String, String>, RunError> {
         if self.ending && self.switching.is_none() {
             return Ok(Err("millstream is stopping; try again after it has stopped".to_owned()));
         }
-        let asked = Asking { resync, options, running: true };
+        let asked = Asking { resync, kind, running: true };
         let known = resync::known(self.dispatcher.topology(), &[]);
         let is_doris = matches!(self.preparer.config.sink, crate::config::Sink::Doris(_));
         let (requests, answer) = match asked.accept(is_doris, &known, self.preparer.case) {
@@ -113,6 +113,10 @@ impl Driver<'_> {
             tracing::info!(%table, truncate = request.truncate || request.discard, "resync requested");
         }
         self.lifecycle().apply(TableEvent::ResyncRequested(requests))?;
+        if let Some(when) = asked.permission() {
+            crate::control::recovery::permit_skipping(self.store, when)?;
+            self.inherited.may_skip_binlog = true;
+        }
         Ok(Ok(answer))
     }
 

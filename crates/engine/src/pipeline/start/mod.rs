@@ -19,6 +19,8 @@ mod parking;
 mod persist;
 mod rebuild;
 mod recover;
+mod rehearsal;
+
 mod reshape;
 mod selection;
 mod survey;

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::Lifecycle;
 use super::creations::{Creations, Progress};
+use super::markers::{MarkRenewal, Written};
 use crate::checkpoint::DetachedTable;
 use crate::checkpoint::DynStore;
 use crate::checkpoint::{Leftover, Overlap, Removal};
@@ -20,7 +21,7 @@ use crate::pipeline::add_table::PrepareError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::gone;
 use crate::pipeline::memory_tables;
-use crate::planner::siblings::{Siblings, merged_targets};
+use crate::planner::siblings::Siblings;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
 use crate::sink::evolve::leftover::{dispose, remove_overlap};
@@ -46,6 +47,7 @@ pub(crate) enum Finished {
     Step(TargetNo, StepResult),
     Creation(Box<Progress>),
     Removal(u32, Result<Option<Box<Removal>>, String>),
+    Marked(Box<Written>),
     Event(Box<TableEvent>),
 }
 
@@ -81,9 +83,7 @@ pub(crate) struct Background {
     pub(crate) clear_text: crate::pipeline::clear_text::ClearTextSearch,
     /// Whether background work may be ready to start.
     pub(crate) is_due: bool,
-    /// Whether a table is about to be emptied, and the marker tables in Doris (`ms_mark_*`) have not been updated for
-    /// that yet.
-    pub(super) will_empty: bool,
+    pub(super) markers: MarkRenewal,
 }
 
 async fn next_of<T: 'static>(tasks: &mut JoinSet<T>) -> T {
@@ -97,7 +97,7 @@ async fn next_of<T: 'static>(tasks: &mut JoinSet<T>) -> T {
 impl Background {
     /// Whether a task is running that can finish even while no table change is pending.
     pub(crate) fn is_watching(&self) -> bool {
-        !self.watching.is_empty() || self.creations.is_busy()
+        !self.watching.is_empty() || self.creations.is_busy() || !self.markers.task.is_empty()
     }
 
     /// Waits for the next task to finish. Never completes if nothing runs. Cancel-safe.
@@ -108,6 +108,7 @@ impl Background {
             finished = next_of(&mut self.describing) => finished,
             (id, result) = self.removals.next() => Finished::Removal(id, result.map(|rest| rest.map(Box::new))),
             progress = next_of(&mut self.creations.tasks) => Finished::Creation(Box::new(progress)),
+            written = next_of(&mut self.markers.task) => Finished::Marked(written),
             finished = next_of(&mut self.watching) => finished,
             finished = next_of(&mut self.others) => finished,
         }
@@ -264,7 +265,7 @@ impl Lifecycle<'_> {
                     .map(Box::new),
             );
             let (request, ancestry) = (self.dispatcher.topology().request(&table), self.dispatcher.ancestry(&table));
-            let siblings = self.siblings(&table);
+            let siblings = Siblings::of(&preparer.config, preparer.case, self.dispatcher.topology(), &table);
             self.background.describing.spawn(async move {
                 let found = preparer.describe(&table, renewal.as_deref(), request, (&siblings, &ancestry)).await;
                 let found = preparer.with_advice(&table, found).await;
@@ -272,19 +273,6 @@ impl Lifecycle<'_> {
             });
         }
         Ok(())
-    }
-
-    fn siblings(&self, table: &QualifiedName) -> Siblings {
-        let merged = merged_targets(&self.preparer.config, self.preparer.case, (&table.database, &table.table));
-        let mut siblings = Siblings::default();
-        for (_, source) in self.dispatcher.topology().sources().take_while(|_| !merged.is_empty()) {
-            if let CaptureState::Captured { schema, .. } = &source.state
-                && source.notes.shards.iter().any(|(sink, _)| merged.contains(sink))
-            {
-                siblings.add(schema, &source.notes);
-            }
-        }
-        siblings
     }
 
     pub(crate) fn finished(&mut self, finished: Finished) -> Result<(), RunError> {
@@ -305,6 +293,9 @@ impl Lifecycle<'_> {
                     tracing::warn!("{reason}; retrying");
                 }
                 Ok(())
+            }
+            Finished::Marked(written) => {
+                self.background.markers.ended(*written, self.sink, self.store, &mut self.background.steps)
             }
             Finished::Event(event) => self.apply(*event),
         }

@@ -19,7 +19,7 @@ use crate::config::Writers;
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
-use crate::pipeline::claims::remember;
+use crate::pipeline::claims::NewClaims;
 use crate::pipeline::unused::UnusedTables;
 use crate::reason::StopReason;
 use crate::schema::annotations::Annotations;
@@ -113,7 +113,7 @@ fn restart_in(store: &mut DynStore<'_>, era: u32, why: &str) -> RunError {
 
 async fn claim(
     preparer: &TablePreparer,
-    wanted: &[Wanted],
+    claims: &NewClaims,
     (mut marks, mut unmarked, eras): (Marks, BTreeSet<String>, Claims),
 ) -> Result<Claimed, RunError> {
     let (Some(ledger), Some(client)) = (&preparer.claims, &preparer.client) else { return Ok(Claimed::default()) };
@@ -124,7 +124,7 @@ async fn claim(
             return Err(StopReason::DorisRefuses.refused(advice));
         }
     }
-    let acquired = Box::pin(ledger.acquire(wanted)).await?;
+    let (acquired, wanted) = (claims.acquire().await?, claims.wanted());
     // `millstream retire` stops a pipeline through its marker tables, so each database with a claim needs one.
     unmarked.retain(|database| ledger.has_claims_in(database));
     marks.add_databases(&eras, &unmarked).await?;
@@ -196,20 +196,20 @@ impl Lifecycle<'_> {
             let routes =
                 tables.iter().filter_map(|name| Some((name, &*creations.running.get(name)?.description.routes)));
             let wanted = Vec::from_iter(routes.flat_map(|routes| unclaimed(&preparer.config, ledger, routes)));
-            remember(self.store, &wanted)?;
+            let claims = NewClaims::record(self.store, ledger, wanted)?;
             let (marks, unmarked) = sink.marks().unmarked(&databases);
             let marks = (marks, unmarked, self.store.claims()?);
             creations.claiming.extend(databases.iter().cloned());
             creations
                 .tasks
-                .spawn(async move { Progress::Claimed(tables, databases, claim(&preparer, &wanted, marks).await) });
+                .spawn(async move { Progress::Claimed(tables, databases, claim(&preparer, &claims, marks).await) });
         }
         Ok(())
     }
 
     /// Starts the task of each table in a batch.
     fn claimed(&mut self, tables: Vec<QualifiedName>, result: Result<Claimed, RunError>) -> Result<(), RunError> {
-        let (Claimed { acquired, marks, annotations, mut absent }, mut failure) = match result {
+        let (Claimed { acquired, marks, annotations, mut absent }, failure) = match result {
             Ok(claimed) => (claimed, None),
             Err(e) if matches!(e.reason(), Some(StopReason::TakenOver | StopReason::Retired)) => return Err(e),
             Err(e) if e.reason().is_some() => (Claimed::default(), Some(PrepareError::Denied(e.to_string()))),
@@ -218,10 +218,8 @@ impl Lifecycle<'_> {
         if acquired.least_era > self.era {
             return Err(restart_in(self.store, acquired.least_era, "a new target had another owner"));
         }
-        if let (Sink::Doris(sink), Some(marks)) = (&mut *self.sink, marks)
-            && !sink.add_marks(marks)
-        {
-            failure = Some(PrepareError::Later("the marker table of its database must be written again".to_owned()));
+        if let (Sink::Doris(sink), Some(marks)) = (&mut *self.sink, marks) {
+            sink.add_marks(marks);
         }
         let unused = UnusedTables::read(self.store)?;
         absent.retain(|it| {
