@@ -23,6 +23,8 @@ pub(super) struct Parked {
     /// The position of its earliest target when it last left or rejoined a cursor.
     pub(super) at: SourceOffset,
     pub(super) next: Option<Milestone>,
+    /// Where its other targets were when one of them resumed.
+    pub(super) displaced: Option<Milestone>,
     /// It gets no rows in this epoch, whose labels it may have used for discarded loads.
     pub(super) spent_epoch: Option<u64>,
 }
@@ -135,7 +137,8 @@ impl Dispatcher {
             if let Some(held) = &mut this.cursor.statements.held {
                 held.tables.retain(|changed| this.names.tables.get(&changed.name.pair()) != Some(&table));
             }
-            this.parked.insert(table, Parked { role: Role::Waiting, at, next, spent_epoch: None });
+            let displaced = this.parked.remove(&table).and_then(|parked| parked.displaced);
+            this.parked.insert(table, Parked { role: Role::Waiting, at, next, displaced, spent_epoch: None });
         });
         self.mark_dirty(table);
     }
@@ -144,7 +147,40 @@ impl Dispatcher {
     pub(crate) fn park_at(&mut self, table: usize, mut offset: SourceOffset) {
         self.parked.get(&table).into_iter().for_each(|parked| offset.intersect(&parked.at));
         let spent_epoch = Some(self.delivery.filling());
-        self.parked.insert(table, Parked { role: Role::Waiting, at: offset, next: None, spent_epoch });
+        let displaced = self.parked.remove(&table).and_then(|parked| parked.displaced);
+        self.parked.insert(table, Parked { role: Role::Waiting, at: offset, next: None, displaced, spent_epoch });
+    }
+
+    /// Remembers a waiting table's position before a target resumes from an earlier one.
+    pub(crate) fn note_displaced(&mut self, table: usize) {
+        let closed = Milestone { offset: self.closed_offset(table), xa: self.restart_point(table), time: None };
+        if let Some(parked) = self.parked.get_mut(&table) {
+            parked.displaced.get_or_insert(parked.next.clone().unwrap_or(closed));
+        }
+    }
+
+    /// The tables that no longer need the binlog before that position, usually because the target has failed again.
+    pub(crate) fn needlessly_displaced(&self) -> BTreeSet<usize> {
+        let is_past = |table, to: &Milestone| {
+            let is_ahead = |group| self.merge.ahead(group).is_some_and(|at| at.passed.is_superset(&to.offset));
+            !self.follows_main(table)
+                && !self.is_partly_changed(table)
+                && self.groups_of(table).into_iter().all(is_ahead)
+        };
+        self.parked
+            .iter()
+            .filter_map(|(table, parked)| is_past(*table, parked.displaced.as_ref()?).then_some(*table))
+            .collect()
+    }
+
+    /// Returns such a table to that position. It must be waiting.
+    pub(crate) fn undo_displacement(&mut self, table: usize) {
+        if let Some(parked) = self.parked.get_mut(&table)
+            && let Some(former) = parked.displaced.take()
+        {
+            parked.at.union(&former.offset);
+            parked.next = parked.next.take().filter(|next| next.offset.is_superset(&former.offset)).or(Some(former));
+        }
     }
 
     /// Adds the tables that share a load of the open epoch with these. Their rows can be discarded only together.
@@ -179,8 +215,11 @@ impl Dispatcher {
         };
         let reached = Vec::from_iter(self.parked.iter().filter_map(is_reached));
         for (table, milestone) in &reached {
-            match self.parked.get_mut(table).filter(|_| milestone.is_some()) {
-                Some(parked) => parked.next = None,
+            match self.parked.get_mut(table).zip(milestone.as_ref()) {
+                Some((parked, reached)) => {
+                    parked.next = None;
+                    parked.displaced.take_if(|former| reached.offset.is_superset(&former.offset));
+                }
                 None => drop(self.parked.remove(table)),
             }
         }
@@ -208,7 +247,7 @@ impl Dispatcher {
 
     /// The positions of parked tables that the state has or will get.
     pub(super) fn parked_positions(&self) -> impl Iterator<Item = &SourceOffset> {
-        let next = self.parked.values().filter_map(|parked| Some(&parked.next.as_ref()?.xa));
+        let next = self.parked.values().flat_map(|parked| parked.next.iter().chain(&parked.displaced)).map(|it| &it.xa);
         let states = self.topology.parked().map(|(_, parking)| &parking.xa).chain(next);
         states.filter_map(|xa| xa.read_from.as_ref()).chain(self.parked.values().map(|parked| &parked.at))
     }

@@ -173,6 +173,10 @@ impl Driver<'_> {
         if self.dispatcher.delivery().is_idle() {
             self.lifecycle().store_progress()?;
         }
+        for table in self.dispatcher.needlessly_displaced() {
+            self.lifecycle().park(&[table].into(), None)?;
+            self.dispatcher.undo_displacement(table);
+        }
         self.advance_pass(now).await?;
         let is_free = self
             .catch_up

@@ -111,6 +111,7 @@ impl Lifecycle<'_> {
         let name = self.dispatcher.topology().source_of(no)?.clone();
         // A table has one schema, so its other targets follow the same cursor.
         self.park(&BTreeSet::from_iter(self.dispatcher.served(&name)), Some("one of its targets resumes"))?;
+        self.dispatcher.served(&name).into_iter().for_each(|table| self.dispatcher.note_displaced(table));
         self.apply(TableEvent::Resumed(no, state))?;
         self.background.detached_in.remove(&no);
         if let Some(table) = self.dispatcher.served(&name)
