@@ -55,6 +55,16 @@ impl Dispatcher {
         touched.iter().copied().filter(|table| self.role(*table) == Some(Role::CatchingUp))
     }
 
+    /// Whether the cursor is still before its tables, to find their prepared XA transactions.
+    pub(crate) fn is_rereading(&self) -> bool {
+        self.cursor_of(false).0.trail.as_ref().is_some_and(|trail| trail.reread.is_some())
+    }
+
+    /// Whether both cursors are between transactions.
+    pub(crate) fn is_catch_up_between(&self) -> bool {
+        !self.is_inside() && !self.cursor_of(false).0.is_inside()
+    }
+
     /// Whether the cursor can process events, and whether it has a pending one.
     pub(crate) fn catch_up_state(&self) -> (bool, bool) {
         let cursor = self.cursor_of(false).0;
@@ -111,11 +121,7 @@ impl Dispatcher {
         let main = self.merge.judged().clone();
         let is_level = other.stream.judged.is_superset(&main)
             || main.place().zip(other.stream.position.as_ref()).is_some_and(|(main, own)| *own >= main.position);
-        if !is_level
-            || !is_between(&self.cursor)
-            || !is_between(&other.cursor)
-            || other.cursor.trail.as_ref().is_some_and(|trail| trail.reread.is_some())
-        {
+        if !is_level || !is_between(&self.cursor) || !is_between(&other.cursor) || self.is_rereading() {
             return false;
         }
         let is_covered =

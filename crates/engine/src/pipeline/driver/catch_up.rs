@@ -42,6 +42,8 @@ pub(super) struct CatchUp {
     failure: Option<(Retrying, Instant)>,
     /// How often a table's rows were discarded since it was parked, and when it may catch up.
     discards: BTreeMap<QualifiedName, (u32, Instant)>,
+    /// How many passes in a row have given way. Each doubles the next turn.
+    turns: u32,
     /// The last `retry --max-delay`.
     max_delay: Option<Duration>,
     /// Whether this cursor goes first if both have events.
@@ -178,11 +180,12 @@ impl Driver<'_> {
             self.dispatcher.undo_displacement(table);
         }
         self.advance_pass(now).await?;
+        let turn = TURN.saturating_mul(1 << self.catch_up.turns.min(4));
         let is_free = self
             .catch_up
             .pass
             .as_ref()
-            .is_none_or(|pass| now.duration_since(pass.began) > TURN && !self.dispatcher.is_inside());
+            .is_none_or(|pass| now.duration_since(pass.began) > turn && self.dispatcher.is_catch_up_between());
         if !is_free || self.ending || self.reporter.paused().stream || !core::mem::take(&mut self.catch_up.is_due) {
             return Ok(());
         }
@@ -195,6 +198,7 @@ impl Driver<'_> {
             |table: &usize| dispatcher.restart_point(*table).read_from.is_some_and(|from| binlogs.has_purged(&from));
         let (purged, mut ready): (Vec<usize>, Vec<usize>) = ready.into_iter().partition(is_purged);
         self.fail_tables(&purged, &Failure::purged(&self.preparer.config))?;
+        self.catch_up.turns = if self.catch_up.is_running() { self.catch_up.turns.saturating_add(1) } else { 0 };
         self.end_pass()?;
         ready.retain(|table| self.dispatcher.role(*table) == Some(Role::Waiting));
         if !ready.is_empty() {

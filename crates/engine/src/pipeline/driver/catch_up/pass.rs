@@ -36,6 +36,7 @@ pub(super) struct Pass {
     memory: Option<OwnedSemaphorePermit>,
     questions: Questions,
     weights: WeightFetcher,
+    /// When it began to advance its tables.
     pub(super) began: Instant,
     /// When it last had something to do.
     active: Instant,
@@ -161,6 +162,9 @@ impl Driver<'_> {
         let Some(pass) = &mut self.catch_up.pass else { return Ok(()) };
         if is_free && (is_paused || !pass.backlog.is_empty()) {
             pass.active = now;
+        }
+        if self.dispatcher.is_rereading() {
+            pass.began = now;
         }
         // No epoch can close while a table has half of a transaction.
         let patience = discards.map(|count| {
