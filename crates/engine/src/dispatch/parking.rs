@@ -254,7 +254,7 @@ impl Dispatcher {
 
     /// Where the stream can restart from `record` without the `waiting` tables.
     pub(crate) fn floor(&self, record: &EpochRecord, waiting: &BTreeSet<usize>, as_of: u64) -> Floor {
-        let counts = |t: &OpenLoad| !waiting.contains(&t.source) && self.follows_main(t.source);
+        let counts = |t: &OpenLoad| !waiting.contains(&t.source) && self.role(t.source).is_none();
         let changed = record.targets.iter().filter(|change| self.numbered(change.target).is_some_and(counts));
         let others = self.outputs.active().filter(|(_, t)| counts(t));
         let others = others.flat_map(|(_, t)| [t.last.ahead.as_ref(), self.delivery.late_place(t.no)]);
