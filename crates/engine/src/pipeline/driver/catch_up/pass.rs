@@ -1,5 +1,6 @@
 //! One pass: its binlog connection, its events and statements, and the pause in which its tables rejoin.
 
+use crate::offset::History;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -118,7 +119,7 @@ impl Driver<'_> {
         Ok(())
     }
 
-    fn connection_failed(&mut self, why: &str) -> Result<(), RunError> {
+    pub(super) fn connection_failed(&mut self, why: &str) -> Result<(), RunError> {
         self.catch_up.failed(why, Instant::now());
         self.end_pass()
     }
@@ -190,7 +191,7 @@ impl Driver<'_> {
             let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case);
             pass.source = Some(SourceReader::open_without(
                 plan,
-                (from, self.dispatcher.history()),
+                (from, History::default()),
                 self.limits.packets,
                 Some(unwanted),
                 None,
