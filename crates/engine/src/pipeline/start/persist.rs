@@ -9,7 +9,7 @@ use super::identify::Known;
 use super::layout::Layout;
 use super::offset::Offset;
 use super::survey::Survey;
-use super::{missing, reshape};
+use super::{missing, parking, reshape};
 use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::first_number;
@@ -140,7 +140,8 @@ pub(super) fn store_tables(
     for target in plan.routing.targets.iter().filter(|t| holds_more(t)) {
         recovered.entry(target.target).and_modify(|state| state.may_hold_more = true);
     }
-    // Remove targets that are no longer configured before marking the checkpoint as committed, because recovery skipped
+    let rerouted = parking::rerouted(executor.topology(), &survey.continued, store)?;
+// Remove targets that are no longer configured before marking the checkpoint as committed, because recovery skipped
     // their loads.
     if survey.removes_first(past) {
         store.write_tables(*era, &core::mem::take(removal), Vec::new())?;
@@ -152,8 +153,9 @@ pub(super) fn store_tables(
         store.forget_past(*era, stream)?;
         store_source(offset, *era, store)?;
     }
-    for planned in plan.to_store((config, past), (pending, &survey.stored_notes), survey.new_targets(), &holds_more) {
-        recovered.extend(planned.targets.iter().map(|target| (target.no, target.state.clone())));
+    for mut planned in plan.to_store((config, past), (pending, &survey.stored_notes), survey.new_targets(), &holds_more) {
+        if let Some(at) = rerouted.get(&QualifiedName::of(&planned.table.schema)).filter(|_| !planned.is_reset && !planned.is_new) {
+planned.targets.iter_mut().for_each(|target| target.state.ahead = Some(TargetOffset::boundary(at.clone()))); } recovered.extend(planned.targets.iter().map(|target| (target.no, target.state.clone())));
         executor.apply(TableEvent::Planned(Box::new(planned)))?;
     }
     executor.recovered(stream, recovered);
