@@ -154,7 +154,7 @@ impl Driver<'_> {
         tables
     }
 
-    /// Parks a table, and discards its open rows if the binlog still has them. Returns `false` while that is not known.
+    /// Parks a table, and discards its open rows if the binlog still has them. Returns whether it is parked.
     fn discard(&mut self, table: usize, cause: &str, now: Instant) -> Result<bool, RunError> {
         self.lifecycle().settle_output()?;
         let (dispatcher, tables) = (&self.dispatcher, self.dispatcher.with_shared_loads([table].into()));
@@ -166,7 +166,7 @@ impl Driver<'_> {
         if tables.iter().all(is_logged) {
             self.catch_up.discarded(dispatcher, &tables, now);
             self.lifecycle().rewind(tables, Some(cause))?;
-        } else if !dispatcher.is_partly_changed(table) {
+        } else if dispatcher.is_partly_changed(table) { return Ok(false); } else {
             self.lifecycle().park(&[table].into(), Some(cause))?;
         }
         Ok(true)
