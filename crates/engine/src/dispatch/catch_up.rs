@@ -82,8 +82,12 @@ impl Dispatcher {
     pub(crate) fn catch_up_again(&mut self, decoder: EventDecoder) -> Option<SourceOffset> {
         let Inactive { cursor, stream, .. } = &mut **self.other.as_mut().filter(|other| !other.cursor.is_inside())?;
         // A server that shuts down ends a dump in the same way.
-if let Some((_, start)) = &cursor.trail.as_ref()?.reread && start.place().is_none_or(|start| cursor.at.position() < Some(&start.position)) { return None; }
-(cursor.decoder, cursor.trail.as_mut()?.reread) = (decoder, None);
+        if let Some((_, start)) = &cursor.trail.as_ref()?.reread
+            && start.place().is_none_or(|start| cursor.at.position() < Some(&start.position))
+        {
+            return None;
+        }
+        (cursor.decoder, cursor.trail.as_mut()?.reread) = (decoder, None);
         // The server would search a whole file for a GTID set. A request by position has only 32 bits.
         let is_usable = |at: &Position| cursor.activity.times().is_some() && u32::try_from(at.offset).is_ok();
         let position = stream.position.clone().filter(|at| stream.judged.gtids().is_some() && is_usable(at));

@@ -117,7 +117,11 @@ impl Dispatcher {
             return Ok(());
         }
         if let Some((_, judged)) = self.cursor.again.take()
-            && judged.iter().zip(&self.cursor.ordinals).enumerate().any(|(table, (before, now))| before > now && self.reads(table))
+            && judged
+                .iter()
+                .zip(&self.cursor.ordinals)
+                .enumerate()
+                .any(|(table, (before, now))| before > now && self.reads(table))
         {
             return Err(RunError::away("the source resent a transaction with fewer rows than before"));
         }

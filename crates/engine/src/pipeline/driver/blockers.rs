@@ -166,7 +166,9 @@ impl Driver<'_> {
         if tables.iter().all(is_logged) {
             self.catch_up.discarded(dispatcher, &tables, now);
             self.lifecycle().rewind(tables, Some(cause))?;
-        } else if dispatcher.is_partly_changed(table) { return Ok(false); } else {
+        } else if dispatcher.is_partly_changed(table) {
+            return Ok(false);
+        } else {
             self.lifecycle().park(&[table].into(), Some(cause))?;
         }
         Ok(true)

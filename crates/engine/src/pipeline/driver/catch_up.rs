@@ -234,7 +234,12 @@ impl Driver<'_> {
     /// fail, unless the user has chosen to stop.
     fn pass_failed(&mut self, error: RunError) -> Result<(), RunError> {
         let Some(why) = error.reason() else { return Err(error) };
-        if why == StopReason::PreparedXa && core::error::Error::source(&error).is_some_and(<dyn core::error::Error>::is::<std::io::Error>) { return self.connection_failed(&error.to_string()); } let tables = Vec::from_iter(self.dispatcher.catching_up());
+        if why == StopReason::PreparedXa
+            && core::error::Error::source(&error).is_some_and(<dyn core::error::Error>::is::<std::io::Error>)
+        {
+            return self.connection_failed(&error.to_string());
+        }
+        let tables = Vec::from_iter(self.dispatcher.catching_up());
         self.end_pass()?;
         if matches!(why, StopReason::UnreadableLog | StopReason::PreparedXa | StopReason::OtherSource)
             && self.session.barrier.is_none()

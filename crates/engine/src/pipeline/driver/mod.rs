@@ -484,7 +484,8 @@ impl Driver<'_> {
         // The cursors take turns between transactions.
         let yields = self.catch_up.is_running() && self.dispatcher.is_cursor_inside();
         let held = if self.catch_up.is_running() { self.limits.held / 4 } else { self.limits.held };
-        let mut turn = 0..EVENTS_PER_TURN; while turn.next().is_some() {
+        let mut turn = 0..EVENTS_PER_TURN;
+        while turn.next().is_some() {
             let next = if self.dispatcher.is_paused() {
                 self.dispatcher.resume()
             } else {
@@ -505,8 +506,8 @@ impl Driver<'_> {
             if let Some(changed) = self.dispatcher.take_proposed() {
                 let is_applied = self.lifecycle().evolve_in_place(&changed)?;
                 self.dispatcher.proposed(is_applied);
-// The table must not be parked with its new schema before the statement is passed.
-turn.start = turn.start.saturating_sub(1);
+                // The table must not be parked with its new schema before the statement is passed.
+                turn.start = turn.start.saturating_sub(1);
                 continue;
             }
             if let Some(question) = self.dispatcher.take_question() {

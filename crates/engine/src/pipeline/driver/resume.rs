@@ -172,8 +172,16 @@ impl Driver<'_> {
             }
             let table = &topology.destination(no)?.name;
             match verdict {
-                Verdict::Resume(_) if !self.dispatcher.served(topology.source_of(no)?).is_none_or(|it| self.dispatcher.may_park(it)) => {
-let why = "another target of its table is in an atomic database".to_owned(); self.lifecycle().apply(TableEvent::CannotResume(no, why))?; } Verdict::Resume(state) => {
+                Verdict::Resume(_)
+                    if !self
+                        .dispatcher
+                        .served(topology.source_of(no)?)
+                        .is_none_or(|it| self.dispatcher.may_park(it)) =>
+                {
+                    let why = "another target of its table is in an atomic database".to_owned();
+                    self.lifecycle().apply(TableEvent::CannotResume(no, why))?;
+                }
+                Verdict::Resume(state) => {
                     tracing::info!(%table, "resuming a quarantined target from the binlog");
                     if content == Content::Emptied {
                         self.lifecycle().apply(TableEvent::CascadesMissed(no))?;

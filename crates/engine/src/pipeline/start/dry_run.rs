@@ -15,7 +15,7 @@ use super::persist::store_tables;
 use super::rebuild::rebuild_all;
 use super::rehearsal::Rehearsal;
 use super::survey::Survey;
-use super::{gap, parking, swaps};
+use super::{gap, parking, reshape, swaps};
 use crate::checkpoint::{DetachedTable, MemoryBackend, MetadataKey, RebuildWhen, SourceState, Store, StoredState};
 use crate::config::{Config, Shaping, SnapshotMode};
 use crate::control::command::{Answer, Command};
@@ -146,6 +146,7 @@ impl DryRun<'_> {
             Executor::restore(config, facts.case, Rules::NONE_BROKEN, (state, &store.pending_changes()?));
         if let Some(client) = doris {
             swaps::complete(client, &mut executor).await?;
+            reshape::restart_layout_copies(config, facts.case, store, &mut executor)?;
         }
         if executor.persist(store)? {
             *state = store.read()?.unwrap_or_else(|| state.clone());

@@ -13,8 +13,8 @@ use super::identify::Known;
 use super::owner::{self, own};
 use super::recover::recover;
 use super::survey::Survey;
-use super::swaps;
 use super::unchanged::Unchanged;
+use super::{reshape, swaps};
 use crate::checkpoint::{DynStore, MetadataKey, StoredTarget, TableWrite, restarted};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
@@ -124,6 +124,7 @@ async fn restore(known: &mut Known, options: &RunOptions, store: &mut DynStore<'
     let mut executor = Executor::restore(config, facts.case, options.rules(), (state, &store.pending_changes()?));
     if let Some(client) = doris {
         swaps::complete(client, &mut executor).await?;
+        reshape::restart_layout_copies(config, facts.case, store, &mut executor)?;
     }
     if executor.persist(store)?
         && let Some(now) = store.read()?

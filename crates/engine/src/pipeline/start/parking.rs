@@ -85,16 +85,26 @@ pub(super) fn end_replay(
 
 /// The positions of the parked tables that keep none of their targets. Their new targets begin there, so that the
 /// table's pending statements are applied.
-pub(super) fn rerouted(topology: &Topology, continued: &BTreeSet<TargetNo>, store: &DynStore<'_>) -> Result<BTreeMap<QualifiedName, SourceOffset>, RunError> {
-let mut found = BTreeMap::<_, SourceOffset>::new();
-let is_rerouted = |name: &QualifiedName| topology.parking(name).is_some() && targets_of(topology, core::slice::from_ref(name)).is_disjoint(continued);
-if topology.parked().any(|(name, _)| is_rerouted(name)) && let Some(state) = store.read()? {
-for target in state.targets.iter().filter(|target| is_rerouted(&(&target.source).into())) {
-let at = &target.state.ahead.as_ref().unwrap_or(&state.stream).passed;
-// The latest position, because a quarantined target may be before statements that were applied.
-found.entry((&target.source).into()).and_modify(|latest| latest.union(at)).or_insert_with(|| at.clone());
-}}
-Ok(found) }
+pub(super) fn rerouted(
+    topology: &Topology,
+    continued: &BTreeSet<TargetNo>,
+    store: &DynStore<'_>,
+) -> Result<BTreeMap<QualifiedName, SourceOffset>, RunError> {
+    let mut found = BTreeMap::<_, SourceOffset>::new();
+    let is_rerouted = |name: &QualifiedName| {
+        topology.parking(name).is_some() && targets_of(topology, core::slice::from_ref(name)).is_disjoint(continued)
+    };
+    if topology.parked().any(|(name, _)| is_rerouted(name))
+        && let Some(state) = store.read()?
+    {
+        for target in state.targets.iter().filter(|target| is_rerouted(&(&target.source).into())) {
+            let at = &target.state.ahead.as_ref().unwrap_or(&state.stream).passed;
+            // The latest position, because a quarantined target may be before statements that were applied.
+            found.entry((&target.source).into()).and_modify(|latest| latest.union(at)).or_insert_with(|| at.clone());
+        }
+    }
+    Ok(found)
+}
 
 fn targets_of(topology: &Topology, tables: &[QualifiedName]) -> BTreeSet<TargetNo> {
     let sources = tables.iter().filter_map(|name| topology.source(name).ok());

@@ -141,7 +141,7 @@ pub(super) fn store_tables(
         recovered.entry(target.target).and_modify(|state| state.may_hold_more = true);
     }
     let rerouted = parking::rerouted(executor.topology(), &survey.continued, store)?;
-// Remove targets that are no longer configured before marking the checkpoint as committed, because recovery skipped
+    // Remove targets that are no longer configured before marking the checkpoint as committed, because recovery skipped
     // their loads.
     if survey.removes_first(past) {
         store.write_tables(*era, &core::mem::take(removal), Vec::new())?;
@@ -153,9 +153,14 @@ pub(super) fn store_tables(
         store.forget_past(*era, stream)?;
         store_source(offset, *era, store)?;
     }
-    for mut planned in plan.to_store((config, past), (pending, &survey.stored_notes), survey.new_targets(), &holds_more) {
-        if let Some(at) = rerouted.get(&QualifiedName::of(&planned.table.schema)).filter(|_| !planned.is_reset && !planned.is_new) {
-planned.targets.iter_mut().for_each(|target| target.state.ahead = Some(TargetOffset::boundary(at.clone()))); } recovered.extend(planned.targets.iter().map(|target| (target.no, target.state.clone())));
+    for mut planned in plan.to_store((config, past), (pending, &survey.stored_notes), survey.new_targets(), &holds_more)
+    {
+        if let Some(at) =
+            rerouted.get(&QualifiedName::of(&planned.table.schema)).filter(|_| !planned.is_reset && !planned.is_new)
+        {
+            planned.targets.iter_mut().for_each(|target| target.state.ahead = Some(TargetOffset::boundary(at.clone())));
+        }
+        recovered.extend(planned.targets.iter().map(|target| (target.no, target.state.clone())));
         executor.apply(TableEvent::Planned(Box::new(planned)))?;
     }
     executor.recovered(stream, recovered);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::executor::Executor;
-use crate::checkpoint::{DetachedTable, Quarantine, Sweep, TableNotes, first_number};
+use crate::checkpoint::{Altering, DetachedTable, DynStore, Quarantine, Step, Sweep, TableNotes, first_number};
 use crate::config::{Config, NameCase};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
@@ -11,12 +11,12 @@ use crate::key::KeyRange;
 use crate::pipeline::clock::unix_seconds;
 use crate::planner::TableSpec;
 use crate::planner::exposure::newly_hidden;
-use crate::planner::reshape::{Reshaped, settings_differ};
+use crate::planner::reshape::{Reshaped, former, settings_differ};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::DELETED_AT;
 use crate::sink::evolve::plan::{Plan, Read};
-use crate::topology::{AllCommitted, TableEvent, TargetPlan, impossible};
+use crate::topology::{AllCommitted, Outcome, TableEvent, TargetPlan, impossible};
 
 const CAUSE: &str = "a change of the configuration";
 
@@ -47,6 +47,32 @@ pub(super) fn apply(
         for (no, destination) in executor.topology().targets_of(executor.topology().source(&name)?) {
             let (Some(feed), Some(state)) = (destination.feed(), recovered.get(&no).cloned()) else { continue };
             recovered.entry(feed).or_insert(state).done = vec![KeyRange::default()];
+        }
+    }
+    Ok(())
+}
+
+/// Gives up the layout copies of tables whose settings have changed, and requests them again.
+pub(super) fn restart_layout_copies(
+    config: &Config,
+    case: NameCase,
+    store: &DynStore<'_>,
+    executor: &mut Executor,
+) -> Result<(), RunError> {
+    let is_copy = |change: &Altering| change.statement == Altering::LAYOUT && change.step() != Some(&Step::Replace);
+    let copied = executor.topology().changing().filter(|(_, it)| it.altering().is_some_and(is_copy));
+    for no in Vec::from_iter(copied.map(|(no, _)| no)) {
+        let name = executor.topology().source_of(no)?.clone();
+        if former(config, store)?
+            .is_some_and(|old| settings_differ([&old, config], case, (&name.database, &name.table)))
+        {
+            let mut request = executor.topology().request(&name);
+            request.layout = true;
+            executor.apply(TableEvent::StepEnded(
+                no,
+                Outcome::Refused("its settings have changed; the copy starts again".to_owned()),
+            ))?;
+            executor.apply(TableEvent::ResyncRequested(vec![(name, request)]))?;
         }
     }
     Ok(())

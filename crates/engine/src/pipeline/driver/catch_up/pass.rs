@@ -268,7 +268,8 @@ impl Driver<'_> {
     }
 
     fn process_past_events(&mut self, pass: &mut Pass, yields: bool) -> Result<(), RunError> {
-        let mut turn = 0..EVENTS_PER_TURN; while turn.next().is_some() {
+        let mut turn = 0..EVENTS_PER_TURN;
+        while turn.next().is_some() {
             let flow = if self.dispatcher.is_paused() {
                 self.dispatcher.resume()?
             } else {
@@ -278,8 +279,8 @@ impl Driver<'_> {
             if let Some(changed) = self.dispatcher.take_proposed() {
                 let is_applied = self.lifecycle().evolve_in_place(&changed)?;
                 self.dispatcher.proposed(is_applied);
-// The table must not be parked with its new schema before the statement is passed.
-turn.start = turn.start.saturating_sub(1);
+                // The table must not be parked with its new schema before the statement is passed.
+                turn.start = turn.start.saturating_sub(1);
                 continue;
             }
             let dispatcher = &mut self.dispatcher;
