@@ -143,6 +143,24 @@ fn a_failing_copy_is_given_up_for_a_schema_change() {
 }
 
 #[test]
+fn new_settings_restart_the_copy_of_a_history() {
+    let Some(mut rig) = big_table(60) else { return };
+    rig.run_counting_rows();
+    rig.configure("buckets = 7");
+    let message = "[MEM_LIMIT_EXCEEDED] memory limit exceeded".to_owned();
+    rig.sim().set(Knob::always(Fault::StatementFails { message }).table(&format!("INSERT INTO `{}`.`ms_new", rig.log)));
+    request(&rig);
+    rig.spawn().wait_until("the copy", || rig.sim().knobs_fired() > 0);
+    rig.clear_faults();
+    rig.configure("buckets = 7\ncolumns.twice = 'id * 2'");
+    rig.launch();
+    rig.until("the new layout", || rig.buckets(&rig.log) == Some(7));
+    rig.source_sql("UPDATE big SET pad = 'new' ORDER BY id LIMIT 1");
+    rig.catch_up(&[]);
+    assert_eq!(rig.query("SELECT id FROM log_$db.big WHERE twice IS NOT NULL").len(), 1);
+}
+
+#[test]
 fn a_rejected_statement_keeps_the_layout_and_the_table_continues() {
     for statement in sample(["`pad`, `__DORIS_SEQUENCE_COL__`) SELECT", "BUCKETS 7", "REPLACE WITH"], 1) {
         let Some(mut rig) = big_table(60) else { return };
