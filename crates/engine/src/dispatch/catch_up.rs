@@ -83,7 +83,7 @@ impl Dispatcher {
         let Inactive { cursor, stream, .. } = &mut **self.other.as_mut().filter(|other| !other.cursor.is_inside())?;
         // A server that shuts down ends a dump in the same way.
         if let Some((_, start)) = &cursor.trail.as_ref()?.reread
-            && start.place().is_none_or(|start| cursor.at.position() < Some(&start.position))
+            && start.place().is_none_or(|start| cursor.at.position() < &start.position)
         {
             return None;
         }

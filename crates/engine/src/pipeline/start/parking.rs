@@ -1,6 +1,6 @@
 //! Keeps the tables that are behind from deciding where the stream restarts, or whether it can.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::continuity::{Candidate, Continuation, Stored, check};
 use super::executor::Executor;
@@ -87,12 +87,12 @@ pub(super) fn end_replay(
 /// table's pending statements are applied.
 pub(super) fn rerouted(
     topology: &Topology,
-    continued: &BTreeSet<TargetNo>,
+    continued: &HashSet<TargetNo>,
     store: &DynStore<'_>,
 ) -> Result<BTreeMap<QualifiedName, SourceOffset>, RunError> {
     let mut found = BTreeMap::<_, SourceOffset>::new();
     let is_rerouted = |name: &QualifiedName| {
-        topology.parking(name).is_some() && targets_of(topology, core::slice::from_ref(name)).is_disjoint(continued)
+        topology.parking(name).is_some() && targets_of(topology, core::slice::from_ref(name)).iter().all(|no| !continued.contains(no))
     };
     if topology.parked().any(|(name, _)| is_rerouted(name))
         && let Some(state) = store.read()?

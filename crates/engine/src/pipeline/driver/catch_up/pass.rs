@@ -1,6 +1,6 @@
 //! One pass: its binlog connection, its events and statements, and the pause in which its tables rejoin.
 
-use crate::offset::History;
+use crate::offset::history::History;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
