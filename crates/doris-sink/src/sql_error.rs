@@ -55,6 +55,8 @@ const REJECTED: &[&str] = &[
     "can't modify", "can not set", "column … cannot be dropped", "shorten", "nothing is changed", "user cancelled",
     // Views and rules that users have added.
     "have materialized view", "corresponding materialized-view", "sql block rule",
+    // Doris 2.1 cannot change the type of a column in a rollup: it accepts the job, and then cancels it.
+    "schema change tasks failed … resolve slot descriptor",
     // Invalid table definitions.
     "key column", "key columns", "as a key", "first column", "distribution column", "distribution desc",
     "distribution info", "partition column", "sequence column", "sequence type", "cluster keys", "auto increment",

@@ -107,7 +107,8 @@ pub enum Fault {
     /// A flexible partial update succeeds, but resets absent columns to their defaults or NULL.
     #[serde(rename = "flexible_resets_columns")]
     FlexibleResetsColumns,
-    /// `DESC … ALL` lists a rollup for the tables whose name, without the database, matches. It has no other effect.
+    /// `DESC … ALL` lists a rollup for the tables whose name, without the database, matches. Its only other effect
+    /// is that their heavy column changes fail on Doris 2.1.
     #[serde(rename = "listed_rollup")]
     ListedRollup,
     /// `SHOW ROW POLICY` lists a policy. It has no other effect.

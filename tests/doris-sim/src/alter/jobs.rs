@@ -12,6 +12,11 @@ const ROUND_MS: i64 = 500;
 /// The error of a job whose table was renamed before it started: the FE looks up the index by the old name.
 const NO_INDEX: &str = "Cannot invoke \"java.lang.Long.longValue()\" because the return value of \
                         \"org.apache.doris.catalog.OlapTable.getIndexIdByName(String)\" is null";
+/// The start of the error with which Doris 2.1.10 cancels a type change of a column in a rollup.
+const ROLLUP_FAILS: &str = "errCode = 2, detailMessage = schema change tasks failed, error reason: task type: ALTER, \
+                            status_code: INTERNAL_ERROR, status_message: [(127.0.0.1)[INTERNAL_ERROR]couldn't resolve \
+                            slot descriptor 11, desc: tuples:\nTuple(id=0 slots=[Slot(id=0 type=INT col=-1, \
+                            colname=id, nullable=1)";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JobState {
@@ -62,6 +67,7 @@ pub(crate) struct Job {
     schema: Option<Schema>,
     /// Milliseconds that the BEs need to convert the data.
     takes: i64,
+    has_rollup: bool,
     /// When the scheduler next runs the job.
     next: i64,
 }
@@ -74,6 +80,7 @@ pub(crate) struct AlterContext<'a> {
     pub(crate) table: (&'a str, &'a str),
     /// How long a heavy change runs.
     pub(crate) takes: i64,
+    pub(crate) has_rollup: bool,
     pub(crate) now: i64,
 }
 
@@ -99,7 +106,7 @@ impl Db {
         context: AlterContext<'_>,
         next_id: &mut i64,
     ) -> Result<(), Refused> {
-        let AlterContext { release, table: (db, name), takes, now } = context;
+        let AlterContext { release, table: (db, name), takes, has_rollup, now } = context;
         self.check_normal(name)?;
         let table = self.tables.get_mut(name).ok_or_else(|| unknown(name))?;
         let Changed { schema, light, next_column } = columns::change((release, db, now), table, clauses)?;
@@ -123,6 +130,7 @@ impl Db {
             release,
             schema: None,
             takes,
+            has_rollup,
             next: now.saturating_add(ROUND_MS),
         };
         history.next_column = next_column;
@@ -184,6 +192,7 @@ impl Db {
                     (job.state, job.next) = (JobState::Running, job.next.saturating_add(job.takes.max(ROUND_MS)));
                 }
             }
+            _ if job.has_rollup && job.release == Release::V2_1 => job.end(JobState::Cancelled, ROLLUP_FAILS, now),
             _ => {
                 let Some(mut schema) = job.schema.take() else { return };
                 schema.name.clone_from(&table.schema.name);

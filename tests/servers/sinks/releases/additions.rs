@@ -21,6 +21,19 @@ fn a_view_that_forbids_a_rename_stops_only_its_table() {
 }
 
 #[test]
+fn a_job_that_fails_because_of_a_rollup_is_not_repeated() {
+    let Some(rig) = fixture(SimOptions::profile(Profile::V2_1)) else { return };
+    rig.run_well();
+    rig.sim().set(Knob::always(Fault::ListedRollup).table("t"));
+    let mut engine = rig.start();
+    rig.source_sql("ALTER TABLE t MODIFY v BIGINT; UPDATE t SET v = 1 << 40; UPDATE other SET v = 0");
+    for table in ["t", "other"] {
+        rig.wait_until_equal(&mut engine, table);
+    }
+    assert_says(&engine.stderr(), &["Doris rejected a schema change", "resolve slot descriptor"]);
+}
+
+#[test]
 fn a_block_rule_ends_a_layout_copy_and_is_named() {
     let Some(mut rig) = fixture(SimOptions::profile(Profile::V2_1)) else { return };
     rig.run_well();

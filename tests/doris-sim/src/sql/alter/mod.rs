@@ -263,7 +263,8 @@ fn change_table(shared: &Shared, session: &Session, name: &Name, clauses: Vec<Wr
     let heavy = |f: &Fault| if let Fault::HeavyJob { ms } = f { Some(*ms) } else { None };
     let takes = shared.standing(&format!("{db_name}.{}", name.table), heavy).unwrap_or_default();
     let takes = millis(Duration::from_millis(takes));
-    let context = AlterContext { release, table, takes, now: shared.clock.now_ms() };
+    let has_rollup = shared.standing(&name.table, |f| (*f == Fault::ListedRollup).then_some(())).is_some();
+    let context = AlterContext { release, table, takes, has_rollup, now: shared.clock.now_ms() };
     in_db(shared, &db_name, |db, ids| match &clauses[0] {
         Written::RenameColumn(column, to) => db.rename_column(&shared.opts, table.1, column, to),
         Written::Rename(to) => db.rename(table.1, to),
