@@ -83,9 +83,14 @@ pub struct Report {
 
 impl Outcome {
     pub(super) fn of(about: &Description, server: Option<String>, verdict: Verdict, time: Duration) -> Self {
+        let Description { name, expects, mut consequence } = *about;
         let (status, detail) = match verdict {
             Ok(()) => (Status::Passed, None),
             Err(Problem::Unsupported(text)) => (Status::Unsupported, Some(text)),
+            Err(Problem::Fallback { reason, consequence: instead }) => {
+                consequence = instead;
+                (Status::Unsupported, Some(reason.to_owned()))
+            }
             Err(Problem::Wrong(text)) => (Status::Failed, Some(text)),
             Err(Problem::Error(error)) => (Status::Failed, Some(chain(&error))),
         };
@@ -93,7 +98,6 @@ impl Outcome {
             Some(head) if head.len() < text.len() => format!("{head}…"),
             _ => text,
         });
-        let Description { name, expects, consequence } = *about;
         let milliseconds = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         Self { name, server, status, expects, detail, consequence, milliseconds }
     }

@@ -15,6 +15,8 @@ pub(super) enum Problem {
     Wrong(String),
     /// This Doris version lacks the feature, and the configured pipeline can do without it.
     Unsupported(String),
+    /// Like `Unsupported`, but the pipeline uses another method, so the consequence of a failure does not apply.
+    Fallback { reason: &'static str, consequence: &'static str },
 }
 
 impl From<SinkError> for Problem {

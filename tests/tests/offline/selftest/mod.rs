@@ -104,6 +104,9 @@ async fn every_version_passes_with_the_documented_privileges() {
         let report = cluster.run(&[]).await;
         assert_ok(&report);
         assert_eq!(named(&report, Status::Unsupported), unsupported, "{profile:?}");
+        for check in report.checks.iter().filter(|check| check.status == Status::Unsupported) {
+            assert!(!check.consequence.contains("updates are lost"), "{check}");
+        }
         assert!(!report.overview.can_drop_tables && report.overview.warnings[0].contains("ods.ms_selftest_empty"));
         assert_eq!(cluster.sim.tables("ods"), ["ms_selftest_empty"]);
         assert_eq!(cluster.sim.row_count("ods", "ms_selftest_empty"), 0);

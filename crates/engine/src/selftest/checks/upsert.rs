@@ -121,7 +121,10 @@ async fn flexible_update(cx: &Context<'_>) -> Verdict {
     cx.client.expect_partial_rows(true);
     let table = Table::with(cx, Mode::Upsert, &[column("v", SHORT_TEXT), column("n", INT)]).await?;
     if !flexible::is_supported(&table.plan, cx.setup.cluster) {
-        return Err(Problem::Unsupported("each set of updated columns is a separate load".to_owned()));
+        return Err(Problem::Fallback {
+            reason: "flexible partial updates require Doris 3.1",
+            consequence: "each set of updated columns is a separate load, unless the source has binlog_row_image = FULL",
+        });
     }
     table.load(&[1, 2].map(|id| Change::new(Op::Create, id, [Int(id), text("a"), Int(7)]))).await?;
     let set = |seq, id, ordinal, value| Change { op: Op::Update, seq, values: vec![(0, Int(id)), (ordinal, value)] };
