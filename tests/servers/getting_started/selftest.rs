@@ -33,6 +33,13 @@ fn selftest(config: &str, args: &[&str]) -> Output {
     Home::new().unwrap().finish(Some(config), &[&["selftest"], args].concat(), LIMIT)
 }
 
+#[test]
+fn no_advice_is_logged_about_scratch_tables() {
+    let (_runtime, doris) = cluster();
+    let output = selftest(&config(&doris, doris.password()), &["--only", "alter.rename.append"]);
+    assert!(output.exit.success() && !output.stderr.contains("row policy"), "{output:?}");
+}
+
 #[test(quick)]
 fn a_failure_is_one_line_with_its_consequence_and_exit_code_1() {
     let (_runtime, doris) = cluster();

@@ -19,7 +19,12 @@ static FORMAT: OnceLock<LogFormat> = OnceLock::new();
 
 /// Logs warnings and millstream's own messages. `RUST_LOG` overrides the levels.
 pub(super) fn to_stderr(format: LogFormat) {
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
+    to_stderr_from("info", format);
+}
+
+/// Like [`to_stderr`], with another default level.
+pub(super) fn to_stderr_from(level: &str, format: LogFormat) {
+    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(level));
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_target(false);
     // Ignore failed log writes. If the terminal was closed, reporting the failure on standard error would panic.
     let builder = builder.log_internal_errors(false);

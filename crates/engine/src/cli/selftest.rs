@@ -30,7 +30,8 @@ pub(super) struct SelftestArgs {
 }
 
 pub(super) fn selftest(args: &SelftestArgs) -> Result<(), Failure> {
-    log::to_stderr(LogFormat::Text);
+    // The client's notes about views and row policies do not apply to scratch tables.
+    log::to_stderr_from("warn", LogFormat::Text);
     let config = file::read(&args.config, Config::load_sink_only)?;
     let report = runtime()?.block_on(Box::pin(run(&config, args)))?;
     let last = match args.json {
