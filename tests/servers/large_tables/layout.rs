@@ -1,6 +1,6 @@
 //! `resync --layout`, which copies a table inside Doris.
 
-use millstream_tests::doris::{Fault, Knob, Part, SimOptions};
+use millstream_tests::doris::{Fault, Knob, SimOptions};
 use millstream_tests::engine::Engine;
 use millstream_tests::rig::Rig;
 use millstream_tests::server;
@@ -151,7 +151,7 @@ fn new_settings_restart_the_copy_of_a_history() {
     rig.sim().set(Knob::always(Fault::StatementFails { message }).table(&format!("INSERT INTO `{}`.`ms_new", rig.log)));
     request(&rig);
     rig.spawn().wait_until("the copy", || rig.sim().knobs_fired() > 0);
-    rig.clear_faults();
+    rig.sim().clear_knobs();
     rig.configure("buckets = 7\ncolumns.twice = 'id * 2'");
     rig.launch();
     rig.until("the new layout", || rig.buckets(&rig.log) == Some(7));

@@ -92,7 +92,8 @@ pub(super) fn rerouted(
 ) -> Result<BTreeMap<QualifiedName, SourceOffset>, RunError> {
     let mut found = BTreeMap::<_, SourceOffset>::new();
     let is_rerouted = |name: &QualifiedName| {
-        topology.parking(name).is_some() && targets_of(topology, core::slice::from_ref(name)).iter().all(|no| !continued.contains(no))
+        topology.parking(name).is_some()
+            && targets_of(topology, core::slice::from_ref(name)).iter().all(|no| !continued.contains(no))
     };
     if topology.parked().any(|(name, _)| is_rerouted(name))
         && let Some(state) = store.read()?
