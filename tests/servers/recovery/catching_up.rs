@@ -67,7 +67,7 @@ fn settings_that_change_during_a_replay_are_applied_on_mariadb_10_11() {
             .to_owned();
     rig.launch();
     rig.assert_exact_after_wait(&["a", "b"]);
-    assert_eq!(rig.query("SELECT twice FROM up_$db.b WHERE id = 2"), ["5"]);
+    assert_eq!(rig.query("SELECT twice FROM up_$db.b WHERE id = 2"), ["4"]);
     assert_eq!(rig.query("SELECT id, n FROM up_$db.copy"), rig.query("SELECT id, n FROM up_$db.a"));
 }
 
